@@ -12,62 +12,182 @@ import { folderPerTest, kv, testIo } from "./streams.ts";
 
 const folder = folderPerTest();
 
-describe("usage errors exit with code 2", () => {
+describe("a kv usage error (exit code 2)", () => {
   test.each([
-    [["pit", "k", "v"], /unknown command 'pit' \(Did you mean put\?\); see kv --help/],
-    [["put"], /missing required argument 'key'; see kv put --help/],
-    [["get", "a", "b"], /too many arguments.*; see kv get --help/],
-    [["get", "a", "-o", "xml"], /choices are simple, json, table, raw; see kv get --help/],
-    [["--timeout", "3", "get", "a"], /500ms, 3s, 1m; see kv get --help/],
-    [["get", "a", "--frobnicate"], /unknown option '--frobnicate'; see kv get --help/],
-    [["cas", "k", "v"], /--expect.*not specified/],
-    [["put", "k", "v", "--if-revision", "0"], /positive integer/],
-    [["put", "k", "v", "--if-revision", "3", "--if-absent"], /cannot be used together/],
-    [["range", "--prefix", "a", "--to", "b"], /--prefix cannot be used together/],
-    [["range", "-o", "raw"], /-o raw is not supported by this command; use simple, json, table/],
-    [["bench", "--clients", "2", "--connections", "3"], /--connections 3 must not exceed --clients 2/],
-    [["bench", "--mix", "put=0"], /at least one weight/i],
-    [["client", "grant", "--expires", "5s"], /minutes, hours or days: 90m, 12h, 30d; see kv client grant --help/],
-    [["view", "--timeout", "3", "set-f"], /500ms, 3s, 1m; see kv view set-f --help/],
-    [["del", "k"], /^kv: unknown command 'del'; use: kv delete KEY\n$/],
-    [["set", "k", "v"], /^kv: unknown command 'set'; use: kv put KEY VALUE\n$/],
-    [["get", "k", "-w", "json"], /unknown option '-w'; use: -o FORMAT/],
-    [["--endpoints=http://127.0.0.1:2379", "get", "k"], /use: --cluster FILE/],
-    [["get", "k", "--prefix"], /use: kv range --prefix PREFIX/],
-    [["client", "remove", "alice/app"], /use: kv client revoke ID\n/],
-    [["--timeout", "3s", "party", "ls"], /use: kv name list\n/],
-    [["lease", "del", "put"], /use: kv lease revoke ID\n/],
-    [["leader", "set", "1"], /unknown command 'set'.*; see kv leader --help/],
-    [["delete", "k", "--from-key"], /see kv delete --help/],
-    [["import", "--endpoints", "a"], /use: --from-etcd ENDPOINT/],
-    [["etcd", "--cert", "a"], /use: --tls-cert FILE/],
-    [["compaction", "7"], /use: kv compact REVISION/],
-    [["range", "--count-only"], /use: kv count --prefix PREFIX/],
-    [["delete"], /missing required argument 'key'; see kv delete --help/],
-    [["delete", "k", "--prefix", "a"], /--prefix cannot be used together with KEY/],
-    [["delete", "--prefix", ""], /an empty prefix would delete every key/],
-    [["watch", "k", "sh"], /too many arguments; put -- before the command/],
-    [["watch", "k", "--prefix", "a"], /--prefix cannot be used together with KEY/],
-    [["watch", "--prefix", "--", "sh"], /--prefix has no value/],
-    [["--", "watch", "a", "sh"], /too many arguments; put -- before the command/],
-    [["watch", "-o", "table"], /-o table is not supported by this command; use simple, json/],
-    [["lock", "name"], /then -- and the command to run: kv lock NAME -- COMMAND/],
-    [["lock", "name", "sh"], /kv lock NAME -- COMMAND/],
-    [["lock", "--", "sh"], /kv lock NAME -- COMMAND/],
-    [["lock", "", "--", "sh"], /the key is empty/],
-    [["lease", "grant", "4"], /integer from 5 to 9000000000; see kv lease grant --help/],
-    [["lease", "keep", "75bcd15"], /16 hexadecimal digits; see kv lease keep --help/],
-    [["txn"], /the transaction is empty; see kv txn --help/],
-    [["put", "k", "-5x"], /put -- before KEY if the value begins with -/],
-    [["client", "grunt"], /unknown command 'grunt'.*; see kv client --help/],
-  ])("kv %j prints a one-line error with a hint", async (argv, line) => {
+    [
+      "suggests put for the misspelled command pit",
+      ["pit", "k", "v"],
+      /unknown command 'pit' \(Did you mean put\?\); see kv --help/,
+    ],
+    ["says that the key is missing in a bare kv put", ["put"], /missing required argument 'key'; see kv put --help/],
+    [
+      "says that kv get has too many arguments if given two keys",
+      ["get", "a", "b"],
+      /too many arguments.*; see kv get --help/,
+    ],
+    [
+      "lists the valid output formats for -o xml",
+      ["get", "a", "-o", "xml"],
+      /choices are simple, json, table, raw; see kv get --help/,
+    ],
+    [
+      "shows valid durations for a --timeout without a unit",
+      ["--timeout", "3", "get", "a"],
+      /500ms, 3s, 1m; see kv get --help/,
+    ],
+    [
+      "names an unknown option and points to kv get --help",
+      ["get", "a", "--frobnicate"],
+      /unknown option '--frobnicate'; see kv get --help/,
+    ],
+    ["says that kv cas needs --expect", ["cas", "k", "v"], /--expect.*not specified/],
+    [
+      "says that --if-revision must be positive if it is 0",
+      ["put", "k", "v", "--if-revision", "0"],
+      /positive integer/,
+    ],
+    [
+      "says that --if-revision and --if-absent exclude each other",
+      ["put", "k", "v", "--if-revision", "3", "--if-absent"],
+      /cannot be used together/,
+    ],
+    [
+      "says that --prefix and --to exclude each other in kv range",
+      ["range", "--prefix", "a", "--to", "b"],
+      /--prefix cannot be used together/,
+    ],
+    [
+      "lists the formats that kv range supports if given -o raw",
+      ["range", "-o", "raw"],
+      /-o raw is not supported by this command; use simple, json, table/,
+    ],
+    [
+      "says that kv bench cannot have more connections than clients",
+      ["bench", "--clients", "2", "--connections", "3"],
+      /--connections 3 must not exceed --clients 2/,
+    ],
+    ["says that kv bench --mix needs a weight above zero", ["bench", "--mix", "put=0"], /at least one weight/i],
+    [
+      "lists the valid units for an --expires in seconds",
+      ["client", "grant", "--expires", "5s"],
+      /minutes, hours or days: 90m, 12h, 30d; see kv client grant --help/,
+    ],
+    [
+      "points to the subcommand's help for a bad --timeout between kv view and set-f",
+      ["view", "--timeout", "3", "set-f"],
+      /500ms, 3s, 1m; see kv view set-f --help/,
+    ],
+    ["suggests kv delete for kv del", ["del", "k"], /^kv: unknown command 'del'; use: kv delete KEY\n$/],
+    ["suggests kv put for kv set", ["set", "k", "v"], /^kv: unknown command 'set'; use: kv put KEY VALUE\n$/],
+    ["suggests -o for etcdctl's -w", ["get", "k", "-w", "json"], /unknown option '-w'; use: -o FORMAT/],
+    [
+      "suggests --cluster for etcdctl's --endpoints",
+      ["--endpoints=http://127.0.0.1:2379", "get", "k"],
+      /use: --cluster FILE/,
+    ],
+    ["suggests kv range --prefix for kv get --prefix", ["get", "k", "--prefix"], /use: kv range --prefix PREFIX/],
+    ["suggests kv client revoke for kv client remove", ["client", "remove", "alice/app"], /use: kv client revoke ID\n/],
+    [
+      "suggests kv name list for kv party ls, even after a global option",
+      ["--timeout", "3s", "party", "ls"],
+      /use: kv name list\n/,
+    ],
+    ["suggests kv lease revoke for kv lease del", ["lease", "del", "put"], /use: kv lease revoke ID\n/],
+    [
+      "points to kv leader --help, not to kv put, for the unknown kv leader set",
+      ["leader", "set", "1"],
+      /unknown command 'set'.*; see kv leader --help/,
+    ],
+    ["points to kv delete --help for etcdctl's --from-key", ["delete", "k", "--from-key"], /see kv delete --help/],
+    ["suggests --from-etcd for kv import --endpoints", ["import", "--endpoints", "a"], /use: --from-etcd ENDPOINT/],
+    ["suggests --tls-cert for kv etcd --cert", ["etcd", "--cert", "a"], /use: --tls-cert FILE/],
+    ["suggests kv compact for etcdctl's compaction", ["compaction", "7"], /use: kv compact REVISION/],
+    ["suggests kv count for kv range --count-only", ["range", "--count-only"], /use: kv count --prefix PREFIX/],
+    [
+      "says that the key is missing in a bare kv delete",
+      ["delete"],
+      /missing required argument 'key'; see kv delete --help/,
+    ],
+    [
+      "says that a key and --prefix exclude each other in kv delete",
+      ["delete", "k", "--prefix", "a"],
+      /--prefix cannot be used together with KEY/,
+    ],
+    [
+      "says that kv delete with an empty prefix would delete every key",
+      ["delete", "--prefix", ""],
+      /an empty prefix would delete every key/,
+    ],
+    [
+      "says that kv watch needs -- before the command to run",
+      ["watch", "k", "sh"],
+      /too many arguments; put -- before the command/,
+    ],
+    [
+      "says that a key and --prefix exclude each other in kv watch",
+      ["watch", "k", "--prefix", "a"],
+      /--prefix cannot be used together with KEY/,
+    ],
+    [
+      "says that --prefix has no value if -- follows it in kv watch",
+      ["watch", "--prefix", "--", "sh"],
+      /--prefix has no value/,
+    ],
+    [
+      "says where -- belongs if it precedes watch instead of the command to run",
+      ["--", "watch", "a", "sh"],
+      /too many arguments; put -- before the command/,
+    ],
+    [
+      "lists the formats that kv watch supports if given -o table",
+      ["watch", "-o", "table"],
+      /-o table is not supported by this command; use simple, json/,
+    ],
+    [
+      "shows the syntax of kv lock if the command to run is missing",
+      ["lock", "name"],
+      /then -- and the command to run: kv lock NAME -- COMMAND/,
+    ],
+    [
+      "shows the syntax of kv lock if -- is missing before the command",
+      ["lock", "name", "sh"],
+      /kv lock NAME -- COMMAND/,
+    ],
+    ["shows the syntax of kv lock if the lock name is missing", ["lock", "--", "sh"], /kv lock NAME -- COMMAND/],
+    ["says that the key is empty if kv lock gets an empty lock name", ["lock", "", "--", "sh"], /the key is empty/],
+    [
+      "gives the valid range for a lease TTL below 5 seconds",
+      ["lease", "grant", "4"],
+      /integer from 5 to 9000000000; see kv lease grant --help/,
+    ],
+    [
+      "says that a lease id has 16 hexadecimal digits if it is too short",
+      ["lease", "keep", "75bcd15"],
+      /16 hexadecimal digits; see kv lease keep --help/,
+    ],
+    [
+      "says that the transaction is empty if kv txn gets no input",
+      ["txn"],
+      /the transaction is empty; see kv txn --help/,
+    ],
+    [
+      "suggests -- if the value of kv put begins with a dash",
+      ["put", "k", "-5x"],
+      /put -- before KEY if the value begins with -/,
+    ],
+    [
+      "points to kv client --help for an unknown subcommand of kv client",
+      ["client", "grunt"],
+      /unknown command 'grunt'.*; see kv client --help/,
+    ],
+  ])("%s", async (_, argv, line) => {
     const { code, out, err } = await kv(argv);
     expect({ code, out }).toEqual({ code: 2, out: "" });
     expect(err).toMatch(line);
     expect(err).toMatch(/^kv: [^\n]+\n$/);
   });
 
-  test("kv without a command prints the help on stderr", async () => {
+  test("prints the help on stderr if no command is given", async () => {
     const { code, out, err } = await kv([]);
     expect({ code, out }).toEqual({ code: 2, out: "" });
     expect(err).toContain("Usage: kv");
@@ -98,24 +218,27 @@ describe("kv help", () => {
     return io.out();
   }
 
-  test.each(paths.map((path) => [path.join(" "), path] as const))("the examples of kv %s parse", async (_, path) => {
-    const lines = ((await helpOf(path)).split("\nExamples:\n")[1] ?? "").trimEnd().split("\n");
-    for (const line of lines) {
-      for (const part of line.slice(4).split(/ \| | && /)) {
-        const id = "00000000075bcd15";
-        const words = (part.split(" > ")[0] ?? "").trim().replace("$id", id).split(" ");
-        if (words.shift() !== "kv") continue;
-        // Parse only: the actions are replaced.
-        const program = buildProgram(testIo(), () => {});
-        const seen: string[] = [];
-        for (const verb of program.commands) {
-          for (const command of [verb, ...verb.commands]) command.action(() => void seen.push(verb.name()));
+  test.each(paths.map((path) => [path.join(" "), path] as const))(
+    "every example in kv %s --help is a valid command line",
+    async (_, path) => {
+      const lines = ((await helpOf(path)).split("\nExamples:\n")[1] ?? "").trimEnd().split("\n");
+      for (const line of lines) {
+        for (const part of line.slice(4).split(/ \| | && /)) {
+          const id = "00000000075bcd15";
+          const words = (part.split(" > ")[0] ?? "").trim().replace("$id", id).split(" ");
+          if (words.shift() !== "kv") continue;
+          // Parse only: the actions are replaced.
+          const program = buildProgram(testIo(), () => {});
+          const seen: string[] = [];
+          for (const verb of program.commands) {
+            for (const command of [verb, ...verb.commands]) command.action(() => void seen.push(verb.name()));
+          }
+          await program.parseAsync(words, { from: "user" });
+          expect(seen, line).toEqual([words.find((word) => verbs.includes(word))]);
         }
-        await program.parseAsync(words, { from: "user" });
-        expect(seen, line).toEqual([words.find((word) => verbs.includes(word))]);
       }
-    }
-  });
+    },
+  );
 
   test("lists exactly the expected top-level commands", () => {
     const shown = all.createHelp().visibleCommands(all);
@@ -147,7 +270,7 @@ describe("kv help", () => {
     ["range", "--revision"],
     ["put", "--lease"],
     ["delete", "--prefix"],
-  ])("kv %s documents %s and uses it in an example", async (verb, flag) => {
+  ])("kv %s --help documents %s and uses it in an example", async (verb, flag) => {
     expect((await helpOf([verb])).split(flag)).toHaveLength(3);
   });
 
@@ -157,7 +280,7 @@ describe("kv help", () => {
   });
 });
 
-describe("selecting the cluster file and client key", () => {
+describe("kv's global options and input checks", () => {
   const missing = (path: string): RegExp => new RegExp(`^kv: cluster file ${path} does not exist; [^\\n]+\\n$`);
 
   test("--cluster, before or after the command, takes precedence over KV_CLUSTER", async () => {
@@ -221,7 +344,7 @@ describe("selecting the cluster file and client key", () => {
   });
 });
 
-describe("the VALUE argument", () => {
+describe("the VALUE argument of kv put", () => {
   test("is taken literally, from @FILE, or from stdin", async () => {
     expect(await readValue("text", testIo())).toEqual(utf8("text"));
     expect(await readValue("", testIo())).toEqual(utf8(""));
@@ -256,7 +379,7 @@ describe("the VALUE argument", () => {
   });
 });
 
-describe("exit codes", () => {
+describe("kv's error reporting", () => {
   test.each([
     ["CONFLICT", 4],
     ["REFUSED", 4],
@@ -271,19 +394,19 @@ describe("exit codes", () => {
     ["DIRECTORY_EXISTS", 2],
     ["KEY_FILE_PERMISSIONS", 2],
     ["CLUSTER_MISMATCH", 2],
-  ] as const)("%s exits with code %d", (code: ErrorCode, exitCode) => {
+  ] as const)("maps the error %s to exit code %d", (code: ErrorCode, exitCode) => {
     expect(endingOf(new QuorateError(code, "what\n to do"), "get")).toEqual({
       exitCode,
       line: `kv: what to do [${code}]`,
     });
   });
 
-  test("the error code is not appended if the message already contains it", () => {
+  test("does not append the error code to a message that already contains it", () => {
     const { line } = endingOf(new QuorateError("SESSION_EXPIRED", "the cluster answered SESSION_EXPIRED"), "put");
     expect(line).toBe("kv: the cluster answered SESSION_EXPIRED");
   });
 
-  test("UNKNOWN_OUTCOME exits with code 3 and advises reading the key before writing again", () => {
+  test("advises reading the key before writing again after UNKNOWN_OUTCOME, and exits with 3", () => {
     const error = new UnknownOutcomeError("UNKNOWN_OUTCOME", `timed out; ${ASK_OUTCOME}`, {
       requestId: { session: 1, sequence: 2 },
     });
@@ -293,7 +416,7 @@ describe("exit codes", () => {
     });
   });
 
-  test("system errors exit with code 2, unexpected errors with 70, and help with 0", () => {
+  test("exits with 2 for an OS error, with 70 for an unexpected error, and with 0 after printing help", () => {
     const system = Object.assign(new Error("EACCES: permission denied, open 'x'"), { code: "EACCES", syscall: "open" });
     expect(endingOf(system, null)).toEqual({ exitCode: 2, line: "kv: EACCES: permission denied, open 'x'" });
     expect(endingOf(new TypeError("boom"), null)).toMatchObject({

@@ -40,13 +40,13 @@ describe("kv audit check", () => {
     [1, ["missing", "gap", "unexecuted"]],
     [2, ["missing", "gap", "unexecuted"]],
     [3, ["missing"]],
-  ])("reports that log file %i of three is missing", async (number, found) => {
+  ])("reports a missing file if log file %i of an archive with three is deleted", async (number, found) => {
     const { audited, file } = await threeFiles();
     rmSync(file(number));
     expect(await audited.check()).toMatchObject({ code: 4, findings: found.map((type) => ({ type })) });
   });
 
-  it("passes once the follower has fetched a lost last file again", async () => {
+  it("passes again once kv audit follow has refetched the lost last log file", async () => {
     const { audited, file } = await threeFiles();
     rmSync(file(3));
     await audited.once();
@@ -77,13 +77,16 @@ describe("kv audit check", () => {
     ],
   };
 
-  it.each(Object.entries(corruptions))("reports a log file that was %s", async (_, [corrupt, found]) => {
-    const { audited, file } = await threeFiles();
-    corrupt(file(2));
-    expect(await audited.findings()).toEqual(found);
-  });
+  it.each(Object.entries(corruptions))(
+    "fails for an archive with a log file that was %s",
+    async (_, [corrupt, found]) => {
+      const { audited, file } = await threeFiles();
+      corrupt(file(2));
+      expect(await audited.findings()).toEqual(found);
+    },
+  );
 
-  it("rejects batches that lack a certificate, skip an instance or belong to another history", async () => {
+  it("rejects archived batches that lack a quorum certificate, skip a consensus instance or are from another history", async () => {
     const { audited, file } = await threeFiles();
     const whole = readFileSync(file(3));
     const added = async (message: Parameters<typeof encodeMessage>[0]) => {
@@ -100,7 +103,7 @@ describe("kv audit check", () => {
     expect(await added(segment(puts(History.of(audited.keys), 15, "other"), 10))).toMatchObject(found("contradiction"));
   });
 
-  it("reports a last log file whose header claims a wrong history digest as damaged", async () => {
+  it("reports damage if the header of the last log file has a wrong hash of the preceding log", async () => {
     const { audited, file } = await threeFiles();
     const { chain, keys } = audited.history;
     const start = { number: 4, instance: 8, digest: crypto.sha256(utf8("other")), snapshot: null };
@@ -108,7 +111,7 @@ describe("kv audit check", () => {
     expect(await audited.findings()).toEqual(["damage"]);
   });
 
-  it("detects a log tail forged with replaced keys, despite a valid certificate for repeated instances", async () => {
+  it("detects a log tail forged with retired replica keys, even if a validly certified older batch is repeated after it", async () => {
     const audited = await Audited.create();
     const { keys, chain } = audited.history;
     const common = puts(audited.history, 1);
@@ -139,7 +142,7 @@ describe("kv audit check", () => {
     await expect(audited.check("--cluster", keys.clusterPath)).rejects.toThrow("was made with another cluster file");
   });
 
-  it("reports a snapshot that is missing, truncated or replaced by another", async () => {
+  it("fails for an archive whose starting snapshot is missing, truncated or replaced by another", async () => {
     const audited = await Audited.create();
     audited.logFirst = 2;
     await audited.once(puts(audited.history, 2));
@@ -270,7 +273,7 @@ describe("kv audit check with receipts", () => {
     expect(await verdicts(...notes)).toEqual([4, ...notes.map(() => "false")]);
   });
 
-  it("reports a receipt from before or after the archived range as outside", async () => {
+  it("reports a receipt from before or after the archived range as outside it, neither true nor false", async () => {
     const { old, one, two, deleted, keys, changes, head, verdicts } = await setUp(9);
     const newest = { ...two, modRevision: 4, timeMs: at(6), version: 2, valueHash: crypto.sha256(utf8("3")) };
     const notes = [
@@ -291,19 +294,16 @@ describe("kv audit check with receipts", () => {
   });
 
   it.each([
-    ["genesis", null, 0, "true"],
-    ["a snapshot certified by those keys", 9, 1, "outside"],
-  ])(
-    "judges a receipt signed with since-replaced keys when the archive starts at %s",
-    async (_, snapshotAfter, code, verdict) => {
-      const { audited, old, one, keys, signed } = await setUp(snapshotAfter);
-      const rotated = audited.history.rotate(0, 1, 2);
-      await audited.once(rotated.decide([]));
-      rotated.publishViews();
-      const checked = await audited.check(signed(keys(2, at(3), one, old)), "--cluster", audited.keys.clusterPath);
-      expect(checked).toMatchObject({ code, whole: true, receipts: [{ verdict }] });
-    },
-  );
+    ["confirms a receipt by retired keys if the archive starts at genesis", null, 0, "true"],
+    ["cannot confirm a receipt by retired keys if the archive starts at a snapshot that they signed", 9, 1, "outside"],
+  ])("%s", async (_, snapshotAfter, code, verdict) => {
+    const { audited, old, one, keys, signed } = await setUp(snapshotAfter);
+    const rotated = audited.history.rotate(0, 1, 2);
+    await audited.once(rotated.decide([]));
+    rotated.publishViews();
+    const checked = await audited.check(signed(keys(2, at(3), one, old)), "--cluster", audited.keys.clusterPath);
+    expect(checked).toMatchObject({ code, whole: true, receipts: [{ verdict }] });
+  });
 
   it("accepts a receipt with CRLF line endings, and rejects one without a quorum of signatures", async () => {
     const { audited, old, keys, signed } = await setUp();

@@ -12,7 +12,7 @@ const LONG_WAIT = { timeout: 100_000, interval: 10 };
 const OTHER_HISTORY = { exitCode: 4, message: expect.stringContaining("[OTHER_HISTORY]") };
 
 describe("kv audit follow", () => {
-  it("archives every acknowledged write across restarts, file rotation and view changes", async () => {
+  it("archives every acknowledged write across restarts, file rotation and membership changes", async () => {
     const audited = await Audited.create();
     audited.fileBytes = 4_000;
     await audited.once(puts(audited.history, 7));
@@ -28,11 +28,13 @@ describe("kv audit follow", () => {
 
   const lies: Record<string, (audited: Audited) => Behaviour> = {
     "is silent": () => ({ silent: true }),
-    "refuses the client": () => ({ status: 401 }),
+    "denies it access": () => ({ status: 401 }),
     "claims that its log is truncated": () => ({ offer: { logFirst: 1_000, decided: 2_000 } }),
     "claims that nothing is decided": () => ({ offer: { decided: 0 } }),
-    "claims instances that it never sends": () => ({ offer: { decided: 2 ** 50 }, send: () => null }),
-    "sends the wrong instances": ({ history }) => ({ send: (from) => segment(history, from === 1 ? 3 : 1) }),
+    "advertises log entries that it never sends": () => ({ offer: { decided: 2 ** 50 }, send: () => null }),
+    "sends other log entries than those requested": ({ history }) => ({
+      send: (from) => segment(history, from === 1 ? 3 : 1),
+    }),
     "sends batches that only it has signed": ({ history }) => ({
       send(from) {
         const invented = segment(puts(history.put("key/13", "forged", { voters: [0] }), 20), from);
@@ -70,7 +72,7 @@ describe("kv audit follow", () => {
     expect(await audited.check()).toMatchObject({ code: 0, instance: 1 });
   });
 
-  it("archives the new instances of a response that arrives late", async () => {
+  it("archives the new log entries in a late response that overlaps what other members already sent", async () => {
     const audited = await Audited.create();
     const history = puts(audited.history, 2);
     const late = vi.waitFor(() => statSync(join(audited.directory, "00000001.qlog")), LONG_WAIT);
@@ -88,7 +90,7 @@ describe("kv audit follow", () => {
     expect(await audited.check()).toMatchObject({ code: 0, changes: 13 });
   });
 
-  it("falls back to a snapshot after the grace period even if one member trickles a log that others truncated", async () => {
+  it("falls back to a snapshot after the grace period if only one slow member still has the missing log", async () => {
     const audited = await Audited.create();
     await audited.once(puts(audited.history, 1));
     for (const id of [0, 1, 2]) audited.members.set(id, { offer: { logFirst: 15 } });
@@ -96,7 +98,7 @@ describe("kv audit follow", () => {
     expect(audited.events).toMatchObject([{ type: "snapshot" }]);
   });
 
-  it("does not fetch old instances from a member that claims to be behind while the cluster progresses", async () => {
+  it("does not fetch the log from a member that claims to be behind while the cluster progresses", async () => {
     const audited = await Audited.create();
     const send = vi.fn((from: number) => segment(audited.history, from));
     await audited.following(async (follower) => {
@@ -109,7 +111,7 @@ describe("kv audit follow", () => {
     expect(send).not.toHaveBeenCalled();
   });
 
-  it("records no gap while only f members report a truncated log and the others are down", async () => {
+  it("fails instead of skipping to a snapshot if only f members report a truncated log and the others are down", async () => {
     const audited = await Audited.create();
     await audited.once(puts(audited.history, 1));
     audited.members.set(0, { offer: { logFirst: 5 } });
@@ -119,7 +121,7 @@ describe("kv audit follow", () => {
     expect(audited.files).toEqual(["00000001.qlog"]);
   });
 
-  it("records a gap when the log is truncated, but first waits for a member that is down", async () => {
+  it("records a gap in the archive if the members truncated their logs, but first waits for a member that is down", async () => {
     const audited = await Audited.create();
     await audited.once(puts(audited.history, 2));
     audited.logFirst = 6;
@@ -140,7 +142,7 @@ describe("kv audit follow", () => {
     expect(log.out.trim().split("\n")).toHaveLength(3);
   });
 
-  it("starts a new archive from a snapshot, without a gap, if the log is truncated", async () => {
+  it("starts a new archive from a snapshot, without a gap, if the members have truncated their logs", async () => {
     const audited = await Audited.create();
     audited.logFirst = 3;
     await audited.once(puts(audited.history, 4));
@@ -237,7 +239,7 @@ describe("kv audit follow after crashes and disk faults", () => {
 
 describe("kv audit when all replicas are rolled back to older disks", () => {
   it.each([0, 2, 3, 4, 10])(
-    "detects the loss of archived writes after %i new writes, and saves the proof",
+    "detects and saves proof that archived writes were lost, if the cluster has made %i writes since",
     async (count) => {
       const audited = await Audited.create();
       const older = puts(audited.history, 2);
@@ -255,7 +257,7 @@ describe("kv audit when all replicas are rolled back to older disks", () => {
     },
   );
 
-  it("detects the rollback before the cluster reaches the archive's last instance again", async () => {
+  it("detects the rollback while the cluster's log is still shorter than the archive", async () => {
     const audited = await Audited.create();
     const older = puts(audited.history, 2);
     await audited.once(puts(older, 30, "lost"));
@@ -274,8 +276,8 @@ describe("kv audit when all replicas are rolled back to older disks", () => {
   });
 });
 
-describe("kv audit against a quorum of stolen keys from a former view", () => {
-  it("archives no forged batches if the follower knows the next view", async () => {
+describe("kv audit facing batches forged with a quorum of retired replica keys", () => {
+  it("archives none of them if it already knows that the keys were retired", async () => {
     const audited = await Audited.create();
     const common = puts(audited.history, 2);
     const forged = puts(common.rotate(0).withChain(common.chain), 20, "forged");
@@ -287,10 +289,10 @@ describe("kv audit against a quorum of stolen keys from a former view", () => {
   });
 
   it.each([
-    ["that extend beyond the keys' view", 6, false],
-    ["within the keys' view", 1, false],
-    ["that include a forged view change", 1, true],
-  ])("detects archived forged batches %s once the follower learns the next view", async (_, count, rotates) => {
+    ["extend past the keys' retirement", 6, false],
+    ["predate the keys' retirement", 1, false],
+    ["include a forged membership change", 1, true],
+  ])("detects archived ones that %s, once it learns the real view", async (_, count, rotates) => {
     const audited = await Audited.create();
     const common = puts(audited.history, 1);
     const forged = puts(common, count, "forged");
@@ -299,7 +301,7 @@ describe("kv audit against a quorum of stolen keys from a former view", () => {
     expect(audited.files).toEqual(["00000001.qlog", "other-history.qlog"]);
   });
 
-  it("detects forged batches beyond the end of the keys' view from the view link alone", async () => {
+  it("detects those past the keys' retirement from the signed membership change alone, without the log", async () => {
     const audited = await Audited.create();
     const common = puts(audited.history, 1);
     await audited.once(puts(common, 4, "forged"));
@@ -311,7 +313,7 @@ describe("kv audit against a quorum of stolen keys from a former view", () => {
     [1, ["former"]],
     [3, ["contradiction", "unexecuted", "former"]],
     [9, ["unproven", "former"]],
-  ])("fails an archive of %i forged writes when checked against the current views", async (count, found) => {
+  ])("fails an archive with %i of them only when --cluster supplies the current membership", async (count, found) => {
     const audited = await Audited.create();
     const common = puts(audited.history, 1);
     await audited.once(puts(common, count, "forged"));
@@ -320,7 +322,7 @@ describe("kv audit against a quorum of stolen keys from a former view", () => {
     expect(await audited.findings("--cluster", audited.keys.clusterPath)).toEqual(found);
   });
 
-  it("rejects batches that the old keys certify after the view change in the same log", async () => {
+  it("rejects those that follow, in the same log, the membership change that retired the keys", async () => {
     const audited = await Audited.create();
     const common = puts(audited.history, 1);
     await audited.once(puts(common.rotate(0).withChain(common.chain), 2, "forged"));

@@ -27,14 +27,14 @@ const CASES = [
   ["kv put --if-", ["--if-absent", "--if-revision"]],
 ] as const;
 
-test.each(CASES)("bash: completes the command line %s", (line, expected) => {
+test.each(CASES)('bash: tab completion of "%s" offers %j', (line, expected) => {
   const words = line.split(" ");
   const script = `source ${folder.in("bash")}; COMP_WORDS=(${line}); COMP_CWORD=${words.length - 1}; _kv; echo "\${COMPREPLY[@]}"`;
   const found = execFileSync("bash", ["-c", script], { encoding: "utf8" }).trim().split(/\s+/);
   expect(found.sort()).toEqual([...expected].sort());
 });
 
-test.skipIf(!isInstalled("fish")).each(CASES)("fish: completes the command line %s", (line, expected) => {
+test.skipIf(!isInstalled("fish")).each(CASES)('fish: tab completion of "%s" offers %j', (line, expected) => {
   const script = `source ${folder.in("fish")}; complete -C '${line}'`;
   const found = execFileSync("fish", ["--no-config", "-c", script], { encoding: "utf8" }).trim().split("\n");
   expect(found.map((each) => each.split("\t")[0]).sort()).toEqual([...expected].sort());

@@ -53,7 +53,7 @@ const written = (): string => (existsSync(folder.in("out")) ? readFileSync(folde
 const until = (text: string) => vi.waitFor(() => expect(written()).toContain(text), { timeout: 20_000 });
 
 describe("kv lock running a command", () => {
-  test("passes the fencing number and a lock-held transaction condition in environment variables", async () => {
+  test("passes it the fencing token, and a kv txn condition that the lock is held, in environment variables", async () => {
     const it = client();
     const { ended } = run(`printf '%s\\n%s' "$KV_FENCING_NUMBER" "$KV_LOCK_HELD" >"$OUT"; exit 3`, it);
     expect(await ended).toBe(3);
@@ -73,27 +73,27 @@ describe("kv lock running a command", () => {
     expect(it.released).toHaveBeenCalledOnce();
   });
 
-  test.each([false, true])(
-    "terminates the command when the lock may have been lost (terminal: %s)",
-    async (terminal) => {
-      const it = client();
-      const { ended } = run(
-        `trap 'echo ended >>"$OUT"; exit 0' TERM; echo begun >"$OUT"; while :; do sleep 0.01; done 2>/dev/null`,
-        it,
-        {},
-        terminal,
-      );
-      const refused = expect(ended).rejects.toMatchObject({
-        exitCode: 4,
-        message:
-          "the lock may have been lost, so the command was terminated: no renewal succeeded in time [LEASE_NOT_FOUND]",
-      });
-      await until("begun");
-      it.over.abort(new QuorateError("LEASE_NOT_FOUND", "no renewal succeeded in time"));
-      await refused;
-      expect(written()).toBe("begun\nended\n");
-    },
-  );
+  test.each([
+    ["without a terminal", false],
+    ["on a terminal", true],
+  ])("terminates the command when the lock may have been lost, %s", async (_, terminal) => {
+    const it = client();
+    const { ended } = run(
+      `trap 'echo ended >>"$OUT"; exit 0' TERM; echo begun >"$OUT"; while :; do sleep 0.01; done 2>/dev/null`,
+      it,
+      {},
+      terminal,
+    );
+    const refused = expect(ended).rejects.toMatchObject({
+      exitCode: 4,
+      message:
+        "the lock may have been lost, so the command was terminated: no renewal succeeded in time [LEASE_NOT_FOUND]",
+    });
+    await until("begun");
+    it.over.abort(new QuorateError("LEASE_NOT_FOUND", "no renewal succeeded in time"));
+    await refused;
+    expect(written()).toBe("begun\nended\n");
+  });
 
   test("kills the command and its children if they ignore SIGTERM after the lock is lost", async () => {
     const it = client();
@@ -124,11 +124,11 @@ describe("kv lock running a command", () => {
   });
 
   test.skipIf(process.platform !== "linux").each([
-    ["keeps running after the command exits", "exit 0", false, 0],
-    ["keeps running after the command exits in a terminal", "exit 0", true, 0],
-    ["keeps running after the command fails", "exit 7", false, 7],
-    ["is killed if a signal kills the command", "kill -KILL $$", false, 137],
-  ])("a daemon started with setsid %s", async (_, last, terminal, code) => {
+    ["leaves its setsid daemon running after the command exits", "exit 0", false, 0],
+    ["leaves its setsid daemon running after the command exits on a terminal", "exit 0", true, 0],
+    ["leaves its setsid daemon running after the command fails", "exit 7", false, 7],
+    ["kills its setsid daemon if a signal kills the command", "kill -KILL $$", false, 137],
+  ])("%s", async (_, last, terminal, code) => {
     const daemon = `setsid sh -c 'echo $$; exec sleep 60 >/dev/null' &`;
     const { ended } = run(`daemon=$(${daemon}); sleep 60 & echo $daemon $! >"$OUT"; ${last}`, client(), {}, terminal);
     expect(await ended).toBe(code);
@@ -140,7 +140,7 @@ describe("kv lock running a command", () => {
   });
 
   test.skipIf(process.platform !== "linux").each(["nohup", "env _=/usr/bin/nohup"])(
-    "leaves a daemon started with %s running",
+    'does not kill a daemon that the command started with "%s"',
     async (start) => {
       const daemon = `${start} sh -c 'echo $$; exec sleep 60 >/dev/null' &`;
       expect(await run(`echo $(${daemon}) >"$OUT"`, client()).ended).toBe(0);

@@ -55,7 +55,7 @@ async function stopServing(replica: number): Promise<void> {
   servers.delete(replica);
 }
 
-test("kv recover moves the stores to a new folder each time and prints the next step", async () => {
+test("kv recover moves a replica's journal and state to a new folder on each run, and prints the next step", async () => {
   await serveStates({ 0: "voting", 2: "voting", 3: "voting" });
   const { code, out, err } = await recover("--yes");
   expect({ code, err }).toEqual({ code: 0, err: "" });
@@ -84,7 +84,7 @@ test("kv recover needs no node.yaml if environment variables configure the repli
   });
 });
 
-test("the first start after kv recover reports where the journal was moved, and later starts do not", async () => {
+test("a replica's first start after kv recover reports where the journal was moved, and later starts do not", async () => {
   for (const store of ["journal", "state"]) rmSync(data(store), { recursive: true });
   const { cluster, dataDir } = loadServerConfig(folder.in("c/replica-1/node.yaml"), { env: {} });
   const founding = { cluster: cluster.id, replica: 1, genesis: cluster.genesis };
@@ -155,7 +155,7 @@ describe("kv recover's check that the other replicas form a quorum", () => {
     expect(await recover("--yes", "--force")).toMatchObject({ code: 0, err: `kv: warning: ${short}\n` });
   });
 
-  test("requires --force if the other replicas are in an unknown view", async () => {
+  test("requires --force if the other replicas are in a newer view (membership) than kv knows", async () => {
     await serveStates({ 0: "voting", 2: "voting", 3: "voting" }, 2);
     const unknown =
       "the other replicas are in view 2, but the newest locally known view is 0, so kv cannot check whether they form a quorum without replica 1";
@@ -177,7 +177,7 @@ describe("kv recover's check that the other replicas form a quorum", () => {
     expect((await asked("y\n")).code).toBe(0);
   });
 
-  test("only warns if admin ports are unreachable", async () => {
+  test("only warns, without requiring --force, if too few admin ports are reachable to tell", async () => {
     await serveStates({ 2: "voting", 3: "voting" });
     const { code, err } = await recover("--yes");
     expect({ code, err }).toEqual({

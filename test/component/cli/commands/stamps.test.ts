@@ -40,7 +40,7 @@ async function newCluster(level: number) {
   return { kv, timeMs, writer: hex(id), out: async (line: string) => (await kv(line)).out };
 }
 
-test("kv get, history and range show the writer and time in JSON, and in text only with --stamps", async () => {
+test("kv get, history and range show a change's writer and time in JSON, and in text only with --stamps", async () => {
   const { kv, out, timeMs, writer } = await newCluster(LEVEL_6);
   const cells = `${new Date(timeMs).toISOString()}\tbob/app (${writer.slice(0, 8)})`;
   for (const line of ["get a", "history a", "range --stamps"]) {
@@ -70,7 +70,7 @@ test("kv watch --stamps passes the writer and time to its command in environment
   expect(await kv("watch --stamps --from-revision 1 -- sh -c", script)).toMatchObject({ code: 42 });
 });
 
-test("kv get, history and watch work below level 6 and show no writer or time", async () => {
+test("kv get, history and watch work below protocol level 6, but show no change's writer or time", async () => {
   const { kv, out } = await newCluster(LEVEL_5);
   expect(await out("get a -o json")).toBe(
     '{"key":"a","value":"1","createRevision":"1","modRevision":"1","version":1}\n',
@@ -80,7 +80,7 @@ test("kv get, history and watch work below level 6 and show no writer or time", 
   expect(await kv("watch --stamps --from-revision 1 -- sh -c", script)).toMatchObject({ code: 42 });
 });
 
-test("a lease expiry is shown with a time but no writer, and an out-of-range time as a number", () => {
+test("kv --stamps shows a deletion by lease expiry with a time but no writer, and an out-of-range time as a number", () => {
   expect(stampFields({ timeMs: 5, writer: null })).toEqual({ timeMs: 5, writer: null });
   expect(stampCells({ timeMs: 2 ** 53 - 1, writer: null })).toEqual(["9007199254740991", "(lease ended)"]);
 });

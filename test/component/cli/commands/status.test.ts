@@ -78,7 +78,7 @@ const status = (...flags: string[]) =>
   kv(["status", "--cluster", folder.in("c/cluster.json"), "--timeout", "20s", ...flags]);
 
 describe("kv status", () => {
-  test("prints the cluster's sizes, then one row per replica with its lag", async () => {
+  test("prints n, f and the quorum size, then one row per replica with its lag", async () => {
     const { code, out, err } = await status();
     expect({ code, err }).toEqual({ code: 0, err: "" });
     const lines = out.trimEnd().split("\n");
@@ -89,7 +89,7 @@ describe("kv status", () => {
     expect(lines[5]?.split(/ +/)).toEqual(["3", "yes", "0", "0", "0", "12", "9", "9007199254740991", "3", "voting"]);
   });
 
-  test("shows the fault model, the end of the leader's turn and replicas on probation with rotating leaders", async () => {
+  test("with leader rotation shows the fault model, when the leader changes next, and which replicas are on probation", async () => {
     const malicious: ClusterFile = { ...file, faultModel: "malicious", rotation: 5, signedRequests: true };
     writeFileSync(folder.in("c/cluster.json"), clusterFileText(malicious));
     answer = (replica) => good(replica, { leader: 2, onProbation: [0, 3], decided: replica === 1 ? 13 : 12 });
@@ -104,7 +104,7 @@ describe("kv status", () => {
     });
   });
 
-  test("shows the retained history and each replica's watch count when they are reported", async () => {
+  test("shows how much key history is retained and each replica's watch count, if the replicas report them", async () => {
     const most = { seconds: 3600, changes: 1_000_000, bytes: 1024 * MIB };
     const history = { oldest: "12", changes: 300, bytes: 2 * MIB, most };
     answer = (replica) => good(replica, replica === 3 ? {} : { history, watches: 5 + replica });
@@ -326,7 +326,7 @@ describe("kv status with a recovering replica", () => {
   });
 });
 
-test("kv status renders its table and JSON when no replica answers", () => {
+test("kv status still prints its table and JSON when no replica answers", () => {
   const replicas = [{ replica: 0, host: "h", adminPort: 1, status: null, problem: "not running" }];
   const cluster = { mode: "bft" as const, n: 1, f: 0, quorum: 1, rotation: 0, reachable: 0, replicas };
   expect(statusTable(cluster)).toContain("not running\n");
@@ -335,12 +335,12 @@ test("kv status renders its table and JSON when no replica answers", () => {
   ]);
 });
 
-test("admin URLs put IPv6 hosts in brackets", () => {
+test("kv status puts an IPv6 host in brackets in the URL of a replica's admin port", () => {
   expect(adminUrl({ host: "::1", adminPort: 7002 }, "/status")).toBe("http://[::1]:7002/status");
 });
 
 describe("startup checks of kv dev", () => {
-  test("firstTaken returns the first port that is in use", async () => {
+  test("the port check (firstTaken) returns the first port that is in use", async () => {
     const [member] = file.members;
     const taken = { host: "127.0.0.1", port: member?.adminPort ?? 0 };
     expect(await firstTaken([{ host: "127.0.0.1", port: 0 }, taken])).toEqual({ ...taken, code: "EADDRINUSE" });

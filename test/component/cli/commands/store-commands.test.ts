@@ -58,23 +58,23 @@ function commandsFor(cluster: FakeCluster) {
 const LEASE = "00000000075bcd15";
 
 test.each([
-  [["get", "k", "--revision", "1"]],
-  [["range", "--revision", "1"]],
-  [["put", "k", "v", "--lease", LEASE]],
-  [["delete", "--prefix", "k"]],
-  [["history", "k"]],
-  [["count"]],
-  [["compact", "1"]],
-  [["retention", "show"]],
-  [["txn"]],
-  [["lease", "grant", "60"]],
-  [["lease", "keep", LEASE]],
-  [["lease", "revoke", LEASE]],
-  [["lease", "list"]],
-  [["lock", "name", "--", "no-such-program"]],
-  [["watch"]],
-  [["watch", "--", "no-such-program"]],
-])("kv %j fails with LEVEL_TOO_LOW below level 2", async (argv) => {
+  ["get --revision", ["get", "k", "--revision", "1"]],
+  ["range --revision", ["range", "--revision", "1"]],
+  ["put --lease", ["put", "k", "v", "--lease", LEASE]],
+  ["delete --prefix", ["delete", "--prefix", "k"]],
+  ["history", ["history", "k"]],
+  ["count", ["count"]],
+  ["compact", ["compact", "1"]],
+  ["retention show", ["retention", "show"]],
+  ["txn", ["txn"]],
+  ["lease grant", ["lease", "grant", "60"]],
+  ["lease keep", ["lease", "keep", LEASE]],
+  ["lease revoke", ["lease", "revoke", LEASE]],
+  ["lease list", ["lease", "list"]],
+  ["lock", ["lock", "name", "--", "no-such-program"]],
+  ["watch", ["watch"]],
+  ["watch -- COMMAND", ["watch", "--", "no-such-program"]],
+])("kv %s fails with LEVEL_TOO_LOW on a cluster below protocol level 2", async (_, argv) => {
   const kv = commandsOn(0);
   expect(await kv(argv, { stdin: "put k v" })).toEqual({
     code: 4,
@@ -83,8 +83,8 @@ test.each([
   });
 });
 
-describe("kv store commands at level 2", () => {
-  test("get, range, count and history read past revisions, and compact discards them", async () => {
+describe("the CLI at protocol level 2", () => {
+  test("kv get, range, count and history read past revisions, and kv compact discards them", async () => {
     const kv = commandsOn(2);
     for (const value of ["1", "2"]) await kv(["put", "a", value]);
     await kv(["put", "b", "3"]);

@@ -65,7 +65,7 @@ describe("kv watch output", () => {
   });
 });
 
-describe("kv watch termination", () => {
+describe("kv watch", () => {
   test("exits with 0 on Ctrl-C and removes its signal listener", async () => {
     const before = process.listenerCount("SIGINT");
     const seen: bigint[] = [];
@@ -83,7 +83,7 @@ describe("kv watch termination", () => {
     expect(process.listenerCount("SIGINT")).toBe(before);
   });
 
-  test("exits with a failed command's exit code before handling the next change", async () => {
+  test("exits with the exit code of its per-change command if that fails, without handling the next change", async () => {
     const io = testIo();
     const seen: bigint[] = [];
     const handle = async ({ revision }: ShownChange): Promise<number> => {
@@ -95,7 +95,7 @@ describe("kv watch termination", () => {
     expect(io.err()).toBe("kv: the command exited with code 7 for a change at revision 3\n");
   });
 
-  test("exits silently with 0 when Ctrl-C also ended the command", async () => {
+  test("exits silently with 0 when Ctrl-C also ended its per-change command", async () => {
     const io = testIo();
     const handle = async (): Promise<number> => {
       process.emit("SIGINT");
@@ -105,7 +105,7 @@ describe("kv watch termination", () => {
     expect(io.err()).toBe("");
   });
 
-  test("propagates a watch error such as COMPACTED", async () => {
+  test("fails with the watch's own error, such as COMPACTED", async () => {
     const compacted = new QuorateError("COMPACTED", "gone");
     const kv: Watcher = {
       // biome-ignore lint/correctness/useYield: it fails at once
@@ -146,7 +146,7 @@ describe("the command that kv watch runs for a change", () => {
     }
   });
 
-  test("may exit without reading a large value from standard input", async () => {
+  test("does not fail if it exits without reading a large value from standard input", async () => {
     expect((await run(put("a", "x".repeat(1024 * 1024)), "exec true")).code).toBe(0);
   });
 
@@ -155,21 +155,24 @@ describe("the command that kv watch runs for a change", () => {
     expect({ out: io.out(), err: io.err() }).toEqual({ out: "é\\x1b[2J\n", err: "e\\x1bc\ufffd" });
   });
 
-  test("has its exit code returned, or 128 plus the number of the signal that killed it", async () => {
+  test("passes its exit code on to kv, or 128 plus the number of the signal that killed it", async () => {
     expect((await run(put("a", ""), "exit 3")).code).toBe(3);
     expect((await run(put("a", ""), "kill -TERM $$")).code).toBe(143);
   });
 
   test.each([
-    [false, "no-such-program\u001b", 127, /^kv: the command no-such-program\\x1b was not found\n/],
-    [true, "no-such-program", 127, /was not found/],
-    [false, "/", 126, /^kv: the command \/ cannot be started \(EACCES\)\n/],
-  ])(
-    "yields an error and exit code 126 or 127 if it cannot start (terminal: %s, %s)",
-    async (terminal, word, code, line) => {
-      const io = testIo({ terminal, env: process.env });
-      expect(await runFor(put("a", "x"), { words: [word], io, globals: {} })).toBe(code);
-      expect(io.err()).toMatch(line);
-    },
-  );
+    [
+      "127 if it does not exist",
+      false,
+      "no-such-program\u001b",
+      127,
+      /^kv: the command no-such-program\\x1b was not found\n/,
+    ],
+    ["127 if it does not exist, also on a terminal", true, "no-such-program", 127, /was not found/],
+    ["126 if it is not executable", false, "/", 126, /^kv: the command \/ cannot be started \(EACCES\)\n/],
+  ])("is reported with exit code %s", async (_, terminal, word, code, line) => {
+    const io = testIo({ terminal, env: process.env });
+    expect(await runFor(put("a", "x"), { words: [word], io, globals: {} })).toBe(code);
+    expect(io.err()).toMatch(line);
+  });
 });

@@ -25,7 +25,7 @@ const commandsIn = (out: string): string => (out.match(/^ {2}\S.*$/gm) ?? []).jo
 
 const folder = folderPerTest();
 
-describe("shell quoting", () => {
+describe("shell quoting in commands that kv prints", () => {
   test("leaves a safe word unquoted, quotes an empty one, and prefixes a path that starts with a dash", () => {
     expect(shellWord("/srv/kv/cluster.json")).toBe("/srv/kv/cluster.json");
     expect(shellWord("")).toBe("''");

@@ -37,17 +37,17 @@ function shell(script: string): string {
   return execFileSync("bash", ["-c", script], { cwd: folder.path, env, encoding: "utf8", input: "" }).trim();
 }
 
-describe.skipIf(process.platform !== "linux")("detection of shared standard input", () => {
+describe.skipIf(process.platform !== "linux")("kv's check whether a calling script also reads its stdin", () => {
   test.each([
     ["a pipe", "date | look"],
     ["a file", "look <list"],
     ["a here-string", "look <<<text"],
     ["a pipe through a wrapper such as timeout or npx", "date | timeout 9 look; date | node npx-cli.js"],
-    ["its own pipe inside a read loop", "while read -r k; do date | look; done <list"],
+    ["a separate pipe inside a shell read loop", "while read -r k; do date | look; done <list"],
     ["a pipe or a file through a script", "date | bash -c 'look; true'; bash -c 'look; true' <list"],
-    ["a pipe that a read loop also consumes, which is undetectable", "cat list | while read -r k; do look; done"],
+    ["a pipe that a shell loop also reads, a known blind spot", "cat list | while read -r k; do look; done"],
     ["/dev/null or a closed descriptor", "look </dev/null; look <&-"],
-  ])("treats stdin as unshared with %s", (_, script) => {
+  ])("treats stdin as not shared if it is %s", (_, script) => {
     expect(new Set(shell(script).split("\n"))).toEqual(new Set(["own"]));
   });
 
@@ -59,13 +59,13 @@ describe.skipIf(process.platform !== "linux")("detection of shared standard inpu
   });
 });
 
-describe("command-line arguments", () => {
+describe("kv's command-line arguments", () => {
   test.skipIf(process.platform !== "linux")("keep every byte, even if they are not valid UTF-8", () => {
     const words = "$'caf\\xe9' $'caf\\xe8' café '' $'\\xef\\xbf\\xbd' $'\\xed\\xa0\\x80' $'a\\xf0\\x9f\\x98\\x80\\xff'";
     expect(shell(`look ${words} </dev/null`)).toBe("own 636166e9 636166e8 636166c3a9  efbfbd eda080 61f09f9880ff");
   });
 
-  test("are rejected with a hint to use --base64 if the system has lost their original bytes", () => {
+  test("are rejected with a hint to use --base64 if they are not UTF-8 and the OS does not expose their raw bytes", () => {
     const [text = "", plain] = exactArguments(["caf\ufffd", "café"], () => {
       throw new Error("no /proc");
     });

@@ -8,10 +8,14 @@ import { folderPerTest } from "../../../unit/cli/streams.ts";
 const folder = folderPerTest();
 
 test.each([
-  ["ready replica=0 clients=a:1\\nretired replica=0: no longer a member\\n", true],
-  ["ready replica=0 clients=a:1\\n", false],
-  ["", false],
-])("a replica that prints %j counts as retired: %s", async (output, retired) => {
+  [
+    "removed from the cluster if it printed a retired line",
+    "ready replica=0 clients=a:1\\nretired replica=0: no longer a member\\n",
+    true,
+  ],
+  ["still a member if it printed only its ready line", "ready replica=0 clients=a:1\\n", false],
+  ["still a member if it printed nothing", "", false],
+])("the launcher of local replicas treats an exited kv-server as %s", async (_, output, retired) => {
   writeFileSync(folder.in("server.mjs"), `process.stdout.write("${output}");`);
   const replica = startReplica({ config: "", log: folder.in("log"), program: pathToFileURL(folder.in("server.mjs")) });
   expect(await replica.exited).toEqual({ code: 0, signal: null });

@@ -9,7 +9,7 @@ import { folderPerTest } from "../../../unit/cli/streams.ts";
 
 const folder = folderPerTest();
 
-test("a scratch folder is removed when its task finishes or fails", async () => {
+test("a temporary folder of kv is removed when its task finishes or fails", async () => {
   const during = await inScratchFolder(folder.path, async (path) => [path, existsSync(path)] as const);
   expect(during).toEqual([expect.stringContaining(folder.in(".quorate-tmp-")), true]);
   const failed = inScratchFolder(folder.path, () => Promise.reject(new Error("failed")));
@@ -18,7 +18,7 @@ test("a scratch folder is removed when its task finishes or fails", async () => 
   expect(process.listenerCount("SIGINT")).toBe(0);
 });
 
-test("a scratch folder is removed on exit, SIGTERM and SIGINT, and by the next run after SIGKILL", async () => {
+test("a temporary folder of kv is removed on exit, SIGTERM and SIGINT, and by the next run after SIGKILL", async () => {
   const module = new URL("../../../../cli/local/scratch-folder.ts", import.meta.url).href;
   const script = `
     import { writeFileSync } from "node:fs";
@@ -53,7 +53,7 @@ test("a scratch folder is removed on exit, SIGTERM and SIGINT, and by the next r
   expect(readdirSync(folder.path)).toEqual([]);
 });
 
-test("scratch folder cleanup keeps folders of running processes, and those of other machines until they are old", async () => {
+test("kv's cleanup of temporary folders keeps those of running processes, and recent ones of other machines", async () => {
   const [recent, old, unrelated] = [
     ".quorate-tmp-00000000-1-aaaaaa",
     ".quorate-tmp-00000000-1-bbbbbb",

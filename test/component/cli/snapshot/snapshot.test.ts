@@ -128,7 +128,7 @@ describe("kv snapshot verify", () => {
     expect(readdirSync(folder.path)).toEqual(["s.qsnap"]);
   });
 
-  test("accepts a snapshot without a log if f+1 members signed the checkpoint's root", async () => {
+  test("accepts a snapshot without a log if f+1 members signed the checkpoint's state hash", async () => {
     await write((parts) => {
       parts.log = [];
       parts.roots = [truth.rootBy(0, A), truth.rootBy(3, A)];
@@ -136,7 +136,7 @@ describe("kv snapshot verify", () => {
     expect(JSON.parse((await kv(["snapshot", "verify", path, "-o", "json"])).out)).toMatchObject({ instance: A });
   });
 
-  test("accepts a snapshot and names the faulty member if one signed a different root", async () => {
+  test("accepts a snapshot and names the faulty member if one signed a different state hash", async () => {
     await write((parts) => parts.roots.push(truth.rootBy(3, 8, digestOf("a lie"))));
     const { code, out } = await verify();
     expect(code).toBe(0);
@@ -154,19 +154,23 @@ describe("kv snapshot verify", () => {
   });
 
   test.each<[string, (parts: Contents) => void, RegExp]>([
-    ["too few signed roots", (parts) => parts.roots.splice(1), /signed by 1 of the 2 members required/],
     [
-      "two roots signed by the same member",
+      "state hashes signed by fewer than f+1 members",
+      (parts) => parts.roots.splice(1),
+      /signed by 1 of the 2 members required/,
+    ],
+    [
+      "f+1 state hashes that are all signed by the same member",
       (parts) => parts.roots.splice(1, 2, truth.rootBy(0, END)),
       /signed by 1 of the 2/,
     ],
     [
-      "a wrong root in place of a required one",
+      "a wrong state hash among the f+1 signed ones that it needs",
       (parts) => parts.roots.splice(1, 2, truth.rootBy(1, END, digestOf("a lie"))),
       /signed by 1 of the 2 .*; replica 1 signed a different state at instance 9/,
     ],
     [
-      "a required root beyond the end of its log",
+      "one of its f+1 signed state hashes lying beyond the end of its log",
       (parts) => parts.roots.splice(1, 2, truth.rootBy(1, END + 1)),
       /signed by 1 of the 2/,
     ],
@@ -176,7 +180,7 @@ describe("kv snapshot verify", () => {
       /the signature of replica 3 on its state root at instance 6 is invalid/,
     ],
     [
-      "a root signed by a non-member",
+      "a state hash signed by a non-member",
       (parts) => parts.roots.push({ ...truth.rootBy(1, 5), replica: 9 }),
       /replica 9, which is not a member/,
     ],
@@ -185,7 +189,11 @@ describe("kv snapshot verify", () => {
       (parts) => parts.chunks.splice(0, 1, parts.chunks[1] as Uint8Array),
       /chunk 1 of \d+ does not match its manifest/,
     ],
-    ["an invalid view link", (parts) => parts.links.push(utf8("a link")), /view links do not form a chain/],
+    [
+      "an invalid proof of a membership change",
+      (parts) => parts.links.push(utf8("a link")),
+      /view links do not form a chain/,
+    ],
     ["a missing chunk", (parts) => parts.chunks.pop(), /it contains \d+ of \d+ chunks/],
     [
       "the manifest of another checkpoint",
@@ -195,7 +203,7 @@ describe("kv snapshot verify", () => {
       /manifest does not match its header/,
     ],
     [
-      "a wrong history digest in its header",
+      "a wrong hash of the preceding log in its header",
       (parts) => {
         parts.header = encode(imageHeaderSchema, { ...truth.checkpoint(A).header, digest: digestOf("a lie") });
       },
@@ -208,14 +216,14 @@ describe("kv snapshot verify", () => {
       /its log does not continue at instance 10/,
     ],
     [
-      "a log without a certificate",
+      "a log that lacks a quorum certificate",
       (parts) => {
         parts.log = [{ ...truth.history(A + 1, END), proof: null }];
       },
       /log from instance 5 on is not certified/,
     ],
     [
-      "a certificate that repeats one vote",
+      "a quorum certificate that repeats one vote",
       ({ log }) => {
         const proof = log[0]?.proof;
         if (proof)
@@ -227,7 +235,7 @@ describe("kv snapshot verify", () => {
       /log from instance 5 on is not certified/,
     ],
     [
-      "a batch that its certificate does not cover",
+      "a batch that its quorum certificate does not cover",
       (parts) => {
         parts.log = [truth.history(A + 1, LAST)];
       },
@@ -274,7 +282,7 @@ describe("kv snapshot verify", () => {
     expect((await verify()).err).toContain("it has extra data after its end");
   });
 
-  test("reports a path that does not exist or is a directory", async () => {
+  test("fails with an explanation for a path that does not exist or is a directory", async () => {
     expect(await verify()).toMatchObject({ code: 2, err: expect.stringMatching(/does not exist; specify a file/) });
     path = folder.path;
     const err = `kv: snapshot ${path} is a directory; specify a file that kv snapshot save wrote [SNAPSHOT_INVALID]\n`;
@@ -356,7 +364,7 @@ describe("founding a cluster from a snapshot", () => {
     expect(existsSync(folder.in("new"))).toBe(false);
   });
 
-  test("a replica imports the keys at a higher revision, drops the client table, and checks the file's hash", async () => {
+  test("a replica imports the keys at a higher revision, drops the old client sessions, and checks the file's hash", async () => {
     await write();
     await kv(["init", "--dir", folder.in("new"), "--from-snapshot", path]);
     const founded = clusterOf(nodeCrypto, parseClusterFile(readFileSync(folder.in("new/cluster.json"), "utf8"), ""));
@@ -383,7 +391,7 @@ describe("founding a cluster from a snapshot", () => {
   });
 });
 
-describe("a founding replica with a damaged copy of the snapshot", () => {
+describe("a replica of a cluster founded from a snapshot, whose copy of it is damaged", () => {
   const logged: string[] = [];
   const note = (_detail: object, message: string) => void logged.push(message);
   const logger = { info: note, warn: note };
@@ -413,13 +421,13 @@ describe("a founding replica with a damaged copy of the snapshot", () => {
     await expect(found({})).rejects.toMatchObject({ code: "SNAPSHOT_INVALID", message });
   });
 
-  test.each([{ last: 7 }, { lost: true }])(
-    "fetches its state from the others if it has run before: %o",
-    async (journal) => {
-      expect(await found(journal)).toBe("gone");
-      expect(logged.at(-1)).toContain("fetching the state from the other replicas");
-    },
-  );
+  test.each([
+    ["its journal has entries", { last: 7 }],
+    ["it has run before and lost its journal", { lost: true }],
+  ])("fetches its state from the other replicas if %s", async (_, journal) => {
+    expect(await found(journal)).toBe("gone");
+    expect(logged.at(-1)).toContain("fetching the state from the other replicas");
+  });
 });
 
 describe("kv snapshot save", () => {
@@ -509,7 +517,7 @@ describe("kv snapshot save", () => {
     return { summary, troubles, phases: [...phases], out: io.outBytes() };
   }
 
-  test("saves the donor's checkpoint and the log up to the first root signed by another member", async () => {
+  test("saves one replica's checkpoint and its log up to the first state hash that another member signed", async () => {
     const { summary, troubles, phases } = await save();
     expect(summary).toMatchObject({ checkpoint: A, instance: 7, contradictedBy: [] });
     expect(summary.signedBy.map(({ replica }) => replica)).toEqual([0, 1]);
@@ -519,7 +527,7 @@ describe("kv snapshot save", () => {
     expect(readdirSync(folder.path).sort()).toEqual(["client.key", "s.qsnap"]);
   });
 
-  test("has the cluster order a batch first if it has executed nothing yet", async () => {
+  test("first makes a brand-new cluster order a batch, so that there is a checkpoint to save", async () => {
     const later = sources;
     sources = later.map((source) => ({
       ...source,
@@ -534,7 +542,7 @@ describe("kv snapshot save", () => {
     expect((await save({ orderBatch, waitMs: 20_000 })).summary).toMatchObject({ checkpoint: A });
   });
 
-  test("writes to stdout for -, into a named pipe, and through a symlink without replacing either", async () => {
+  test("writes to stdout (-), or into a named pipe or through a symlink without replacing them", async () => {
     const { out } = await save({ to: "-" });
     await save();
     expect(out.equals(readFileSync(path))).toBe(true);
@@ -553,7 +561,7 @@ describe("kv snapshot save", () => {
     expect(readdirSync(folder.path).sort()).toEqual(["client.key", "latest", "older", "pipe", "s.qsnap"]);
   });
 
-  test("retries once and reports the member that signed a wrong root", async () => {
+  test("retries and succeeds if a member signed a wrong state hash, and names that member", async () => {
     sources[1] = truth.source(1, { checkpoint: 0, roots: [truth.rootBy(1, 6, digestOf("a lie"))] });
     const { summary, troubles } = await save();
     expect(summary).toMatchObject({ instance: END, contradictedBy: [{ replica: 1, instance: 6 }] });
@@ -562,7 +570,7 @@ describe("kv snapshot save", () => {
     ]);
   });
 
-  test("saves from another donor if one serves corrupt chunks", async () => {
+  test("downloads from another replica if one serves corrupt chunks", async () => {
     sources[0] = {
       ...(sources[0] as SnapshotSource),
       chunk: async (at, index) => ({ type: "CHUNK", view: 0, regency: 0, ...at, index, chunk: utf8("wrong") }),
@@ -576,7 +584,7 @@ describe("kv snapshot save", () => {
     expect(summary.checkpoint).toBe(A - 1);
   });
 
-  test("asks for fresh roots if the offered ones do not suffice", async () => {
+  test("asks the replicas to sign a new state hash if those on offer do not prove a checkpoint", async () => {
     const asked: number[] = [];
     const plain = sources;
     sources = plain.map((source, replica) => ({
@@ -595,12 +603,12 @@ describe("kv snapshot save", () => {
     expect(new Set(asked)).toEqual(new Set([0, LAST]));
   });
 
-  test("requires a snapshot that covers all decided instances, unless a stale one is allowed", async () => {
+  test("fails if no provable snapshot includes the latest decided batch, unless a stale one is allowed", async () => {
     await expect(save({ fresh: true })).rejects.toMatchObject({ code: "QUORUM_UNAVAILABLE" });
     expect((await save()).summary.instance).toBeLessThan(LAST);
   });
 
-  test("fails with the reason and leaves no file if no checkpoint can be proven", async () => {
+  test("fails with the reason and leaves no file if no checkpoint is signed by f+1 members", async () => {
     sources = sources.map((_, replica) => truth.source(replica, { checkpoint: 0, roots: [] }));
     await expect(save()).rejects.toMatchObject({
       code: "QUORUM_UNAVAILABLE",
@@ -609,7 +617,7 @@ describe("kv snapshot save", () => {
     expect(readdirSync(folder.path)).toEqual(["client.key"]);
   });
 
-  test("reports that the cluster runs another service only if f+1 donors show it", async () => {
+  test("reports that the cluster's service is not the key-value store only if f+1 replicas' states show it", async () => {
     const counter = new FakeHistory();
     counter.becomeForeign(A);
     sources = [0, 1, 2, 3].map((replica) =>
@@ -672,7 +680,7 @@ describe("kv snapshot save", () => {
     expect(err).toContain("replica 0: rejected this client");
   });
 
-  test("checks the permissions of the key file, not those of its folder", async () => {
+  test("refuses a group-readable client key file, but accepts a world-readable folder around it", async () => {
     clients = [];
     chmodSync(folder.path, 0o755);
     expect(await run("1m")).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_PERMITTED]") });

@@ -35,15 +35,18 @@ test.each([
   ["proceeds with --yes in a script", "--yes", undefined, 1],
   ["prompts on a terminal despite --yes", "--yes", "no", 0],
   ["proceeds once confirmed on a terminal", "--yes", "yes", 1],
-  ["prompts with --force alone", "--force", "no", 0],
+  ["still prompts with --force alone", "--force", "no", 0],
   ["proceeds without a prompt with --yes --force", "--yes --force", "no", 1],
-])("a view change that would stop the cluster warns and %s", async (_, flags, answer, view) => {
-  const { code, err } = await kv(`view set-f 0 ${flags}`, answer);
-  expect(err).toMatch(WARNING);
-  expect([code, cluster.view.id]).toEqual([view === 1 ? 0 : 2, view]);
-});
+])(
+  "kv view set-f warns if the change would stall a cluster with a member down, and %s",
+  async (_, flags, answer, view) => {
+    const { code, err } = await kv(`view set-f 0 ${flags}`, answer);
+    expect(err).toMatch(WARNING);
+    expect([code, cluster.view.id]).toEqual([view === 1 ? 0 : 2, view]);
+  },
+);
 
-test("--dry-run warns that a view change would stop the cluster, also in JSON", async () => {
+test("kv view set-f --dry-run warns, also in JSON, if the change would stall a cluster with a member down", async () => {
   expect((await kv("view set-f 0 --dry-run")).out).toMatch(WARNING);
   expect(JSON.parse((await kv("view set-f 0 --dry-run -o json")).out).warnings).toMatchObject([
     { code: "STOPS_CLUSTER" },
@@ -59,7 +62,7 @@ test("kv sign warns if a member has stopped since --sign-only and the change wou
   expect(cluster.view.id).toBe(0);
 });
 
-test("changing the address of the member that is down needs no extra confirmation", async () => {
+test("kv view set-address for a member that is down does not warn that the change would stop the cluster", async () => {
   const { code, err } = await kv("view set-address 3 --client-port 7090 --yes", "no");
   expect([code, err]).toEqual([0, expect.not.stringContaining("would stop")]);
 });

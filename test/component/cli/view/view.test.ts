@@ -99,7 +99,7 @@ function duringWait(happen: () => void): void {
 const ids = () => cluster.view.members.map(({ id }) => id);
 
 describe("kv view show", () => {
-  test("shows the members, sizes and connections of the newest view, even with an outdated cluster file", async () => {
+  test("shows the members, n, f and connections of the newest view, even with an outdated cluster file", async () => {
     cluster.reconfigure((view) => cluster.world.replacing(view, 0, 4));
     const { code, out, err } = await kv("view", "show");
     expect({ code, err }).toEqual({ code: 0, err: "" });
@@ -124,7 +124,7 @@ test("kv status queries the current members even with an outdated cluster file, 
   expect(await members()).toEqual([1, 2, 3, 4]);
 });
 
-describe("kv view add, replace, remove, set-f", () => {
+describe("membership changes with kv view", () => {
   test("add invites the new replica, waits until it is ready and adds it to the view", async () => {
     const file = await prepared(4);
     const { code, out, err } = await kv("view", "add", file, "--yes");
@@ -146,7 +146,7 @@ describe("kv view add, replace, remove, set-f", () => {
     expect(ids()).toEqual([0, 1, 2, 3, 4]);
   });
 
-  test("grows a cluster from four to seven, changes f separately, and removes a member only if f allows it", async () => {
+  test("add grows a cluster to seven, set-f changes f, and remove is refused if fewer than 3f+1 would remain", async () => {
     for (const id of [4, 5, 6]) expect((await kv("view", "add", await prepared(id), "--yes")).code).toBe(0);
     const set = await kv("view", "set-f", "2", "--yes", "-o", "json");
     expect(JSON.parse(set.out)).toEqual({
@@ -187,7 +187,7 @@ describe("kv view add, replace, remove, set-f", () => {
     expect(ids()).toEqual([0, 1, 3, 4]);
   });
 
-  test("add shows the last response and changes nothing if the new replica is not ready in time", async () => {
+  test("add changes nothing and shows the new replica's status if it is not ready in time", async () => {
     const fetching = await kvInVirtualTime(
       "view",
       "add",
@@ -242,7 +242,7 @@ describe("kv view add, replace, remove, set-f", () => {
     expect(JSON.parse(out)).toMatchObject({ applied: true, before: { view: 1, f: 0 }, after: { view: 2, n: 5 } });
   });
 
-  test("add ignores a READY from another replica, for another view, or signed with other keys", async () => {
+  test("add ignores a new replica's READY message that names another replica or view, or has a wrong signature", async () => {
     const file = await prepared(4);
     const { member } = parseJoinFile(readFileSync(file, "utf8"), "");
     const { view, world } = cluster;
@@ -263,7 +263,7 @@ describe("kv view add, replace, remove, set-f", () => {
 });
 
 describe("kv view set-administrators", () => {
-  test("accepts keys as files or hex, shows the effects, and revokes the old key", async () => {
+  test("accepts the new keys as files or hex, shows who gains and loses rights, and revokes the old key", async () => {
     const made = await kv("admin-key", folder.in("a.key"), "-o", "json");
     const a = JSON.parse(made.out) as { signKey: string };
     writeFileSync(folder.in("a.pub"), made.out);
@@ -283,11 +283,15 @@ describe("kv view set-administrators", () => {
   });
 
   test.each([
-    [["a".repeat(64), "a".repeat(64)], /the same key is given twice/],
-    [["0".repeat(64)], /this key is not safe/],
-    [["client.key"], /client\.key does not contain an administrator's key/],
-    [["no-such.pub"], /cannot be read/],
-  ])("rejects the invalid key list %j", async (names, reason) => {
+    ["a list with the same key twice", ["a".repeat(64), "a".repeat(64)], /the same key is given twice/],
+    ["a weak, all-zero key", ["0".repeat(64)], /this key is not safe/],
+    [
+      "a client's key file in place of an administrator's",
+      ["client.key"],
+      /client\.key does not contain an administrator's key/,
+    ],
+    ["a key file that does not exist", ["no-such.pub"], /cannot be read/],
+  ])("rejects %s", async (_, names, reason) => {
     const files = names.map((name) => (name.includes(".") ? folder.in(name) : name));
     expect(await kv("view", "set-administrators", ...files, "--yes")).toMatchObject({
       code: 2,
@@ -308,7 +312,7 @@ describe("kv view set-administrators", () => {
 describe("kv view set-addresses", () => {
   const list = (...args: string[]) => kv("view", "set-addresses", ...args, "-o", "json");
 
-  test("signs an address list without a quorum, which overrides addresses without a view change", async () => {
+  test("works with all replicas down, by signing a local list that overrides the addresses in the view", async () => {
     for (const replica of cluster.replicas) replica.down = true;
     const { code, out, err } = await kv("view", "set-addresses", "0=10.1.0.1", "3=10.1.0.4,8000,8001,8002");
     expect({ code, err }).toEqual({ code: 0, err: "" });
@@ -324,7 +328,7 @@ describe("kv view set-addresses", () => {
     expect((await knownView(choice)).digest).toBe(cluster.view.digest);
   });
 
-  test("replaces the previous list but keeps the addresses that are not given again", async () => {
+  test("keeps the addresses from its earlier run that are not given again", async () => {
     const first = JSON.parse((await list("0=10.1.0.1", "1=10.1.0.2")).out);
     const second = JSON.parse((await list("1=10.2.0.2")).out);
     expect(second.number).toBeGreaterThan(first.number);
@@ -334,17 +338,17 @@ describe("kv view set-addresses", () => {
   });
 
   test.each([
-    [["0"], /"0" is not an address/],
-    [["9=10.1.0.1"], /replica 9 is not a member; the members are 0, 1, 2, 3/],
-    [["0=10.1.0.1", "0=10.1.0.2"], /replica 0 is given twice/],
-    [["0=127.0.0.1,7010,7011,7012"], /port that another replica uses/],
-    [["0=10.1.0.1,1,2,70000"], /ports up to 65535/],
-  ])("rejects %j with a usage error and writes nothing", async (places, reason) => {
+    ["a replica id without an address", ["0"], /"0" is not an address/],
+    ["a replica id that is not a member", ["9=10.1.0.1"], /replica 9 is not a member; the members are 0, 1, 2, 3/],
+    ["two addresses for the same replica", ["0=10.1.0.1", "0=10.1.0.2"], /replica 0 is given twice/],
+    ["ports that another replica uses", ["0=127.0.0.1,7010,7011,7012"], /port that another replica uses/],
+    ["a port above 65535", ["0=10.1.0.1,1,2,70000"], /ports up to 65535/],
+  ])("rejects %s with a usage error and writes nothing", async (_, places, reason) => {
     expect(await list(...places)).toMatchObject({ code: 2, err: expect.stringMatching(reason) });
     expect(existsSync(`${path}.addresses`)).toBe(false);
   });
 
-  test("reports in one line that the list cannot be written", async () => {
+  test("fails with a one-line error if the address file cannot be written", async () => {
     mkdirSync(`${path}.addresses`);
     expect(await list("0=10.1.0.1")).toMatchObject({ code: 2, err: expect.stringMatching(/^kv: cannot write .*\n$/) });
   });
@@ -357,7 +361,7 @@ describe("kv view set-addresses", () => {
   });
 });
 
-describe("kv view set-address and rotate-key", () => {
+describe("kv view", () => {
   test("set-address changes only the given parts of an address, and rejects a host with a port", async () => {
     const { code } = await kv("view", "set-address", "2", "--host", "localhost", "--admin-port", "9999", "--yes");
     expect(code).toBe(0);
@@ -392,7 +396,7 @@ describe("kv view set-address and rotate-key", () => {
     ]);
   });
 
-  test("rotate-key installs the keys from kv init --rotate-key once the replica signs a READY with them", async () => {
+  test("rotate-key installs the keys from kv init --rotate-key once the replica has proven that it holds them", async () => {
     const home = folder.in("replica-1");
     mkdirSync(home, { mode: 0o700 });
     writeFileSync(
@@ -423,8 +427,8 @@ describe("kv view set-address and rotate-key", () => {
   });
 });
 
-describe("kv view checks and failures", () => {
-  test("--dry-run shows the effect of a change without applying it", async () => {
+describe("a membership change with kv view", () => {
+  test("is shown but not applied with --dry-run", async () => {
     const { code, out, err } = await kv("view", "remove", "1", "--dry-run", "-o", "json");
     expect({ code, out }).toEqual({ code: 4, out: "" });
     expect(err).toMatch(/SIZES/);
@@ -447,7 +451,7 @@ describe("kv view checks and failures", () => {
     expect(cluster.view.f).toBe(0);
   });
 
-  test("rejects a key that is missing or is not an administrator's", async () => {
+  test("is refused if the signing key is missing or is not an administrator's", async () => {
     writeFileSync(folder.in("other.key"), keyFileText("admin", newIdentity(crypto)), { mode: 0o600 });
     const stranger = await kv("view", "set-f", "0", "--yes", "--admin-key", folder.in("other.key"));
     expect([stranger.code, stranger.out]).toEqual([4, ""]);
@@ -459,7 +463,7 @@ describe("kv view checks and failures", () => {
     expect(cluster.view.id).toBe(0);
   });
 
-  test("checks the permissions of the administrator's key file, not those of its folder", async () => {
+  test("refuses a world-readable administrator's key file, but accepts a world-readable folder around it", async () => {
     chmodSync(folder.path, 0o755);
     expect(await kv("view", "set-f", "0", "--dry-run")).toMatchObject({ code: 0 });
     chmodSync(folder.in("admin.key"), 0o644);
@@ -467,7 +471,7 @@ describe("kv view checks and failures", () => {
     expect(loose).toMatchObject({ code: 2, out: "", err: expect.stringContaining("[KEY_FILE_PERMISSIONS]") });
   });
 
-  test("rejects a join or rotation file that is missing, invalid or from another cluster", async () => {
+  test("rejects a join or key rotation file that is missing, invalid or from another cluster", async () => {
     const file = await prepared(4);
     const other = new FakeCluster({ clock: systemClock() });
     writeFileSync(path, clusterFileText(other.file));
@@ -485,7 +489,7 @@ describe("kv view checks and failures", () => {
     expect(err).toMatch(/^kv: 2 of the 3 required replicas are connected[^\n]*\n$/);
   });
 
-  test("reports success from the new view if the replies to the change are lost", async () => {
+  test("reports success if the replies are lost but the new view shows that it was applied", async () => {
     let lost = 0;
     for (const replica of cluster.replicas) {
       replica.behaviour = (honest, request) => {
@@ -499,7 +503,7 @@ describe("kv view checks and failures", () => {
     expect(lost).toBeGreaterThan(0);
   });
 
-  test("fails with EXPIRED if the change is ordered after --valid-for has passed", async () => {
+  test("fails with EXPIRED if it is ordered after --valid-for has passed", async () => {
     cluster.aheadMs = 60_000;
     const { code, err } = await kv("view", "set-f", "0", "--yes", "--valid-for", "30s");
     expect(code).toBe(4);
@@ -507,8 +511,8 @@ describe("kv view checks and failures", () => {
   });
 });
 
-describe("kv init --join", () => {
-  test("writes the files of a joining replica, with their modes and the next id", async () => {
+describe("kv init for an existing cluster (--join, --rotate-key)", () => {
+  test("writes a joining replica's files with the right permissions, and gives it the next unused id", async () => {
     cluster.reconfigure((view) => cluster.world.adding(view, 4));
     expect((await kv("view", "show")).code).toBe(0);
     const dir = folder.in("next");
@@ -538,22 +542,54 @@ describe("kv init --join", () => {
   });
 
   test.each([
-    [["--join", "--rotate-key", "x"], /cannot be used together/],
-    [["--id", "4"], /--id can be used only with --join/],
-    [["--join", "--host", "a b"], /not a host name/],
-    [["--join", "--id", "70000"], /integer from 0 to 65535/],
-    [["--join", "--id", "3"], /--id 3: ids below 4 were used before and cannot be used again; omit --id/],
-    [["--join"], /replica 0 listens on 127\.0\.0\.1, ports 7000, 7001, 7002; choose other ports .* --replaces 0 /],
-    [["--join", "--base-port", "7031"], /replica 3 listens/],
-    [["--join", "--base-port", "7031", "--replaces", "2"], /replica 3 listens/],
-    [["--join", "--replaces", "4"], /--replaces 4: this replica is not a member; the members are 0, 1, 2, 3/],
-    [["--replaces", "2"], /--replaces can be used only with --join/],
-    [["--join", "--replicas", "4"], /--replicas is for a new cluster, but --join is for an existing one/],
-    [["--join", "--from-snapshot", "x"], /--from-snapshot is for a new cluster/],
-    [["--join", "--fault-model", "plain"], /--fault-model is for a new cluster/],
-    [["--rotate-key", "node.yaml", "--signed-requests"], /--signed-requests is for a new cluster, but --rotate-key/],
-    [["--rotate-key", "no-such/node.yaml"], /node\.yaml/],
-  ])("rejects the flags %j and creates no files", async (flags, reason) => {
+    ["--join together with --rotate-key", ["--join", "--rotate-key", "x"], /cannot be used together/],
+    ["--id without --join", ["--id", "4"], /--id can be used only with --join/],
+    ["a host name with a space", ["--join", "--host", "a b"], /not a host name/],
+    ["an id above 65535", ["--join", "--id", "70000"], /integer from 0 to 65535/],
+    [
+      "an id that was used before",
+      ["--join", "--id", "3"],
+      /--id 3: ids below 4 were used before and cannot be used again; omit --id/,
+    ],
+    [
+      "the default ports if a member uses them",
+      ["--join"],
+      /replica 0 listens on 127\.0\.0\.1, ports 7000, 7001, 7002; choose other ports .* --replaces 0 /,
+    ],
+    ["ports that overlap a member's", ["--join", "--base-port", "7031"], /replica 3 listens/],
+    [
+      "the ports of a member other than the one in --replaces",
+      ["--join", "--base-port", "7031", "--replaces", "2"],
+      /replica 3 listens/,
+    ],
+    [
+      "--replaces with an id that is not a member",
+      ["--join", "--replaces", "4"],
+      /--replaces 4: this replica is not a member; the members are 0, 1, 2, 3/,
+    ],
+    ["--replaces without --join", ["--replaces", "2"], /--replaces can be used only with --join/],
+    [
+      "--join with --replicas, which is for a new cluster,",
+      ["--join", "--replicas", "4"],
+      /--replicas is for a new cluster, but --join is for an existing one/,
+    ],
+    [
+      "--join with --from-snapshot, which is for a new cluster,",
+      ["--join", "--from-snapshot", "x"],
+      /--from-snapshot is for a new cluster/,
+    ],
+    [
+      "--join with --fault-model, which is for a new cluster,",
+      ["--join", "--fault-model", "plain"],
+      /--fault-model is for a new cluster/,
+    ],
+    [
+      "--rotate-key with --signed-requests, which is for a new cluster,",
+      ["--rotate-key", "node.yaml", "--signed-requests"],
+      /--signed-requests is for a new cluster, but --rotate-key/,
+    ],
+    ["--rotate-key with a missing node.yaml", ["--rotate-key", "no-such/node.yaml"], /node\.yaml/],
+  ])("rejects %s and creates no files", async (_, flags, reason) => {
     const before = readdirSync(folder.path);
     const { code, out, err } = await kv("init", "--dir", folder.in("c"), ...flags);
     expect({ code, out }).toEqual({ code: 2, out: "" });
@@ -561,7 +597,7 @@ describe("kv init --join", () => {
     expect(readdirSync(folder.path)).toEqual(before);
   });
 
-  test("refuses ids and addresses of the newest known view, except the address of a replaced member", async () => {
+  test("refuses a used id or a current member's address, except the address of the member that it replaces", async () => {
     const join = (name: string, ...flags: string[]) => kv("init", "--join", "--dir", folder.in(name), ...flags);
     cluster.reconfigure((view) => cluster.world.adding(view, 4));
     cluster.reconfigure(() => ({ type: "remove", id: 0 }));

@@ -45,7 +45,7 @@ describe("kv audit log", () => {
     return history;
   };
 
-  it("shows a joint write's changes after its statement, and the clients that a party adds or revokes", async () => {
+  it("lists the changes of a jointly approved write after its approval, and clients that a party adds or revokes", async () => {
     const { log, id } = await archived((empty) => {
       const { id: cluster, view } = empty.keys.cluster;
       let history = named(atLevel6(empty).administer("upgrade", encodeUpgrade(7)), "alice");
@@ -120,7 +120,7 @@ describe("kv audit log", () => {
     expect((await log("--key", "b", "--keys-only"))[0]).toHaveLength(5);
   });
 
-  it("shows an administrator statement once, in log order, and omits one with a forged signature", async () => {
+  it("lists a resent administrator command once, in log order, and omits one with a forged signature", async () => {
     const grant = encodeGrant({
       keys: new Uint8Array([...bob.signKey, ...bob.boxKey]),
       expiresMs: 0,
@@ -165,7 +165,7 @@ describe("kv audit log", () => {
     expect((await log()).slice(7).map((line) => line[4])).toEqual(["stored"]);
   });
 
-  it("attributes a refused statement to its sender", async () => {
+  it("attributes a refused administrator command to the client that sent it, not to its signer", async () => {
     const { audited, log } = await archived((empty) =>
       empty.decide([empty.request("administer", empty.statement("revoke", utf8("no id")), BOB)]),
     );
@@ -179,12 +179,12 @@ describe("kv audit log", () => {
   });
 
   it.each([
-    ["--since", "yesterday"],
-    ["--since", "2030-02-30"],
-    ["--until", "2030-01-01T12:00"],
-    ["--writer", "Alice Smith"],
-    ["--from-revision", "-1"],
-  ])("rejects %s %s as a usage error", async (option, value) => {
+    ["a time given in words", "--since", "yesterday"],
+    ["a date that does not exist", "--since", "2030-02-30"],
+    ["a time without a time zone", "--until", "2030-01-01T12:00"],
+    ["a malformed writer name", "--writer", "Alice Smith"],
+    ["a negative revision", "--from-revision", "-1"],
+  ])('rejects %s (%s "%s") as a usage error', async (_, option, value) => {
     expect(await kv(["audit", "log", "archive", option, value])).toMatchObject({
       code: 2,
       err: expect.stringContaining(option),

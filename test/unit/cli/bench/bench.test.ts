@@ -19,7 +19,7 @@ import { inVirtualTime } from "../virtual-time.ts";
 const turn = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 1));
 const run: typeof runPhase = (phase) => inVirtualTime(() => runPhase(phase));
 
-describe("the closed-loop benchmark driver", () => {
+describe("the load generator of kv bench", () => {
   test("keeps one operation in flight per client, and ends with none in flight", async () => {
     const inFlight = [0, 0, 0];
     let most = 0;
@@ -38,7 +38,7 @@ describe("the closed-loop benchmark driver", () => {
     expect(result.elapsedMs).toBeGreaterThan(0);
   });
 
-  test("with a fixed rate, waits for arrivals and ends on time even if the next arrival is far off", async () => {
+  test("at a fixed rate, starts operations only when they are due, and ends on time even if the next is far off", async () => {
     let begun = 0;
     const operations = Array.from({ length: 1_000 }, () => async () => void begun++);
     await run({ operations, rate: 0.001, warmupMs: 0, measureMs: 20, histogram: latencyHistogram() });
@@ -96,7 +96,7 @@ describe("the closed-loop benchmark driver", () => {
   });
 });
 
-describe("the benchmark report", () => {
+describe("the report of kv bench", () => {
   test("computes the median of odd-length, even-length and empty lists", () => {
     expect([median([3, 1, 2]), median([4, 1, 3, 2]), median([7]), median([])]).toEqual([2, 2.5, 7, 0]);
     fc.assert(
@@ -108,7 +108,7 @@ describe("the benchmark report", () => {
     );
   });
 
-  test("gives throughput, latency and CPU per operation, and the median of the per-round ratios to the limit", () => {
+  test("gives throughput, latency, CPU per operation, and the median ratio to the echo-server baseline", () => {
     const rounds = [
       { opsPerSecond: 100, limitOpsPerSecond: 1_000 },
       { opsPerSecond: 300, limitOpsPerSecond: 1_000 },
@@ -143,7 +143,7 @@ describe("the benchmark report", () => {
     expect(unknown).toMatchObject({ replicas: null, byReplica: { "0": 10, "1": null } });
   });
 
-  test("handles a run with no measured limit and no operations", () => {
+  test("shows no baseline and zero latency for a run without a baseline or any successful operation", () => {
     const round = { opsPerSecond: 12.34, limitOpsPerSecond: null };
     expect(ratioOf(round)).toBeNull();
     expect(roundJson(1, round)).toBe('{"round":1,"opsPerSecond":12.3,"limit":null}\n');
@@ -162,7 +162,7 @@ describe("the benchmark report", () => {
   });
 });
 
-describe("the benchmark workload", () => {
+describe("the workload of kv bench", () => {
   test("sends a noop with the configured request and reply sizes", async () => {
     const workload = { type: "noop", requestBytes: 17, replyBytes: 4_096 } as const;
     const command = sampleCommand(workload);
@@ -241,7 +241,7 @@ describe("replies of the benchmark's echo server", () => {
     }
   });
 
-  test("carry a large result in full only from the designated replier, and otherwise its digest", () => {
+  test("carry a large result in full only from the replica that the client chose, and otherwise its hash", () => {
     const reply = echoReplies(2, 4_096);
     const bodyFor = (replier: number): unknown => decodeGatewayFrame(reply(envelope(replier), request(1, 1)));
     expect(bodyFor(2)).toMatchObject({ body: "full" });

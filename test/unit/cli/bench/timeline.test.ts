@@ -99,7 +99,7 @@ describe("the benchmark timeline", () => {
     );
   });
 
-  test("records the same numbers of operations and errors as the benchmark phase", async () => {
+  test("records the same numbers of operations and errors as the load generator", async () => {
     let calls = 0;
     const operation = async (): Promise<void> => {
       await new Promise((resolve) => setImmediate(resolve));
@@ -145,7 +145,7 @@ describe("benchmark timeline output", () => {
     });
   });
 
-  test("reports the longest gap across all rounds, and sums errors by code", () => {
+  test("reports the longest time without a response across all rounds, and sums errors by code", () => {
     const timelines = [1, 2].map((round) => {
       const { timeline, at } = timelineAt(100);
       at(0).begin();
@@ -165,7 +165,7 @@ describe("benchmark timeline output", () => {
   });
 });
 
-describe("cluster events during a benchmark", () => {
+describe("kv bench's monitor of cluster events", () => {
   const answer = (replica: number, regency: number): StatusAnswer => ({
     replica,
     host: "127.0.0.1",

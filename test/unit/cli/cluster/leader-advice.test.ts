@@ -27,17 +27,20 @@ function clusterOf(
   return { ...sizes, rotation: 0, reachable: ids.length, replicas };
 }
 
-test("the put latency estimate counts each mode's message delays, one fewer for a client at the leader", () => {
+test("kv status estimates put latency from 5 message delays (crash mode: 3), one fewer for a client at the leader", () => {
   expect(estimateMs(FOUR, IDS, () => 60, 0)).toBe((120 + 150 + 150) / 3);
   expect(estimateMs(THREE, [0, 1, 2], () => 60, 0)).toBe((60 + 90) / 2);
 });
 
-test.each([FOUR, THREE])("advises moving leadership from a distant member to a nearby one, in $mode mode", (sizes) => {
-  expect(leaderAdvice(clusterOf(sizes, FAR))).toMatchObject({ leader: 0, quickest: 1, moveTo: 1 });
-  expect(leaderAdvice(clusterOf(sizes, FAR, () => ({ leader: 2 })))).toMatchObject({ leader: 2, moveTo: null });
-});
+test.each([FOUR, THREE])(
+  "kv status advises moving leadership from a distant member to a nearby one, in $mode mode",
+  (sizes) => {
+    expect(leaderAdvice(clusterOf(sizes, FAR))).toMatchObject({ leader: 0, quickest: 1, moveTo: 1 });
+    expect(leaderAdvice(clusterOf(sizes, FAR, () => ({ leader: 2 })))).toMatchObject({ leader: 2, moveTo: null });
+  },
+);
 
-test("kv status shows the estimated latencies and the leader move command, as text and JSON", () => {
+test("kv status shows the estimated put latency per leader and suggests kv leader move, as text and JSON", () => {
   const cluster = clusterOf(FOUR, FAR);
   expect(statusTable(cluster).trimEnd().split("\n").slice(-2)).toEqual([
     "quickest leader: replica 1 (network time per put: about 9.3 ms, 105 ms with the current leader, replica 0)",
@@ -50,7 +53,7 @@ test("kv status shows the estimated latencies and the leader move command, as te
   expect(JSON.parse(statusJson(cluster)).leaderAdvice).toEqual(leaderAdvice(cluster));
 });
 
-test("adds a trust warning to a leader move whose gain the fastest member could have faked", () => {
+test("kv status adds a warning to its advice to move the leader if the candidate could have faked its low latency", () => {
   const places = [0, 150, 90, 160];
   const cluster = clusterOf(FOUR, (from, to) => Math.abs((places[from] as number) - (places[to] as number)));
   expect(leaderAdvice(cluster)).toMatchObject({ leader: 0, moveTo: null });
@@ -60,7 +63,7 @@ test("adds a trust warning to a leader move whose gain the fastest member could 
   expect(statusTable(clusterOf(FOUR, (from, to) => FAR(from, to) / 25))).toMatch(/; a move would gain little\n$/);
 });
 
-test("advises no leader move for a small gain, during a leader change, or when leaders rotate", () => {
+test("kv status advises no leader move for a small gain, during a leader change, or when leaders rotate", () => {
   expect(leaderAdvice(clusterOf(FOUR, (from, to) => FAR(from, to) / 25))?.moveTo).toBeNull();
   expect(leaderAdvice(clusterOf(FOUR, (from, to) => 100 + FAR(from, to) / 10))?.moveTo).toBeNull();
   expect(leaderAdvice(clusterOf(FOUR, FAR, (id) => ({ leader: id % 2 })))).toMatchObject({
@@ -70,7 +73,7 @@ test("advises no leader move for a small gain, during a leader change, or when l
   expect(leaderAdvice({ ...clusterOf(FOUR, FAR), rotation: 100 })).toBeNull();
 });
 
-test("leaves a member that is down, not voting or without measurements out of the leader estimates", () => {
+test("kv status does not consider as leader a member that is down, not voting or without latency measurements", () => {
   for (const report of [null, { votes: false }, { peers: [] }]) {
     const advice = leaderAdvice(clusterOf(FOUR, FAR, (id) => (id === 1 ? report : {})));
     expect(advice?.estimates.map(({ leader }) => leader).sort()).toEqual([0, 2, 3]);
@@ -79,13 +82,13 @@ test("leaves a member that is down, not voting or without measurements out of th
   expect(leaderAdvice(clusterOf(FOUR, FAR, (id) => (id < 2 ? null : {})))).toBeNull();
 });
 
-test("leader advice ignores a distant member that claims to be close and to be the leader", () => {
+test("kv status's advice on the best leader ignores a distant member that claims to be close and to be the leader", () => {
   const reported: Distance = (from, to) => (from === 0 ? 0 : FAR(from, to));
   const honest = leaderAdvice(clusterOf(FOUR, FAR, () => ({ leader: 1 })));
   expect(leaderAdvice(clusterOf(FOUR, reported, (id) => ({ leader: id === 0 ? 0 : 1 })))).toEqual(honest);
 });
 
-test("advises a member that lies about its latency as leader only if it is really no slower than the current one", () => {
+test("kv status recommends a member that lies about its latency as leader only if it is no slower than the current one", () => {
   const LIAR = 3;
   const ms = fc.constantFrom(0, 2, 10, 40, 100, 300);
   const times = (length: number) => fc.array(ms, { minLength: length, maxLength: length });
@@ -103,7 +106,7 @@ test("advises a member that lies about its latency as leader only if it is reall
   fc.assert(fc.property(times(16), times(3), check), { numRuns: 3_000, seed: 1 });
 });
 
-test("advises no leader move while too few replicas are running for a leader change", () => {
+test("kv status advises no leader move while too few replicas are running for a leader change", () => {
   const sizes: Sizes = { mode: "bft", n: 4, f: 0, quorum: 3 };
   expect(leaderAdvice(clusterOf(sizes, FAR, (id) => (id === 3 ? null : {})))).toBeNull();
 });

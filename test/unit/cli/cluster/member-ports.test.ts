@@ -40,39 +40,44 @@ function networkWith(client: keyof typeof CLIENT_PORTS, admin: keyof typeof ADMI
   return { opened, options: { transport, fetch: ADMIN_PORTS[admin], asker, timeoutMs: 600_000, bytesMax: 100 } };
 }
 
-test.each(["closed", "silent", "refusing", "old"] as const)(
-  "falls back to the admin port without waiting for the timeout if the client port is %s",
-  async (client) => {
+test.each([
+  ["is closed", "closed"],
+  ["is silent", "silent"],
+  ["rejects the client's key", "refusing"],
+  ["belongs to an older release", "old"],
+] as const)(
+  "kv's status query falls back to a replica's admin port before the timeout if its client port %s",
+  async (_, client) => {
     const answer = await askMember(member, "/status", networkWith(client, "open").options);
     expect(answer).toEqual({ problem: null, bytes: Buffer.from("report") });
   },
 );
 
 test.each([
-  ["closed", { problem: "not running", tried: "client port 7010: closed; admin port 7012: closed" }],
-  ["refusing", { problem: "does not know this key", status: 403 }],
-  ["old", { problem: "runs an older release, and its admin port is closed" }],
+  ["is closed too", "closed", { problem: "not running", tried: "client port 7010: closed; admin port 7012: closed" }],
+  ["rejects the client's key", "refusing", { problem: "does not know this key", status: 403 }],
+  ["belongs to an older release", "old", { problem: "runs an older release, and its admin port is closed" }],
 ] as const)(
-  "reports the cause if a replica's client port is %s and its admin port is closed",
-  async (client, expected) => {
+  "kv's status query reports the cause if a replica's admin port is closed and its client port %s",
+  async (_, client, expected) => {
     expect(await askMember(member, "/status", networkWith(client, "closed").options)).toMatchObject(expected);
   },
 );
 
-test("reports an unresponsive client port once the timeout expires", async () => {
+test("kv's status query reports a replica's unresponsive client port once the timeout expires", async () => {
   expect(await askMember(member, "/status", { ...networkWith("silent", "closed").options, timeoutMs: 40 })).toEqual({
     problem: "no answer in time",
     tried: "client port 7010: no answer in time; admin port 7012: closed",
   });
 });
 
-test("does not retry the client port of an older replica on every request", async () => {
+test("kv's status query remembers that a replica runs an older release, and stops trying its client port each time", async () => {
   const { opened, options } = networkWith("old", "open");
   for (let count = 0; count < 3; count++) await askMember(member, "/status", options);
   expect(opened.length).toBeLessThan(3);
 });
 
-test("without a client key, tries the client port only if the admin port is closed", async () => {
+test("kv's status query without a client key tries a replica's client port only if its admin port is closed", async () => {
   const keyless = { asker: null, clusterId: "09".repeat(32) };
   const open = networkWith("refusing", "open");
   expect(await askMember(member, "/status", { ...open.options, ...keyless })).toMatchObject({ problem: null });

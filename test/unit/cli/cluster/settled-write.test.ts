@@ -19,23 +19,23 @@ function settled(error: QuorateError, outcome: Outcome | QuorateError) {
   return settledWrite(kv, Promise.reject(error), writtenOf);
 }
 
-test("returns the result of a refused write that turns out to have been executed", async () => {
+test("kv reports success for a write that a quorum refused if the outcome query shows that it was executed", async () => {
   const result = { type: "written", createRevision: 3, modRevision: 7, version: 2 } as const;
   const outcome = { type: "replied", status: "OK", result, bytes: new Uint8Array() } as const;
   expect(await settled(REFUSED, outcome)).toEqual({ revision: 7n, createRevision: 3n, version: 2n });
 });
 
-test("throws the original refusal for a write that turns out to have been cancelled", async () => {
+test("kv reports the original refusal of a write if the outcome query shows that it was cancelled", async () => {
   await expect(settled(REFUSED, { type: "cancelled" })).rejects.toBe(REFUSED);
 });
 
-test("throws UNKNOWN_OUTCOME if the outcome of a refused write cannot be determined", async () => {
+test("kv fails with UNKNOWN_OUTCOME if it cannot find out whether a refused write was executed", async () => {
   for (const answer of [{ type: "unknown" } as const, new QuorateError("TIMEOUT", "timed out")]) {
     await expect(settled(REFUSED, answer)).rejects.toMatchObject({ code: "UNKNOWN_OUTCOME", cause: REFUSED });
   }
 });
 
-test("rethrows the error of a write that was never sent", async () => {
+test("kv reports the original error of a write that was never sent", async () => {
   const unsent = new QuorateError("REFUSED", "not sent", { outcome: "not-sent" });
   await expect(settled(unsent, REFUSED)).rejects.toBe(unsent);
 });

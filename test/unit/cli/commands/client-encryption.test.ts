@@ -73,7 +73,7 @@ test("kv view show lists the clients that connected without encryption", async (
   expect((await kv("view", "show")).out).toContain("\nclients must encrypt their connections\n");
 });
 
-test("kv client encryption lists the affected clients, requires confirmation, and changes the setting", async () => {
+test("kv client encryption required lists the clients that do not encrypt, and takes effect only once confirmed", async () => {
   const asked = await kv("client", "encryption", "required");
   expect(asked).toMatchObject({ code: 2, err: expect.stringContaining("add --yes") });
   expect(asked.err).toContain(`note: replica 3 does not report which clients connect to it\n2 clients connected`);
@@ -90,7 +90,7 @@ test("kv client encryption lists the affected clients, requires confirmation, an
   expect((await kv("client", "encryption", "maybe")).code).toBe(2);
 });
 
-test("kv client encryption supports --sign-only, and is refused below level 3", async () => {
+test("kv client encryption supports --sign-only, and is refused below protocol level 3", async () => {
   const order = folder.in("order.json");
   expect((await kv("client", "encryption", "required", "--sign-only", order)).code).toBe(0);
   expect((await kv("sign", order, "--dry-run")).out).toMatch(/^clients must encrypt their connections\nmade /);

@@ -12,7 +12,7 @@ async function* listed<T>(each: readonly T[]): AsyncGenerator<T> {
   yield* each;
 }
 
-describe("the version history of a key", () => {
+describe("a key's versions in kv history", () => {
   const keyBytes = utf8("k\t");
   const put = { type: "put", keyBytes, revision: 15n, createRevision: 12n, version: 3n, lease: null } as const;
   const versions: readonly ShownChange[] = [
@@ -28,13 +28,13 @@ describe("the version history of a key", () => {
     return io.out();
   };
 
-  test("is printed as lines with control characters escaped", async () => {
+  test("are printed as lines with control characters escaped", async () => {
     expect(await shown("simple")).toBe(
       "16\tdelete\tk\\t\n15\tput\tk\\t\tx\\x1b\\n\n14\tput\tk\\t\t\\xff\n12\tput\tk\\t\n",
     );
   });
 
-  test("is printed as a table, or not at all if it is empty", async () => {
+  test("are printed as a table, or not at all if there are none", async () => {
     const [header, deleted, newest] = (await shown("table")).split("\n");
     expect([header, deleted, newest]).toEqual([
       "REVISION  CHANGE  CREATED  VERSION  LEASE             VALUE",
@@ -44,7 +44,7 @@ describe("the version history of a key", () => {
     expect(await shown("table", [])).toBe("");
   });
 
-  test("is printed as JSON without loss, using base64 for binary values", async () => {
+  test("are printed as JSON without loss, using base64 for binary values", async () => {
     const lines = (await shown("json")).trimEnd().split("\n");
     const key = "k\t";
     const written = { type: "put", key, createRevision: "12", version: 3 };
@@ -57,7 +57,7 @@ describe("the version history of a key", () => {
   });
 });
 
-test("prints counts, deleted ranges and leases in the simple, raw, JSON and table formats", () => {
+test("kv prints counts, deleted ranges and leases in the simple, raw, JSON and table formats", () => {
   const forms = ["simple", "raw", "json", "table"] as const;
   expect(forms.map((form) => numberText(form, "count", 3))).toEqual(["3\n", "3", '{"count":3}\n', "COUNT\n3\n"]);
   expect(numberText("json", "oldest", 12n)).toBe('{"oldest":"12"}\n');
@@ -76,7 +76,7 @@ test("prints counts, deleted ranges and leases in the simple, raw, JSON and tabl
   ]);
 });
 
-test("prints the list of leases in the simple, JSON and table formats", async () => {
+test("kv lease list prints leases in the simple, JSON and table formats", async () => {
   const lease = { id: "00000000075bcd15", owner: "ab", seconds: 60, leftMs: 41_999 };
   const shown = async (format: "simple" | "json" | "table") => {
     const io = testIo();
@@ -88,7 +88,7 @@ test("prints the list of leases in the simple, JSON and table formats", async ()
   expect(await shown("table")).toBe("LEASE             SECONDS  LEFT  CLIENT\n00000000075bcd15  60       41    ab\n");
 });
 
-describe("lease keep-alive", () => {
+describe("kv lease keep", () => {
   const timeout = new QuorateError("TIMEOUT", "no answer");
   /** Keeps a 9 ms lease alive, so that renewals are due immediately. `answer` gets the number of each renewal. */
   const keep = (answer: (renewal: number) => number, asked = new AbortController()) => {
@@ -96,7 +96,7 @@ describe("lease keep-alive", () => {
     return { asked, ended: keepOn(async () => answer(++renewals), 0.009, asked.signal) };
   };
 
-  test("renews the lease until it is aborted", async () => {
+  test("renews the lease until the command is interrupted", async () => {
     const asked = new AbortController();
     const answer = vi.fn((renewal: number) => {
       if (renewal === 3) asked.abort();

@@ -56,13 +56,19 @@ test("kv import skips exported keys with a lease unless --leased-keys permanent 
   expect((await to.kv("export")).out).toBe('{"key":"leased","value":"1"}\n{"key":"plain","value":"2"}\n');
 });
 
-test.for([
-  { level: 6, policy: {}, said: "found", imported: 4 },
-  { level: 7, policy: {}, said: "found", imported: 4 },
-  { level: 7, policy: { "rule/log/": "append" }, said: "skipped", imported: 1 },
+test.each([
+  ["imports them at protocol level 6", { level: 6, policy: {}, said: "found", imported: 4 }],
+  [
+    "imports them at protocol level 7 if the cluster has no write rules",
+    { level: 7, policy: {}, said: "found", imported: 4 },
+  ],
+  [
+    "skips them at protocol level 7 if the cluster has a write rule",
+    { level: 7, policy: { "rule/log/": "append" }, said: "skipped", imported: 1 },
+  ],
 ])(
-  "kv import at level $level reports reserved rule, quota and offer keys as $said",
-  async ({ level, policy, said, imported }) => {
+  "kv import warns about reserved keys (.quorate/rule/ and the like) and %s",
+  async (_, { level, policy, said, imported }) => {
     const keys = [".quorate/rule/a", ".quorate/quota/*", ".quorate/offer/a", ".quorate/other"];
     const lines = keys.map((key) => JSON.stringify({ key, value: "1" })).join("\n");
     expect(await newCluster(level, policy as Record<string, string>).kv("import - -o json", lines)).toMatchObject({
@@ -102,12 +108,12 @@ describe("kv import of files from etcdctl and Consul", () => {
   test.for([
     ["etcdctl", JSON.stringify(etcdctl), "2000000001"],
     [
-      "etcdctl, through jq and PowerShell",
+      "etcdctl, pretty-printed and saved as UTF-16",
       Buffer.from(`\ufeff${JSON.stringify(etcdctl, null, 2)}\r\n`, "utf16le"),
       "2000000001",
     ],
     ["two runs of etcdctl", `{"header":{"revision":5}}\n${JSON.stringify(etcdctl)}\n`, "2000000001"],
-    ["consul", JSON.stringify(consul, null, "\t"), "1"],
+    ["consul kv export", JSON.stringify(consul, null, "\t"), "1"],
   ] as const)("imports the keys, except leased ones, from the output of %s", async ([, file, revision]) => {
     const { kv, listed } = newCluster();
     expect(await kv("import -", file)).toMatchObject({
@@ -118,7 +124,7 @@ describe("kv import of files from etcdctl and Consul", () => {
     expect(JSON.parse((await kv("get a -o json")).out).modRevision).toBe(revision);
   });
 
-  test("parses input that arrives one byte at a time", async () => {
+  test("reads the keys of an etcdctl file that arrives one byte at a time", async () => {
     async function* stream() {
       for (const byte of utf8(JSON.stringify(etcdctl))) yield Uint8Array.of(byte);
     }
@@ -131,25 +137,105 @@ describe("kv import of files from etcdctl and Consul", () => {
   });
 
   test.for([
-    [JSON.stringify(etcdctl).slice(0, -20), 2, "the file is truncated"],
-    [JSON.stringify(etcdctl).slice(0, -1), 2, "the file is truncated"],
-    [JSON.stringify({ ...etcdctl, kvs: [kvs[0], { key: "?" }] }), 2, "record 2: key is not base64"],
-    [JSON.stringify({ ...etcdctl, count: 9 }), 0, "only 3 of the 9 keys"],
-    [JSON.stringify({ ...etcdctl, kvs: kvs.slice(1) }), 0, "--keys-only"],
-    [JSON.stringify(consul), 0, "the flags of 1 of the keys were not copied"],
-    [JSON.stringify([{ ...consul[0], namespace: "team" }]), 2, "record 1: namespace"],
-    ['[{"key":"a","value":"text"}]', 2, "not from consul kv export"],
-    [Buffer.from(`${"00".repeat(16)}edda0ced02000000`, "hex"), 2, "etcdutl snapshot restore"],
-    [JSON.stringify([{ ...consul[0], flags: "0" }]), 2, "flags is not a number"],
-    ['{"header":{"revision":"Infinity"}}', 2, "revision in the header"],
-    [JSON.stringify(etcdctl).replace("700000000", "1e999"), 2, "revision in the header"],
-    [JSON.stringify({ ...etcdctl, kvs: undefined }), 2, "none of the keys"],
-    [JSON.stringify({ ...etcdctl, kvs: [{ key: base64("a"), Value: base64("1") }] }), 2, 'unknown field "Value"'],
-    [JSON.stringify({ ...etcdctl, kvs: [base64("a")] }), 2, "data other than etcd keys"],
-    [JSON.stringify([consul[0], "b"]), 2, "data other than a list of records"],
-    ["QSNAP1", 2, "kv init --from-snapshot"],
-    [Buffer.from("1f8b08", "hex"), 2, "gunzip"],
-  ] as const)("explains what is wrong with a malformed or incomplete file (case %#)", async ([file, code, text]) => {
+    [
+      "rejects an etcdctl file that is cut off inside a record",
+      JSON.stringify(etcdctl).slice(0, -20),
+      2,
+      "the file is truncated",
+    ],
+    [
+      "rejects an etcdctl file that lacks its closing brace",
+      JSON.stringify(etcdctl).slice(0, -1),
+      2,
+      "the file is truncated",
+    ],
+    [
+      "rejects an etcdctl file with a key that is not base64, and names the record",
+      JSON.stringify({ ...etcdctl, kvs: [kvs[0], { key: "?" }] }),
+      2,
+      "record 2: key is not base64",
+    ],
+    [
+      "warns if an etcdctl file has fewer keys than its count says",
+      JSON.stringify({ ...etcdctl, count: 9 }),
+      0,
+      "only 3 of the 9 keys",
+    ],
+    [
+      "warns if an etcdctl file has no values, as with --keys-only",
+      JSON.stringify({ ...etcdctl, kvs: kvs.slice(1) }),
+      0,
+      "--keys-only",
+    ],
+    [
+      "warns that the flags of Consul keys are not copied",
+      JSON.stringify(consul),
+      0,
+      "the flags of 1 of the keys were not copied",
+    ],
+    [
+      "rejects a Consul record with a namespace",
+      JSON.stringify([{ ...consul[0], namespace: "team" }]),
+      2,
+      "record 1: namespace",
+    ],
+    [
+      "rejects a JSON array that did not come from consul kv export",
+      '[{"key":"a","value":"text"}]',
+      2,
+      "not from consul kv export",
+    ],
+    [
+      "rejects a binary etcd snapshot and points to etcdutl snapshot restore",
+      Buffer.from(`${"00".repeat(16)}edda0ced02000000`, "hex"),
+      2,
+      "etcdutl snapshot restore",
+    ],
+    [
+      "rejects a Consul record whose flags are not a number",
+      JSON.stringify([{ ...consul[0], flags: "0" }]),
+      2,
+      "flags is not a number",
+    ],
+    [
+      "rejects an etcdctl header whose revision is the string Infinity",
+      '{"header":{"revision":"Infinity"}}',
+      2,
+      "revision in the header",
+    ],
+    [
+      "rejects an etcdctl header whose revision overflows a number",
+      JSON.stringify(etcdctl).replace("700000000", "1e999"),
+      2,
+      "revision in the header",
+    ],
+    [
+      "rejects an etcdctl file that counts keys but contains none",
+      JSON.stringify({ ...etcdctl, kvs: undefined }),
+      2,
+      "none of the keys",
+    ],
+    [
+      "rejects an etcdctl record with an unknown field",
+      JSON.stringify({ ...etcdctl, kvs: [{ key: base64("a"), Value: base64("1") }] }),
+      2,
+      'unknown field "Value"',
+    ],
+    [
+      "rejects an etcdctl file that has strings in place of records",
+      JSON.stringify({ ...etcdctl, kvs: [base64("a")] }),
+      2,
+      "data other than etcd keys",
+    ],
+    [
+      "rejects a Consul file that has a string among its records",
+      JSON.stringify([consul[0], "b"]),
+      2,
+      "data other than a list of records",
+    ],
+    ["rejects a Quorate snapshot and points to kv init --from-snapshot", "QSNAP1", 2, "kv init --from-snapshot"],
+    ["rejects a gzip file and points to gunzip", Buffer.from("1f8b08", "hex"), 2, "gunzip"],
+  ] as const)("%s", async ([, file, code, text]) => {
     expect(await newCluster().kv("import -", file)).toMatchObject({ code, err: expect.stringContaining(text) });
   });
 
@@ -166,14 +252,20 @@ describe("kv import of files from etcdctl and Consul", () => {
   };
   const value = base64("db.example");
 
-  test.for([
-    { as: "a list", record: { key: "host", value } },
-    { as: "a list", record: { Key: "host", Value: value, Flags: 0, LockIndex: 0 } },
-    { as: "a list", record: { key: base64("host"), value, mod_revision: 2 } },
-    { as: "a list", record: { key: "host", valueBase64: value } },
-    { as: "lines", record: { key: "host", flags: 0, value } },
-    { as: "lines", record: { key: base64("host"), value, mod_revision: 2 } },
-  ])("suggests a conversion that makes $record, given as $as, import correctly", async ({ as, record }) => {
+  test.each([
+    ["an array of Consul records without flags", { as: "a list", record: { key: "host", value } }],
+    [
+      "an array of records from Consul's HTTP API",
+      { as: "a list", record: { Key: "host", Value: value, Flags: 0, LockIndex: 0 } },
+    ],
+    [
+      "an array of etcd records without a header",
+      { as: "a list", record: { key: base64("host"), value, mod_revision: 2 } },
+    ],
+    ["an array of kv export records", { as: "a list", record: { key: "host", valueBase64: value } }],
+    ["Consul records as JSON lines", { as: "lines", record: { key: "host", flags: 0, value } }],
+    ["etcd records as JSON lines", { as: "lines", record: { key: base64("host"), value, mod_revision: 2 } }],
+  ])("rejects %s, and suggests a conversion that works", async (_, { as, record }) => {
     const { kv, listed } = newCluster();
     const { code, err } = await kv("import -", as === "lines" ? lines([record]) : JSON.stringify([record]));
     expect(code).toBe(2);
@@ -207,16 +299,16 @@ describe("kv import of files from etcdctl and Consul", () => {
     expect((await kv(`import ${file}`)).err).not.toContain("overwrite");
   });
 
-  test.for(['{"key":"a","value":""}', '[{"key":"a","flags":0,"value":null}]'])(
-    "warns that %s would overwrite a value with an empty one",
-    async (file) => {
-      const { kv } = newCluster();
-      await kv("put a 1");
-      expect((await kv("import -", file)).err).toContain("overwrite values with empty ones");
-    },
-  );
+  test.each([
+    ["a JSON line with an empty value", '{"key":"a","value":""}'],
+    ["a Consul record with a null value", '[{"key":"a","flags":0,"value":null}]'],
+  ])("warns that %s would overwrite an existing value", async (_, file) => {
+    const { kv } = newCluster();
+    await kv("put a 1");
+    expect((await kv("import -", file)).err).toContain("overwrite values with empty ones");
+  });
 
-  test("imports nothing if the cluster cannot start above etcd's revision, unless --keep-revision is given", async () => {
+  test("imports nothing if the cluster cannot raise its revision above etcd's, unless --keep-revision is given", async () => {
     const { kv, listed } = newCluster(LEVEL_4);
     expect(await kv("import -", JSON.stringify(etcdctl))).toMatchObject({
       code: 4,
@@ -316,28 +408,25 @@ describe("kv import --from-etcd", () => {
     await expect(copy()).rejects.toThrow(`differs from etcd in 1 key (${Buffer.from(first.key)})`);
   });
 
-  test.for([[["/service"]], [null]] as const)(
-    "is reported as incomplete if etcd has or may have v2 keys (%j)",
-    async ([keys]) => {
-      const { io, arrival, copy } = await moving("skip", entries, { v2Keys: async () => keys && [...keys] });
-      await copy();
-      expect([arrival.incomplete, io.err()]).toEqual([true, expect.stringContaining("v2 keys are neither copied")]);
-    },
-  );
+  test.for([
+    ["etcd also has v2 keys", ["/service"]],
+    ["it cannot tell whether etcd has v2 keys", null],
+  ] as const)("reports the import as incomplete if %s", async ([, keys]) => {
+    const { io, arrival, copy } = await moving("skip", entries, { v2Keys: async () => keys && [...keys] });
+    await copy();
+    expect([arrival.incomplete, io.err()]).toEqual([true, expect.stringContaining("v2 keys are neither copied")]);
+  });
 
   test.for([
-    [0, "only v2 keys"],
-    [9, "counted 9 keys, but sent only 5"],
-  ] as const)(
-    "fails if etcd has only v2 keys or sends fewer keys than it counted (count %i)",
-    async ([count, text]) => {
-      const { copy } = await moving("skip", entries, {
-        count: async () => ({ count, revision: 6, cluster: "0123456789abcdef" }),
-        v2Keys: async () => ["/service"],
-      });
-      await expect(copy()).rejects.toThrow(text);
-    },
-  );
+    ["has only v2 keys", 0, "only v2 keys"],
+    ["sends fewer keys than it counted", 9, "counted 9 keys, but sent only 5"],
+  ] as const)("fails if etcd %s", async ([, count, text]) => {
+    const { copy } = await moving("skip", entries, {
+      count: async () => ({ count, revision: 6, cluster: "0123456789abcdef" }),
+      v2Keys: async () => ["/service"],
+    });
+    await expect(copy()).rejects.toThrow(text);
+  });
 
   /** Fails after `answers` answers. */
   function member(url: string, answers: number, cluster = "01"): Endpoint {
@@ -381,7 +470,7 @@ describe("kv import --from-etcd", () => {
   });
 });
 
-test("kv import warns that the output of kv range contains no leases", async () => {
+test("kv import warns that leases are lost if its input is the output of kv range", async () => {
   const { kv } = newCluster();
   await kv("put a 1");
   const { out } = await kv("range -o json");

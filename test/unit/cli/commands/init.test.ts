@@ -38,10 +38,10 @@ describe("kv init", () => {
   });
 
   test.each([
-    { asked: [], levels: LEVEL_NEWEST },
-    { asked: ["--level", "1"], levels: 1 },
-    { asked: ["--level", "0"], levels: 0 },
-  ])("prepares $levels initial level upgrades with the options $asked", async ({ asked, levels }) => {
+    ["the newest protocol level by default", { asked: [], levels: LEVEL_NEWEST }],
+    ["protocol level 1 with --level 1", { asked: ["--level", "1"], levels: 1 }],
+    ["protocol level 0 with --level 0", { asked: ["--level", "0"], levels: 0 }],
+  ])("prepares a new cluster to start at %s", async (_, { asked, levels }) => {
     const dir = folder.in("cluster");
     expect((await kv(["init", "--dir", dir, ...asked])).code).toBe(0);
     const { cluster, dataDir } = loadServerConfig(join(dir, "replica-3", "node.yaml"), { env: {} });
@@ -64,13 +64,13 @@ describe("kv init", () => {
     expect(await kv(["init", "--mode", "raft", "--dir", folder.in("none")])).toMatchObject({ code: 2 });
   });
 
-  test("prints the fault model and rotation when --fault-model malicious is given", async () => {
+  test("prints the fault model and leader rotation period when --fault-model malicious is given", async () => {
     const dir = folder.in("wary");
     const { out } = await kv(["init", "--dir", dir, "--fault-model", "malicious"]);
     expect(out).toContain(`created ${dir}: n=4 f=1 quorum=3 mode=bft fault-model=malicious rotation=1000\n`);
   });
 
-  test("kv dev refuses to change the mode of an existing cluster", async () => {
+  test("fixes the mode: kv dev --mode bft refuses a cluster that was created with --mode cft", async () => {
     const dir = folder.in("there");
     await kv(["init", "--mode", "cft", "--dir", dir]);
     const { code, err } = await kv(["dev", "--mode", "bft", "--dir", dir]);
@@ -103,10 +103,22 @@ describe("kv init", () => {
   });
 
   test.each([
-    [["--fault-model", "malicious"], { faultModel: "malicious", rotation: ROTATION_DEFAULT, signedRequests: true }],
-    [["--fault-model", "malicious", "--rotation", "5"], { faultModel: "malicious", rotation: 5, signedRequests: true }],
-    [["--fault-model", "plain"], { signedRequests: false }],
-  ])("writes %j to the cluster file, enabling signed requests where required", async (flags, expected) => {
+    [
+      "signed requests and the default leader rotation for --fault-model malicious",
+      ["--fault-model", "malicious"],
+      { faultModel: "malicious", rotation: ROTATION_DEFAULT, signedRequests: true },
+    ],
+    [
+      "signed requests and the given leader rotation for --fault-model malicious --rotation 5",
+      ["--fault-model", "malicious", "--rotation", "5"],
+      { faultModel: "malicious", rotation: 5, signedRequests: true },
+    ],
+    [
+      "neither signed requests nor leader rotation for --fault-model plain",
+      ["--fault-model", "plain"],
+      { signedRequests: false },
+    ],
+  ])("writes a cluster file with %s", async (_, flags, expected) => {
     const dir = folder.in("c");
     expect((await kv(["init", "--dir", dir, ...flags])).code).toBe(0);
     const file = parseClusterFile(readFileSync(join(dir, "cluster.json"), "utf8"), "cluster.json");
@@ -119,7 +131,7 @@ describe("kv init", () => {
     expect(clusterOf(nodeCrypto, file).view.faultModel).toBe(file.faultModel ?? "plain");
   });
 
-  test("gives two clusters different ids, and no secret to more than one key file", async () => {
+  test("generates a distinct id for each cluster, and distinct secrets for each key file", async () => {
     for (const name of ["a", "b"]) await kv(["init", "--dir", folder.in(name), "--replicas", "1"]);
     const [a, b] = ["a", "b"].map((name) => readFileSync(folder.in(`${name}/cluster.json`), "utf8"));
     const ids = [a, b].map((text) => clusterOf(nodeCrypto, parseClusterFile(text ?? "", "")).id);
@@ -156,18 +168,30 @@ describe("kv init", () => {
   });
 
   test.each([
-    [["--replicas", "0"], /integer from 1 to 64/],
-    [["--base-port", "65510"], /would need port 65542; for 4 replicas the maximum is 65503/],
-    [["--host", "a,b"], /names 2 hosts for 4 replicas/],
-    [["--same-ports", "--host", "a,b,c,A"], /--same-ports needs a separate host for each replica/],
-    [["--host", "a b"], /"a b" is not a host name or address: it contains a space/],
-    [["--host", "127.0.0.1:24100"], /specify only 127\.0\.0\.1; the port 24100 is set separately/],
-    [["--host", "h1,h2,h3,http://h4"], /specify only the host/],
-    [["--clients", "some"], /choices are open, listed/],
-    [["--fault-model", "kind"], /choices are plain, malicious/],
-    [["--rotation", "5"], /only with --fault-model malicious/],
-    [["--fault-model", "malicious", "--rotation", "0"], /integer from 1/],
-  ])("rejects %j and creates no files", async (flags, reason) => {
+    ["zero replicas", ["--replicas", "0"], /integer from 1 to 64/],
+    [
+      "a base port that would need ports above 65535",
+      ["--base-port", "65510"],
+      /would need port 65542; for 4 replicas the maximum is 65503/,
+    ],
+    ["two hosts for four replicas", ["--host", "a,b"], /names 2 hosts for 4 replicas/],
+    [
+      "--same-ports with a repeated host",
+      ["--same-ports", "--host", "a,b,c,A"],
+      /--same-ports needs a separate host for each replica/,
+    ],
+    ["a host name with a space", ["--host", "a b"], /"a b" is not a host name or address: it contains a space/],
+    [
+      "a host with a port",
+      ["--host", "127.0.0.1:24100"],
+      /specify only 127\.0\.0\.1; the port 24100 is set separately/,
+    ],
+    ["a URL as a host", ["--host", "h1,h2,h3,http://h4"], /specify only the host/],
+    ["an unknown value of --clients", ["--clients", "some"], /choices are open, listed/],
+    ["an unknown fault model", ["--fault-model", "kind"], /choices are plain, malicious/],
+    ["--rotation without --fault-model malicious", ["--rotation", "5"], /only with --fault-model malicious/],
+    ["a leader rotation period of 0", ["--fault-model", "malicious", "--rotation", "0"], /integer from 1/],
+  ])("rejects %s and creates no files", async (_, flags, reason) => {
     const { code, out, err } = await kv(["init", "--dir", folder.in("c"), ...flags]);
     expect({ code, out }).toEqual({ code: 2, out: "" });
     expect(err).toMatch(reason);

@@ -53,7 +53,7 @@ function exported(change: ProposedChange = { type: "limitClients", maxClients: 9
   return proposalFileText(withApproval(crypto, empty, { administrator: alice, nowMs }));
 }
 
-test("commands that sign a change accept --propose, --note and --valid-for, with three known exceptions", () => {
+test("administrative kv commands accept --propose, --note and --valid-for, except etcd, sign and view set-addresses", () => {
   const below = (command: Command, path: string): [string, string[]][] => [
     [path, command.options.map(({ long }) => long as string)],
     ...command.commands.flatMap((verb) => below(verb, `${path} ${verb.name()}`)),
@@ -71,27 +71,59 @@ test("commands that sign a change accept --propose, --note and --valid-for, with
 });
 
 test.each([
-  [["view", "set-addresses", "0=10.1.0.1", "--propose"], "--propose needs a quorum"],
-  [["client", "limit", "5", "--note", "x"], "--note can be used only with --propose"],
-  [["client", "limit", "5", "--valid-for", "1d"], "--valid-for can be used only with"],
-  [["client", "limit", "5", "--propose", "--valid-for", "31d"], "from 1ms to 30d"],
-  [["client", "limit", "5", "--propose", "--sign-only", "x"], "cannot be used with"],
-  [["client", "grant", "--name", "Bob"], "a name is PARTY or PARTY/LABEL"],
-  [["name", "set", "alice"], "use WHO=NAME"],
-  [["proposal", "show", "7f"], "4 to 64 hexadecimal digits"],
-  [["approve", "7f3a"], "use: kv proposal approve ID"],
-])("kv %j is rejected before it opens a connection", async (argv, cause) => {
+  [
+    "kv view set-addresses rejects --propose",
+    ["view", "set-addresses", "0=10.1.0.1", "--propose"],
+    "--propose needs a quorum",
+  ],
+  [
+    "kv client limit rejects --note without --propose",
+    ["client", "limit", "5", "--note", "x"],
+    "--note can be used only with --propose",
+  ],
+  [
+    "kv client limit rejects --valid-for without --propose",
+    ["client", "limit", "5", "--valid-for", "1d"],
+    "--valid-for can be used only with",
+  ],
+  [
+    "kv client limit rejects a proposal valid for more than 30 days",
+    ["client", "limit", "5", "--propose", "--valid-for", "31d"],
+    "from 1ms to 30d",
+  ],
+  [
+    "kv client limit rejects --propose together with --sign-only",
+    ["client", "limit", "5", "--propose", "--sign-only", "x"],
+    "cannot be used with",
+  ],
+  [
+    "kv client grant rejects a name that is not a lowercase PARTY or PARTY/LABEL",
+    ["client", "grant", "--name", "Bob"],
+    "a name is PARTY or PARTY/LABEL",
+  ],
+  ["kv name set rejects an argument that is not WHO=NAME", ["name", "set", "alice"], "use WHO=NAME"],
+  [
+    "kv proposal show rejects an id of fewer than four digits",
+    ["proposal", "show", "7f"],
+    "4 to 64 hexadecimal digits",
+  ],
+  [
+    "kv rejects the command approve and suggests kv proposal approve",
+    ["approve", "7f3a"],
+    "use: kv proposal approve ID",
+  ],
+])("%s, before it opens a connection", async (_, argv, cause) => {
   expect(await kv(...argv)).toMatchObject({ code: 2, err: expect.stringContaining(cause) });
 });
 
-test("approving a proposal with --yes needs the full id, and colliding short ids are shown in full", async () => {
+test("kv proposal approve --yes needs the full proposal id, and colliding short ids are shown in full", async () => {
   const [one, other] = ["7f3a".repeat(16), `${"7f3a".repeat(15)}0000`];
   const short = await kv("proposal", "approve", one.slice(0, 63), "--yes");
   expect(short).toMatchObject({ code: 2, err: expect.stringContaining("--yes needs all 64 digits") });
   expect([shortId(one, [one]), shortId(one, [one, other])]).toEqual(["7f3a7f3a7f3a", one]);
 });
 
-test("rejects a client name as ambiguous if two clients share it or it matches another client's id", () => {
+test("kv rejects a client name as ambiguous if two clients share it or it matches another client's id", () => {
   const keys = ["1".repeat(64), "2".repeat(64), "3".repeat(64), "4".repeat(64)];
   const names = new Map(["bob/app", "bob/app", "44444444"].map((name, at) => [keys[at] as string, name]));
   const meant = (word: string): string => keyMeant(word, { keys, names, what: "client" });
@@ -105,8 +137,8 @@ test("kv proposal export refuses to overwrite a key file", async () => {
   expect(over).toMatchObject({ code: 2, err: expect.stringContaining("is not an exported proposal") });
 });
 
-describe("kv sign for an exported proposal", () => {
-  test("shows the proposal, marks its names as unverified, and signs only after confirmation", async () => {
+describe("kv sign on an exported proposal for an administrative change", () => {
+  test("shows the proposal, marks the party names in it as unverified, and signs only after confirmation", async () => {
     const text = exported(undefined, { note: "\u001b[2J" });
     writeFileSync(file, text);
     const shown = await kv("sign", file, "--dry-run");
@@ -127,7 +159,7 @@ describe("kv sign for an exported proposal", () => {
     expect(err).toMatch(/\nsummary: allow at most 9 clients\n[^\n]*approve this\?/);
   });
 
-  test("refuses a proposal numbered in the future even with --force, and a risky one without --force", async () => {
+  test("refuses one dated in the future even with --force, and a risky one without --force", async () => {
     const ahead = exported(undefined, { number: (Date.now() + 1_800_000) * 1_000 });
     writeFileSync(file, ahead);
     expect(await kv("sign", file, "--yes", "--force")).toMatchObject({
@@ -141,15 +173,15 @@ describe("kv sign for an exported proposal", () => {
   });
 
   test.each<[string, (text: string) => string | Buffer]>([
-    ["CRLF", (text) => text.replaceAll("\n", "\r\n")],
-    ["CR", (text) => text.replaceAll("\n", "\r")],
+    ["CRLF line endings", (text) => text.replaceAll("\n", "\r\n")],
+    ["CR line endings", (text) => text.replaceAll("\n", "\r")],
     [
       "reordered fields",
       (text) =>
         JSON.stringify(Object.fromEntries(Object.entries(JSON.parse(text)).reverse())).replace("{", "{".padEnd(2_000)),
     ],
-    ["a BOM", (text) => `\ufeff${text}`],
-    ["UTF-16", (text) => Buffer.from(`\ufeff${text}`, "utf16le")],
+    ["a byte order mark", (text) => `\ufeff${text}`],
+    ["UTF-16 encoding", (text) => Buffer.from(`\ufeff${text}`, "utf16le")],
   ])("accepts a file with %s", async (_, saved) => {
     writeFileSync(file, saved(exported()));
     expect(await kv("sign", file, "--yes")).toMatchObject({ code: 0, out: expect.stringContaining("2 of 2") });
@@ -158,7 +190,7 @@ describe("kv sign for an exported proposal", () => {
   test.each<[string, (text: string) => string, string]>([
     ["truncated", (text) => text.slice(0, 500), "is not JSON"],
     ["truncated to its first bytes", (text) => text.slice(0, 9), "is not JSON"],
-    ["rewrapped", (text) => text.replace(/^.{60}/gm, "$&\n"), "was the file truncated or rewrapped?"],
+    ["broken by line wrapping", (text) => text.replace(/^.{60}/gm, "$&\n"), "was the file truncated or rewrapped?"],
     ["empty", () => "", "is not JSON"],
     ["quoted by a mail program", (text) => text.replace(/^/gm, "> "), "is not JSON"],
     [
@@ -167,20 +199,17 @@ describe("kv sign for an exported proposal", () => {
       "was changed",
     ],
     ["from another cluster", (text) => text.replace(hex(cluster.view.cluster), "1".repeat(64)), "another cluster"],
-  ])(
-    "names the cause for a file that is %s and leaves it unchanged, as does kv proposal import",
-    async (_, damaged, cause) => {
-      const text = damaged(exported());
-      writeFileSync(file, text);
-      for (const command of [
-        ["sign", file, "--yes"],
-        ["proposal", "import", file],
-      ]) {
-        expect(await kv(...command)).toMatchObject({ code: 2, out: "", err: expect.stringContaining(cause) });
-      }
-      expect(readFileSync(file, "utf8")).toBe(text);
-    },
-  );
+  ])("rejects a file that is %s and says why, as does kv proposal import", async (_, damaged, cause) => {
+    const text = damaged(exported());
+    writeFileSync(file, text);
+    for (const command of [
+      ["sign", file, "--yes"],
+      ["proposal", "import", file],
+    ]) {
+      expect(await kv(...command)).toMatchObject({ code: 2, out: "", err: expect.stringContaining(cause) });
+    }
+    expect(readFileSync(file, "utf8")).toBe(text);
+  });
 
   test("refuses a huge file without reading all of it", async () => {
     for (const beginning of [exported(), "{"]) {

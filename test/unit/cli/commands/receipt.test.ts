@@ -66,19 +66,19 @@ describe("kv receipt", () => {
   });
 
   test.each([
-    "",
-    "a --prefix a",
-    "--prefix a --to b",
-    "--from b --to a",
-    "a --changes-after x",
-    "a --changes-after 3 --revision 2",
-  ])("rejects the arguments '%s' as a usage error", async (line) => {
+    ["a call without a key or range", ""],
+    ["a key together with --prefix", "a --prefix a"],
+    ["--prefix together with --to", "--prefix a --to b"],
+    ["a range whose start is after its end", "--from b --to a"],
+    ["a --changes-after that is not a number", "a --changes-after x"],
+    ["a --changes-after that is later than --revision", "a --changes-after 3 --revision 2"],
+  ])("rejects %s as a usage error", async (_, line) => {
     const { kv, cluster } = commands();
     expect(await kv(["receipt", ...line.split(" ").filter(Boolean)])).toMatchObject({ code: 2, out: "" });
     expect(cluster.executed).toEqual([]);
   });
 
-  test("saves a replica's conflicting note to FILE.evidence for kv verify, without overwriting earlier evidence", async () => {
+  test("saves a lying replica's signed answer to FILE.evidence for kv verify, without overwriting earlier evidence", async () => {
     const { kv, cluster, file, proven } = commands();
     await kv(["put", "a", "1"]);
     for (const id of [0, 1, 3]) cluster.lies.set(id, (honest) => saying(honest, { delayMs: 5 }));
@@ -91,7 +91,7 @@ describe("kv receipt", () => {
   });
 });
 
-describe("writes with --receipt", () => {
+describe("kv put, delete and txn with --receipt", () => {
   test("a put saves a receipt for its own revision, without an extra ordered request", async () => {
     const { kv, cluster, file, proven } = commands();
     expect(await kv(["put", "a", "1", "--receipt", file])).toEqual({ code: 0, out: "revision 1\n", err: "" });
@@ -113,7 +113,7 @@ describe("writes with --receipt", () => {
     expect(proven().entries).toMatchObject([{ key: "p/1" }, { key: "p/2" }]);
   });
 
-  test("a transaction's receipt lists all its changes, with ranges limited to the prefixes that it writes", async () => {
+  test("a transaction's receipt lists all its changes, and covers only the prefixes that it writes", async () => {
     const { kv, file, proven } = commands();
     const keys = ["a/", "z/"].flatMap((prefix) => Array.from({ length: 30 }, (_, at) => `${prefix}${10 + at}`));
     keys.push(`z/${"z".repeat(4_094)}`);
@@ -157,14 +157,17 @@ describe("writes with --receipt", () => {
   });
 
   test.each([
-    [{ level: 5 }, "below level 6"],
-    [{ mode: "cft", n: 3 }, "crash mode"],
-  ] as const)("the write is not sent if the cluster cannot sign receipts: %o", async (options, cause) => {
-    const { kv, cluster, file } = commands(options);
-    const { code, err } = await kv(["put", "a", "1", "--receipt", file]);
-    expect([code, cluster.executed, existsSync(file)]).toEqual([4, [], false]);
-    expect(err).toMatch(new RegExp(`^kv: nothing was written.*${cause}`));
-  });
+    ["below protocol level 6", { level: 5 }, "below level 6"],
+    ["in crash mode", { mode: "cft", n: 3 }, "crash mode"],
+  ] as const)(
+    "the write is not sent if the cluster cannot sign receipts because it is %s",
+    async (_, options, cause) => {
+      const { kv, cluster, file } = commands(options);
+      const { code, err } = await kv(["put", "a", "1", "--receipt", file]);
+      expect([code, cluster.executed, existsSync(file)]).toEqual([4, [], false]);
+      expect(err).toMatch(new RegExp(`^kv: nothing was written.*${cause}`));
+    },
+  );
 
   test("a failed condition creates no receipt, and saving through a symbolic link keeps the link", async () => {
     const { kv, file, proven } = commands();

@@ -40,7 +40,7 @@ const network: Network = { transport: { open: (member, events) => cluster.open(m
 const as = (name: string, ...argv: string[]) =>
   run(["--cluster", path, "--timeout", "20s", ...argv, "--admin-key", folder.in(`${name}.key`)], { network });
 
-test("a change takes effect when the second administrator signs it, and not before", async () => {
+test("kv sign applies a change that needs two administrators when the second one signs it, and not before", async () => {
   const signed = await as("alice", "view", "set-f", "0", "--yes", "--sign-only", order);
   expect(signed).toMatchObject({ code: 0, out: expect.stringContaining("has 1 of the 2 signatures that it needs") });
   expect((await as("alice", "sign", order, "--yes")).out).toContain("has 1 of the 2 signatures");
@@ -55,14 +55,14 @@ test("a change takes effect when the second administrator signs it, and not befo
   expect(late).toMatchObject({ code: 4, err: expect.stringContaining("signed for a view other than") });
 });
 
-test("--sign-only - writes the file to stdout and its message to stderr", async () => {
+test("kv view set-f --sign-only - writes the partly signed change to stdout and its status message to stderr", async () => {
   const { code, out, err } = await as("alice", "view", "set-f", "0", "--yes", "--sign-only", "-");
   expect({ code, err }).toEqual({ code: 0, err: expect.stringContaining("has 1 of the 2 signatures") });
   writeFileSync(order, out);
   expect(await as("bob", "sign", order, "--yes")).toMatchObject({ code: 0, out: "done\n" });
 });
 
-test("grants and revocations can be signed offline, and kv sign --dry-run shows their content", async () => {
+test("kv client grant and revoke can be signed offline, and kv sign --dry-run shows their content", async () => {
   const keys = hex(publicKeysBytes(newIdentity(crypto)));
   const granted = await as("alice", "client", "grant", "--keys", keys, "--read", "a/", "--sign-only", order);
   expect(granted.code).toBe(0);
@@ -82,7 +82,7 @@ test("grants and revocations can be signed offline, and kv sign --dry-run shows 
 test.each([
   ["the cluster's time", false, 6],
   ["the local clock only if the cluster is unreachable", true, 1],
-])("--expires counts from %s", async (_, down, hours) => {
+])("kv client grant --expires counts from %s", async (_, down, hours) => {
   cluster.tellsTime = true;
   cluster.aheadMs = 5 * 3_600_000;
   for (const replica of cluster.replicas) replica.down = down;
@@ -92,7 +92,7 @@ test.each([
   expect((decodeGrant(body).expiresMs - Date.now()) / 3_600_000).toBeCloseTo(hours, 0);
 });
 
-test("--sign-only --expires does not wait for the timeout of an unreachable cluster", async () => {
+test("kv client grant --sign-only --expires does not wait for the timeout of an unreachable cluster", async () => {
   for (const replica of cluster.replicas) replica.down = true;
   const grant = ["client", "grant", "--keys", hex(publicKeysBytes(newIdentity(crypto))), "--read", "a/"];
   const virtualMs = await inVirtualTime(async () => {
@@ -103,7 +103,7 @@ test("--sign-only --expires does not wait for the timeout of an unreachable clus
   expect(virtualMs).toBeLessThan(30_000);
 });
 
-test("history retention limits can be signed by two administrators, offline or in one command", async () => {
+test("kv retention set can be signed by two administrators, offline or in one command", async () => {
   found(LEVEL_2);
   const limits = ["--seconds", "86400", "--changes", "5000000", "--bytes", "4294967296"];
   expect((await as("alice", "retention", "set", ...limits, "--sign-only", order)).code).toBe(0);
@@ -118,7 +118,7 @@ test("history retention limits can be signed by two administrators, offline or i
   expect(missing).toMatchObject({ code: 2, err: expect.stringContaining("--seconds") });
 });
 
-test("an address list is written once enough administrators sign it, even with all replicas down", async () => {
+test("kv view set-addresses writes its address list once enough administrators sign, even with all replicas down", async () => {
   for (const replica of cluster.replicas) replica.down = true;
   expect((await as("alice", "view", "set-addresses", "0=10.1.0.1")).code).toBe(4);
   expect((await as("alice", "view", "set-addresses", "0=10.1.0.1", "--sign-only", order)).code).toBe(0);

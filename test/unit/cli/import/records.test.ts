@@ -116,7 +116,7 @@ describe("kv import", () => {
     expect(error.message).toMatch(/^line 2: longer than .* \(1 record was imported before it\)$/);
   });
 
-  test("does not retry a put whose unknown outcome resolves to executed", async () => {
+  test("does not retry a timed-out put if the outcome query shows that it was executed", async () => {
     const store = new Store();
     store.fail = (key) => (key === "k3" ? unknown(3) : null);
     store.resolve = () => "executed";
@@ -124,7 +124,7 @@ describe("kv import", () => {
     expect(store.puts).toBe(5);
   });
 
-  test("retries puts that resolve to cancelled, sharing the outcome query among puts of one request", async () => {
+  test("retries timed-out puts that turn out cancelled, with one outcome query for puts of the same request", async () => {
     const store = new Store();
     store.fail = (_, put) => (put <= 5 ? unknown(9) : null);
     expect(await store.import(many(5))).toEqual({ imported: 5, repeated: 5 });
@@ -144,7 +144,7 @@ describe("kv import", () => {
     expect(store.puts).toBe(1);
   });
 
-  test("does not retry a put if the cluster does not know its outcome either", async () => {
+  test("does not retry a timed-out put if the cluster cannot tell whether it was executed", async () => {
     const store = new Store();
     store.fail = (_, put) => (put === 1 ? unknown(1) : null);
     store.resolve = () => "unknown";
@@ -152,7 +152,7 @@ describe("kv import", () => {
     expect(store.puts).toBe(1);
   });
 
-  test("fails with the error's code when puts keep failing", async () => {
+  test("fails with the puts' error code, such as TIMEOUT or STORAGE_FULL, when they keep failing", async () => {
     const store = new Store();
     store.fail = (_, put) => (put > 4 ? new QuorateError("TIMEOUT", "no quorum answers") : null);
     const timeout = await failure(store.import(many(6)), QuorateError);

@@ -9,14 +9,14 @@ const refuses = (parse: (text: string) => unknown, texts: readonly string[]): vo
   for (const text of texts) expect(() => parse(text), text).toThrow(InvalidArgumentError);
 };
 
-describe("durations on the command line", () => {
+describe("kv's duration syntax", () => {
   test.each([
     ["500ms", 500],
     ["3s", 3_000],
     ["1.5s", 1_500],
     ["1m", 60_000],
     ["24h", 86_400_000],
-  ])("parses %s", (text, durationMs) => {
+  ])("parses %s as %d ms", (text, durationMs) => {
     expect(parseDurationMs(text)).toBe(durationMs);
   });
 
@@ -49,7 +49,7 @@ describe("durations on the command line", () => {
   });
 });
 
-describe("numbers on the command line", () => {
+describe("kv's parser of numeric options", () => {
   test("accepts plain integers and decimals within their range, and rejects other input", () => {
     expect(integerIn({ min: 1, max: 64 })("4")).toBe(4);
     expect(numberIn({ min: 0.1, max: 10 })("2.5")).toBe(2.5);
@@ -65,7 +65,7 @@ describe("numbers on the command line", () => {
     refuses(parseExpectation, ["Absent", "0", ""]);
   });
 
-  test("parses put and get weights, and rejects malformed or all-zero mixes", () => {
+  test("parses the put and get weights of kv bench --mix, and rejects malformed or all-zero ones", () => {
     expect(parseMix("put=1,get=0")).toEqual({ put: 1, get: 0 });
     expect(parseMix("get=9")).toEqual({ put: 0, get: 9 });
     expect(parseMix("get=9, put=1")).toEqual({ put: 1, get: 9 });

@@ -8,19 +8,19 @@ import { folderPerTest, kv } from "../streams.ts";
 const folder = folderPerTest();
 
 test.each([
-  ["gzip", "1f8b0800000000000003"],
-  ["zstd", "28b52ffd0458110000"],
-  ["xz", "fd377a585a000004e6d6"],
-  ["bzip2", "425a6839314159265359"],
-  ["lz4", "04224d186440a7"],
-  ["zip", "504b03040a0000000000"],
-  [undefined, Buffer.from("BZh9 is a key").toString("hex")],
-  [undefined, ""],
-])("detects the compression format from a file's first bytes: %s", (name, head) => {
+  ["recognizes gzip compression", "gzip", "1f8b0800000000000003"],
+  ["recognizes zstd compression", "zstd", "28b52ffd0458110000"],
+  ["recognizes xz compression", "xz", "fd377a585a000004e6d6"],
+  ["recognizes bzip2 compression", "bzip2", "425a6839314159265359"],
+  ["recognizes lz4 compression", "lz4", "04224d186440a7"],
+  ["recognizes zip compression", "zip", "504b03040a0000000000"],
+  ["does not mistake text that starts with BZh9 for bzip2", undefined, Buffer.from("BZh9 is a key").toString("hex")],
+  ["finds no compression in an empty file", undefined, ""],
+])("kv's check of an input file's first bytes %s", (_, name, head) => {
   expect(compressionOf(Buffer.from(head, "hex"))?.name).toBe(name);
 });
 
-test("commands that read a file reject gzip input and name the compression", async () => {
+test("kv commands that read a file reject gzip input and name the compression", async () => {
   const stdin = gzipSync("{}");
   const file = folder.in("file.gz");
   writeFileSync(file, stdin, { mode: 0o600 });

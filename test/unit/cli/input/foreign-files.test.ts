@@ -20,19 +20,19 @@ it.each<[string, (text: string) => unknown]>([
   ["cluster file", (text) => clusterFileFrom(utf8(text), "f")],
   ["cluster file in a snapshot", (text) => parseClusterFile(text, "f")],
   ["party file", (text) => partyFrom(crypto, utf8(text), "f")],
-  ["statement", (text) => orderIn(utf8(text), "f", view.cluster)],
-  ["proposal", (text) => readProposalFile(crypto, utf8(text), { name: "f", chain: ViewChain.of(view) })],
-])("rejects a %s with JSON that is nested too deeply or has too many values", (_, read) => {
+  ["signed change for kv sign", (text) => orderIn(utf8(text), "f", view.cluster)],
+  ["proposal file", (text) => readProposalFile(crypto, utf8(text), { name: "f", chain: ViewChain.of(view) })],
+])("kv rejects a %s with JSON that is nested too deeply or has too many values", (_, read) => {
   expect(() => read(`{"format":${"[".repeat(32)}${"]".repeat(32)}}`)).toThrow("more than 32 levels");
   expect(() => read(`[${"0,".repeat(400_000)}0]`)).toThrow(/has more than \d+/);
 });
 
-it("the JSON size check ignores brackets, commas and escaped quotes inside strings", () => {
+it("kv's limit on JSON nesting and size ignores brackets, commas and escaped quotes inside strings", () => {
   expect(jsonExcess(JSON.stringify(['",[{'.repeat(50), "\\"]), 2)).toBeNull();
   expect(jsonExcess(JSON.stringify(["\\", 0, 0]), 2)).toBe("has more than 2 values");
 });
 
-it("schema validation reports only one issue for a list with several invalid items", () => {
+it("kv's validation of input files reports only one error for a list with several invalid items", () => {
   expect(longList(keySchema).safeParse([1, 2, 3]).error?.issues).toHaveLength(1);
 });
 

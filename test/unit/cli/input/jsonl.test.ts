@@ -20,7 +20,7 @@ const roundTrip = (key: Uint8Array, value: Uint8Array): void => {
   expect(Buffer.compare(record.value, value)).toBe(0);
 };
 
-describe("JSONL records", () => {
+describe("JSONL records of kv import and export", () => {
   test("round-trip any key and value bytes", () => {
     fc.assert(fc.property(fc.uint8Array({ minLength: 1, maxLength: 60 }), fc.uint8Array({ maxLength: 60 }), roundTrip));
   });
@@ -47,27 +47,35 @@ describe("JSONL records", () => {
   });
 
   test.each([
-    ["{", /not JSON/],
-    ["[]", /not an object/],
-    ["null", /not an object/],
-    ['"k"', /not an object/],
-    ['{"key":"k"}', /value is missing/],
-    ['{"value":"v"}', /key is missing/],
-    ['{"key":1,"value":"v"}', /key is not a string/],
-    ['{"key":"k","value":null}', /value is not a string/],
-    ['{"key":"","value":"v"}', /key is empty/],
-    ['{"key":"k","keyBase64":"aw==","value":"v"}', /both key and keyBase64/],
-    ['{"key":"k","value":"v","key":"other"}', /"key" is given twice/],
-    ['{"key":"k","value":"v","v\\u0061lue":"w"}', /"value" is given twice/],
-    ['{"key":"k","value":"v",}', /not JSON \(expected a name in "…", not "}"\)/],
-    ['{"keyBase64":"aw=","value":"v"}', /not base64/],
-    ['{"keyBase64":"a_==","value":"v"}', /not base64/],
-    ['{"keyBase64":7,"value":"v"}', /not a string/],
-    ['{"key":"k","value":"v","ttl":3}', /unknown field "ttl"/],
-    ['{"key":"\\ud800","value":"v"}', /surrogate/],
-    [`{"key":"${"k".repeat(KEY_BYTES_MAX + 1)}","value":"v"}`, /the maximum is 4096/],
-    [`{"key":"k","value":"${"v".repeat(VALUE_BYTES_MAX + 1)}"}`, /the maximum is 1572864/],
-  ])("are rejected with a reason: %.60s", (line, reason) => {
+    ["the line is incomplete JSON", "{", /not JSON/],
+    ["the line is an array", "[]", /not an object/],
+    ["the line is null", "null", /not an object/],
+    ["the line is a string", '"k"', /not an object/],
+    ["the value is missing", '{"key":"k"}', /value is missing/],
+    ["the key is missing", '{"value":"v"}', /key is missing/],
+    ["the key is a number", '{"key":1,"value":"v"}', /key is not a string/],
+    ["the value is null", '{"key":"k","value":null}', /value is not a string/],
+    ["the key is empty", '{"key":"","value":"v"}', /key is empty/],
+    ["both key and keyBase64 are given", '{"key":"k","keyBase64":"aw==","value":"v"}', /both key and keyBase64/],
+    ["the key field is given twice", '{"key":"k","value":"v","key":"other"}', /"key" is given twice/],
+    [
+      "the value field is given twice, once spelled with an escape",
+      '{"key":"k","value":"v","v\\u0061lue":"w"}',
+      /"value" is given twice/,
+    ],
+    ["there is a trailing comma", '{"key":"k","value":"v",}', /not JSON \(expected a name in "…", not "}"\)/],
+    ["keyBase64 has wrong padding", '{"keyBase64":"aw=","value":"v"}', /not base64/],
+    ["keyBase64 uses the URL-safe alphabet", '{"keyBase64":"a_==","value":"v"}', /not base64/],
+    ["keyBase64 is a number", '{"keyBase64":7,"value":"v"}', /not a string/],
+    ["there is an unknown field", '{"key":"k","value":"v","ttl":3}', /unknown field "ttl"/],
+    ["the key has an unpaired surrogate", '{"key":"\\ud800","value":"v"}', /surrogate/],
+    ["the key exceeds the size limit", `{"key":"${"k".repeat(KEY_BYTES_MAX + 1)}","value":"v"}`, /the maximum is 4096/],
+    [
+      "the value exceeds the size limit",
+      `{"key":"k","value":"${"v".repeat(VALUE_BYTES_MAX + 1)}"}`,
+      /the maximum is 1572864/,
+    ],
+  ])("are rejected with a reason if %s", (_, line, reason) => {
     expect(() => parseRecordLine(utf8(line))).toThrow(LineError);
     expect(() => parseRecordLine(utf8(line))).toThrow(reason);
   });
@@ -90,7 +98,7 @@ async function linesOf(chunks: readonly Uint8Array[]): Promise<string[]> {
   return lines;
 }
 
-describe("the JSONL line reader", () => {
+describe("the JSONL line reader of kv import", () => {
   test("returns the same lines however the input is chunked", async () => {
     const text = fc.array(fc.constantFrom("a", "b", "\n", "\r"), { maxLength: 30 }).map((parts) => parts.join(""));
     await fc.assert(

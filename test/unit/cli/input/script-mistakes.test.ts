@@ -9,25 +9,33 @@ import { readSettings } from "../../../../server/config.ts";
 import { kv, testIo } from "../streams.ts";
 
 test.each([
-  [["put", "k", "v", "--receipt", ""], "--receipt is empty"],
-  [["client", "limit", "5", "--sign-only", ""], "--sign-only is empty"],
-  [["client", "limit", "5", "--propose", "--note", "--dry-run"], "--note has no value, because --dry-run follows it"],
-  [["etcd", "--tls-client-ca", ""], "--tls-client-ca is empty"],
-  [["init", "--dir", '"data"'], "--dir has quotes"],
-  [["snapshot", "save", "night.qsnap\r"], "FILE ends with a carriage return"],
-  [["range", "--to", ""], "--to is empty"],
-  [["export", "--prefix", ""], "--prefix is empty"],
-  [["lock", "name", "--", ""], "COMMAND is empty"],
-])("kv %j is rejected with a message that names the scripting mistake", async (argv, cause) => {
+  ["kv put rejects an empty --receipt", ["put", "k", "v", "--receipt", ""], "--receipt is empty"],
+  ["kv client limit rejects an empty --sign-only", ["client", "limit", "5", "--sign-only", ""], "--sign-only is empty"],
+  [
+    "kv client limit rejects a --note followed by another option instead of a value",
+    ["client", "limit", "5", "--propose", "--note", "--dry-run"],
+    "--note has no value, because --dry-run follows it",
+  ],
+  ["kv etcd rejects an empty --tls-client-ca", ["etcd", "--tls-client-ca", ""], "--tls-client-ca is empty"],
+  ["kv init rejects a --dir wrapped in literal quotes", ["init", "--dir", '"data"'], "--dir has quotes"],
+  [
+    "kv snapshot save rejects a file name that ends with a carriage return",
+    ["snapshot", "save", "night.qsnap\r"],
+    "FILE ends with a carriage return",
+  ],
+  ["kv range rejects an empty --to", ["range", "--to", ""], "--to is empty"],
+  ["kv export rejects an empty --prefix", ["export", "--prefix", ""], "--prefix is empty"],
+  ["kv lock rejects an empty command", ["lock", "name", "--", ""], "COMMAND is empty"],
+])("%s, and names that mistake", async (_, argv, cause) => {
   expect(await kv(argv)).toMatchObject({ code: 2, err: expect.stringContaining(cause) });
 });
 
-test("names the environment variable whose value ends with a carriage return", async () => {
+test("kv names the culprit if an environment variable such as KV_CLUSTER ends with a carriage return", async () => {
   const { err } = await kv(["get", "k"], { env: { KV_CLUSTER: "cluster.json\r" } });
   expect(err).toContain("KV_CLUSTER ends with a carriage return");
 });
 
-test("of the free-form options, only --note, --keys and the etcd credentials accept an empty value", () => {
+test("of kv's free-text options, only --note, --keys and the etcd credentials accept an empty value", () => {
   const all = (command: Command): Command[] => [command, ...command.commands.flatMap(all)];
   const accepted = new Set<string | undefined>();
   for (const command of all(buildProgram(testIo(), () => undefined))) {
@@ -47,20 +55,20 @@ test.each([
   ['delete --from ""', "from is empty"],
   ['delete --from "" --to m', "from is empty"],
   ['delete --from a --to ""', "to is empty"],
-])("kv txn refuses %s", async (line, cause) => {
+])("kv txn refuses an empty range bound, as from an unset shell variable: %s", async (line, cause) => {
   expect(await kv(["txn"], { stdin: `${line}\n` })).toMatchObject({ code: 2, err: expect.stringContaining(cause) });
 });
 
 test.each([
-  ["QUORATE_DATA_DIR", '"/var/data"', "has quotes"],
-  ["QUORATE_MIRRORED", '"pub/,keys/"', "has quotes"],
-  ["QUORATE_DATA_DIR", "/var/data\r", "ends with a carriage return"],
-  ["QUORATE_CONFIG", "'node.yaml'", "has quotes"],
-])("kv-server refuses %s=%j", (name, value, cause) => {
+  ["is wrapped in literal double quotes", "QUORATE_DATA_DIR", '"/var/data"', "has quotes"],
+  ["is a list wrapped in literal double quotes", "QUORATE_MIRRORED", '"pub/,keys/"', "has quotes"],
+  ["ends with a carriage return", "QUORATE_DATA_DIR", "/var/data\r", "ends with a carriage return"],
+  ["is wrapped in literal single quotes", "QUORATE_CONFIG", "'node.yaml'", "has quotes"],
+])("kv-server refuses an environment variable that %s (%s)", (_, name, value, cause) => {
   expect(() => readSettings(null, { env: { [name]: value } })).toThrow(`${name} ${cause}`);
 });
 
-test("JSON output escapes non-ASCII characters in a pipe, but not on a terminal", async () => {
+test("kv's JSON output escapes non-ASCII characters in a pipe, but not on a terminal", async () => {
   const line = `${JSON.stringify({ key: "köln", value: "900 € 🙂" })}\n`;
   const [pipe, terminal] = [testIo(), testIo({ terminal: true })];
   for (const io of [pipe, terminal]) await writeOut({ ...io, escapesJson: () => true, isVerbatim: () => true }, line);

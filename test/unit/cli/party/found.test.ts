@@ -81,7 +81,7 @@ describe("kv party found", () => {
     expect(replicas[2]?.listen).toMatchObject({ host: "carol.example", adminHost: "127.0.0.1" });
   });
 
-  test("prints the parties, the settings and a fingerprint of 40 digits of the genesis digest", async () => {
+  test("prints the parties, the settings and a fingerprint: the first 40 digits of the cluster's genesis hash", async () => {
     const { out } = await parties.foundWith("bob");
     const { genesis, view } = clusterOf(nodeCrypto, readClusterFile(parties.of("bob", "cluster.json")));
     const fingerprint = await parties.fingerprint("bob");
@@ -117,7 +117,7 @@ describe("kv party found", () => {
     expect((await parties.foundWith("alice")).code).toBe(0);
   });
 
-  test("produces a different charter and fingerprint for each setting", async () => {
+  test("produces a different charter.json and fingerprint whenever a setting differs", async () => {
     const choices = ["--threshold 2", "--faults 0", "--mode cft", "--signed-requests", "--fault-model malicious"];
     choices.push("--fault-model malicious --rotation 5", "--clients all", "--clients none", "--clients open");
     const charters = new Set<string>();
@@ -131,11 +131,11 @@ describe("kv party found", () => {
   });
 
   test.each([
-    ["--threshold 1", /each party can change the cluster alone/],
-    ["--threshold 4", /once 1 of 4 parties refuse/],
-    ["--mode cft", /can falsify everything/],
-    ["--clients open", /the cluster is open/],
-  ])("warns about the risk of %s", async (options, warning) => {
+    ["each party could change the cluster alone", "--threshold 1", /each party can change the cluster alone/],
+    ["one party could block every change", "--threshold 4", /once 1 of 4 parties refuse/],
+    ["one lying replica could falsify data", "--mode cft", /can falsify everything/],
+    ["any client could read and write", "--clients open", /the cluster is open/],
+  ])("warns that %s (%s)", async (_, options, warning) => {
     expect(await parties.foundWith("alice", ...options.split(" "))).toMatchObject({
       code: 0,
       err: expect.stringMatching(warning),
@@ -148,13 +148,13 @@ describe("kv party found", () => {
   });
 
   test.each([
-    ["--threshold 5", /4 parties cannot give 5 approvals/],
-    ["--faults 2", /needs 7 parties/],
-    ["--mode cft --fault-model malicious", /needs --fault-model plain/],
-    ["--rotation 5", /only with --fault-model malicious/],
-    ["--keep", /only with --from-snapshot/],
-    ["--from-snapshot s", /needs --cluster/],
-  ])("rejects %s", (options, why) => expectRefused(why, undefined, ...options.split(" ")));
+    ["an approval threshold above the number of parties", "--threshold 5", /4 parties cannot give 5 approvals/],
+    ["more faults than four parties can tolerate", "--faults 2", /needs 7 parties/],
+    ["crash mode with the malicious fault model", "--mode cft --fault-model malicious", /needs --fault-model plain/],
+    ["leader rotation without the malicious fault model", "--rotation 5", /only with --fault-model malicious/],
+    ["keeping old settings without a snapshot", "--keep", /only with --from-snapshot/],
+    ["a snapshot without the old cluster file", "--from-snapshot s", /needs --cluster/],
+  ])("rejects %s (%s)", (_, options, why) => expectRefused(why, undefined, ...options.split(" ")));
 });
 
 describe("running kv party found again", () => {
@@ -192,7 +192,7 @@ describe("running kv party found again", () => {
   );
 });
 
-describe("an attacker who relays party files", () => {
+describe("during kv party found, an attacker who relays the party files", () => {
   const others = (): string[] => ["bob", "carol", "dave"].map((name) => parties.file(name));
 
   test("can substitute a forged party file, but the parties' fingerprints then differ", async () => {
@@ -211,7 +211,10 @@ describe("an attacker who relays party files", () => {
     await expectRefused(/yours was replaced or lost/, [exchanged, ...others()]);
   });
 
-  test.each([0, 0x80])("makes founding fail by copying another party's X25519 key (top bit %i)", async (bit) => {
+  test.each([
+    ["unchanged", 0],
+    ["with its unused top bit set", 0x80],
+  ])("is caught if it copies another party's X25519 key %s", async (_, bit) => {
     const boxKey = Uint8Array.from((await readParty(parties.file("bob"))).replica.boxKey);
     boxKey[31] = (boxKey[31] as number) | bit;
     await expectRefused(/bob and mallory list the same key/, [...others(), forged({}, { client: { boxKey } })]);
@@ -235,8 +238,8 @@ describe("an attacker who relays party files", () => {
   });
 });
 
-describe("validation of party files", () => {
-  test("rejects a duplicate name, port or key, a bad host, a weak key, an old level, a join file and 17 parties", async () => {
+describe("kv party found's validation of party files", () => {
+  test("rejects a duplicate name, port or key, a bad host, a weak key, an old release, a --join file and over 16 parties", async () => {
     const bob = parties.file("bob");
     await expectRefused(/two different party files have the name bob/, [bob, forged({ name: "bob" })]);
     const address = { host: "BOB.example", clientPort: 7001, peerPort: 1, adminPort: 2 };
@@ -289,7 +292,7 @@ describe("validation of party files", () => {
   });
 });
 
-test("a party file re-saved with other line endings, encoding or field order founds the same cluster", async () => {
+test("kv party found gives the same cluster if a party file is re-saved with other line endings, encoding or field order", async () => {
   await parties.foundWith("alice");
   const original = text("bob", "bob.party.json");
   const crlf = original.replaceAll("\n", "\r\n");
@@ -302,7 +305,7 @@ test("a party file re-saved with other line endings, encoding or field order fou
 });
 
 describe("the initial state of a cluster founded by parties", () => {
-  test("has the newest level, the parties' names and their grants, and is the same at all parties", async () => {
+  test("has the newest protocol level and the parties' names and rights, and is the same at all parties", async () => {
     for (const name of ["alice", "bob"]) await parties.foundWith(name);
     const { outcome, executor, cluster, entries } = await parties.start("alice");
     expect([outcome, executor.level, executor.revision]).toEqual(["installed", LEVEL_NEWEST, 0]);
@@ -314,22 +317,19 @@ describe("the initial state of a cluster founded by parties", () => {
   });
 
   test.each([
-    ["all", [""], undefined],
-    ["none", undefined, undefined],
-    ["open", [""], [""]],
-  ])(
-    "gives parties and unknown clients the matching write rights with --clients %s",
-    async (clients, party, stranger) => {
-      await parties.foundWith("alice", "--clients", clients);
-      const { grants, level } = (await parties.start("alice")).executor;
-      const writes = [parties.client("bob"), nodeCrypto.sha256(new Uint8Array())].map(
-        (id) => grants.rightsOf(id, 0)?.write,
-      );
-      expect([level, ...writes]).toEqual([LEVEL_NEWEST, party, stranger]);
-    },
-  );
+    ["parties write every key, and unknown clients none,", "all", [""], undefined],
+    ["neither parties nor unknown clients write", "none", undefined, undefined],
+    ["both parties and unknown clients write every key", "open", [""], [""]],
+  ])("lets %s with --clients %s", async (_, clients, party, stranger) => {
+    await parties.foundWith("alice", "--clients", clients);
+    const { grants, level } = (await parties.start("alice")).executor;
+    const writes = [parties.client("bob"), nodeCrypto.sha256(new Uint8Array())].map(
+      (id) => grants.rightsOf(id, 0)?.write,
+    );
+    expect([level, ...writes]).toEqual([LEVEL_NEWEST, party, stranger]);
+  });
 
-  test("is built from a charter with a BOM and CRLF, and left to state transfer if the charter is missing", async () => {
+  test("is built from charter.json even with a BOM and CRLF, and fetched from peers if that file is missing", async () => {
     await parties.foundWith("alice");
     writeFileSync(
       parties.of("alice", "charter.json"),
@@ -341,11 +341,11 @@ describe("the initial state of a cluster founded by parties", () => {
   });
 
   test.each([
-    ['"clients": "own"', '"clients": "all"', /charter.json is not the charter that .*cluster.json names/],
-    ['"parties"', "", /charter.json is damaged/],
+    ["an edited", '"clients": "own"', '"clients": "all"', /charter.json is not the charter that .*cluster.json names/],
+    ["a malformed", '"parties"', "", /charter.json is damaged/],
   ])(
-    "is refused for a modified charter on first start, and left to state transfer on later starts (%s)",
-    async (from, to, why) => {
+    "is not built from %s charter.json: a first start fails, later ones fetch it from peers",
+    async (_, from, to, why) => {
       await parties.foundWith("alice");
       edit("alice", "charter.json", from, to);
       await expect(parties.start("alice")).rejects.toThrow(why);
@@ -353,13 +353,13 @@ describe("the initial state of a cluster founded by parties", () => {
     },
   );
 
-  test("is refused if the cluster file does not match its charter", async () => {
+  test("is not built, and the replica fails to start, if cluster.json contradicts charter.json", async () => {
     await parties.foundWith("alice");
     edit("alice", "cluster.json", '"administratorThreshold": 3', '"administratorThreshold": 1');
     await expect(parties.start("alice")).rejects.toThrow(/does not match its charter: administratorThreshold/);
   });
 
-  test("kv party fingerprint rejects a cluster file that was edited to admit all clients", async () => {
+  test("cannot be opened to all clients by editing the cluster file: kv party fingerprint rejects it", async () => {
     await parties.foundWith("alice");
     edit("alice", "cluster.json", '"clients": []', '"clients": "open"');
     const ran = await kv(["party", "fingerprint", "--cluster", parties.of("alice", "cluster.json")]);
@@ -390,7 +390,7 @@ describe("kv party init", () => {
     return kv([...args, "--cluster", clusterPath], { network: { transport: { open }, fetch } });
   }
 
-  test("--join copies the known view chain into the party's folder", async () => {
+  test("--join copies the known history of membership changes into the party's folder", async () => {
     const keys = await Keys.create(parties.folder.in("old"));
     History.of(keys).rotate(0).publishViews();
     await joinErin(keys.clusterPath);

@@ -95,7 +95,7 @@ test("kv party found --quota sets a default quota at revision 1, and omitting it
   expect(readFileSync(plain.parties.of("alice", "charter.json"), "utf8")).not.toMatch(/quota|former/);
 });
 
-test("founding from a snapshot without --keep preserves rules, quotas and owners, but not client rights", async () => {
+test("kv party found --from-snapshot without --keep preserves write rules, quotas and key owners, but not client rights", async () => {
   const { executor, out, err, keysOf, writes } = await founded(...from);
   expect(executor.rules).toMatchObject({ rules: [{ kind: "owned" }], quotas: [{ bytes: 50_000 }] });
   expect([err, keysOf("alice"), writes(main.id), writes(shop.id)]).toEqual(["", 2, null, null]);
@@ -103,12 +103,12 @@ test("founding from a snapshot without --keep preserves rules, quotas and owners
   expect(out).toMatch(/\nowners +alice, erin: any current or future party with one of these names inherits/);
 });
 
-test("founding from a snapshot with --quota replaces the snapshot's default quota", async () => {
+test("kv party found --from-snapshot --quota replaces the snapshot's default quota", async () => {
   const { executor } = await founded(...from, "--quota", "7");
   expect([executor.revision, executor.rules?.quotas]).toEqual([2 ** 32 + 5, [{ party: "*", bytes: 7 }]]);
 });
 
-test("--keep transfers a party's rights and added clients to its new main key, even if the old one is dropped", async () => {
+test("kv party found --keep moves a party's rights and application clients to its new client key, even if the old is dropped", async () => {
   const options = [...from, "--keep", "--drop-client", hex(main.id)];
   const { parties, executor, entries, alice, keysOf, writes, out } = await founded(...options);
   expect([alice, parties.client("bob"), main.id].map(writes)).toEqual([["alice/", "extra/"], ["bob/"], null]);
@@ -121,23 +121,23 @@ test("--keep transfers a party's rights and added clients to its new main key, e
   expect((await parties.start("bob")).entries).toEqual(entries);
 });
 
-test("with --keep, --clients overrides the old rights and --drop-client removes an added client", async () => {
+test("kv party found --keep lets --clients override the snapshot's rights, and --drop-client remove a party's application", async () => {
   const { alice, writes, keysOf } = await founded(...from, "--keep", "--clients", "own", "--drop-client", hex(shop.id));
   expect([writes(alice), writes(shop.id), keysOf("alice")]).toEqual([["alice/"], null, 2]);
 });
 
-test("founding an open cluster from a snapshot drops former writers' names, which would confer ownership", async () => {
+test("kv party found --from-snapshot --clients open drops former writers' names, which would let them own keys", async () => {
   expect((await founded(...from, "--clients", "open")).executor.names.get(main.id)).toBeNull();
 });
 
-test("founding rejects quotas and rules below level 7, and a party file with another party's old client key", async () => {
+test("kv party found rejects quotas and write rules below protocol level 7, and reuse of another party's old client key", async () => {
   expect(await refusal({ level: 6 })).toBe("0 ");
   expect(await refusal({ level: 6 }, "--quota", "1")).toMatch(/^2 .*--quota needs level 7/);
   expect(await refusal({ level: 6 }, ...from)).toMatch(/^2 .*has rules, quotas or added clients, which need level 7/);
   expect(await refusal({ client: main.identity }, ...from)).toMatch(/^2 .*of dave has keys of the old cluster/);
 });
 
-test("kv init --from-snapshot warns that keys lose their owners", async () => {
+test("kv init --from-snapshot warns that keys owned by parties lose their owners", async () => {
   const { code, err } = await kv(["init", "--dir", made.folder.in("restored"), ...from]);
   expect([code, err]).toEqual([0, expect.stringContaining("party names are lost, so keys no longer have owners")]);
 });

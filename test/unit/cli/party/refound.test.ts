@@ -69,7 +69,7 @@ beforeEach(async () => {
 afterEach(() => parties.folder.remove());
 
 describe("kv party found --from-snapshot", () => {
-  test("without --keep carries over only the data and the fault model, and prints what is proven", async () => {
+  test("without --keep carries over only the data and the fault model, and prints what the snapshot proves", async () => {
     await oldCluster("--fault-model", "malicious", "--rotation", "7");
     const { out, err } = await refound("alice", "--quota", "1GiB");
     expect(err).toBe("");
@@ -80,7 +80,7 @@ describe("kv party found --from-snapshot", () => {
     expect(await writesOf(app.id, founder, parties.client("bob"))).toEqual([null, null, ["bob/"]]);
   });
 
-  test("founds a cluster at the newest level from a level 0 snapshot", async () => {
+  test("founds a cluster at the newest protocol level from a snapshot taken at level 0", async () => {
     await save(History.of(keys).put("a", "1").administer("grant", encodeGrant(app)));
     await refound("alice", "--keep");
     const { executor, entries } = await parties.start("alice");
@@ -89,7 +89,7 @@ describe("kv party found --from-snapshot", () => {
     expect(await writesOf(app.id)).toEqual([app.write]);
   });
 
-  test("--keep carries over rights, names, limits and the threshold, and prints each client", async () => {
+  test("--keep carries over rights, names, limits and the approval threshold, and prints each client", async () => {
     const { out, err } = await refound("alice", "--keep");
     expect(out).toContain(`${hex(app.id)}  erin/app  "a"         "b\\u{1b}"   never`);
     expect(out).toMatch(new RegExp(`${hex(founder)} +- +everything +everything +never`));
@@ -122,7 +122,7 @@ describe("kv party found --from-snapshot", () => {
     await expectRefused(2, /the party file of dave has keys of the old cluster/);
   });
 
-  test("below level 7 writes only the charter fields that older releases write", async () => {
+  test("writes only the fields of charter.json that older releases know if a party is below protocol level 7", async () => {
     const { name, address } = (await readParty(parties.file("dave"))).file;
     const identities = byRole(() => newIdentity(crypto));
     writeFileSync(parties.file("dave"), partyFileText(signPartyFile(crypto, { name, level: 6, address }, identities)));
@@ -140,14 +140,14 @@ describe("kv party found --from-snapshot", () => {
     expect((await parties.start("alice")).executor.names.get(app.id)).toBe("erin/app");
   });
 
-  test("--keep leaves an open cluster open, and refuses to open one with listed clients", async () => {
+  test("--keep leaves a cluster open to all clients if it was, and refuses --clients open if it was not", async () => {
     await expectRefused(2, /cannot keep the grants/, "--keep", "--clients", "open");
     await oldCluster("--clients", "open");
     expect((await refound("alice", "--keep")).err).toContain("the cluster is open");
     expect((await parties.start("alice")).executor.names.get(app.id)).toBe("erin/app");
   });
 
-  test("requires --unproven for a snapshot salvaged from one replica, and records that in the charter", async () => {
+  test("requires --unproven for a snapshot salvaged from one replica, and records that in charter.json", async () => {
     await truth.writeData(3, { applied: truth.last });
     rmSync(path);
     expect((await kv(["snapshot", "salvage", keys.of(3, "node.yaml"), path])).code).toBe(0);
@@ -161,7 +161,7 @@ describe("kv party found --from-snapshot", () => {
     await expectRefused(4, /a key that the cluster has replaced.* add --former-view/, "--unproven");
   });
 
-  test("lists the client names that an open cluster keeps, lets them be dropped, and omits former members", async () => {
+  test("--keep lists the client names kept for a cluster open to all, minus dropped clients and former members", async () => {
     await oldCluster("--clients", "open");
     const former = keys.cluster.view.members[3]?.signKey as Uint8Array;
     await save(truth.administer("name", encodeNaming({ key: former, name: "dave" })).rotate(3));
@@ -176,7 +176,7 @@ describe("kv party found --from-snapshot", () => {
     expect((await refound("alice")).err).toMatch(/is from view 0, but the cluster has reached view 1/);
   });
 
-  test("requires --former-view for a snapshot signed by replaced keys, or if the view chain is damaged", async () => {
+  test("requires --former-view for a snapshot signed by retired keys, or if the membership history is damaged", async () => {
     truth.rotate(0, 1).publishViews();
     await expectRefused(4, /is not current.* add --former-view/, "--unproven");
     expect((await refound("alice", "--former-view")).out).toMatch(/\nproven +ONLY BY KEYS THAT WERE REPLACED/);
@@ -184,7 +184,7 @@ describe("kv party found --from-snapshot", () => {
     await expectRefused(4, /damaged or from another cluster.* --former-view/);
   });
 
-  test("the replica rejects a snapshot that the charter does not name, and uses state transfer if it has none", async () => {
+  test("yields a replica that rejects a swapped snapshot file, and uses state transfer if the file is missing", async () => {
     await refound("alice");
     await save(truth.put("a", "other"));
     copyFileSync(path, parties.of("alice", "data/snapshot"));
@@ -194,7 +194,7 @@ describe("kv party found --from-snapshot", () => {
   });
 });
 
-describe("kv init --from-snapshot of a cluster with listed clients and the malicious fault model", () => {
+describe("kv init --from-snapshot of a cluster with a client allowlist and the malicious fault model", () => {
   beforeEach(() => oldCluster("--fault-model", "malicious", "--rotation", "7"));
 
   async function init(...options: string[]) {
@@ -203,14 +203,14 @@ describe("kv init --from-snapshot of a cluster with listed clients and the malic
     return { err, file: readClusterFile(parties.of("new", "cluster.json")) };
   }
 
-  test("keeps the client list and fault model if given the old cluster file, and reports what is lost", async () => {
+  test("keeps both if given the old cluster file, and reports what is lost", async () => {
     const { file, err } = await init(...from());
     const clients = [parties.client("new"), founder].map(hex);
     expect(file).toMatchObject({ clients, faultModel: "malicious", rotation: 7, signedRequests: true });
     expect(err).toMatch(/keeps all rights.*grants of 3 clients are not restored.*kv client encryption required/s);
   });
 
-  test("does not list a revoked client again", async () => {
+  test("leaves a revoked client off the new allowlist", async () => {
     await save(truth.administer("revoke", bytesOf(founder)));
     expect((await init(...from())).file.clients).toEqual([hex(parties.client("new"))]);
   });
@@ -220,7 +220,7 @@ describe("kv init --from-snapshot of a cluster with listed clients and the malic
     expect([file.clients, file.faultModel]).toEqual(["open", undefined]);
   });
 
-  test("without the old cluster file warns that the new cluster is open and uses the plain fault model", async () => {
+  test("without the old cluster file warns that both are lost", async () => {
     const { file, err } = await init("--from-snapshot", path);
     expect([file.clients, file.faultModel]).toEqual(["open", undefined]);
     expect(err).toMatch(/warning: THE NEW CLUSTER IS OPEN.*\n.*warning: THE NEW CLUSTER USES THE PLAIN FAULT MODEL/);

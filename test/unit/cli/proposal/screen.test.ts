@@ -26,18 +26,18 @@ const listing = (state: ClientRights["state"]): PresentAccess => ({
   clients: [{ id, state, keys, read: [], write: [utf8("dave/")], expiresMs: null }],
 });
 
-describe("quoting untrusted text", () => {
+describe("kv's quoting of untrusted text", () => {
   it.each([
-    ["for the new shop", '"for the new shop"'],
-    ["a  b", '"a\\u{20}\\u{20}b"'],
-    ["\u2800 \u2800", '"\\u{2800} \\u{2800}"'],
-    [" \u0323 \u0323", '"\\u{20}\u0323\\u{20}\u0323"'],
-  ])("escapes runs of whitespace and blank-looking characters in %j", (text, shown) => {
+    ["leaves words with single spaces unescaped", "for the new shop", '"for the new shop"'],
+    ["escapes a run of spaces", "a  b", '"a\\u{20}\\u{20}b"'],
+    ["escapes blank Braille characters, which look like spaces", "\u2800 \u2800", '"\\u{2800} \\u{2800}"'],
+    ["escapes spaces that carry combining marks", " \u0323 \u0323", '"\\u{20}\u0323\\u{20}\u0323"'],
+  ])("%s", (_, text, shown) => {
     expect(quoted(text)).toBe(shown);
   });
 });
 
-describe("terminal output of untrusted text", () => {
+describe("kv's terminal output of untrusted text", () => {
   const line = reviewLines(reviewed(grant)).find((each) => each.includes("step 2")) ?? "";
   const terminal = (columns: number): TestIo => {
     const io = testIo({ terminal: true });
@@ -62,10 +62,10 @@ describe("terminal output of untrusted text", () => {
   });
 
   it.each([
-    ["wide characters as two columns", "\u6f22".repeat(11), `${"\u6f22".repeat(10)}\n  | \u6f22`],
-    ["tabs by their tab stops", "a\tb\tcdefg", "a\tb\tcdef\n  | g"],
-    ["a kv command as one unit", "now run: kv view upgrade", "now run: \n  | kv view upgrade"],
-  ])("line wrapping counts %s", (_, text, shown) => {
+    ["counts wide characters as two columns", "\u6f22".repeat(11), `${"\u6f22".repeat(10)}\n  | \u6f22`],
+    ["measures tabs by their tab stops", "a\tb\tcdefg", "a\tb\tcdef\n  | g"],
+    ["keeps a kv command on one row", "now run: kv view upgrade", "now run: \n  | kv view upgrade"],
+  ])("%s when it wraps lines", (_, text, shown) => {
     expect(folded(text, 20)).toBe(shown);
   });
 
@@ -96,8 +96,8 @@ describe("terminal output of untrusted text", () => {
   });
 });
 
-describe("the summary of a proposal", () => {
-  it("shows rights before and after, and counts prefixes that are too long to show", () => {
+describe("the summary that kv shows to approvers of a proposal", () => {
+  it("shows a client's rights before and after, and counts prefixes that are too long to show", () => {
     expect(summaryLines(reviewed(grant), listing("granted"))).toEqual([
       `grant rights to client ${id.slice(0, 8)}`,
       '  before: read nothing; write "dave/"; expires never',
@@ -105,12 +105,16 @@ describe("the summary of a proposal", () => {
     ]);
   });
 
-  it.each<[string, PresentAccess | null]>([
-    ["unknown", null],
-    ["no rights", { open: false, names, clients: [] }],
-    ["no rights", listing("expired")],
-    ["all rights, like every client of an open cluster", { open: true, names, clients: [] }],
-  ])("describes a client's previous rights as: %s", (words, clients) => {
+  it.each<[string, string, PresentAccess | null]>([
+    ["a client that could not be looked up", "unknown", null],
+    ["an unlisted client", "no rights", { open: false, names, clients: [] }],
+    ["a client whose grant has expired", "no rights", listing("expired")],
+    [
+      "an unlisted client of an open cluster",
+      "all rights, like every client of an open cluster",
+      { open: true, names, clients: [] },
+    ],
+  ])('gives the previous rights of %s as "%s"', (_, words, clients) => {
     expect(summaryLines(reviewed(grant), clients)[1]).toBe(`  before: ${words}`);
   });
 
@@ -123,7 +127,7 @@ describe("the summary of a proposal", () => {
     expect(summaryLines(removal, { ...listing("granted"), names: new Map() })[3]).toContain("unnamed clients (1)");
   });
 
-  it("shows a grant first and counts the steps that do not fit", () => {
+  it("shows a grant of rights first even if 31 revocations precede it, and counts the steps that do not fit", () => {
     const revoke = steps({ type: "revoke", id });
     const lines = summaryLines(reviewed([...Array(31).fill(revoke).flat(), ...grant]), null);
     expect(lines.length).toBe(11);

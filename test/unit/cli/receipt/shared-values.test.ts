@@ -19,15 +19,15 @@ function judged(): Verdict {
   return judgeFiles({ crypto, genesis, chain: ViewChain.of(view) }, [receipt]).verdicts[0] as Verdict;
 }
 
-describe("a value shared by many entries of a receipt", () => {
-  it("is decoded once", () => {
+describe("kv verify on a receipt in which many keys share one value", () => {
+  it("decodes that value only once", () => {
     const decode = vi.spyOn(TextDecoder.prototype, "decode");
     onTestFinished(() => decode.mockRestore());
     expect(judged()).toMatchObject({ receipt: { entries: entries.map(({ key }) => ({ key, value: VALUE })) } });
     expect(decode.mock.calls.filter(([bytes]) => bytes?.byteLength === VALUE.length).length).toBe(1);
   });
 
-  it("appears in every JSON entry, streamed in pieces smaller than the receipt", () => {
+  it("prints it for every key in JSON, streamed in pieces smaller than the receipt", () => {
     const json = { files: [verdictJson('a"', judged(), new Map())], none: [], empty: {}, absent: undefined };
     const pieces = [...jsonPieces(json)];
     expect(pieces.join("")).toBe(JSON.stringify(json));

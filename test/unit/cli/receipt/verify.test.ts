@@ -50,20 +50,41 @@ describe("kv verify", () => {
   });
 
   const gone = { type: "delete", key: "color", modRevision: 5, timeMs: TIME_MS, writer: null } as const;
-  it.each<[string, Note]>([
-    ['the key "color" did not exist', notary.keys({ entries: [] })],
-    ['exactly 1 key existed with the prefix "col"', notary.keys({ ranges: [{ from: "col", to: "com" }] })],
-    ['no key existed from "a" to before "c"', notary.keys({ ranges: [{ from: "a", to: "c" }], entries: [] })],
-    ["exactly 1 key existed in the whole store", notary.keys({ ranges: [EVERY_KEY] })],
-    ["a value that is not in the file", notary.keys()],
-    ["writer and time were not recorded", notary.keys({ entries: [put("color", "", { timeMs: 0, writer: null })] })],
+  it.each<[string, string, Note]>([
+    ["is for an absent key", 'the key "color" did not exist', notary.keys({ entries: [] })],
     [
+      "is for a prefix with one key",
+      'exactly 1 key existed with the prefix "col"',
+      notary.keys({ ranges: [{ from: "col", to: "com" }] }),
+    ],
+    [
+      "is for an empty range",
+      'no key existed from "a" to before "c"',
+      notary.keys({ ranges: [{ from: "a", to: "c" }], entries: [] }),
+    ],
+    ["is for the whole store", "exactly 1 key existed in the whole store", notary.keys({ ranges: [EVERY_KEY] })],
+    ["has only the hash of a value", "a value that is not in the file", notary.keys()],
+    [
+      "has no writer or time",
+      "writer and time were not recorded",
+      notary.keys({ entries: [put("color", "", { timeMs: 0, writer: null })] }),
+    ],
+    [
+      "is for a key that did not change between two revisions",
       'no change of the key "color" after revision 1, up to 5',
       { ...notary.keys(), kind: "changes", after: 1, entries: [] },
     ],
-    ["when its lease ended", { ...notary.header(), kind: "changes", after: 4, entries: [gone] }],
-    ["a signed tree head without a proof", { ...notary.header(), kind: "tree", root: WRITER }],
-  ])("describes a receipt with the words: %s", async (words, note) => {
+    [
+      "is for a key deleted by lease expiry",
+      "when its lease ended",
+      { ...notary.header(), kind: "changes", after: 4, entries: [gone] },
+    ],
+    [
+      "has only a Merkle tree root",
+      "a signed tree head without a proof",
+      { ...notary.header(), kind: "tree", root: WRITER },
+    ],
+  ])("says in words what a receipt proves if it %s", async (_, words, note) => {
     expect((await outsider(notary, {}).run("verify -", notary.receipt(note))).out).toContain(words);
   });
 
@@ -91,7 +112,7 @@ describe("kv verify", () => {
     expect(await run("verify @missing")).toMatchObject({ code: 2, out: "" });
   });
 
-  it("warns about retired keys, rejects them with --current, and fails on a damaged view chain", async () => {
+  it("warns about a receipt by retired replica keys, rejects it with --current, and fails on a damaged membership history", async () => {
     const rotated = new Notary();
     const old = rotated.receipt(rotated.keys());
     for (const id of [0, 1]) rotated.change((view) => rotated.world.rotating(view, id));
@@ -106,7 +127,7 @@ describe("kv verify", () => {
     expect(await run("verify @old")).toMatchObject({ code: 2, err: expect.stringContaining("damaged") });
   });
 
-  it("shows party names from the charter, unless the charter was modified", async () => {
+  it("shows party names from charter.json, unless that file was modified", async () => {
     const { notary: founded, charter, clients } = charteredNotary();
     const writer = clientIdOf(crypto, clients[3] as Identity);
     const a = founded.receipt(founded.keys({ entries: [put("color", "red", { writer })] }));
@@ -131,14 +152,14 @@ describe("kv verify", () => {
     expect(readFileSync(folder.in("a"), "utf8")).toBe(red);
   });
 
-  it("names a single replica whose signed note contradicts a quorum's receipt", async () => {
+  it("names a single replica whose signed answer contradicts a quorum's receipt", async () => {
     const { out } = await outsider(notary, { a: red, b: blue([3]), c: "" }).run("verify @c @a @b -o json");
     expect(JSON.parse(out).contradictions).toMatchObject([
       { between: [1, 2], culprits: [], dissenters: [{ replica: 3 }] },
     ]);
   });
 
-  it("marks evidence against a retired key as such, and rejects it with --current", async () => {
+  it("points out when evidence of lying concerns a retired replica key, and rejects it with --current", async () => {
     const rotated = new Notary();
     const [a, b] = [rotated.receipt(rotated.keys()), rotated.receipt(rotated.keys({ entries: [] }), { signers: [3] })];
     rotated.change((view) => rotated.world.rotating(view, 3));
@@ -148,7 +169,7 @@ describe("kv verify", () => {
   });
 });
 
-it("kv view show --verifier-keys N prints the keys of a known view", async () => {
+it("kv view show --verifier-keys N prints the public keys that verify receipts of view N, if that view is known", async () => {
   const { run } = outsider(notary, {});
   const { out } = await run("view show --verifier-keys 0");
   expect(out).toMatch(/^(?:quorate\/[0-9a-f]{16}\/\d\+[0-9a-f]{8}\+A[\w+/]{43}\n){4}$/);

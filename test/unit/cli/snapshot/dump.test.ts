@@ -30,7 +30,7 @@ async function dump(history: History, checkpoint = history.last, options: Parame
   return await kv(["snapshot", "dump", folder.in("s.qsnap")], options);
 }
 
-test("a snapshot can be dumped, verified and restored from stdin as from a file", async () => {
+test("kv snapshot dump, kv snapshot verify and kv init --from-snapshot read a snapshot from stdin as from a file", async () => {
   const ofFile = await dump(start.put("a", "1"));
   const stdin = readFileSync(folder.in("s.qsnap"));
   expect(await kv(["snapshot", "dump", "-"], { stdin })).toMatchObject({ code: 0, out: ofFile.out });
@@ -40,7 +40,7 @@ test("a snapshot can be dumped, verified and restored from stdin as from a file"
   expect(readFileSync(folder.in("new/replica-0/data/snapshot"))).toEqual(stdin);
 });
 
-test("kv snapshot verify reports a compressed snapshot, a non-snapshot and an empty pipe", async () => {
+test("kv snapshot verify says why it rejects a compressed snapshot, a non-snapshot and an empty pipe", async () => {
   await dump(start.put("a", "1"));
   const stdin = gzipSync(readFileSync(folder.in("s.qsnap")));
   writeFileSync(folder.in("s.gz"), stdin);
@@ -105,7 +105,7 @@ test("kv snapshot dump prints settings, grants, revocations, names and keys, inc
   expect(readdirSync(folder.path).sort()).toEqual(["c", "s.qsnap"]);
 });
 
-test("kv snapshot dump prints the same lines from a checkpoint or a log, and one put changes one line", async () => {
+test("kv snapshot dump prints the same lines for a state saved as a checkpoint or as a log, and one put changes one line", async () => {
   const named = (history: History, byte: number) =>
     history.administer("name", encodeNaming({ key: new Uint8Array(32).fill(byte), name: "bob" }));
   const history = named(named(start.put("b", "1").put("a", "2"), 9), 1);

@@ -79,8 +79,8 @@ async function write(records: readonly SnapshotRecord[]): Promise<void> {
   await writer.finish();
 }
 
-describe("kv snapshot salvage without --base", () => {
-  test("writes an unproven snapshot of the whole log, including the last batch that was only accepted", async () => {
+describe("kv snapshot salvage from one replica's disk, without --base", () => {
+  test("writes a snapshot marked unproven of the whole log, including a last batch not known to be decided", async () => {
     await truth.writeData(3, { applied: 2 });
     const before = contentsOf(keys.directory);
     const { code, out } = await salvage();
@@ -104,7 +104,7 @@ describe("kv snapshot salvage without --base", () => {
     expect(await salvaged()).toMatchObject({ instance: 2, view: 0, leftOut: 1 });
   });
 
-  test("after key rotations includes the view links, and signs with the replica's next key", async () => {
+  test("after key rotations includes their proofs, and signs with the replica's new key", async () => {
     const changed = truth.rotate(1, 3).put("d", "8");
     await changed.writeData(3, { applied: 8 });
     await expectRefused(/the key in .* does not belong to replica \d+ in view 2 or any later known view/);
@@ -124,7 +124,7 @@ describe("kv snapshot salvage without --base", () => {
     expect(contentsOf(keys.directory)).toEqual(before);
   });
 
-  test("fails if the state store is lost, although the log can still extend a --base snapshot", async () => {
+  test("fails if the state store is lost, although it succeeds with --base", async () => {
     await truth.writeData(3, { applied: 4, logFrom: 3 });
     rmSync(keys.of(3, "data/state"), { recursive: true });
     await expectRefused(/replica 3 has no state to salvage; the replica's state cannot be used/);
@@ -141,8 +141,8 @@ describe("kv snapshot salvage without --base", () => {
   });
 });
 
-describe("kv snapshot salvage with --base", () => {
-  test("appends the certified log to the base, producing a proven snapshot", async () => {
+describe("kv snapshot salvage with an older snapshot as --base", () => {
+  test("appends the replica's quorum-certified log to it, producing a snapshot that verifies", async () => {
     await truth.writeData(3, { applied: 5, logFrom: 3 });
     const { out } = await salvage("--base", base);
     expect(out).toMatch(/\nproven: .* from instance 3 onward\nleft out: instance 5, .*\nnever proven: /);
@@ -167,16 +167,16 @@ describe("kv snapshot salvage with --base", () => {
 
   test.each<[string, () => Promise<void>, string]>([
     [
-      "the log starts after the end of the base",
+      "there is a gap between the base and the log",
       () => truth.writeData(3, { applied: 5, logFrom: 4 }),
       "the log begins only after 3",
     ],
     [
-      "the view has changed",
+      "the membership has changed since",
       () => truth.rotate(0).put("d", "7").writeData(3, { applied: 7 }),
       "it is from view 0, which ended at instance 6",
     ],
-  ])("falls back to an unproven snapshot and explains why if %s", async (_, writeData, why) => {
+  ])("falls back to a snapshot marked unproven and explains why if %s", async (_, writeData, why) => {
     await writeData();
     const remarks = [expect.stringContaining(why)];
     expect(await salvaged("--base", base)).toMatchObject({ standing: "unproven", base: null, leftOut: 0, remarks });
@@ -196,8 +196,8 @@ describe("kv snapshot salvage with --base", () => {
   });
 });
 
-describe("a malicious replica whose data is salvaged", () => {
-  test("can forge values only in an unproven snapshot", async () => {
+describe("a malicious replica that supplies the data for kv snapshot salvage", () => {
+  test("can forge values only in a snapshot that is marked unproven", async () => {
     const entries = early.put("a", "3").put("b", "4").put("owner", "mallory").entriesAt(5);
     await truth.writeData(3, { applied: 5, entries });
     expect(await salvaged()).toMatchObject({ standing: "unproven" });
@@ -208,7 +208,7 @@ describe("a malicious replica whose data is salvaged", () => {
   });
 
   test.each<[string, readonly number[] | null, (record: InstanceRecord) => InstanceRecord]>([
-    ["without certificates", null, (record) => record],
+    ["without quorum certificates", null, (record) => record],
     ["certified only by its own vote", [3], (record) => record],
     [
       "with its own signature under the names of a quorum",
@@ -220,7 +220,7 @@ describe("a malicious replica whose data is salvaged", () => {
         return { ...record, certificate: { ...certificate, votes } };
       },
     ],
-  ])("cannot add a log %s to a proven snapshot", async (_, voters, edit) => {
+  ])("cannot extend a verified snapshot with a log %s", async (_, voters, edit) => {
     const forged = truth.put("owner", "mallory", { voters }).put("a", "7", { voters });
     await forged.writeData(3, { applied: 7, edit });
     expect(await salvaged("--base", base)).toMatchObject({ standing: "current", instance: 4, leftOut: 3 });
@@ -233,7 +233,7 @@ describe("a malicious replica whose data is salvaged", () => {
     expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining("is not certified") });
   });
 
-  test("cannot blame another replica, remove the salvage marker, or reuse its signature for a state root", async () => {
+  test("cannot name another replica as the source, or pass the snapshot off as a regular one", async () => {
     await truth.writeData(3, { applied: 5 });
     await salvaged();
     const records = await recordsIn(path);
@@ -273,7 +273,7 @@ describe("a malicious replica whose data is salvaged", () => {
     ]);
   }
 
-  test("cannot store a grant under a trusted client's id with its own keys", async () => {
+  test("cannot plant access rights under a trusted client's id with its own keys", async () => {
     const [own, trusted] = [newIdentity(nodeCrypto), newIdentity(nodeCrypto)];
     const grant = storedGrant({ keys: publicKeysBytes(own), read: [""], write: [""], expiresMs: 0 });
     await forgeSnapshot([[GRANT_SPACE + clientIdOf(nodeCrypto, own), grant]]);
@@ -285,24 +285,34 @@ describe("a malicious replica whose data is salvaged", () => {
   const stored = (createRevision: number, version: number, size = 1): Uint8Array =>
     new Writer().u53(createRevision).u53(1).u53(version).raw(new Uint8Array(size)).finish();
 
-  test.each<[string, string, Uint8Array]>([
-    ["impossible revision or version", "a", stored(1, Number.MAX_SAFE_INTEGER)],
-    ["impossible revision or version", "a", stored(6, 1)],
-    ["impossible size", "a".repeat(KEY_BYTES_MAX + 1), stored(1, 1)],
-    ["impossible size", "a", stored(1, 1, VALUE_BYTES_MAX + 1)],
-    ["no cluster can reach revision", "", new Writer().u53(2 ** 53 - 2 ** 33).finish()],
-  ])("cannot plant an entry that would break the new cluster or its clients: %s (%#)", async (why, key, value) => {
+  test.each<[string, string, string, Uint8Array]>([
+    [
+      "a key with an impossibly high version",
+      "impossible revision or version",
+      "a",
+      stored(1, Number.MAX_SAFE_INTEGER),
+    ],
+    ["a key created at a future revision", "impossible revision or version", "a", stored(6, 1)],
+    ["an oversized key", "impossible size", "a".repeat(KEY_BYTES_MAX + 1), stored(1, 1)],
+    ["an oversized value", "impossible size", "a", stored(1, 1, VALUE_BYTES_MAX + 1)],
+    [
+      "a store revision that no cluster can reach",
+      "no cluster can reach revision",
+      "",
+      new Writer().u53(2 ** 53 - 2 ** 33).finish(),
+    ],
+  ])("cannot get a snapshot accepted that has %s", async (_, why, key, value) => {
     await forgeSnapshot([[SERVICE_SPACE + key, value]]);
     expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining(why) });
   });
 
-  test("cannot sign under the name of another party", async () => {
+  test("cannot make kv snapshot verify show its signature under another party's name", async () => {
     const { signKey } = keys.identity(keys.cluster.view, 3);
     await forgeSnapshot(foundingEntries(nodeCrypto, { level: LEVEL_6, names: [{ key: signKey, name: "alice" }] }));
     expect(await verify()).toMatchObject({ code: 4, out: expect.not.stringContaining("alice") });
   });
 
-  test("is reported as a former member once its key is replaced, and cannot date its snapshot later", async () => {
+  test("is reported as a former member once its key is retired, and cannot date its snapshot after that", async () => {
     await truth.writeData(3, { applied: 5 });
     await salvaged();
     truth.rotate(3).publishViews();

@@ -28,7 +28,7 @@ const verify = (...options: string[]) => kv(["snapshot", "verify", path, "--clus
 const standing = async () => (JSON.parse((await verify("-o", "json")).out) as { standing: string }).standing;
 const invalid = (why: RegExp) => ({ code: 2, out: "", err: expect.stringMatching(why) });
 
-describe("an attacker with f+1 keys of a former view", () => {
+describe("against kv snapshot verify, an attacker with f+1 retired keys of a former view", () => {
   const forge = () => early.put("owner", "mallory").writeSnapshot(path, { roots: { 0: 2, 1: 2 } });
 
   test("can forge a snapshot dated within that view, which verifies with a warning", async () => {
@@ -41,7 +41,7 @@ describe("an attacker with f+1 keys of a former view", () => {
     expect(err).toMatch(/^kv: warning: .* is not current: .* could have forged the file\n$/);
   });
 
-  test("can deceive a verifier that knows no later view, but the output points out that risk", async () => {
+  test("can deceive a verifier that knows no later view, but the output states that risk", async () => {
     await forge();
     rmSync(`${keys.clusterPath}.views`);
     const { code, out } = await verify("--current");
@@ -58,13 +58,13 @@ describe("an attacker with f+1 keys of a former view", () => {
     expect(await verify("--current")).toMatchObject({ code: 4, err: expect.stringContaining("is not current") });
   });
 
-  test("cannot make a forged snapshot current when only f of the keys are still in use", async () => {
+  test("cannot pass off a forged snapshot as current even if f of the keys are still in use", async () => {
     early.put("a", "2").put("a", "3").rotate(0, 2, 3).publishViews();
     await forge();
     expect(await standing()).toBe("former");
   });
 
-  test("cannot date a snapshot after the last instance of that view", async () => {
+  test("cannot date a snapshot after the last consensus instance of that view", async () => {
     let forged = early;
     for (let count = 0; count < 5; count++) forged = forged.put("owner", "mallory", { timestampMs: START_MS + 1_000 });
     await forged.writeSnapshot(path, { roots: { 0: 6, 1: 6 } });
@@ -85,21 +85,21 @@ describe("an attacker with f+1 keys of a former view", () => {
   });
 });
 
-describe("an attacker with a quorum of a former view's keys", () => {
-  test("cannot substitute a forged view chain, even a longer one", async () => {
+describe("against kv snapshot verify, an attacker with a quorum of a former view's keys", () => {
+  test("cannot substitute a forged membership history, even a longer one", async () => {
     const forged = early.put("owner", "mallory").rotate(0, 1, 2, 3, 0, 1);
     await forged.writeSnapshot(path, { roots: { 0: 8, 1: 8 } });
     expect(await verify()).toEqual(invalid(/its change to view 1 differs from the known one/));
   });
 
-  test("cannot make a snapshot current with an old-view certificate for an instance of a later view", async () => {
+  test("cannot pass off a snapshot as current by certifying batches after that view ended", async () => {
     early.put("a", "2").rotate(0, 1).publishViews();
     const forged = early.put("owner", "mallory").put("a", "3").put("a", "4");
     await forged.writeSnapshot(path, { checkpoint: 1, end: 3, roots: { 2: 1, 3: 1 } });
     expect(await standing()).toBe("former");
   });
 
-  test("cannot make a forged log current by appending it to an old root that current keys signed", async () => {
+  test("cannot pass off a forged log as current by appending it to a state that current keys signed", async () => {
     await truth.writeSnapshot(path, { checkpoint: 1, roots: { 0: 1, 1: 1 } });
     expect(await standing()).toBe("current");
     const forged = early.put("owner", "mallory").put("a", "3").withChain(truth.chain);
@@ -111,8 +111,8 @@ describe("an attacker with a quorum of a former view's keys", () => {
   });
 });
 
-describe("a genuine snapshot", () => {
-  test("of the newest view is current, even if its log spans several views", async () => {
+describe("kv snapshot verify on a genuine snapshot", () => {
+  test("reports it as signed by current keys if it ends in the newest view, even if its log spans several", async () => {
     await truth.writeSnapshot(path, { checkpoint: 2, end: 9, roots: { 1: 2, 3: 6 } });
     const { code, out, err } = await verify("--current");
     expect({ code, err }).toEqual({ code: 0, err: "" });
@@ -122,12 +122,12 @@ describe("a genuine snapshot", () => {
     expect(JSON.parse((await verify("-o", "json")).out)).toMatchObject({ standing: "current", view: 4, known });
   });
 
-  test("with a log from former views is current if f+1 current keys signed its final state", async () => {
+  test("reports it as current if f+1 current keys signed its final state, even if its log is from former views", async () => {
     await truth.writeSnapshot(path, { checkpoint: 1, end: 3, roots: { 1: 3, 3: 3 } });
     expect(await standing()).toBe("current");
   });
 
-  test("taken at the end of its view stays current while f+1 of its signers keep their keys", async () => {
+  test("reports one from the end of a former view as current while f+1 of its signers keep their keys", async () => {
     const changed = early.rotate(0);
     changed.publishViews();
     const inViewZero = changed.withChain(early.chain);
@@ -136,14 +136,14 @@ describe("a genuine snapshot", () => {
     expect(JSON.parse((await verify("-o", "json")).out)).toMatchObject({ standing: "current", view: 0, signers });
   });
 
-  test("is current even if it contains later views than the verifier knows", async () => {
+  test("reports it as current even if it contains later views than the verifier knows", async () => {
     truth.withChain(truth.chain.upTo(2)).publishViews();
     await truth.writeSnapshot(path, { roots: { 0: 10, 1: 10 } });
     const report = JSON.parse((await verify("-o", "json")).out);
     expect(report).toMatchObject({ standing: "current", view: 4, known: { view: 2 } });
   });
 
-  test("is shown with its signers' names and keys, and the source of those names", async () => {
+  test("shows its signers' names and keys, and says that the names come from the snapshot", async () => {
     const { signKey } = keys.identity(keys.cluster.view, 1);
     const first = foundingEntries(nodeCrypto, { level: LEVEL_6, names: [{ key: signKey, name: "bob" }] });
     await History.of(keys, first).writeSnapshot(path, { roots: { 0: 0, 1: 0 } });
@@ -152,7 +152,7 @@ describe("a genuine snapshot", () => {
   });
 });
 
-test("kv snapshot verify warns about a damaged view chain, and --current fails without a usable one", async () => {
+test("kv snapshot verify warns about a damaged membership history file, and --current fails without a usable one", async () => {
   await truth.writeSnapshot(path, { roots: { 0: 10, 1: 10 } });
   const views = `${keys.clusterPath}.views`;
   for (const bytes of [readFileSync(views).subarray(0, 100), Buffer.alloc(0)]) {
@@ -163,7 +163,7 @@ test("kv snapshot verify warns about a damaged view chain, and --current fails w
   expect(await kv(["snapshot", "verify", path, "--current"])).toEqual(invalid(/add --cluster FILE/));
 });
 
-test("kv init warns about a snapshot signed by former keys, and rejects one dated after its view ended", async () => {
+test("kv init warns about a snapshot signed by retired keys, and rejects one dated after its view ended", async () => {
   const init = (dir: string) =>
     kv(["init", "--dir", folder.in(dir), "--from-snapshot", path, "--cluster", keys.clusterPath]);
   await early.writeSnapshot(path, { roots: { 0: 1, 1: 1 } });

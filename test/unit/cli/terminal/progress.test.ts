@@ -6,7 +6,7 @@ import { exitText, lastLogMessage } from "../../../../cli/local/replica-process.
 import { progressLine, progressOn } from "../../../../cli/terminal/progress.ts";
 import { temporaryFolder, testIo } from "../streams.ts";
 
-describe("the progress indicator", () => {
+describe("kv's progress indicator", () => {
   const state = () => ({ count: 4_000, share: 0.25 });
 
   test("draws nothing if stderr is not a terminal", () => {
@@ -42,14 +42,14 @@ describe("the progress indicator", () => {
   });
 });
 
-test("the import summary shows the record count, duration and rate as text or JSON", () => {
+test("the summary of kv import shows the record count, duration and rate as text or JSON", () => {
   const result = { imported: 60_000, repeated: 0, elapsedMs: 12_300 };
   expect(importText("simple", result)).toBe("imported 60000 records in 12.3 s (4878 records/s)\n");
   expect(importText("json", result)).toBe('{"imported":60000,"repeated":0,"seconds":12.3,"recordsPerSecond":4878}\n');
   expect(importText("json", { imported: 0, repeated: 0, elapsedMs: 0 })).toContain('"recordsPerSecond":0');
 });
 
-test("reads the last message from a replica's log file, and describes how its process exited", () => {
+test("kv explains a local replica's exit with the last message in its log file and its exit code or signal", () => {
   const folder = temporaryFolder();
   try {
     const log = folder.in("server.log");

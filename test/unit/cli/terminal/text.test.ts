@@ -11,7 +11,7 @@ import { testIo } from "../streams.ts";
 
 const anyBytes = fc.uint8Array({ maxLength: 40 });
 
-describe("escaping bytes with printable()", () => {
+describe("kv's escaping of keys and values for display", () => {
   test("keeps ordinary text, and escapes control characters, bidi marks and invalid UTF-8", () => {
     expect(printable(utf8("grüße 世界"))).toBe("grüße 世界");
     expect(printable(utf8("a\tb\nc\\d"))).toBe("a\\tb\\nc\\\\d");
@@ -31,7 +31,7 @@ describe("escaping bytes with printable()", () => {
   });
 });
 
-describe("terminal safety of kv output", () => {
+describe("kv's output", () => {
   const put = (terminal: boolean, chunk: string | Uint8Array) => {
     const io = testIo({ terminal });
     return writeOut(io, chunk).then(() => io.outBytes());
@@ -50,12 +50,12 @@ describe("terminal safety of kv output", () => {
     );
   });
 
-  test("JSON escaped for a terminal still parses to the same value", async () => {
+  test("stays valid JSON with the same value when it is escaped for a terminal", async () => {
     const entry = { value: "\u001b[31m\u007f\u009b\u2028\u202e\n\\" };
     expect(JSON.parse((await put(true, JSON.stringify(entry))).toString())).toEqual(entry);
   });
 
-  test("writes bytes unchanged to a file or pipe", async () => {
+  test("is written byte for byte to a file or pipe", async () => {
     const bytes = Uint8Array.from({ length: 256 }, (_, byte) => byte);
     expect(await put(false, bytes)).toEqual(Buffer.from(bytes));
   });
@@ -66,13 +66,13 @@ describe("terminal safety of kv output", () => {
   });
 });
 
-test("JSON output puts bytes that are not valid UTF-8 in a base64 field", () => {
+test("kv's JSON output puts bytes that are not valid UTF-8 in a base64 field", () => {
   expect(bytesField("key", utf8("k"))).toEqual({ key: "k" });
   expect(bytesField("value", Uint8Array.of(0xff, 0))).toEqual({ valueBase64: "/wA=" });
   expect(bytesField("value", Uint8Array.of(0xef, 0xbb, 0xbf, 0x61))).toEqual({ value: "\ufeffa" });
 });
 
-test("tables align columns by character count, without trailing spaces", () => {
+test("kv's tables align columns by character count, without trailing spaces", () => {
   expect(
     tableText(
       ["K", "VALUE"],
@@ -84,7 +84,7 @@ test("tables align columns by character count, without trailing spaces", () => {
   ).toBe("K      VALUE\ngröße  1\nb\n");
 });
 
-describe("stable output formats", () => {
+describe("kv's result formatting", () => {
   const entry = {
     key: utf8("k"),
     value: utf8("v"),
@@ -111,7 +111,7 @@ describe("stable output formats", () => {
     expect(writtenText("table", written)).toBe("KEY  REVISION  CREATED  VERSION\nk    12        10       3\n");
   });
 
-  test("prints the results of a failed compare-and-swap and of deletes", () => {
+  test("prints the outcome and revision of a failed compare-and-swap and of deletes", () => {
     const key = utf8("k");
     expect(swappedText("json", { key, swapped: false, revision: 0n })).toBe(
       '{"key":"k","swapped":false,"revision":"0"}\n',
@@ -125,6 +125,6 @@ describe("stable output formats", () => {
   });
 });
 
-test("a timestamp too large for a Date is printed as a number", () => {
+test("kv prints a timestamp that is too large for a Date as a number", () => {
   expect([timeText(0), timeText(2 ** 53 - 1)]).toEqual(["1970-01-01T00:00:00.000Z", "9007199254740991"]);
 });

@@ -58,54 +58,86 @@ describe("kv txn text input", () => {
   });
 
   test.each([
-    ['mod("key") > "0"', /^line 1: .* is not an operation; expected, for example: if KEY missing/],
-    ["get a\nput b", /^line 2: value is missing/],
-    ["put a b c", /^line 1: too many words; put quotes around a value with spaces/],
-    ["put a 'b", /^line 1: a quote is not closed/],
-    ['put a "b"c', /^line 1: a quote is not closed, or text follows it/],
-    ['put a "\\x41"', /^line 1: a string in double quotes is not a valid JSON string/],
-    ["put a @file", /^line 1: @file looks like @FILE, which transactions do not support/],
-    ["get a --revision", /^line 1: --revision needs a value/],
-    ["get a --revision x", /^line 1: "revision" must be a non-negative integer/],
-    ["get a --limit 3", /^line 1: "limit" is not allowed here/],
-    ["get a --revision 1 --revision 2", /^line 1: --revision is given twice/],
-    ["put a b --lease 12", /^line 1: a lease must be an id of 16 hexadecimal digits/],
-    ["delete --prefix ''", /^line 1: an empty prefix would delete every key/],
-    ["delete a --prefix b", /^line 1: specify either a key, or a range/],
-    ["delete", /^line 1: key is missing/],
-    ["get ''", /^line 1: the key is empty/],
-    ["if a", /^line 1: a condition is KEY missing/],
-    ["if a value ~ b", /^line 1: "relation" must be one of =, !=, <, >/],
-    ["if a size = 3", /^line 1: "target" must be one of value/],
-    ["if a version = many", /^line 1: "operand" must be a non-negative integer/],
-    ["if a lease < none", /^line 1: leases can only be compared with = and !=/],
-    ["get a\nif b missing", /^line 2: conditions must come before all operations/],
-    ["if a missing\nelse\nif b exists\ndelete c", /^line 3: a condition cannot follow else/],
-    ["put a \u201cb\u201d", /^line 1: \u201c is a typographic quote/],
-    ["if \u2018a\u2019 missing", /^line 1: \u2018 is a typographic quote/],
-    ["delete --prefix \u00aba\u00bb", /^line 1: \u00ab is a typographic quote/],
-    ["put \u201ea b\u201c", /^line 1: \u201e is a typographic quote/],
-    ['put a \u201cb"', /^line 1: \u201c is a typographic quote/],
-    ["delete a\u200b", /^line 1: there is an invisible character \(U\+200B\)/],
-    ["# note\u2028if a missing\nput a b", /^line 1: there is an invisible character \(U\+2028\)/],
-    ["put a\fb", /^line 1: there is an invisible character/],
-    ["get a --type delete", /^line 1: --type is not allowed here/],
-    ["delete --key a b", /^line 1: --key is not allowed here/],
-    ["range --prefix --reverse", /^line 1: --prefix needs a value/],
-    ["if a missing --operand 3", /^line 1: "missing" has no relation or operand/],
-    ['{"if":[{"key":"a","prefix":"b","missing":true}]}', /^if\[0\]: specify either a key, or a range/],
-    ["get a\nelse\nelse", /^line 3: there is a second else/],
-    ["else get a", /^line 1: else must be on a line of its own/],
-    ["__proto__ a", /^line 1: "__proto__" is not an operation/],
-    ["get a --__proto__ b", /^line 1: "__proto__" is not allowed here/],
-    ["# nothing\n", /^the transaction is empty/],
-  ])("rejects %j and explains the error", (text, message) => {
+    [
+      "a condition in etcdctl's syntax",
+      'mod("key") > "0"',
+      /^line 1: .* is not an operation; expected, for example: if KEY missing/,
+    ],
+    ["a put without a value", "get a\nput b", /^line 2: value is missing/],
+    [
+      "a put of an unquoted value with spaces",
+      "put a b c",
+      /^line 1: too many words; put quotes around a value with spaces/,
+    ],
+    ["an unclosed quote", "put a 'b", /^line 1: a quote is not closed/],
+    ["text directly after a closing quote", 'put a "b"c', /^line 1: a quote is not closed, or text follows it/],
+    [
+      "an invalid escape in double quotes",
+      'put a "\\x41"',
+      /^line 1: a string in double quotes is not a valid JSON string/,
+    ],
+    ["a value given as @FILE", "put a @file", /^line 1: @file looks like @FILE, which transactions do not support/],
+    ["--revision without a value", "get a --revision", /^line 1: --revision needs a value/],
+    ["a revision that is not a number", "get a --revision x", /^line 1: "revision" must be a non-negative integer/],
+    ["--limit on a get", "get a --limit 3", /^line 1: "limit" is not allowed here/],
+    ["an option that is given twice", "get a --revision 1 --revision 2", /^line 1: --revision is given twice/],
+    ["a lease id that is too short", "put a b --lease 12", /^line 1: a lease must be an id of 16 hexadecimal digits/],
+    ["a delete with an empty prefix", "delete --prefix ''", /^line 1: an empty prefix would delete every key/],
+    ["a delete with both a key and a prefix", "delete a --prefix b", /^line 1: specify either a key, or a range/],
+    ["a delete without a key", "delete", /^line 1: key is missing/],
+    ["an empty key", "get ''", /^line 1: the key is empty/],
+    ["a condition that has only a key", "if a", /^line 1: a condition is KEY missing/],
+    ["an unknown comparison operator", "if a value ~ b", /^line 1: "relation" must be one of =, !=, <, >/],
+    ["a condition on an unknown field", "if a size = 3", /^line 1: "target" must be one of value/],
+    [
+      "a version compared with a non-number",
+      "if a version = many",
+      /^line 1: "operand" must be a non-negative integer/,
+    ],
+    ["a lease compared with <", "if a lease < none", /^line 1: leases can only be compared with = and !=/],
+    ["a condition after an operation", "get a\nif b missing", /^line 2: conditions must come before all operations/],
+    ["a condition after else", "if a missing\nelse\nif b exists\ndelete c", /^line 3: a condition cannot follow else/],
+    ["a value in typographic double quotes", "put a \u201cb\u201d", /^line 1: \u201c is a typographic quote/],
+    ["a key in typographic single quotes", "if \u2018a\u2019 missing", /^line 1: \u2018 is a typographic quote/],
+    ["a prefix in guillemets", "delete --prefix \u00aba\u00bb", /^line 1: \u00ab is a typographic quote/],
+    ["words in German-style quotes", "put \u201ea b\u201c", /^line 1: \u201e is a typographic quote/],
+    ["a typographic quote closed by a straight one", 'put a \u201cb"', /^line 1: \u201c is a typographic quote/],
+    ["a zero-width space after a key", "delete a\u200b", /^line 1: there is an invisible character \(U\+200B\)/],
+    [
+      "a Unicode line separator in a comment",
+      "# note\u2028if a missing\nput a b",
+      /^line 1: there is an invisible character \(U\+2028\)/,
+    ],
+    ["a form feed between words", "put a\fb", /^line 1: there is an invisible character/],
+    ["the JSON field type given as an option", "get a --type delete", /^line 1: --type is not allowed here/],
+    ["the JSON field key given as an option", "delete --key a b", /^line 1: --key is not allowed here/],
+    [
+      "--prefix followed by another option instead of a value",
+      "range --prefix --reverse",
+      /^line 1: --prefix needs a value/,
+    ],
+    [
+      'an operand on the condition "missing"',
+      "if a missing --operand 3",
+      /^line 1: "missing" has no relation or operand/,
+    ],
+    [
+      "a JSON condition with both a key and a prefix",
+      '{"if":[{"key":"a","prefix":"b","missing":true}]}',
+      /^if\[0\]: specify either a key, or a range/,
+    ],
+    ["a second else", "get a\nelse\nelse", /^line 3: there is a second else/],
+    ["an operation on the same line as else", "else get a", /^line 1: else must be on a line of its own/],
+    ["__proto__ as an operation", "__proto__ a", /^line 1: "__proto__" is not an operation/],
+    ["__proto__ as an option", "get a --__proto__ b", /^line 1: "__proto__" is not allowed here/],
+    ["input that has only a comment", "# nothing\n", /^the transaction is empty/],
+  ])("rejects %s and explains the error", (_, text, message) => {
     expect(() => read(text)).toThrow(message);
   });
 });
 
 test.each(["\u2019tis", "\u00bb", "\u300c\u672c\u300d", "\u201cHi\u201d!", "5\u201d"])(
-  "kv txn treats the typographic quotes in %s as data",
+  "kv txn accepts the word %s as data instead of rejecting its typographic quotes",
   (word) => {
     expect(read(`put a ${word}\nget ${word}`)).toEqual(read(`put a '${word}'\nget '${word}'`));
     expect(read(`put ${word} "a b"`)).toEqual(read(`put '${word}' "a b"`));
@@ -113,9 +145,9 @@ test.each(["\u2019tis", "\u00bb", "\u300c\u672c\u300d", "\u201cHi\u201d!", "5\u2
 );
 
 test.each([
-  "# a note\nif a missing\nput a '\u201c\u00e4\u201d'\nelse\nput b it\u2019s\n",
-  '{\n"do":[{"type":"put","key":"a","value":"\u00e4"}]\n}\n',
-])("kv txn parses %j identically with any line ending and encoding", (text) => {
+  ["text", "# a note\nif a missing\nput a '\u201c\u00e4\u201d'\nelse\nput b it\u2019s\n"],
+  ["JSON", '{\n"do":[{"type":"put","key":"a","value":"\u00e4"}]\n}\n'],
+])("kv txn parses %s input identically with any line ending and encoding", (_, text) => {
   for (const end of ["\n", "\r\n", "\r"]) {
     for (const mark of ["", "\ufeff"]) {
       const saved = mark + text.replaceAll("\n", end);
@@ -158,23 +190,40 @@ describe("kv txn JSON input", () => {
   });
 
   test.each([
-    ["{", /^not JSON: line 1/],
-    ['{"do":[],"do":[]}', /"do" is given twice/],
-    ['{"then":[]}', /^the transaction: "then" is not allowed here; expected one of if, do, else/],
-    ['{"do":{}}', /^do: it must be a list/],
-    ['{"do":[1]}', /^do\[0\]: it must be an object/],
-    ['{"do":[{"type":"get"}]}', /^do\[0\]: key is missing/],
-    ['{"do":[{"type":"toString"}]}', /^do\[0\]: "type" must be one of/],
-    ['{"do":[{"type":"get","key":"a","keyBase64":"YQ=="}]}', /^do\[0\]: both key and keyBase64/],
+    ["incomplete JSON", "{", /^not JSON: line 1/],
+    ["a field that is given twice", '{"do":[],"do":[]}', /"do" is given twice/],
     [
+      "an unknown top-level field",
+      '{"then":[]}',
+      /^the transaction: "then" is not allowed here; expected one of if, do, else/,
+    ],
+    ['a "do" that is not a list', '{"do":{}}', /^do: it must be a list/],
+    ["an operation that is not an object", '{"do":[1]}', /^do\[0\]: it must be an object/],
+    ["a get without a key", '{"do":[{"type":"get"}]}', /^do\[0\]: key is missing/],
+    ["an unknown operation type such as toString", '{"do":[{"type":"toString"}]}', /^do\[0\]: "type" must be one of/],
+    [
+      "both key and keyBase64 in one operation",
+      '{"do":[{"type":"get","key":"a","keyBase64":"YQ=="}]}',
+      /^do\[0\]: both key and keyBase64/,
+    ],
+    [
+      "a put without a value in a nested transaction",
       '{"do":[{"type":"txn","else":[{"type":"get","key":"a"},{"type":"put","key":"a"}]}]}',
       /^do\[0\]\.else\[1\]: value/,
     ],
-    ['{"if":[{"key":"a","missing":true,"exists":true}]}', /^if\[0\]: a condition must have one of/],
-    ['{"if":[{"key":"a","missing":false}]}', /^if\[0\]: "missing" must be true/],
-    ['{"if":[{"missing":true}]}', /^if\[0\]: a condition needs a key or a range/],
-    ["{}", /^the transaction is empty/],
-  ])("rejects %s and explains the error", (text, message) => {
+    [
+      'a condition with both "missing" and "exists"',
+      '{"if":[{"key":"a","missing":true,"exists":true}]}',
+      /^if\[0\]: a condition must have one of/,
+    ],
+    [
+      'a condition with "missing" set to false',
+      '{"if":[{"key":"a","missing":false}]}',
+      /^if\[0\]: "missing" must be true/,
+    ],
+    ["a condition without a key or range", '{"if":[{"missing":true}]}', /^if\[0\]: a condition needs a key or a range/],
+    ["an empty transaction", "{}", /^the transaction is empty/],
+  ])("rejects %s and explains the error", (_, text, message) => {
     expect(() => read(text)).toThrow(message);
   });
 });

@@ -44,7 +44,7 @@ const network: Network = {
 const upgrade = (...argv: string[]) =>
   run(["--cluster", path, "--timeout", "5s", "view", "upgrade", ...argv], { network });
 
-test("kv view upgrade raises the level if every member supports it, and a second run does nothing", async () => {
+test("kv view upgrade raises the protocol level if every member supports it, and a second run does nothing", async () => {
   expect(await upgrade("--dry-run")).toEqual({
     code: 0,
     out: `level 0 -> ${LEVEL_NEWEST}\nnote: afterwards no replica can go back to an earlier release, and kv snapshot needs this release\n`,
@@ -59,7 +59,7 @@ test("kv view upgrade raises the level if every member supports it, and a second
   expect((await upgrade("--yes")).out).toBe(`level ${LEVEL_NEWEST} is already active; nothing to do\n`);
 });
 
-test("kv view upgrade refuses to run, and names the members that run an older release", async () => {
+test("kv view upgrade refuses to raise the protocol level if members run an older release, and names them", async () => {
   newest.set(7012, null).set(7032, 1);
   const { code, err } = await upgrade("--yes");
   expect({ code, err }).toEqual({
@@ -69,7 +69,7 @@ test("kv view upgrade refuses to run, and names the members that run an older re
   expect(cluster.level).toBe(0);
 });
 
-test("kv view upgrade names an unresponsive member, and --without can skip at most f members", async () => {
+test("kv view upgrade fails and names a member that does not respond, and --without can skip at most f members", async () => {
   newest.delete(7032);
   expect(await upgrade("--yes")).toMatchObject({
     code: 3,
@@ -83,7 +83,7 @@ test("kv view upgrade names an unresponsive member, and --without can skip at mo
   expect(err).toContain("note: replica 3 must be restarted with this release\n");
 });
 
-test("kv view add refuses a replica whose release does not support the cluster's level", async () => {
+test("kv view add refuses a replica whose release does not support the cluster's protocol level", async () => {
   await upgrade("--yes");
   const directory = folder.in("joiner");
   const init = ["init", "--join", "--dir", directory, "--base-port", "7040"];
