@@ -89,8 +89,8 @@ class World {
   }
 }
 
-describe("checkpoints", () => {
-  it("are released when disk space is low, even during their computation, and can be requested again", async () => {
+describe("a replica's checkpoints", () => {
+  it("are dropped to free disk space, even during their computation, and can be requested again", async () => {
     const world = new World();
     await world.to(58);
     await world.step();
@@ -115,7 +115,7 @@ describe("checkpoints", () => {
     expect(world.instances).toEqual([19]);
   });
 
-  it("are taken on schedule: each root is signed, announced and persisted, and the newest image is offered", async () => {
+  it("are taken on schedule: each root hash is signed, announced and persisted, and the newest is offered for transfer", async () => {
     const world = new World();
     expect(world.checkpoints.status).toEqual({ newest: null, computing: false, period: PERIOD });
     await world.to(60);
@@ -139,7 +139,7 @@ describe("checkpoints", () => {
     ]);
   });
 
-  it("include a root at a level upgrade, which is announced for comparison but keeps no snapshot open", async () => {
+  it("include an extra root hash at a protocol level upgrade, which is announced but keeps no snapshot open", async () => {
     const world = new World();
     await world.to(24);
     await world.step({ raisedLevel: true });
@@ -161,7 +161,7 @@ describe("checkpoints", () => {
     expect(world.errors).toEqual([]);
   });
 
-  it("do not truncate the log before the newer checkpoint is complete and its root is on disk", async () => {
+  it("do not truncate the log before the newer checkpoint is complete and its root hash is on disk", async () => {
     const world = new World();
     await world.to(58);
     const write = world.state.writeNote.bind(world.state);
@@ -179,7 +179,7 @@ describe("checkpoints", () => {
     expect([world.journal.truncated, world.instances]).toEqual([[20], [19, 59]]);
   });
 
-  it("taken only to compare roots are not offered for transfer and do not truncate the log", async () => {
+  it("are not offered for transfer and do not truncate the log if taken only to compare state hashes", async () => {
     const world = new World();
     await world.to(16 * PERIOD);
     expect(world.instances.slice(-2)).toEqual([619, 640]);
@@ -191,7 +191,7 @@ describe("checkpoints", () => {
     expect(world.checkpoints.roots().length).toBe(ROOTS_KEPT);
   });
 
-  it("from before a restart still determine log retention, although their images are gone", async () => {
+  it("still determine log retention after a restart, although their data can no longer be served", async () => {
     const before = new World();
     await before.to(16 * PERIOD);
     before.checkpoints.close();
@@ -220,13 +220,13 @@ describe("checkpoints", () => {
     expect(world.instances).toEqual([1]);
   });
 
-  it("start with no roots if the persisted list of roots is corrupt", () => {
+  it("start with an empty list of root hashes if the persisted list is corrupt", () => {
     const before = new World();
     before.state.notes.set("roots", utf8("nonsense"));
     expect(new World(before).checkpoints.roots()).toEqual([]);
   });
 
-  it("are computed one at a time, plus at most one root for comparison between replicas", async () => {
+  it("are computed one at a time, plus at most one state hash for comparison between replicas", async () => {
     const world = new World();
     world.held = true;
     while (world.state.applied.instance < 19) await world.step();
@@ -242,7 +242,7 @@ describe("checkpoints", () => {
     expect(world.checkpoints.status.computing).toBe(false);
   });
 
-  it("are not started, announced or left open after `close`", async () => {
+  it("are not started, announced or left open after shutdown", async () => {
     const world = new World();
     world.held = true;
     await world.to(18);
@@ -254,8 +254,8 @@ describe("checkpoints", () => {
   });
 });
 
-describe("checkpoints on request", () => {
-  it("are taken at once if none exists, and otherwise rate-limited and only if a newer root is needed", async () => {
+describe("checkpoints requested by another replica", () => {
+  it("are taken at once if none exists, and otherwise rate-limited and only if a newer one is needed", async () => {
     const world = new World();
     await world.to(5);
     world.checkpoints.requested(0);
@@ -294,7 +294,7 @@ describe("checkpoints on request", () => {
     expect(world.journal.base.instance).toBe(59);
   });
 
-  it("truncate an oversized log, which also triggers rate-limited checkpoints by itself", async () => {
+  it("do truncate the log if it is oversized, which by itself also triggers rate-limited checkpoints", async () => {
     const world = new World();
     await world.to(21);
     world.journal.logBytes = LOG_BYTES_MAX + 1;
@@ -312,7 +312,7 @@ describe("checkpoints on request", () => {
   });
 });
 
-describe("checkpoint pinning", () => {
+describe("pinning a checkpoint that another replica is fetching", () => {
   const indexes = (world: World): number[] => world.checkpoints.images.all.map(({ instance }) => instance);
   const use = (world: World, instance: number, receiver: number, index: number | null): void => {
     const held = world.checkpoints.images.all.find((one) => one.instance === instance);
@@ -320,7 +320,7 @@ describe("checkpoint pinning", () => {
     world.checkpoints.images.used(held, receiver, index);
   };
 
-  it("keeps a superseded checkpoint and the log after it until a minute after a receiver's last progress", async () => {
+  it("keeps a superseded checkpoint and the log after it until a minute after the receiver's last progress", async () => {
     const world = new World();
     await world.to(59);
     use(world, 59, 2, null);
@@ -404,7 +404,7 @@ describe("checkpoint pinning", () => {
     expect([await minutesKept(59), await minutesKept(139)]).toEqual([10, 20]);
   });
 
-  it("keeps a dropped image open until a read in progress finishes", async () => {
+  it("keeps a dropped checkpoint's snapshot open until a read in progress finishes", async () => {
     const world = new World();
     await world.to(59);
     const held = world.checkpoints.images.newest;
@@ -424,7 +424,7 @@ describe("checkpoint pinning", () => {
   });
 });
 
-describe("a replica's list of its own checkpoint roots", () => {
+describe("a replica's list of its own checkpoint root hashes", () => {
   const root = (instance: number, kind: OwnRoot["kind"] = "checkpoint"): OwnRoot => ({
     kind,
     instance,
@@ -452,8 +452,8 @@ describe("a replica's list of its own checkpoint roots", () => {
   });
 });
 
-describe("a renewed checkpoint", () => {
-  it("replaces the old one, which is closed first, and shortens the log", async () => {
+describe("renewing the checkpoint to reclaim disk space", () => {
+  it("closes the old checkpoint and shortens the log before it takes the new one", async () => {
     const world = new World();
     await world.to(30);
     const meanwhile = async () => expect([world.open, world.journal.base.instance]).toEqual([[], 24]);

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { LogServer } from "../../../server/archive/log-server.ts";
 import { FakeClock, MemoryJournal } from "./fixture.ts";
 
-it("4.7: while a batch is being read for a replica, its log request is served and its second batch request is dropped", async () => {
+it("while the log server reads a batch for a peer, it serves that peer's log request and drops its second batch request", async () => {
   const journal = new MemoryJournal();
   journal.grow(3);
   journal.digestAt = async () => journal.base.digest;

@@ -38,7 +38,7 @@ async function built(
 
 const snapshotOf = (entries: Entries, pieceEntries?: number) => new MemorySnapshot(entries, applied, pieceEntries);
 
-describe("the checkpoint image of a state", () => {
+describe("the serialized checkpoint (image) of a state", () => {
   it("is identical for any read size, time slice length and load", async () => {
     const entries = someEntries(4_000, 300);
     const expected = await built(snapshotOf(entries));
@@ -55,7 +55,7 @@ describe("the checkpoint image of a state", () => {
     }
   });
 
-  it("has the first key of each chunk in order, and a manifest that accounts for all bytes", async () => {
+  it("lists the first key of each chunk in order, and has a manifest that accounts for all bytes", async () => {
     const entries = someEntries(4_000, 300);
     const { header, manifest, firstKeys } = await built(snapshotOf(entries));
     const chunks = decodeManifest(manifest);
@@ -71,7 +71,7 @@ describe("the checkpoint image of a state", () => {
     expect([header.chunks, header.bytes, manifest.length, firstKeys]).toEqual([0, 0, 0, []]);
   });
 
-  it("is identical however the executed instances were grouped into writes (section 6)", async () => {
+  it("is identical however the executed batches were grouped into disk writes", async () => {
     const roots = new Set<string>();
     for (const every of [1, 2, 3, 7, 100]) {
       const bench = new Bench();
@@ -87,7 +87,7 @@ describe("the checkpoint image of a state", () => {
     expect(roots.size).toBe(1);
   });
 
-  it("has a different root if a value, a key or the timestamp differs", async () => {
+  it("has a different root hash if a value, a key or the timestamp differs", async () => {
     const entries = someEntries(50, 30);
     const others = [entries, new Map(entries).set("k00000007", utf8("x")), new Map(entries).set("kx", utf8(""))];
     const images = await Promise.all(others.map((other) => built(snapshotOf(other))));

@@ -82,7 +82,7 @@ class World {
   }
 }
 
-describe("serving a checkpoint image", () => {
+describe("serving a checkpoint for state transfer", () => {
   it("sends a manifest and chunks that match their digests and together contain the whole state", async () => {
     const world = new World();
     const { image } = await world.offer();
@@ -107,7 +107,7 @@ describe("serving a checkpoint image", () => {
     expect(world.errors).toEqual([]);
   });
 
-  it("sends an empty answer for an unknown chunk, root or instance", async () => {
+  it("sends an empty answer to a request for an unknown chunk, root hash or instance", async () => {
     const world = new World();
     await world.offer();
     world.fetch(2, 9_999);
@@ -146,7 +146,7 @@ describe("serving a checkpoint image", () => {
     expect(world.readingMost).toBe(2);
   });
 
-  it("lets a single receiver use both read slots, and drops duplicate and excess requests", async () => {
+  it("reads two chunks at once for a single receiver, and drops its duplicate and excess requests", async () => {
     const world = new World();
     await world.offer();
     for (let round = 0; round < 3; round++) for (let index = 0; index < 30; index++) world.fetch(1, index);
@@ -171,7 +171,7 @@ describe("serving a checkpoint image", () => {
     expect(world.chunks(1)).toHaveLength(3);
   });
 
-  it("extends the image's pin only when a receiver requests a new chunk", async () => {
+  it("keeps the checkpoint pinned for longer only when a receiver requests a new chunk", async () => {
     const world = new World();
     const held = await world.offer();
     world.fetch(2, 0);
@@ -189,7 +189,7 @@ describe("serving a checkpoint image", () => {
     expect(held.lastUsedUs).toBe(first + SECOND_US);
   });
 
-  it("sends nothing after `close`", async () => {
+  it("sends no queued chunks after the server is closed", async () => {
     const world = new World();
     await world.offer();
     for (let index = 0; index < 8; index++) world.fetch(1, index);
@@ -199,7 +199,7 @@ describe("serving a checkpoint image", () => {
   });
 });
 
-describe("the rate limit for serving checkpoint images", () => {
+describe("the rate limit for serving checkpoints to other replicas", () => {
   const RATE = 1024 * 1024;
 
   it("applies to all receivers together while clients are being served", async () => {

@@ -42,26 +42,26 @@ function placeOf(proof: HistoryProof | null, { records }: MemoryJournal) {
   return { instance, links: proof.links.length };
 }
 
-describe("4.7: the proof of a log segment", () => {
-  it("is the nearest certificate after the segment", async () => {
+describe("the proof sent with a log segment to a lagging replica", () => {
+  it("is the nearest quorum certificate after the segment", async () => {
     expect(await proofOf({ from: 2, upTo: 4 }, [3, 4, 6, 9], [3, 4, 6, 9])).toEqual({ instance: 6, links: 2 });
   });
 
-  it("is the segment's highest certificate if none follows the segment", async () => {
+  it("is the segment's highest quorum certificate if none follows the segment", async () => {
     expect(await proofOf({ from: 2, upTo: 10 }, [3, 4], [3, 4])).toEqual({ instance: 4, links: 0 });
   });
 
-  it("skips invalid certificates, trying later ones first and then earlier ones", async () => {
+  it("skips invalid quorum certificates, trying later ones first and then earlier ones", async () => {
     expect(await proofOf({ from: 2, upTo: 4 }, [3, 4, 6, 9], [3, 4, 9])).toEqual({ instance: 9, links: 5 });
     expect(await proofOf({ from: 2, upTo: 4 }, [3, 4, 6, 9], [3])).toEqual({ instance: 3, links: 0 });
   });
 
-  it("is missing if no certificate is valid", async () => {
+  it("is omitted if no quorum certificate is valid", async () => {
     expect(await proofOf({ from: 2, upTo: 4 }, [3, 4, 6, 9], [])).toBeNull();
   });
 });
 
-it("9.9: a log segment ends before the first batch in the new format (QBT3) after an UPGRADE", async () => {
+it("a log segment sent to a lagging replica ends where an UPGRADE changes the batch format to QBT3", async () => {
   const journal = new MemoryJournal();
   journal.grow(LAST);
   journal.digestAt = async (instance) => journal.records[instance - 1]?.digest ?? null;

@@ -70,7 +70,7 @@ class World {
 
 const started = () => new World().pass(20);
 
-test("does not reclaim disk space for a large log or a small deletion", async () => {
+test("disk space reclamation does not start for a large log or a small deletion", async () => {
   const world = await started();
   world.journal.logBytes = 1_000 * MIB;
   world.remove(10 * MIB);
@@ -78,7 +78,7 @@ test("does not reclaim disk space for a large log or a small deletion", async ()
   expect(world.passes).toEqual([]);
 });
 
-test("reclaims disk space once after a deletion, when the state stops shrinking and no checkpoint is running", async () => {
+test("disk space reclamation runs once after a deletion, when the state stops shrinking and no checkpoint is running", async () => {
   const world = await started();
   await world.pass(9, { each: () => world.remove(10 * MIB) });
   world.status.computing = true;
@@ -89,14 +89,14 @@ test("reclaims disk space once after a deletion, when the state stops shrinking 
   expect([world.passes, world.garbageBytes]).toEqual([[1_000], 0]);
 });
 
-test("keeps the instances of the last few seconds in the log when reclaiming disk space", async () => {
+test("disk space reclamation keeps the last few seconds of batches in the log", async () => {
   const world = await started();
   world.space.compactions++;
   await world.pass(1, { each: () => (world.applied.instance += 500) });
   expect(world.passes).toEqual([1_000]);
 });
 
-test("reports freeable disk space before a reclaim pass, and none after it", async () => {
+test("disk space reclamation reports freeable space before it runs, and none afterwards", async () => {
   const world = await started();
   world.overheadBytes = 30 * MIB;
   const freeable = () => world.reclaim.freeable(world.stateBytes + world.journal.logBytes);
@@ -106,7 +106,7 @@ test("reports freeable disk space before a reclaim pass, and none after it", asy
   expect([world.passes.length, freeable()]).toEqual([1, 0]);
 });
 
-test("runs one reclaim pass on a nearly full disk, and does not keep repeating it", async () => {
+test("disk space reclamation runs once on a nearly full disk, and does not keep repeating", async () => {
   const world = await started();
   world.overheadBytes = 300 * MIB;
   await world.pass(120, { low: true });
@@ -114,22 +114,19 @@ test("runs one reclaim pass on a nearly full disk, and does not keep repeating i
 });
 
 test.each([
-  [false, 642],
-  [true, 0],
-])(
-  "with low disk = %s, a reclaim pass waits %i s for a replica that is fetching a checkpoint",
-  async (low, seconds) => {
-    const world = await started();
-    world.images.inUse = true;
-    world.remove(90 * MIB);
-    await world.pass(seconds, { low });
-    expect(world.passes).toEqual([]);
-    await world.pass(5, { low });
-    expect(world.passes).toHaveLength(1);
-  },
-);
+  ["waits about 10 minutes for a replica that is fetching a checkpoint", false, 642],
+  ["on a nearly full disk does not wait for a replica that is fetching a checkpoint", true, 0],
+])("disk space reclamation %s", async (_, low, seconds) => {
+  const world = await started();
+  world.images.inUse = true;
+  world.remove(90 * MIB);
+  await world.pass(seconds, { low });
+  expect(world.passes).toEqual([]);
+  await world.pass(5, { low });
+  expect(world.passes).toHaveLength(1);
+});
 
-test("retries a reclaim pass that could not replace the checkpoint", async () => {
+test("disk space reclamation is retried if it could not replace the checkpoint", async () => {
   const world = await started();
   world.renews = false;
   world.remove(90 * MIB);
@@ -139,14 +136,14 @@ test("retries a reclaim pass that could not replace the checkpoint", async () =>
   expect([world.passes.length, world.garbageBytes]).toEqual([2, 0]);
 });
 
-test("reclaims the disk space of deletions from before a restart", async () => {
+test("disk space reclamation frees the space of deletions from before a restart", async () => {
   const world = new World();
   world.remove(99 * MIB);
   await world.pass(20);
   expect(world.garbageBytes).toBe(0);
 });
 
-test("retries a reclaim pass that had too little free space to compact the store", async () => {
+test("disk space reclamation is retried if there was too little free space to compact the store", async () => {
   const world = await started();
   world.hasSpace = false;
   world.remove(10 * MIB);
@@ -156,7 +153,7 @@ test("retries a reclaim pass that had too little free space to compact the store
   expect(world.garbageBytes).toBe(0);
 });
 
-test("checkpoints are dropped when a low disk keeps filling, but not while it is only low", () => {
+test("a replica drops its checkpoints if a nearly full disk keeps filling, but not while free space is stable", () => {
   const world = new World();
   for (const free of [900, 300]) world.reclaim.guard(false, free * MIB);
   for (const free of [250, 240, 240]) world.reclaim.guard(true, free * MIB);
@@ -165,7 +162,7 @@ test("checkpoints are dropped when a low disk keeps filling, but not while it is
   expect(world.releases).toBe(1);
 });
 
-test("reclaims a tenth of the state after a compaction on a low disk, even if an earlier pass freed nothing", async () => {
+test("disk space reclamation on a nearly full disk runs again after a history compaction, even if it freed nothing before", async () => {
   const world = await started();
   world.overheadBytes = 50 * MIB;
   await world.pass(30, { low: true });

@@ -52,8 +52,8 @@ class World {
   }
 }
 
-describe("checkpoint roots from other replicas", () => {
-  it("raise one alarm per mismatch with the local root, whichever arrives first, and none if equal", () => {
+describe("checkpoint root hashes from other replicas", () => {
+  it("raise one alarm per mismatch with the local hash, whichever arrives first, and none if equal", () => {
     const world = new World(4);
     world.ours(16, "a");
     world.say(1, 16, "a");
@@ -79,7 +79,7 @@ describe("checkpoint roots from other replicas", () => {
     expect(world.repairs).toEqual([]);
   });
 
-  it("count only once their signature is verified", () => {
+  it("are compared with the local hash only once their signature is verified", () => {
     const world = new World(4);
     world.ours(16, "a");
     world.roots.received(1, 0, signed(1, 16, "b"));
@@ -100,7 +100,7 @@ describe("checkpoint roots from other replicas", () => {
     expect(world.roots.rootOf(2, 16)).toBeNull();
   });
 
-  it("take bounded work and memory in a flood, and an alarm clears when its root is evicted", () => {
+  it("take bounded work and memory in a flood, and a mismatch alarm clears when its hash is evicted", () => {
     const world = new World(4);
     world.ours(1, "a");
     world.say(1, 1, "b");
@@ -115,13 +115,13 @@ describe("checkpoint roots from other replicas", () => {
   });
 });
 
-describe("self-repair of a diverged replica (section 6)", () => {
+describe("self-repair of a replica with a diverged state", () => {
   for (const [n, quorum] of [
     [4, 3],
     [7, 5],
     [10, 7],
   ] as const) {
-    it(`n = ${n}: starts once when ${quorum} other replicas agree on a different root, and not with one fewer`, () => {
+    it(`starts once when ${quorum} of ${n} replicas agree on a different state hash, and not with one fewer`, () => {
       const world = new World(n);
       world.ours(16, "mine");
       for (let replica = 1; replica < quorum; replica++) world.say(replica, 16, "theirs");
@@ -134,7 +134,7 @@ describe("self-repair of a diverged replica (section 6)", () => {
       expect(world.repairs).toHaveLength(1);
     });
 
-    it(`n = ${n}: is not triggered by f colluding replicas that send false roots`, () => {
+    it(`is not triggered by f colluding replicas out of ${n} that send false state hashes`, () => {
       const world = new World(n);
       const f = Math.floor((n - 1) / 3);
       for (let instance = 16; instance <= 160; instance += 16) {
@@ -151,7 +151,7 @@ describe("self-repair of a diverged replica (section 6)", () => {
     });
   }
 
-  it("does not start if the differing roots disagree with each other or are for different instances", () => {
+  it("does not start if the other replicas' state hashes disagree with each other or are for different instances", () => {
     const world = new World(7);
     world.ours(16, "mine");
     world.ours(32, "mine");
@@ -161,7 +161,7 @@ describe("self-repair of a diverged replica (section 6)", () => {
     expect(world.repairs).toEqual([]);
   });
 
-  it("also starts if the local root is computed after the other replicas' roots arrived", () => {
+  it("also starts if the local state hash is computed after the other replicas' hashes arrived", () => {
     const world = new World(4);
     for (const replica of [1, 2, 3]) world.say(replica, 16, "theirs");
     expect(world.repairs).toEqual([]);

@@ -7,10 +7,10 @@ const due = (instance: number, n: number, period: number): number[] =>
     checkpointDue({ instance, position, n, period }),
   );
 
-describe("the checkpoint schedule (section 6)", () => {
+describe("the checkpoint schedule", () => {
   for (const n of [4, 7, 10]) {
     for (const period of [leastPeriod(n), leastPeriod(n) + 1, 10 * n + 3, 1000]) {
-      it(`n = ${n}, period ${period}: gives each member its own instance in every period, never that of a common root`, () => {
+      it(`staggers ${n} replicas that checkpoint every ${period} instances, avoiding the instances where all compare state hashes`, () => {
         const times = new Array<number>(n).fill(0);
         for (let instance = 1; instance <= COMMON_ROOT_PERIODS * period; instance++) {
           const members = due(instance, n, period);
@@ -23,7 +23,7 @@ describe("the checkpoint schedule (section 6)", () => {
     }
   }
 
-  it("matches the instance numbers that the protocol specifies", () => {
+  it("places checkpoints at the instance numbers that the protocol specifies", () => {
     const instances = Array.from({ length: 40 }, (_, index) => index + 1);
     expect(instances.filter((instance) => due(instance, 4, 20).includes(0))).toEqual([4, 24]);
     expect(instances.filter((instance) => due(instance, 4, 20).includes(3))).toEqual([19, 39]);

@@ -106,7 +106,7 @@ describe("the background disk scrub", () => {
     }
   });
 
-  it("reports state corruption with the store's name, and other read errors separately", async () => {
+  it("reports a corrupt state store as damage, and other read errors as plain failures", async () => {
     for (const error of [new QuorateError("STORAGE_DAMAGED", "damaged"), new Error("closed")]) {
       const world = new World(20, 10);
       world.state.chunks = async function* () {

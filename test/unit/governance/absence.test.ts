@@ -43,8 +43,8 @@ const replacing = (id: number) => (parties: Parties) =>
   ({ type: "replace", id, member: parties.keys.newMember(4) }) as const;
 const withoutFaults = () => ({ type: "setF", f: 0 }) as const;
 
-describe("warnings about a view change while replica 3 is unavailable", () => {
-  test("warn that a wrong address would stop the cluster, naming both members and the old address", async () => {
+describe("warnings about a membership change while one replica is unavailable", () => {
+  test("say that a wrong new address for another member would stop the cluster, and name both members", async () => {
     expect(await warning(moving(2, { host: "elsewhere" }), DOWN)).toMatch(
       /^STOPS_CLUSTER: .*cluster: .*replica 2 \(no answer at its new address elsewhere:.*replica 3 \(no answer.*kv view set-addresses 2=127\.0\.0\.1,\d+,\d+,\d+ --sign-only FILE$/,
     );
@@ -61,18 +61,18 @@ describe("warnings about a view change while replica 3 is unavailable", () => {
     ["is down", DOWN],
     ["has a full disk", reporting({ state: "disk full", votes: false })],
     ["is partitioned", reporting({ peers: [0, 1, 2].map((replica) => ({ replica, connected: false })) })],
-  ])("warn that f = 0 would block the next leader change if replica 3 %s", async (_, third) => {
+  ])("say that setting f = 0 would block the next leader change if that replica %s", async (_, third) => {
     expect(await warning(withoutFaults, third)).toMatch(/^STOPS_CLUSTER: .* at the next leader change.*replica 3 /);
   });
 
-  test("are omitted when replica 3 itself is replaced, or when all replicas are running", async () => {
+  test("are omitted if that replica itself is being replaced, or if it is running after all", async () => {
     expect(await warning(replacing(3), DOWN)).toBe("");
     expect(await warning(replacing(2), DOWN)).toMatch(/^ABSENT_MEMBERS/);
     expect(await warning(moving(2, { host: "elsewhere" }), null)).toBe("");
     expect(await warning(withoutFaults, reporting({ state: "voting", votes: false }))).toBe("");
   });
 
-  test("cover an intermediate view that would stop the cluster, both in review and when finishing", async () => {
+  test("cover an intermediate view that would stop the cluster, both at review and at execution", async () => {
     const parties = new Parties();
     const { next } = planOf(crypto, parties.view, withoutFaults());
     const steps = [...parties.steps(withoutFaults()), ...parties.steps({ type: "remove", id: 3 }, next)];
@@ -88,7 +88,7 @@ describe("warnings about a view change while replica 3 is unavailable", () => {
   });
 });
 
-test("a plan's number of replicas that may stop leaves enough for a quorum and a leader change, for all n, f and modes", () => {
+test("a membership change plan reports how many replicas may stop without losing quorum or leader changes, for all n, f and modes", () => {
   const { view: four, keys } = new Parties();
   const all = Array.from({ length: 13 }, (_, id) => keys.newMember(id + 4));
   for (const mode of ["bft", "cft"] as const) {

@@ -34,8 +34,8 @@ const SLOW: Liar = (request, truth) => new Promise((resolve) => setTimeout(() =>
 
 const read = async (parties: Parties): Promise<string[]> => (await parties.client().box.read(WAIT)).map(slotOf);
 
-describe("ballots with up to f Byzantine replicas", () => {
-  it("a reader sees a quorum-confirmed ballot even if the fastest replica hides all ballots", async () => {
+describe("administrators' ballots (votes on proposals) with f Byzantine replicas", () => {
+  it("are seen by a reader once a quorum stored them, even if the fastest replica hides them", async () => {
     for (const liar of IDS) {
       const parties = new Parties({ level: 0 });
       const [missed, down, holder] = [(liar + 1) % 4, (liar + 2) % 4, (liar + 3) % 4] as const;
@@ -48,7 +48,7 @@ describe("ballots with up to f Byzantine replicas", () => {
     }
   });
 
-  it("readers write back ballots that only one replica showed them", async () => {
+  it("are written back to the other replicas by a reader that saw them on only one", async () => {
     const parties = new Parties({ level: 0 });
     const ballots = [parties.approval(0, parties.proposal()), parties.approval(0, parties.proposal())];
     for (const ballot of ballots) {
@@ -58,7 +58,7 @@ describe("ballots with up to f Byzantine replicas", () => {
     for (const id of [0, 1, 2]) expect(await parties.store(id).heads()).toHaveLength(2);
   });
 
-  it("a ballot whose content does not match its proposal id is ignored, even if an administrator signed it", async () => {
+  it("are ignored if their content does not match the proposal id, even if validly signed", async () => {
     const parties = new Parties();
     const [proposal, other] = [await parties.approved(parties.proposal(), [0]), parties.proposal()];
     const { id, notAfterMs } = parties.approval(1, proposal);
@@ -72,7 +72,7 @@ describe("ballots with up to f Byzantine replicas", () => {
     ]);
   });
 
-  it("a reader ignores forged ballots and stops fetching from the replica that sent one", async () => {
+  it("are ignored if forged, and the reader stops fetching from the replica that sent them", async () => {
     const parties = new Parties({ level: 0 });
     const proposal = await parties.approved(parties.proposal(), [0]);
     const own = parties.approval(3, proposal);
@@ -95,7 +95,7 @@ describe("ballots with up to f Byzantine replicas", () => {
     }
   });
 
-  it("a reader does not stall on a replica that lists ballots first and never sends them", async () => {
+  it("are read without stalling on a replica that lists them first and never sends them", async () => {
     const parties = new Parties({ level: 0 });
     const proposal = await parties.approved(parties.proposal(), [0]);
     const heads = [parties.approval(3, proposal), ...(await parties.store(0).heads())];
@@ -107,7 +107,7 @@ describe("ballots with up to f Byzantine replicas", () => {
     expect(await read(parties)).toEqual([slotOf(parties.approval(0, proposal))]);
   });
 
-  it("a replayed older rejection does not override an approval", async () => {
+  it("keep an approval in force if a replica replays an older rejection", async () => {
     const parties = new Parties();
     const proposal = parties.proposal();
     parties.liars.set(3, showing([parties.rejection(1, proposal)]));
@@ -116,8 +116,8 @@ describe("ballots with up to f Byzantine replicas", () => {
   });
 });
 
-describe("ballots with more than f unavailable replicas", () => {
-  it("posting and reading fail with QUORUM_UNAVAILABLE, which gives the replicas' reasons", async () => {
+describe("administrators' ballots (votes on proposals) with more than f replicas unavailable", () => {
+  it("cannot be posted or read: QUORUM_UNAVAILABLE gives each replica's reason", async () => {
     const parties = new Parties({ level: 0 });
     const ballot = parties.approval(0, parties.proposal());
     parties.liars.set(0, DOWN);
@@ -132,7 +132,7 @@ describe("ballots with more than f unavailable replicas", () => {
     await expect(read(parties)).rejects.toMatchObject({ code: "QUORUM_UNAVAILABLE", detail: { have: 2, need: 3 } });
   });
 
-  it("the client retries replicas that are briefly unreachable", async () => {
+  it("are posted after retries if the replicas are only briefly unreachable", async () => {
     const parties = new Parties({ level: 0 });
     let refusals = 6;
     const restarting: Liar = async (request, truth) =>
@@ -142,7 +142,7 @@ describe("ballots with more than f unavailable replicas", () => {
     expect(await read(parties)).toHaveLength(1);
   });
 
-  it("a read that waits for silent replicas ends when the caller aborts", async () => {
+  it("are no longer awaited from silent replicas once the caller aborts the read", async () => {
     const parties = new Parties({ level: 0 });
     parties.liars.set(0, SILENT).set(1, SILENT);
     const reading = parties.client().box.read({ ...WAIT, signal: AbortSignal.timeout(5) });
@@ -151,7 +151,7 @@ describe("ballots with more than f unavailable replicas", () => {
 });
 
 describe("a single malicious administrator", () => {
-  it("cannot change another administrator's ballot, or approve without signing every step", async () => {
+  it("cannot change another administrator's vote on a proposal, or approve one without signing every step", async () => {
     const parties = new Parties({ threshold: 2 });
     const proposal = await parties.approved(parties.proposal(), [0]);
     const theirs = { administrator: parties.administrator(0).signKey };
@@ -165,7 +165,7 @@ describe("a single malicious administrator", () => {
     expect(await parties.list()).toMatchObject([{ state: "pending", approvals: [{ key: hex(theirs.administrator) }] }]);
   });
 
-  it("cannot break the import of a file by evicting its own ballot in that file through its quota", async () => {
+  it("cannot break the import of a proposal file by pushing its own vote in that file out of its storage quota", async () => {
     const parties = new Parties();
     const proposal = parties.proposal();
     const [pushedOut, offline] = [parties.approval(3, proposal), parties.approval(0, proposal)];
@@ -177,7 +177,7 @@ describe("a single malicious administrator", () => {
     expect(await parties.info(proposal)).toMatchObject({ approvals: [{ key: hex(offline.administrator) }] });
   });
 
-  it("counts once, even if it posts a different approval to each replica", async () => {
+  it("counts as one approval of a proposal, even if it posts a different approval to each replica", async () => {
     const parties = new Parties();
     const proposal = parties.proposal();
     for (const id of IDS) await parties.store(id).post(parties.approval(0, proposal));
@@ -185,7 +185,7 @@ describe("a single malicious administrator", () => {
   });
 });
 
-describe("looking up a proposal by id", () => {
+describe("looking up a governance proposal by id", () => {
   it("accepts an id prefix only while it is unambiguous", async () => {
     const parties = new Parties();
     const proposal = parties.proposal();
@@ -217,7 +217,7 @@ describe("looking up a proposal by id", () => {
 
 const FLOODS = variants([4], [16]);
 it.each(FLOODS)(
-  "fetches each ballot once, with %i administrators at their quota and a Byzantine replica",
+  "listing proposals fetches each vote once, even if %i administrators fill their vote quotas and a replica lies",
   async (count) => {
     const parties = new Parties({ administrators: count, threshold: 3 });
     const step = { type: "revoke", body: new Uint8Array(32) } as const;

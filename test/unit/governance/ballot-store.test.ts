@@ -45,8 +45,8 @@ function setUp(): { parties: Parties; store: BallotStore } {
   return { parties, store: parties.store(0) };
 }
 
-describe("posting a ballot to a replica", () => {
-  it("does not read a large stored ballot for a small request, since only request bytes are rate-limited", async () => {
+describe("posting an administrator's ballot (vote on a proposal) to a replica", () => {
+  it("does not read a large stored ballot from disk to answer a small request", async () => {
     const { parties, store } = setUp();
     const large = filler(parties, 0, 500_000);
     await store.post(large);
@@ -91,7 +91,7 @@ describe("posting a ballot to a replica", () => {
     expect((await parties.store(0).heads()).map(({ signature }) => hex(signature))).toEqual([hex(approval.signature)]);
   });
 
-  it("acknowledges a ballot only once written; on a full disk keeps the old ballot and logs once", async () => {
+  it("is acknowledged only once written; a full disk keeps the old ballot and logs one warning", async () => {
     const { parties, store } = setUp();
     const proposal = parties.proposal();
     const [rejection, approval] = [parties.rejection(0, proposal), parties.approval(0, proposal)];
@@ -105,7 +105,7 @@ describe("posting a ballot to a replica", () => {
   });
 });
 
-describe("the ballot quota per administrator", () => {
+describe("a replica's storage quota for ballots (votes on proposals)", () => {
   it("limits an administrator's ballots by bytes and count without evicting those of another", async () => {
     const { parties, store } = setUp();
     const other = parties.approval(1, parties.proposal());
@@ -142,7 +142,7 @@ describe("the ballot quota per administrator", () => {
     expect(await slotsIn(store)).toEqual(slotsOf(...ballots.slice(3)));
   });
 
-  it("bounds an administrator's pending writes without delaying those of another", async () => {
+  it("bounds an administrator's pending disk writes without delaying those of another", async () => {
     const { parties, store } = setUp();
     const flooder = hex(parties.administrator(0).signKey);
     parties.files(0).beforeWrite = (name) => (name.startsWith(flooder) ? new Promise(() => undefined) : undefined);
@@ -153,8 +153,8 @@ describe("the ballot quota per administrator", () => {
   });
 });
 
-describe("ballot retention", () => {
-  it("deletes a ballot three days after its not-after time", async () => {
+describe("a replica's store of ballots (votes on proposals)", () => {
+  it("deletes a ballot three days after it expires", async () => {
     const { parties, store } = setUp();
     const ballot = filler(parties, 0);
     await store.post(ballot);
@@ -185,7 +185,7 @@ describe("ballot retention", () => {
   });
 });
 
-describe("ballot files", () => {
+describe("a replica's files of ballots (votes on proposals)", () => {
   function onDisk(): { parties: Parties; folder: string; open: () => BallotStore } {
     const dataDir = mkdtempSync(join(tmpdir(), "quorate-ballots-"));
     onTestFinished(() => rmSync(dataDir, { recursive: true }));
@@ -193,7 +193,7 @@ describe("ballot files", () => {
     return { parties, folder: join(dataDir, "ballots"), open: () => parties.storeOver(ballotFiles(dataDir)) };
   }
 
-  it("startup keeps valid ballots, deletes corrupt and partial files, and leaves unrelated files", async () => {
+  it("are kept at startup if valid and deleted if corrupt or partial, while unrelated files stay", async () => {
     const { parties, folder, open } = onDisk();
     const ballots = Array.from({ length: 5 }, () => filler(parties, 0));
     const [intact, cut, changed, large, misnamed] = ballots.map((ballot) =>
@@ -216,7 +216,7 @@ describe("ballot files", () => {
     expect(parties.warnings).toHaveLength(4);
   });
 
-  it("a file corrupted or deleted at runtime is not served, and is rewritten on the next post", async () => {
+  it("are not served if corrupted or deleted at runtime, and are rewritten on the next post", async () => {
     const { parties, folder, open } = onDisk();
     const store = open();
     const ballot = filler(parties, 0);
@@ -231,7 +231,7 @@ describe("ballot files", () => {
   });
 });
 
-describe("the HTTP routes for ballots", () => {
+describe("the HTTP routes for ballots (votes on proposals)", () => {
   it("reject non-administrators, malformed bodies and too many items, and limit the response size", async () => {
     const { parties, store } = setUp();
     const member = parties.view.members[0] as Member;

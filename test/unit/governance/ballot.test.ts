@@ -31,8 +31,8 @@ const { cluster } = parties.keys;
 const proposal = parties.proposal(someGrant("bob/app"), { note: "für Bob" });
 const steps = (count: number, bytes: number) => Array(count).fill({ type: "grant", body: new Uint8Array(bytes) });
 
-describe("a proposal", () => {
-  it("gives its steps consecutive statement numbers and the same not-after time", () => {
+describe("a governance proposal", () => {
+  it("gives its steps consecutive sequence numbers and the same expiry time", () => {
     const { number, notAfterMs } = proposal;
     expect(statementsOf(proposal)).toMatchObject([
       { type: "grant", number, notAfterMs },
@@ -69,20 +69,20 @@ describe("a proposal", () => {
   });
 
   it.each<[string, Partial<Proposal>]>([
-    ["no step", { steps: [] }],
+    ["no steps", { steps: [] }],
     ["too many steps", { steps: steps(PROPOSAL_STEPS_MAX + 1, 1) }],
     ["too many bytes", { steps: steps(2, PROPOSAL_BYTES_MAX / 2 + 1) }],
     ["too long a note", { note: "ü".repeat(NOTE_BYTES_MAX / 2 + 1) }],
-    ["a number that overflows for later steps", { number: Number.MAX_SAFE_INTEGER }],
-  ])("with %s is refused", (_, change) => {
+    ["a sequence number that overflows for its later steps", { number: Number.MAX_SAFE_INTEGER }],
+  ])("is refused if it has %s", (_, change) => {
     expect(excessOf({ ...proposal, ...change })).not.toBeNull();
     const bytes = writeProposal(new Writer(), { ...proposal, ...change }).finish();
     expect(isRejection(decoded(() => readProposal(new Reader(bytes))))).toBe(true);
   });
 });
 
-describe("a ballot", () => {
-  it("has room for the largest proposal", () => {
+describe("an administrator's ballot (vote on a proposal)", () => {
+  it("stays within its size limit when it approves the largest possible proposal", () => {
     const largest = {
       steps: steps(PROPOSAL_STEPS_MAX, PROPOSAL_BYTES_MAX / PROPOSAL_STEPS_MAX),
       note: "a".repeat(NOTE_BYTES_MAX),
@@ -97,7 +97,7 @@ describe("a ballot", () => {
   it.each([
     ["an approval", parties.approval(0, proposal)],
     ["a rejection", parties.rejection(0, proposal)],
-  ])("%s is invalid if any byte is changed, removed or added, or in another cluster", (_, ballot) => {
+  ])("is invalid as %s if any byte is changed, removed or added, or in another cluster", (_, ballot) => {
     const counts = (bytes: Uint8Array, where = cluster): boolean => {
       const read = decodeBallot(crypto, bytes);
       return !isRejection(read) && isGenuine(crypto, where, read);

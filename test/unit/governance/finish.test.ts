@@ -37,8 +37,8 @@ function replacement(parties: Parties): Proposal {
   ]);
 }
 
-describe("the state of a proposal", () => {
-  it("moves from pending to approved to done, regardless of rejections", async () => {
+describe("a governance proposal", () => {
+  it("moves from pending to approved to done once enough administrators approve, regardless of rejections", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(parties.proposal(), [0, 1]);
     await parties.client().box.post([parties.rejection(2, proposal), parties.rejection(3, proposal)], WAIT);
@@ -53,7 +53,7 @@ describe("the state of a proposal", () => {
     expect(parties.ordered).toHaveLength(1);
   });
 
-  it("is expired after its not-after time, unless it is done", async () => {
+  it("is shown as expired after its expiry time, unless it is done", async () => {
     const parties = new Parties();
     const [late, done] = [
       await parties.approved(parties.proposal(), THREE),
@@ -65,7 +65,7 @@ describe("the state of a proposal", () => {
     await expect(parties.finish(late)).rejects.toMatchObject({ code: "REFUSED", detail: { reason: "EXPIRED" } });
   });
 
-  it("is void once a later change to its subject or the view executes, and no step is sent", async () => {
+  it("becomes void, and no step is sent, once a later change to the same client or view is executed", async () => {
     const parties = new Parties();
     const app = newIdentity(crypto);
     const id = hex(clientIdOf(crypto, app));
@@ -86,7 +86,7 @@ describe("the state of a proposal", () => {
     expect(parties.ordered).toEqual([]);
   });
 
-  it("is void with the cluster's reason if a step is refused", async () => {
+  it("becomes void, with the cluster's reason, if one of its steps is refused", async () => {
     const parties = new Parties();
     atOnce(parties, { type: "limitClients", maxClients: 1 });
     atOnce(parties, someGrant());
@@ -111,7 +111,7 @@ describe("the state of a proposal", () => {
     await expect(parties.finish(undone)).rejects.toMatchObject({ detail: { reason: "VOID" } });
   });
 
-  it("is inferred below level 6: done while its rights apply, void if never approved, otherwise superseded", async () => {
+  it("has an inferred status below protocol level 6: done while its rights apply, void if never approved, else superseded", async () => {
     const parties = new Parties({ level: 5 });
     const unapproved = await parties.approved(parties.proposal(), [0]);
     const upgrade = await parties.approved(parties.proposal({ type: "upgrade" }), THREE);
@@ -131,7 +131,7 @@ describe("the state of a proposal", () => {
     expect(states).toEqual(["void", "void", "done", "done", "superseded", "done"]);
   });
 
-  it("follows the current approval threshold, and lowering the threshold does not execute it", async () => {
+  it("is pending or approved by the current approval threshold, and is not executed just because that is lowered", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(parties.proposal(), THREE);
     atOnce(parties, administrators(parties, [0, 1, 2, 3], 4));
@@ -141,17 +141,20 @@ describe("the state of a proposal", () => {
   });
 });
 
-describe("finishing a proposal", () => {
-  it.each([0, 5])("raises level %i to the newest, days after the proposal", async (level) => {
-    const parties = new Parties({ level });
-    const proposal = await parties.approved(parties.proposal({ type: "upgrade" }), [1, 2, 3]);
-    parties.nowMs += 6 * DAY_MS;
-    await parties.finish(proposal);
-    expect(parties.bench.executor.level).toBe(LEVEL_NEWEST);
-    expect((await parties.info(proposal)).state).toBe("done");
-  });
+describe("executing an approved governance proposal", () => {
+  it.each([0, 5])(
+    "upgrades the cluster from protocol level %i to the newest, even days after it was proposed",
+    async (level) => {
+      const parties = new Parties({ level });
+      const proposal = await parties.approved(parties.proposal({ type: "upgrade" }), [1, 2, 3]);
+      parties.nowMs += 6 * DAY_MS;
+      await parties.finish(proposal);
+      expect(parties.bench.executor.level).toBe(LEVEL_NEWEST);
+      expect((await parties.info(proposal)).state).toBe("done");
+    },
+  );
 
-  it("sends no UPGRADE while too few members support the level, because it would stall the cluster", async () => {
+  it("sends no UPGRADE while too few members support the protocol level, because it would stall the cluster", async () => {
     const parties = new Parties({ level: 5 });
     const proposal = await parties.approved(parties.proposal({ type: "upgrade" }), THREE);
     for (const id of [1, 2]) {
@@ -168,7 +171,7 @@ describe("finishing a proposal", () => {
     await parties.finish(proposal);
   });
 
-  it("invites a joining replica, waits for its READY, and reports each step", async () => {
+  it("invites a joining replica, waits for its READY message, and reports each step", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(replacement(parties), THREE);
     parties.joining.clear();
@@ -184,7 +187,7 @@ describe("finishing a proposal", () => {
     expect(parties.view.members.map(({ id }) => id)).toEqual([0, 1, 2, 4]);
   });
 
-  it("stops waiting for a READY if another view change executes first", async () => {
+  it("stops waiting for a joining replica's READY message if another view change executes first", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(replacement(parties), THREE);
     parties.joining.clear();
@@ -194,7 +197,7 @@ describe("finishing a proposal", () => {
     );
   });
 
-  it("attaches the READY of a member's new keys", async () => {
+  it("rotates a member's keys, attaching the READY message signed with the new keys", async () => {
     const parties = new Parties();
     const { signKey, boxKey } = parties.keys.newMember(1);
     parties.joining.add(1);
@@ -205,8 +208,8 @@ describe("finishing a proposal", () => {
   });
 
   it.each([
-    ["a replacement", LEVEL_NEWEST, replacement],
-    ["an upgrade", 0, (parties: Parties) => parties.proposal({ type: "upgrade" })],
+    ["a replica replacement", LEVEL_NEWEST, replacement],
+    ["a protocol upgrade", 0, (parties: Parties) => parties.proposal({ type: "upgrade" })],
   ])(
     "resumes %s after a restart of the replicas and the client between any two steps",
     async (_, level, proposalOf) => {
@@ -248,9 +251,9 @@ describe("finishing a proposal", () => {
   });
 
   it.each([
-    ["a replacement", LEVEL_NEWEST, replacement],
-    ["an upgrade", 0, (parties: Parties) => parties.proposal({ type: "upgrade" })],
-  ])("succeeds for all parties when several finish %s concurrently", async (_, level, proposalOf) => {
+    ["a replica replacement", LEVEL_NEWEST, replacement],
+    ["a protocol upgrade", 0, (parties: Parties) => parties.proposal({ type: "upgrade" })],
+  ])("succeeds for all parties when several execute %s concurrently", async (_, level, proposalOf) => {
     const parties = new Parties({ level });
     const proposal = await parties.approved(proposalOf(parties), THREE);
     await Promise.all(THREE.map((index) => parties.finish(proposal, {}, parties.client(parties.administrator(index)))));
@@ -259,7 +262,7 @@ describe("finishing a proposal", () => {
 });
 
 describe("a single malicious administrator", () => {
-  it("cannot void a proposal with a rival proposal or a rejection", async () => {
+  it("cannot void a governance proposal with a rival proposal or a rejection", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(parties.proposal(), THREE);
     const rival = await parties.approved(parties.proposal(proposal.steps), [3]);
@@ -297,7 +300,7 @@ describe("a single malicious administrator", () => {
     expect((await parties.info(await parties.approved(parties.proposal(), [0]))).state).toBe("pending");
   });
 
-  it("can hide its approval and send only some steps, but the others see this and finish the rest", async () => {
+  it("can hide its approval and send only some of a proposal's steps, but the others see this and execute the rest", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(parties.proposal(someGrant("bob/app")), [0, 1]);
     expect(parties.send(stepOf(proposal, 1), [0, 1, 3])).toBe("executed");
@@ -309,7 +312,7 @@ describe("a single malicious administrator", () => {
     expect(parties.ordered.map(({ type }) => type)).toEqual(["name", "grant"]);
   });
 
-  it("can void a multi-level upgrade below level 6 by sending its last step first", async () => {
+  it("can void a proposal to upgrade several protocol levels by sending its last step first, below level 6", async () => {
     const parties = new Parties({ level: 3 });
     const proposal = await parties.approved(parties.proposal({ type: "upgrade" }), THREE);
     parties.send(stepOf(proposal, proposal.steps.length - 1), THREE);
@@ -317,11 +320,11 @@ describe("a single malicious administrator", () => {
   });
 });
 
-describe("a removed administrator", () => {
+describe("an administrator who is removed by a proposal", () => {
   it.each([
     ["its own removal", (parties: Parties) => parties.proposal(administrators(parties, THREE))],
-    ["a replacement that ends with its removal", replacement],
-  ])("learns from the view link that %s is done, although the reply is lost", async (_, proposalOf) => {
+    ["a replica replacement that ends with its removal", replacement],
+  ])("learns from the proof of the new view that %s is done, although it gets no reply", async (_, proposalOf) => {
     const parties = new Parties();
     const proposal = await parties.approved(proposalOf(parties), THREE);
     const parts = parties.client(parties.administrator(3));
@@ -336,7 +339,7 @@ describe("a removed administrator", () => {
     expect((await parties.info(proposal)).state).toBe("done");
   });
 
-  it("cannot post or read ballots, and its earlier approval no longer counts", async () => {
+  it("cannot post or read votes on proposals, and its earlier approval no longer counts", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(parties.proposal(), [0, 1, 3]);
     const old = parties.approval(3, proposal);
@@ -353,7 +356,7 @@ describe("a removed administrator", () => {
     expect((await parties.info(proposal)).state).toBe("approved");
   });
 
-  it("has its signature left out of the steps after its removal, which it would invalidate", async () => {
+  it("has its signature left out of the proposal's later steps, which it would make invalid", async () => {
     const parties = new Parties();
     // Signatures are chosen in the order of their keys.
     const order = [0, 1, 2, 3].sort((a, b) =>

@@ -43,7 +43,7 @@ it("the pending-proposals metric drops a view change once another proposal has c
   expect(await count()).toBe(0);
 });
 
-it("the pending-proposals metric tolerates malformed ballots and reads each ballot only once", async () => {
+it("the pending-proposals metric tolerates malformed administrator votes and reads each vote only once", async () => {
   const { parties, count } = setUp();
   const store = parties.store(0);
   const junk = {

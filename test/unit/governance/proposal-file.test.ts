@@ -45,7 +45,7 @@ beforeAll(async () => {
   text = proposalFileText(file);
 });
 
-describe("a proposal file", () => {
+describe("an exported governance proposal file", () => {
   it("can be approved offline with only the cluster file, even by an administrator of a later view", async () => {
     const rejection = castRejection(crypto, file.ballots[0] as Ballot, parties.caster(erin));
     const rejected = read(proposalFileText({ ...file, ballots: [...file.ballots, rejection] }));
@@ -62,10 +62,10 @@ describe("a proposal file", () => {
   });
 
   it.each<[string, (text: string) => Uint8Array]>([
-    ["CRLF and a byte-order mark", (text) => utf8(`\ufeff${text.replaceAll("\n", "\r\n")}`)],
-    ["CR", (text) => utf8(text.replaceAll("\n", "\r"))],
-    ["UTF-16", (text) => Buffer.from(`\ufeff${text}`, "utf16le")],
-    ["UTF-16, big-endian", (text) => Buffer.from(`\ufeff${text}`, "utf16le").swap16()],
+    ["CRLF line endings and a byte-order mark", (text) => utf8(`\ufeff${text.replaceAll("\n", "\r\n")}`)],
+    ["CR line endings", (text) => utf8(text.replaceAll("\n", "\r"))],
+    ["little-endian UTF-16 encoding", (text) => Buffer.from(`\ufeff${text}`, "utf16le")],
+    ["big-endian UTF-16 encoding", (text) => Buffer.from(`\ufeff${text}`, "utf16le").swap16()],
     ["no indentation and extra blank lines", (text) => utf8(`\n\n${text.replace(/\n +/g, " \n")}\n\n`)],
     ["uppercase hex digits", (text) => utf8(text.replace(/"[0-9a-f]+"/g, (digits) => digits.toUpperCase()))],
   ])("is readable when saved with %s", (_, saved) => {
@@ -87,7 +87,7 @@ describe("a proposal file", () => {
     }
   });
 
-  it("is rejected if it has the wrong type, is too large, is for another cluster or has an invalid ballot", () => {
+  it("is rejected if it has the wrong type, is too large, is for another cluster or has an invalid vote", () => {
     const withBallot = (ballot: ProposalFile["ballots"][number]): string =>
       proposalFileText({ ...file, ballots: [...file.ballots, ballot] });
     const { id, notAfterMs } = parties.approval(2, file.proposal);

@@ -49,8 +49,8 @@ const outcome = (reply: OrderedReply) => {
 };
 const execute = (at: Bench, value: Request, timestampMs?: number) => outcome(at.one(value, timestampMs));
 
-describe("authorization of an administrator statement", () => {
-  test("rejects non-administrators, too few signatures and garbage without consuming the statement number", () => {
+describe("a signed administrator command", () => {
+  test("is rejected, without using up its sequence number, if it is garbage or lacks enough administrators' signatures", () => {
     const at = bench(2);
     expect(execute(at, statement({}, [administrator()]))).toBe("NOT_ADMINISTRATOR");
     expect(execute(at, statement())).toBe("NOT_ADMINISTRATOR");
@@ -69,7 +69,7 @@ describe("authorization of an administrator statement", () => {
   });
 });
 
-test("accepts statements only from the current view's administrators, not from a replaced key (section 7)", () => {
+test("administrator commands are accepted only from the current view's administrators, not from a replaced key", () => {
   const world = new Reconfigured();
   const { cluster, genesis } = world;
   const at = new Bench({ cluster, view: genesis });
@@ -90,8 +90,8 @@ test("accepts statements only from the current view's administrators, not from a
   expect(judged()).toEqual(["NOT_ADMINISTRATOR", "listed"]);
 });
 
-describe("replayed administrator statements", () => {
-  test("a replay of the newest statement gets the original result, from any client and after a restart", () => {
+describe("replay protection for administrator commands", () => {
+  test("returns the original result for a replay of the newest command, from any client and after a restart", () => {
     const at = bench();
     const first = at.one(statement());
     at.restart();
@@ -101,7 +101,7 @@ describe("replayed administrator statements", () => {
     expect(hex(known?.result ?? EMPTY)).toBe(hex(first.result ?? utf8("-")));
   });
 
-  test("a statement whose number is not above the last one is overtaken, also after a restart", () => {
+  test("refuses a command whose sequence number is not above the last one, also after a restart", () => {
     const at = bench();
     at.one(statement({ number: 20 }));
     for (const number of [1, 19, 20]) {
@@ -116,8 +116,8 @@ describe("replayed administrator statements", () => {
   });
 });
 
-describe("time limits of an administrator statement", () => {
-  test("rejects a statement after its not-after time, but not at exactly that time", () => {
+describe("an administrator command with time limits", () => {
+  test("is rejected after its expiry time, but not at exactly that time", () => {
     const at = bench();
     expect(execute(at, statement({ notAfterMs: NOW - 1 }))).toBe("DEADLINE");
     expect(at.executor.lookup(statement({ notAfterMs: NOW - 1 }))).toBeNull();
@@ -126,7 +126,7 @@ describe("time limits of an administrator statement", () => {
     expect(at.executor.lookup(statement({ notAfterMs: NOW }))).not.toBeNull();
   });
 
-  test("does not consume a number too far ahead of batch time, which would lock out later statements", () => {
+  test("does not use up a time-based sequence number far in the future, which would lock out later commands", () => {
     const at = bench();
     const ahead = (NOW + STATEMENT_AHEAD_MS_MAX) * 1000;
     at.one(statement({ number: ahead + 1, notAfterMs: NOW * 2 }));
@@ -138,7 +138,7 @@ describe("time limits of an administrator statement", () => {
   });
 });
 
-test("administrator statements produce the same stored state with and without restarts", () => {
+test("administrator commands produce the same stored state with and without restarts", () => {
   const run = (restarts: boolean): string => {
     const at = bench();
     for (const number of [5, 3, 9, 9]) {

@@ -26,7 +26,7 @@ test("client encryption is optional by default; administrators can turn it on an
   }
 });
 
-test("a replayed old statement does not turn required client encryption off again", () => {
+test("a replayed old administrator command does not turn required client encryption off again", () => {
   const at = benchAt(LEVEL_3);
   order(at, encodeClientEncryption(false), 10);
   order(at, encodeClientEncryption(true), 11);
@@ -34,7 +34,7 @@ test("a replayed old statement does not turn required client encryption off agai
   expect(at.executor.clientsMustEncrypt).toBe(true);
 });
 
-test("a malformed client encryption statement is rejected and leaves the setting unchanged", () => {
+test("a malformed administrator command to require client encryption is rejected and leaves the setting unchanged", () => {
   const at = benchAt(LEVEL_3);
   order(at, encodeClientEncryption(true), 10);
   for (const [index, body] of [EMPTY, Uint8Array.of(2), Uint8Array.of(0, 0)].entries()) {
@@ -43,7 +43,7 @@ test("a malformed client encryption statement is rejected and leaves the setting
   expect(at.executor.clientsMustEncrypt).toBe(true);
 });
 
-test("below level 3, a client encryption statement is rejected as unknown, as in older releases", () => {
+test("below protocol level 3, the command to require client encryption is rejected as unknown, as in older releases", () => {
   const at = benchAt(LEVEL_3 - 1);
   const message = "the bytes are no statement";
   expect(order(at, encodeClientEncryption(true), 10)).toEqual({ type: "refused", code: "INVALID_ARGUMENT", message });

@@ -44,7 +44,7 @@ function testWithRestart(name: string, run: (bench: Bench, maybeRestart: () => v
   });
 }
 
-describe("a request with an already used sequence number", () => {
+describe("a client request with an already used sequence number", () => {
   testWithRestart("gets the cached reply if it is identical", (bench, maybeRestart) => {
     const first = bench.one(request());
     maybeRestart();
@@ -95,7 +95,7 @@ describe("a request with an already used sequence number", () => {
   });
 
   testWithRestart(
-    "finds the client's oldest results evicted, across sessions, once its cache limit is exceeded",
+    "gets no cached result if the client's reply cache overflowed, which evicts the oldest across sessions",
     (bench, maybeRestart) => {
       const reply = [command({ type: "noop", payload: EMPTY, replyBytes: 100 })];
       const bytes = bench.one(request({ sequence: 1, session: 2000, commands: reply })).result?.length ?? 0;
@@ -118,16 +118,19 @@ describe("a request with an already used sequence number", () => {
   );
 });
 
-describe("a session's sequence window", () => {
-  testWithRestart("answers ACKED without executing a sequence below the window", (bench, maybeRestart) => {
-    bench.one(request({ sequence: 5, ackedBelow: 4 }));
-    maybeRestart();
-    expect(bench.one(request({ sequence: 3 }))).toMatchObject({ status: "ACKED", result: EMPTY });
-    expect(bench.one(request({ sequence: 4 })).status).toBe("OK");
-    expect(bench.executor.revision).toBe(2);
-  });
+describe("a client session's window of sequence numbers", () => {
+  testWithRestart(
+    "answers ACKED to an already acknowledged sequence number without executing the request",
+    (bench, maybeRestart) => {
+      bench.one(request({ sequence: 5, ackedBelow: 4 }));
+      maybeRestart();
+      expect(bench.one(request({ sequence: 3 }))).toMatchObject({ status: "ACKED", result: EMPTY });
+      expect(bench.one(request({ sequence: 4 })).status).toBe("OK");
+      expect(bench.executor.revision).toBe(2);
+    },
+  );
 
-  test("drops the cached reply of an acknowledged sequence", () => {
+  test("drops a request's cached reply once the client acknowledges it", () => {
     const bench = new Bench();
     bench.one(request({ sequence: 1 }));
     bench.one(request({ sequence: 2, ackedBelow: 2 }));
@@ -135,7 +138,7 @@ describe("a session's sequence window", () => {
   });
 
   testWithRestart(
-    "answers WINDOW_FULL for a sequence beyond the window, and executes it once the window advances",
+    "answers WINDOW_FULL to a request beyond the window, and executes it once the window advances",
     (bench, maybeRestart) => {
       const beyond = request({ sequence: 1 + SESSION_WINDOW });
       expect(bench.one(beyond)).toMatchObject({ status: "WINDOW_FULL", result: EMPTY });
@@ -146,7 +149,7 @@ describe("a session's sequence window", () => {
     },
   );
 
-  test("advances by a request's own ackedBelow before that request is checked", () => {
+  test("advances by the acknowledgements that a request carries before that request is checked", () => {
     const bench = new Bench();
     for (let sequence = 1; sequence <= SESSION_WINDOW; sequence++) bench.one(request({ sequence }));
     const next = SESSION_WINDOW + 1;
@@ -156,7 +159,7 @@ describe("a session's sequence window", () => {
     expect([...bench.store.keys()].filter((key) => key.startsWith("q"))).toHaveLength(1);
   });
 
-  test("never moves backwards", () => {
+  test("does not move backwards when a request carries an older acknowledgement", () => {
     const bench = new Bench();
     bench.one(request({ sequence: 9, ackedBelow: 9 }));
     bench.one(request({ sequence: 10, ackedBelow: 2 }));
@@ -172,9 +175,9 @@ describe("a session's sequence window", () => {
   });
 });
 
-describe("a request's deadline", () => {
+describe("a client request with a deadline", () => {
   testWithRestart(
-    "rejects a late request without consuming its sequence, and accepts one exactly on time",
+    "is rejected when late without using up its sequence number, and accepted exactly on time",
     (bench, maybeRestart) => {
       const late = request({ sequence: 1, deadlineMs: 500 });
       expect(bench.one(late, 501)).toMatchObject({ status: "DEADLINE", result: EMPTY });
@@ -185,7 +188,7 @@ describe("a request's deadline", () => {
     },
   );
 
-  test("is checked after the reply cache and the sequence window", () => {
+  test("gets its cached reply or WINDOW_FULL rather than DEADLINE when it is late", () => {
     const bench = new Bench();
     const early = request({ sequence: 1, deadlineMs: 500 });
     bench.one(early, 400);
@@ -194,9 +197,9 @@ describe("a request's deadline", () => {
   });
 });
 
-describe("sessions in the client table", () => {
+describe("the client session table", () => {
   testWithRestart(
-    "evicts the least recently used session above the limit and raises the watermark to its number",
+    "evicts a client's least recently used session above the limit, and then answers SESSION_EXPIRED for it",
     (bench, maybeRestart) => {
       bench.one(request({ session: 30, sequence: 1 }));
       bench.one(request({ session: 10, sequence: 1 }));
@@ -222,7 +225,7 @@ describe("sessions in the client table", () => {
     expect(statuses).toEqual(["OK", "SESSION_EXPIRED", "OK"]);
   });
 
-  test("keeps serving a live session whose number is below the watermark", () => {
+  test("keeps serving a live session whose number is lower than that of an evicted one", () => {
     const bench = new Bench({ limits: { sessionsMax: 2 } });
     bench.one(request({ session: 30 }));
     bench.one(request({ session: 10 }));
@@ -241,7 +244,7 @@ describe("sessions in the client table", () => {
     expect(bench.executor.lookup(open(2))?.status).toBe("OK");
   });
 
-  test("rejects a session number more than an hour ahead of batch time and stores nothing", () => {
+  test("rejects a time-based session number more than an hour in the future and stores nothing", () => {
     const bench = new Bench();
     const edge = (NOW + SESSION_AHEAD_MS_MAX) * 1000;
     expect(reasonOf(bench.one(request({ session: edge + 1 }), NOW))).toBe("REFUSED SESSION_AHEAD");
@@ -251,9 +254,9 @@ describe("sessions in the client table", () => {
   });
 });
 
-describe("clients in the client table", () => {
+describe("the table of known clients", () => {
   testWithRestart(
-    "drops a client after 30 idle days and raises the session floor to its highest session",
+    "drops a client after 30 idle days, and refuses new sessions numbered up to its highest one",
     (bench, maybeRestart) => {
       bench.one(request({ session: 500 }), NOW);
       bench.one(request({ session: 700 }), NOW);
@@ -303,7 +306,7 @@ describe("clients in the client table", () => {
   );
 });
 
-describe("a RESOLVE request", () => {
+describe("a RESOLVE request (query for a request's outcome)", () => {
   testWithRestart(
     "returns the reply of an executed request without consuming a sequence number",
     (bench, maybeRestart) => {
@@ -322,7 +325,7 @@ describe("a RESOLVE request", () => {
     expect(resolutionOf(bench.one(resolve({ sequence: 1 })))).toEqual({ type: "executed" });
   });
 
-  testWithRestart("permanently cancels a sequence that was not executed", (bench, maybeRestart) => {
+  testWithRestart("permanently cancels a request that was not executed", (bench, maybeRestart) => {
     bench.one(request({ sequence: 2 }));
     expect(resolutionOf(bench.one(resolve({ sequence: 1 })))).toEqual({ type: "cancelled" });
     maybeRestart();
@@ -336,7 +339,7 @@ describe("a RESOLVE request", () => {
     expect(bench.one(late).status).toBe("ACKED");
   });
 
-  test("can cancel a sequence up to two windows above the base, and reports 'unknown' beyond that", () => {
+  test("can cancel a request up to two sequence windows ahead, and reports 'unknown' beyond that", () => {
     const bench = new Bench();
     bench.one(request({ sequence: 1 }));
     expect(resolutionOf(bench.one(resolve({ sequence: 2 * SESSION_WINDOW })))).toEqual({ type: "cancelled" });
@@ -347,7 +350,7 @@ describe("a RESOLVE request", () => {
     expect(bench.one(request({ sequence: 1 })).status).toBe("ACKED");
   });
 
-  test("reports 'unknown' for a sequence that was already acknowledged", () => {
+  test("reports 'unknown' for a request whose reply the client already acknowledged", () => {
     const bench = new Bench();
     bench.one(request({ sequence: 5, ackedBelow: 5 }));
     expect(resolutionOf(bench.one(resolve({ sequence: 4 })))).toEqual({ type: "unknown" });
@@ -363,15 +366,18 @@ describe("a RESOLVE request", () => {
     expect(resolutionOf(bench.one(resolve({ session: 9, sequence: 1 }, { session: 20 })))).toEqual({ type: "unknown" });
   });
 
-  testWithRestart("opens an unseen target session so that a delayed request stays cancelled", (bench, maybeRestart) => {
-    expect(resolutionOf(bench.one(resolve({ session: 50, sequence: 3 }, { session: 60 })))).toEqual({
-      type: "cancelled",
-    });
-    maybeRestart();
-    expect(bench.one(request({ session: 50, sequence: 3 })).status).toBe("CANCELLED");
-    expect(bench.one(request({ session: 50, sequence: 4 })).status).toBe("OK");
-    expect(bench.executor.revision).toBe(1);
-  });
+  testWithRestart(
+    "opens the request's session if it is new, so that the delayed request stays cancelled",
+    (bench, maybeRestart) => {
+      expect(resolutionOf(bench.one(resolve({ session: 50, sequence: 3 }, { session: 60 })))).toEqual({
+        type: "cancelled",
+      });
+      maybeRestart();
+      expect(bench.one(request({ session: 50, sequence: 3 })).status).toBe("CANCELLED");
+      expect(bench.one(request({ session: 50, sequence: 4 })).status).toBe("OK");
+      expect(bench.executor.revision).toBe(1);
+    },
+  );
 
   test("does not open the session that it is sent in", () => {
     const bench = new Bench({ limits: { sessionsMax: 1 } });
@@ -389,7 +395,7 @@ describe("a RESOLVE request", () => {
     expect(bench.executor.lookup(request({ client: BOB, session: 10 }))?.status).toBe("OK");
   });
 
-  test("is refused if the target session is too far ahead or the client table is full", () => {
+  test("is refused if the target's session number is too far in the future or the client table is full", () => {
     const bench = new Bench({ maxClients: 1 });
     bench.one(request(), NOW);
     const ahead = (NOW + 2 * SESSION_AHEAD_MS_MAX) * 1000;
@@ -397,7 +403,7 @@ describe("a RESOLVE request", () => {
     expect(reasonOf(bench.one(resolve({ sequence: 1 }, { client: BOB })))).toBe("REFUSED CLIENTS_FULL");
   });
 
-  test("cancels nothing after its deadline", () => {
+  test("cancels nothing if it arrives after its own deadline", () => {
     const bench = new Bench();
     bench.one(request({ sequence: 2 }), 100);
     expect(bench.one(resolve({ sequence: 1 }, { deadlineMs: 99 })).status).toBe("DEADLINE");
@@ -405,10 +411,10 @@ describe("a RESOLVE request", () => {
   });
 
   test.each([
-    ["no target", EMPTY],
-    ["a truncated target", new Uint8Array(15)],
-    ["session and sequence 0", new Uint8Array(16)],
-    ["numbers out of range", new Uint8Array(16).fill(255)],
+    ["an empty body", EMPTY],
+    ["a truncated body", new Uint8Array(15)],
+    ["0 as session and sequence number", new Uint8Array(16)],
+    ["session and sequence numbers out of range", new Uint8Array(16).fill(255)],
     ["trailing bytes", new Uint8Array(17).fill(1)],
   ])("is refused as malformed if it has %s", (_name, bytes) => {
     const bench = new Bench();
@@ -417,8 +423,8 @@ describe("a RESOLVE request", () => {
   });
 });
 
-describe("client table lookup before ordering", () => {
-  test("returns nothing for requests that must be ordered, and never changes the state", () => {
+describe("looking up a request in the client session table before consensus", () => {
+  test("returns nothing for requests that need consensus, and never changes the state", () => {
     const bench = new Bench();
     expect(bench.executor.lookup(request())).toBeNull();
     expect(bench.executor.clients).toBe(0);
@@ -451,7 +457,7 @@ describe("client table lookup before ordering", () => {
   });
 });
 
-test("the executor refuses a request for another cluster or an unordered one, and changes nothing", () => {
+test("the executor refuses a request for another cluster, or an unordered read inside a batch, and changes nothing", () => {
   const bench = new Bench();
   expect(reasonOf(bench.one(request({ cluster: BOB })))).toBe("REFUSED CLUSTER_MISMATCH");
   expect(reasonOf(bench.one(request({ kind: "unordered" })))).toBe("REFUSED INVALID_ARGUMENT");

@@ -32,7 +32,7 @@ function flood(bench: Bench, count: number, { atMs, aheadMs = 0 }: { atMs: numbe
 const reasonOf = ({ status, result }: OrderedReply) =>
   `${status} ${status === "REFUSED" ? latin1(result ?? utf8("")) : ""}`;
 
-describe("3: eviction of clients", () => {
+describe("eviction from the client session table", () => {
   test("admits a new client when the table is full of one-time clients", () => {
     const bench = benchAt(1);
     flood(bench, 3, { atMs: START_MS });
@@ -40,7 +40,7 @@ describe("3: eviction of clients", () => {
     expect(bench.executor.clients).toBe(3);
   });
 
-  test("does not happen at level 0, where a full table refuses new clients", () => {
+  test("does not happen at protocol level 0, where a full table refuses new clients", () => {
     const bench = benchAt(0);
     flood(bench, 3, { atMs: START_MS });
     expect(reasonOf(bench.one(request({ session: START_MS * 1000 }), START_MS + 1))).toBe("REFUSED CLIENTS_FULL");
@@ -94,7 +94,7 @@ describe("3: eviction of clients", () => {
     expect(bench.executor.revision).toBe(executed);
   });
 
-  test("does not expire new sessions after evicting clients whose session numbers are an hour ahead", () => {
+  test("does not expire new sessions after evicting clients whose clocks are an hour ahead", () => {
     const bench = benchAt(1, { limits: { formerClientsMax: 2 } });
     flood(bench, 3, { atMs: START_MS, aheadMs: HOUR_MS });
     for (let second = 1; second < 20; second++) {
@@ -103,7 +103,7 @@ describe("3: eviction of clients", () => {
     }
   });
 
-  test("rejects a session number more than 70 seconds ahead while the table is full", () => {
+  test("rejects a time-based session number more than 70 seconds in the future while the table is full", () => {
     const bench = benchAt(1);
     const ahead = (aheadMs: number) =>
       reasonOf(bench.one(request({ client: stranger(), session: (START_MS + aheadMs) * 1000 }), START_MS));
@@ -131,7 +131,7 @@ describe("3: eviction of clients", () => {
     expect(hourly(31, BOB)).toBe("SESSION_EXPIRED");
   });
 
-  test("gives the slot of a regular client that was idle for over a day to another client", () => {
+  test("gives the reserved slot of a long-lived client to another client once it has been idle for over a day", () => {
     const bench = benchAt(1, { limits: { formerClientsMax: 2, regularClientsMax: 1 } });
     const uses = (client: Digest, hour: number) => {
       const session = (START_MS + Math.floor(hour / 48) * 48 * HOUR_MS) * 1000;
@@ -146,7 +146,7 @@ describe("3: eviction of clients", () => {
     expect(bench.one(request({ session: START_MS * 1000, sequence: 9 })).status).toBe("SESSION_EXPIRED");
   });
 
-  test("drops a client's oldest sessions above its record limit, and evicts clients above the total limit", () => {
+  test("drops a client's oldest sessions above its limit of stored requests, and whole clients above the total limit", () => {
     const bench = benchAt(1, { maxClients: 2, limits: { clientRecordsMax: 6, recordsMax: 0 } });
     const session = START_MS * 1000;
     for (let index = 0; index < 12; index++) {
@@ -162,7 +162,7 @@ describe("3: eviction of clients", () => {
     expect(bench.one(request({ session: session + 2, sequence: 6 })).status).toBe("OK");
   });
 
-  test("evicts clients with many records and keeps the cached reply of a client with few", () => {
+  test("evicts clients with many stored requests and keeps the cached reply of a client with few", () => {
     const bench = benchAt(1, { maxClients: 20, limits: { clientRecordsMax: 9, recordsMax: 9, lightRecordsMax: 4 } });
     const session = START_MS * 1000;
     const first = bench.one(request({ session }), START_MS);
@@ -179,7 +179,7 @@ describe("3: eviction of clients", () => {
     expect(bench.one(request({ session })).instance).toBe(first.instance);
   });
 
-  test("rejects a session number far ahead while the list of evicted clients is full", () => {
+  test("rejects a time-based session number far in the future while the list of evicted clients is full", () => {
     const bench = benchAt(1, { limits: { formerClientsMax: 2, recordsMax: 0, lightRecordsMax: 1 } });
     // Each client exceeds the limit for light clients and is evicted, so the table itself never fills.
     for (let second = 0; second < 9; second++) {
@@ -202,7 +202,7 @@ describe("3: eviction of clients", () => {
   });
 });
 
-describe("3: closed sessions", () => {
+describe("a client session", () => {
   const live = START_MS * 1000;
   const end = (client: Digest, session: number) =>
     resolve({ session, sequence: SESSION_END }, { client, session, sequence: 2, ackedBelow: 2 });
@@ -220,27 +220,30 @@ describe("3: closed sessions", () => {
   const others = [stranger(), stranger()];
   test.each([
     ["sessions per client", { sessionsMax: 4 }, () => ALICE],
-    ["records per client", { clientRecordsMax: 6 }, () => ALICE],
+    ["stored requests per client", { clientRecordsMax: 6 }, () => ALICE],
     ["clients", {}, stranger],
-    ["records in total", { recordsMax: 6, lightRecordsMax: 1 }, (at: number) => others[at % 2] as Digest],
-  ])("are evicted before a live session from level 6 on, when there are too many %s", (_, limits, clientOf) => {
-    for (const level of [5, 6]) {
-      const bench = benchAt(level, { limits });
-      const first = bench.one(request({ session: live }), START_MS);
-      runShortSessions(bench, 30, clientOf);
-      const again = bench.one(request({ session: live }));
-      expect([level, again.status === "OK" && again.instance === first.instance]).toEqual([level, level === 6]);
-    }
-  });
+    ["stored requests in total", { recordsMax: 6, lightRecordsMax: 1 }, (at: number) => others[at % 2] as Digest],
+  ])(
+    "once closed, is evicted before a live one from protocol level 6 on, when there are too many %s",
+    (_, limits, clientOf) => {
+      for (const level of [5, 6]) {
+        const bench = benchAt(level, { limits });
+        const first = bench.one(request({ session: live }), START_MS);
+        runShortSessions(bench, 30, clientOf);
+        const again = bench.one(request({ session: live }));
+        expect([level, again.status === "OK" && again.instance === first.instance]).toEqual([level, level === 6]);
+      }
+    },
+  );
 
-  test("do not re-execute a replay, and do not expire an older session that has not written yet", () => {
+  test("once closed, re-executes no replayed request and does not expire an older session that has not written yet", () => {
     const bench = benchAt(6);
     runShortSessions(bench, 3, () => ALICE);
     expect(bench.one(request({ session: live + 1000 })).status).toBe("ACKED");
     expect(bench.one(request({ session: live })).status).toBe("OK");
   });
 
-  test("make a repeated close request count as settled", () => {
+  test("once closed, needs no consensus for a repeated close request", () => {
     const bench = benchAt(6);
     bench.one(request({ session: live }), START_MS);
     expect(bench.executor.settled(end(ALICE, live))).toBe(false);
@@ -248,7 +251,7 @@ describe("3: closed sessions", () => {
     expect(bench.executor.settled(end(ALICE, live))).toBe(true);
   });
 
-  test("reject a close request from another session, and any close request below level 6", () => {
+  test("cannot be closed from another session, or at all below protocol level 6", () => {
     const bench = benchAt(6);
     const foreign = resolve({ session: live, sequence: SESSION_END }, { session: live + 1 });
     expect(reasonOf(bench.one(foreign, START_MS))).toBe("REFUSED INVALID_ARGUMENT");
@@ -256,11 +259,11 @@ describe("3: closed sessions", () => {
   });
 });
 
-describe.each([1, 6])("3: a request with the maximum sequence number, at level %i", (level) => {
+describe.each([1, 6])("a request with the maximum sequence number, at protocol level %i", (level) => {
   const last = Number.MAX_SAFE_INTEGER;
   const lastRequest = request({ session: START_MS * 1000, sequence: last, ackedBelow: last });
 
-  test("is not executed again after eviction and restarts", () => {
+  test("is not executed again after its client is evicted and the replica restarts", () => {
     const bench = benchAt(level);
     expect(bench.one(lastRequest, START_MS).status).toBe("OK");
     flood(bench, 3, { atMs: START_MS + 1 });

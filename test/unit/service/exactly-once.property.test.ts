@@ -143,7 +143,7 @@ function newBench(level: 0 | 1 | 6): Bench {
 }
 
 test.each(LEVELS)(
-  "replies and lookups match the reference model for random requests and restarts, at level %i",
+  "exactly-once execution matches a reference model for random requests and restarts, at protocol level %i",
   (level) => {
     const seen = new Map<string, number>();
     fc.assert(
@@ -188,7 +188,7 @@ test.each(LEVELS)(
 );
 
 test.each([...LEVELS, 6] as const)(
-  "the stored state does not depend on when the replica flushes or restarts, at level %i",
+  "the stored client sessions and keys do not depend on when the replica flushes or restarts, at protocol level %i",
   (level) => {
     fc.assert(
       fc.property(scripts, (script) => {
@@ -215,7 +215,7 @@ test.each([...LEVELS, 6] as const)(
   },
 );
 
-test("level 1: no request is executed twice, and a new client with a correct clock is always served", () => {
+test("with random requests and client eviction, none is executed twice and a new client with a correct clock is served", () => {
   fc.assert(
     fc.property(scripts, (script) => {
       const bench = newBench(1);

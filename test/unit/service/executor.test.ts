@@ -10,8 +10,8 @@ import { BATCH_RESULTS_BYTES_MAX } from "../../../server/service/executor.ts";
 import { CounterService } from "./counter-service.ts";
 import { ALICE, Bench, command, dump, GENESIS, get, only, put, request, resultsOf } from "./fixtures.ts";
 
-describe("Executor.execute", () => {
-  test("accepts only the next instance, with a batch time that does not decrease", () => {
+describe("executing a decided batch", () => {
+  test("accepts only the next consensus instance, with a timestamp that does not decrease", () => {
     const { executor } = new Bench();
     const batch = (instance: number, timestampMs: number) => () =>
       executor.execute({ instance, timestampMs, requests: [] }, GENESIS);
@@ -43,7 +43,7 @@ describe("Executor.execute", () => {
     expect(found?.type === "found" ? textOf(found.value) : null).toBe("value");
   });
 
-  test("answers reads with BUSY once the reply would exceed a frame, but still executes writes", () => {
+  test("answers reads with BUSY once the reply would exceed the maximum frame size, but still executes writes", () => {
     const bench = new Bench();
     bench.one(
       request({
@@ -78,8 +78,8 @@ describe("Executor.execute", () => {
   });
 });
 
-describe("groups of state changes", () => {
-  test("contain all changes since the previous group, and the last applied instance", () => {
+describe("the state changes that the executor flushes to disk", () => {
+  test("contain all changes since the previous flush, and the last applied instance", () => {
     const bench = new Bench();
     expect(bench.executor.takeGroup()).toBeNull();
     bench.one(request({ commands: [put("a")] }));
@@ -122,14 +122,14 @@ describe("groups of state changes", () => {
     expect(() => bench.executor.groupDurable()).toThrow(InvariantViolation);
   });
 
-  test("omit replies that were acknowledged before the group was taken", () => {
+  test("omit cached replies that the client acknowledged before the flush", () => {
     const bench = new Bench();
     for (let sequence = 1; sequence <= 50; sequence++) bench.one(request({ sequence, ackedBelow: sequence }));
     const sequences = [...(bench.executor.takeGroup()?.changes.keys() ?? [])].filter((key) => key.startsWith("q"));
     expect(sequences).toHaveLength(1);
   });
 
-  test("contain only the client table entries that changed", () => {
+  test("contain only the client session entries that changed", () => {
     const bench = new Bench();
     bench.batch([request(), request({ client: nodeCrypto.sha256(utf8("another")) })], 10);
     bench.write();
@@ -141,14 +141,14 @@ describe("groups of state changes", () => {
   });
 });
 
-describe("Executor.load", () => {
+describe("loading the stored state into the executor", () => {
   test.each([
-    ["an unknown namespace", "zebra", EMPTY],
+    ["an entry with an unknown key prefix", "zebra", EMPTY],
     ["an unknown metadata key", "mother", EMPTY],
     ["a truncated client entry", `c${ALICE}`, new Uint8Array(15)],
     ["a truncated client key", "cabc", new Uint8Array(16)],
     ["a session without its client", `c${ALICE}12345678`, new Uint8Array(16)],
-    ["a sequence without its session", `q${ALICE}1234567812345678`, new Uint8Array(80)],
+    ["a cached reply without its session", `q${ALICE}1234567812345678`, new Uint8Array(80)],
     ["a truncated key-value entry", "kkey", new Uint8Array(23)],
     ["an oversized revision", "k", new Uint8Array(9)],
   ])("rejects %s as corrupt", (_name, key, value) => {
@@ -156,8 +156,8 @@ describe("Executor.load", () => {
   });
 });
 
-describe("Executor.query", () => {
-  test("returns all results and the store revision, or null if a command is not read-only", () => {
+describe("executing a read without consensus (Executor.query)", () => {
+  test("returns all results and the store revision, or declines if a command is not read-only", () => {
     const bench = new Bench();
     bench.one(request({ commands: [put("a"), put("b")] }));
     const answer = bench.executor.query(request({ kind: "unordered", commands: [get("a"), get("x")] }));
@@ -167,14 +167,14 @@ describe("Executor.query", () => {
     expect(bench.executor.revision).toBe(2);
   });
 
-  test("returns null if the results would not fit in one reply", () => {
+  test("declines if the results would not fit in one reply", () => {
     const bench = new Bench();
     const noop = command({ type: "noop", payload: EMPTY, replyBytes: 2 * 1024 * 1024 });
     expect(bench.executor.query(request({ commands: [noop, noop] }))).not.toBeNull();
     expect(bench.executor.query(request({ commands: [noop, noop, noop] }))).toBeNull();
   });
 
-  test("returns null if the commands cost too much, even if their results are small", () => {
+  test("declines if the commands take too much work, even if their results are small", () => {
     const expensive: Service = { load: () => {}, execute: () => EMPTY, query: () => EMPTY, queryCost: 600_000 };
     const { executor } = new Bench({ service: () => expensive });
     expect(executor.query(request({ commands: [EMPTY, EMPTY] }))).not.toBeNull();

@@ -112,14 +112,14 @@ const remove = (key: string) => command({ type: "delete", key: utf8(key), ifRevi
 const swap = (key: string) => command({ type: "cas", key: utf8(key), expect: 0, value: utf8("v") });
 
 describe("client authorization", () => {
-  test("an open cluster serves every client and rejects GRANT and REVOKE", () => {
+  test("an open cluster (no client list) serves every client and rejects GRANT and REVOKE", () => {
     const replica = new Replica({ clients: "open" });
     expect(outcomes(replica.one(request({ client: CAROL.id })))).toEqual(["written"]);
     expect(replica.grant(CAROL, { read: [""] })).toBe("INVALID_ARGUMENT");
     expect(replica.revoke(CAROL.id)).toBe("INVALID_ARGUMENT");
   });
 
-  test("a cluster with listed clients serves founding and granted clients, and opens no session for others", () => {
+  test("a cluster with a client list serves initial and granted clients, and opens no session for others", () => {
     const replica = new Replica();
     expect(outcomes(replica.one(request({ client: CAROL.id })))).toEqual(["REFUSED", "NOT_PERMITTED"]);
     expect(outcomes(replica.one(resolve({ sequence: 1 }, { client: CAROL.id })))).toEqual(["REFUSED", "NOT_PERMITTED"]);
@@ -155,7 +155,7 @@ describe("client authorization", () => {
     ]);
   });
 
-  test("a founding client can be revoked permanently or given fewer rights", () => {
+  test("a client listed in the cluster file can be revoked permanently or given fewer rights", () => {
     const replica = new Replica();
     expect(replica.revoke(ALICE)).toBe("executed");
     replica.restart();
@@ -172,7 +172,7 @@ describe("client authorization", () => {
     ]);
   });
 
-  test("a grant expires exactly at its expiry time, measured in batch time", () => {
+  test("a client's rights expire exactly at their expiry time, measured by batch timestamps", () => {
     const replica = new Replica();
     replica.grant(CAROL, { write: [""], expiresMs: NOW + 10 });
     expect(outcomes(replica.one(request({ client: CAROL.id, sequence: 1 }), NOW + 9))).toEqual(["written"]);
@@ -240,7 +240,7 @@ describe("access control by key prefix", () => {
     ]);
   });
 
-  test("applies the same checks to unordered reads", () => {
+  test("applies the same checks to reads that bypass consensus", () => {
     const query = (client: Digest, ...commands: Uint8Array[]) =>
       replica.executor.query(request({ client, kind: "unordered", commands }));
     const answer = query(CAROL.id, get("a/1"), get("c/1"), range("a/", null));
@@ -273,7 +273,7 @@ describe("access control by key prefix", () => {
   });
 });
 
-describe("an in-memory service wrapped by snapshotted()", () => {
+describe("a custom in-memory service wrapped by snapshotted()", () => {
   /** Echoes; every command touches the key "text". */
   class RuledEcho implements SnapshottedService {
     readonly accessRules: AccessRules = {
@@ -295,7 +295,7 @@ describe("an in-memory service wrapped by snapshotted()", () => {
     }
   }
 
-  test("has its access rules enforced for ordered and unordered requests", () => {
+  test("has its access rules enforced for requests with and without consensus", () => {
     const replica = new Replica({ service: snapshotted(() => new RuledEcho()) });
     replica.grant(CAROL, { read: ["te"] });
     const commands = [utf8("?"), utf8("=")];
@@ -307,8 +307,8 @@ describe("an in-memory service wrapped by snapshotted()", () => {
   });
 });
 
-describe("maxClients", () => {
-  test("limits granted plus founding clients, not counting revoked and expired ones", () => {
+describe("the maxClients setting", () => {
+  test("limits the granted plus initial clients, not counting revoked and expired ones", () => {
     const replica = new Replica({ maxClients: 3 });
     expect(replica.grant(CAROL, { read: ["a"], expiresMs: NOW + 10 })).toBe("executed");
     const one = encodeGrant({ keys: DAVE.keys, expiresMs: 0, read: canonicalPrefixes(["a"]), write: [] });
@@ -328,14 +328,14 @@ describe("maxClients", () => {
     expect(replica.list().clients.filter((client) => client.type !== "revoked").length).toBe(3);
   });
 
-  test("limits the client table of an open cluster", () => {
+  test("makes a cluster without a client list refuse additional clients with CLIENTS_FULL", () => {
     const replica = new Replica({ clients: "open", maxClients: 1 });
     replica.one(request());
     expect(outcomes(replica.one(request({ client: BOB })))).toEqual(["REFUSED", "CLIENTS_FULL"]);
   });
 });
 
-describe("a LIMIT statement", () => {
+describe("the administrator command LIMIT (sets maxClients)", () => {
   const level1 = () => new Map([["mlevel", Uint8Array.of(0, 0, 0, 1)]]);
   const limit = (replica: Replica, maxClients: number) => typeOf(replica.order("limit", encodeClientLimit(maxClients)));
 
@@ -350,7 +350,7 @@ describe("a LIMIT statement", () => {
     ]);
   });
 
-  test("evicts the least recently used clients down to a lowered limit, and an evicted client can continue its session", () => {
+  test("evicts the least recently used clients down to a lowered limit, and they can continue their sessions", () => {
     const replica = new Replica({ clients: "open", maxClients: 9, store: level1() });
     const session = NOW * 1000;
     for (const [index, { id }] of [CAROL, DAVE, EVE].entries()) {
@@ -384,7 +384,7 @@ describe("a LIMIT statement", () => {
     expect(replica.executor.maxClients).toBe(100);
   });
 
-  test("is rejected as unknown at level 0, as in release 0.1.0, and is not queued", () => {
+  test("is rejected as unknown at protocol level 0, as in release 0.1.0, and is not queued for ordering", () => {
     const replica = new Replica();
     const statement = replica.statement("limit", encodeClientLimit(5));
     expect(replica.executor.proven(statement)).toBe(false);
@@ -395,7 +395,7 @@ describe("a LIMIT statement", () => {
   });
 });
 
-test("level 1: revoking a client permanently expires its sessions, but not other clients' new sessions", () => {
+test("at protocol level 1, revoking a client permanently expires its sessions, but not other clients' new sessions", () => {
   const replica = new Replica({ store: new Map([["mlevel", Uint8Array.of(0, 0, 0, 1)]]) });
   const ahead = (NOW + 1_000) * 1000;
   replica.grant(CAROL, { write: [""], read: [""] });
@@ -408,7 +408,7 @@ test("level 1: revoking a client permanently expires its sessions, but not other
   expect(replica.one(request({ client: CAROL.id, session: ahead + 1 })).status).toBe("OK");
 });
 
-describe("a LIST statement", () => {
+describe("the administrator command LIST", () => {
   test("returns every client with its rights and does not change the state", () => {
     const replica = new Replica({ maxClients: 2_000 });
     replica.grant(CAROL, { read: ["a", "b"], write: ["\xff"], expiresMs: NOW + 5 });
@@ -445,7 +445,7 @@ describe("a LIST statement", () => {
   });
 });
 
-test("grants and revocations produce the same stored state with and without restarts", () => {
+test("granting and revoking client rights produces the same stored state with and without restarts", () => {
   const run = (restarts: boolean): string[] => {
     const replica = new Replica();
     const step = (work: () => void): void => {

@@ -12,7 +12,7 @@ const run = (bench: Bench, sequence: number, ...texts: string[]): string[] => {
   return decodeResults(reply.result ?? new Uint8Array(0)).map((bytes) => textOf(bytes) ?? "");
 };
 
-describe("a custom service", () => {
+describe("a custom replicated service", () => {
   /** Logs the calls that it gets. */
   class Recorder implements Service {
     readonly lines: string[] = [];
@@ -58,7 +58,7 @@ describe("a custom service", () => {
     expect(bench.store.get("klines")).toEqual(utf8("2"));
   });
 
-  test("by default uses the instance as its revision and treats every command as growing the state", () => {
+  test("by default uses the consensus instance as its revision and treats every command as growing the state", () => {
     const bench = new Bench({ service: (state) => new Recorder(state) });
     bench.one(request());
     expect(bench.executor.revision).toBe(1);
@@ -66,7 +66,7 @@ describe("a custom service", () => {
   });
 });
 
-describe("a service with snapshots", () => {
+describe("a custom service that stores its state as a chunked snapshot", () => {
   /** Text in memory: "=text" replaces it, ">text" adds to it, "?" reads it. */
   class Text implements SnapshottedService {
     #text = "";
@@ -95,7 +95,7 @@ describe("a service with snapshots", () => {
   const keys = (bench: Bench): string[] => [...bench.store.keys()].filter((key) => key.startsWith("k"));
 
   test.each([0, 1, 16 * KIB - 1, 16 * KIB, 16 * KIB + 1, 100_000])(
-    "restores a state of %d bytes after a restart",
+    "restores a %d-byte state after a restart",
     (size) => {
       const bench = new Bench({ service });
       const text = "abcdefgh".repeat(size / 8 + 1).slice(0, size);

@@ -62,31 +62,46 @@ class Replica extends Bench {
   }
 }
 
-describe("space shortages reported by members", () => {
+describe("low disk or memory reported by replicas", () => {
   test.each([
-    [LOW_DISK | LOW_MEMORY, 0, ["written"], ["written"]],
-    [LOW_DISK, LOW_DISK, "STORAGE_FULL", "STORAGE_FULL"],
-    [LOW_MEMORY, LOW_MEMORY, "MEMORY_FULL", ["written"]],
-    [LOW_MEMORY, LOW_DISK, "MEMORY_FULL", ["written"]],
-  ])(
-    "with shortage flags %i and %i from two members, a new key gets %j and an overwrite %j",
-    (first, second, newKey, newValue) => {
-      const replica = new Replica();
-      replica.run(ALICE, put("old"));
-      replica.batch([report(3, 1, first), report(1, 1, second)]);
-      replica.restart();
-      expect(replica.run(ALICE, put("new"))).toEqual(newKey);
-      expect(replica.run(ALICE, put("old"))).toEqual(newValue);
-      const compact = encoded({ type: "compact", revision: 1 });
-      expect(replica.run(ALICE, get("old"), remove("old"), compact)).toEqual(["found", "deleted", "compacted"]);
-      replica.revokeApp();
-      expect(replica.executor.permits(APP)).toBe(false);
-      replica.one(report(3, 2, 0));
-      expect(replica.run(ALICE, put("new"))).toEqual(["written"]);
-    },
-  );
+    ["blocks no write if only one of four replicas reports it", LOW_DISK | LOW_MEMORY, 0, ["written"], ["written"]],
+    [
+      "blocks all puts with STORAGE_FULL if two of four replicas are low on disk",
+      LOW_DISK,
+      LOW_DISK,
+      "STORAGE_FULL",
+      "STORAGE_FULL",
+    ],
+    [
+      "blocks new keys with MEMORY_FULL, but not overwrites, if two of four replicas are low on memory",
+      LOW_MEMORY,
+      LOW_MEMORY,
+      "MEMORY_FULL",
+      ["written"],
+    ],
+    [
+      "blocks new keys with MEMORY_FULL, but not overwrites, if one replica is low on memory and one on disk",
+      LOW_MEMORY,
+      LOW_DISK,
+      "MEMORY_FULL",
+      ["written"],
+    ],
+  ])("%s", (_, first, second, newKey, newValue) => {
+    const replica = new Replica();
+    replica.run(ALICE, put("old"));
+    replica.batch([report(3, 1, first), report(1, 1, second)]);
+    replica.restart();
+    expect(replica.run(ALICE, put("new"))).toEqual(newKey);
+    expect(replica.run(ALICE, put("old"))).toEqual(newValue);
+    const compact = encoded({ type: "compact", revision: 1 });
+    expect(replica.run(ALICE, get("old"), remove("old"), compact)).toEqual(["found", "deleted", "compacted"]);
+    replica.revokeApp();
+    expect(replica.executor.permits(APP)).toBe(false);
+    replica.one(report(3, 2, 0));
+    expect(replica.run(ALICE, put("new"))).toEqual(["written"]);
+  });
 
-  test("refuse a new request without ordering it, and keep the result of an executed one", () => {
+  test("makes the cluster refuse a new write without consensus, but keep the result of an executed one", () => {
     const replica = new Replica();
     const { resultDigest } = replica.one(request());
     replica.batch([report(0, 1, LOW_DISK), report(1, 1, LOW_DISK)]);
@@ -94,7 +109,7 @@ describe("space shortages reported by members", () => {
     expect(replica.executor.settled(request({ sequence: 2 }))).toBe(true);
   });
 
-  test("refuse attaching a lease when memory is low, and throttle padded no-ops when disks are low", () => {
+  test("blocks attaching a lease when memory is low, and throttles large no-ops when disks are low", () => {
     const replica = new Replica();
     replica.run(ALICE, put("old"), grantLease(1));
     replica.batch([report(0, 1, LOW_MEMORY), report(1, 1, LOW_MEMORY)]);
@@ -104,7 +119,7 @@ describe("space shortages reported by members", () => {
     expect(replica.executor.pausesMs?.get(APP)).toBeGreaterThan(500);
   });
 
-  test("are ignored unless the report comes from a member and has its next sequence number", () => {
+  test("is ignored unless the report comes from a member and has its next sequence number", () => {
     const replica = new Replica();
     replica.batch([report(0, 1, LOW_DISK), report(1, 1, LOW_DISK), report(1, 2, 0)]);
     const stale = [report(1, 1, LOW_DISK), report(1, 4, LOW_DISK), report(2, Number.MAX_SAFE_INTEGER, LOW_DISK)];
@@ -114,7 +129,7 @@ describe("space shortages reported by members", () => {
     expect(replica.run(ALICE, put("new"))).toEqual(["written"]);
   });
 
-  test("are ignored at level 6", () => {
+  test("is ignored at protocol level 6", () => {
     const replica = new Replica(6);
     replica.batch([report(0, 1, LOW_DISK), report(1, 1, LOW_DISK)]);
     replica.restart();
@@ -123,8 +138,8 @@ describe("space shortages reported by members", () => {
   });
 });
 
-describe("metering of execution cost", () => {
-  test("charges for state accesses if the service declares no cost", () => {
+describe("per-client accounting of execution cost", () => {
+  test("charges for state accesses if a custom service declares no cost", () => {
     const service: BenchOptions["service"] = (state) => {
       const query = () => Uint8Array.of(state.get("large")?.[0] ?? 0);
       const execute = () => {
@@ -147,7 +162,7 @@ describe("metering of execution cost", () => {
     expect(replica.executor.work).toBeNull();
   });
 
-  test("charges a range page for the large value that it stops at, and answers BUSY above the batch limit", () => {
+  test("charges a range read for the large value at which its page ends, and answers BUSY above the batch limit", () => {
     const replica = new Replica();
     replica.run(ALICE, put("a"), put("b", "x".repeat(1_000_000)));
     const page = encoded({ type: "range", from: utf8(""), to: null, limit: 0, reverse: false, keysOnly: false });
@@ -157,14 +172,14 @@ describe("metering of execution cost", () => {
     expect(replica.executor.work?.get(ALICE)).toBeGreaterThan(2_000_000);
   });
 
-  test("charges for lease renewals and limits their number", () => {
+  test("charges for lease renewals and answers BUSY to too many in one batch", () => {
     const replica = new Replica();
     const keep = encoded({ type: "keepLeases", ids: Array.from({ length: 10_000 }, (_, id) => leaseId(id)) });
     expect(replica.run(APP, keep, keep)).toEqual(["leasesKept", "BUSY"]);
     expect(replica.executor.work?.get(APP)).toBeGreaterThan(RESULTS_FREE_COST);
   });
 
-  test("answers a RESOLVE of a large result without ordering, and charges only once if it is ordered", () => {
+  test("answers an outcome query (RESOLVE) for a large result without consensus, and charges only once if it is ordered", () => {
     const replica = new Replica();
     replica.run(ALICE, encoded({ type: "noop", payload: new Uint8Array(), replyBytes: 60_000 }));
     const known = replica.executor.lookup(resolve({ sequence: 1 }));
@@ -176,20 +191,20 @@ describe("metering of execution cost", () => {
   });
 });
 
-describe("replays and forbidden requests", () => {
+describe("protection against useless requests", () => {
   test.each([
-    ["a large forbidden put is refused without ordering", [put("other", LARGE)], "NOT_PERMITTED"],
+    ["a large forbidden put is refused without consensus", [put("other", LARGE)], "NOT_PERMITTED"],
     [
-      "a large forbidden put with a permitted read is refused without ordering",
+      "a large forbidden put sent with a permitted read is refused without consensus",
       [get("app/a"), put("other", LARGE)],
       "NOT_PERMITTED",
     ],
     [
-      "a large forbidden put with a permitted write is ordered, and its client throttled",
+      "a large forbidden put sent with a permitted write goes through consensus, and its client is throttled",
       [put("other", LARGE), put("app/a")],
       ["NOT_PERMITTED", "written"],
     ],
-    ["a small forbidden put is ordered, and its client throttled", [put("other")], ["NOT_PERMITTED"]],
+    ["a small forbidden put goes through consensus, and its client is throttled", [put("other")], ["NOT_PERMITTED"]],
   ])("%s", (_, commands, outcome) => {
     const replica = new Replica();
     const whole = typeof outcome === "string";
@@ -202,22 +217,22 @@ describe("replays and forbidden requests", () => {
   const setF = (expected: Digest) =>
     encodeReconfiguration({ expected, resulting: CLUSTER, change: { type: "setF", f: 0 } });
   test.each([
-    ["a RECONFIGURE of another view", statement("reconfigure", setF(CLUSTER))],
+    ["a RECONFIGURE for another view", statement("reconfigure", setF(CLUSTER))],
     ["an expired RECONFIGURE", statement("reconfigure", setF(view.digest), { notAfterMs: NOW - 1 })],
     ["an expired REVOKE", statement("revoke", encodeRevocation(ALICE), { notAfterMs: NOW - 1 })],
     ["an expired LIST", statement("list", encodeListing(null), { notAfterMs: NOW - 1 })],
-  ])("%s is answered without being ordered", (_, stale) => {
+  ])("%s from an administrator is answered without consensus", (_, stale) => {
     const replica = new Replica();
     expect(replica.executor.lookup(stale)?.resultDigest).toBe(replica.one(stale).resultDigest);
     expect(new Replica(6).executor.settled(stale)).toBe(false);
   });
 
   test.each([
-    [6, "LEASE_EXISTS"],
-    [7, "leaseGranted"],
+    [6, "stays taken", "LEASE_EXISTS"],
+    [7, "can be reused", "leaseGranted"],
   ])(
-    "at level %i, reusing the id of a revoked client's empty lease gets %s, and other leases remain",
-    (level, outcome) => {
+    "at protocol level %i, the id of a revoked client's empty lease %s, and other leases remain",
+    (level, _, outcome) => {
       const replica = new Replica(level);
       replica.run(APP, grantLease(1), grantLease(2), attach("app/lock", 2));
       replica.run(ALICE, grantLease(3));

@@ -81,7 +81,7 @@ function written(createRevision: number, modRevision: number, version: number): 
   return { type: "written", createRevision, modRevision, version };
 }
 
-describe("revisions", () => {
+describe("key-value store revisions", () => {
   test("each write increments the store revision and updates the key's revisions and version", () => {
     const kv = new Kv();
     expect(kv.put("a", "1")).toEqual(written(1, 1, 1));
@@ -114,7 +114,7 @@ describe("revisions", () => {
 });
 
 describe("conditional writes", () => {
-  test("put requires a matching modRevision, or an absent key for 0, and a conflict returns the modRevision", () => {
+  test("a put needs the given modRevision (0 means absent), and a conflict returns the current one", () => {
     const kv = new Kv();
     expect(kv.put("a", "1", 5)).toEqual({ type: "conflict", modRevision: 0 });
     expect(kv.put("a", "1", 0)).toEqual(written(1, 1, 1));
@@ -124,7 +124,7 @@ describe("conditional writes", () => {
     expect(kv.get("a")).toMatchObject({ value: Buffer.from("2") });
   });
 
-  test("cas succeeds only if the expected revision matches, where 0 means absent", () => {
+  test("compare-and-swap succeeds only if the expected revision matches, where 0 means absent", () => {
     const kv = new Kv();
     const cas = (expected: number): Result =>
       kv.run({ type: "cas", key: utf8("a"), expect: expected, value: utf8("v") });
@@ -272,7 +272,7 @@ describe("command validation in the key-value service", () => {
     expect(code(noop(REQUEST_BYTES_MAX + 1))).toBe("INVALID_ARGUMENT");
   });
 
-  test("answers reads with BUSY when the reply is full, but still executes writes", () => {
+  test("answers reads with BUSY when the reply has reached its size limit, but still executes writes", () => {
     const kv = new Kv();
     kv.put("a");
     kv.replyFull = true;
@@ -283,7 +283,7 @@ describe("command validation in the key-value service", () => {
   });
 });
 
-test("KvService.query answers get, range and noop, and returns null for writes", () => {
+test("the key-value service answers get, range and noop without consensus, but not writes", () => {
   const kv = new Kv();
   kv.put("a", "1");
   const query = (command: Command): string | null => {
@@ -301,7 +301,7 @@ test("KvService.query answers get, range and noop, and returns null for writes",
   expect([kv.service.revision, kv.service.size]).toEqual([1, 1]);
 });
 
-test("KvService restores its keys and revision from the stored state", () => {
+test("the key-value service restores its keys and revision from the stored state", () => {
   const kv = new Kv();
   for (const key of ["b", "a", "c"]) kv.put(key, `value ${key}`);
   kv.put("a", "again");
@@ -359,7 +359,7 @@ describe("reading a value from the state store", () => {
   });
 });
 
-test("a command from a later level gets the same error as garbage did in the first release (section 9.8)", () => {
+test("a command of a later protocol level gets the same error that the first release gave for malformed bytes", () => {
   const kv = new Kv();
   const command = encodeCommand({ type: "level" });
   const nonsense = Uint8Array.of(250);
@@ -375,7 +375,7 @@ test("a command from a later level gets the same error as garbage did in the fir
   expect(kv.raw(command)).toEqual({ type: "level", level: 1 });
 });
 
-test("every put counts as disk growth, but only a put of a new key as memory growth (section 8)", () => {
+test("for low-space checks, every put counts as disk growth, but only a put of a new key as memory growth", () => {
   const kv = new Kv();
   kv.put("there");
   const grows = (command: Command) => {
@@ -389,7 +389,7 @@ test("every put counts as disk growth, but only a put of a new key as memory gro
   expect(grows({ type: "get", key: utf8("new") })).toEqual([false, false]);
 });
 
-test("the service's memory estimate grows and shrinks with its keys, not with their values", () => {
+test("the key-value service's memory estimate grows and shrinks with its keys, not with their values", () => {
   const kv = new Kv();
   expect(kv.service.heldBytes).toBe(0);
   kv.put("a", "x");

@@ -28,8 +28,8 @@ function raise(at: Bench, level: number, number = NOW * 1000 + level): string {
 
 const levelEntry = (level: number): StoredMap => new Map([[LEVEL_ENTRY, new Writer(4).u32(level).finish()]]);
 
-describe("9.1: the level is replicated state", () => {
-  test("level 0 stores no entry, and an UPGRADE stores one that survives a restart", () => {
+describe("the stored protocol level", () => {
+  test("is absent at level 0, and is written by an UPGRADE so that it survives a restart", () => {
     const at = bench();
     at.write();
     expect([at.executor.level, at.store.has(LEVEL_ENTRY)]).toEqual([0, false]);
@@ -40,22 +40,22 @@ describe("9.1: the level is replicated state", () => {
     expect(at.executor.level).toBe(2);
   });
 
-  test("an unsupported level fails with LEVEL_UNKNOWN before any other entry is parsed", () => {
+  test("fails the load with LEVEL_UNKNOWN, before any other entry is parsed, if this release does not support it", () => {
     const store = levelEntry(4).set("a name that is not known here", EMPTY);
     expect(() => bench({ store })).toThrow(
       expect.objectContaining({ code: "LEVEL_UNKNOWN", detail: { level: 4, newest: 3 } }),
     );
   });
 
-  test("an invalid level entry fails with STORAGE_DAMAGED", () => {
+  test("fails the load with STORAGE_DAMAGED if its entry is invalid", () => {
     expect(() => bench({ store: levelEntry(0) })).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
     const store: StoredMap = new Map([[LEVEL_ENTRY, EMPTY]]);
     expect(() => bench({ store })).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
   });
 });
 
-describe("9.3: an UPGRADE", () => {
-  test("takes effect at the next instance, not in its own", () => {
+describe("an UPGRADE of the protocol level", () => {
+  test("takes effect at the next consensus instance, not in its own", () => {
     const seen: number[] = [];
     const at = bench({
       service: (_state, level) => ({
@@ -95,7 +95,7 @@ describe("9.3: an UPGRADE", () => {
     expect(at.executor.level).toBe(2);
   });
 
-  test("to an unsupported level throws LEVEL_UNKNOWN and leaves the batch unapplied", () => {
+  test("throws LEVEL_UNKNOWN and leaves the batch unapplied if this release does not support the level", () => {
     const at = bench({ levelNewest: 1 });
     raise(at, 1);
     const { applied } = at.executor;
@@ -103,7 +103,7 @@ describe("9.3: an UPGRADE", () => {
     expect(at.executor.applied).toEqual(applied);
   });
 
-  test("is rejected as an unknown statement in a batch without the upgrade flag", () => {
+  test("is rejected as an unknown command in a batch whose header lacks the upgrade flag", () => {
     const at = bench();
     for (const given of [upgrade(1), statement("upgrade", EMPTY)]) {
       const reply = only(at.batch([given]));

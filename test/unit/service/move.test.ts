@@ -14,7 +14,7 @@ function order(at: Bench, body: Uint8Array, number: number) {
   return [decodeAdministrationResult(reply.result ?? EMPTY), at.executor.move];
 }
 
-test("a MOVE of the leader takes effect once, even if replayed, and is recorded", () => {
+test("the administrator command to move the leader takes effect once, even if replayed, and enters the audit record", () => {
   const at = benchAt(LEVEL_6);
   const { next } = at.executor.record;
   expect(order(at, encodeMove(0), 11)).toEqual([{ type: "executed" }, 0]);
@@ -23,7 +23,7 @@ test("a MOVE of the leader takes effect once, even if replayed, and is recorded"
   expect(at.executor.record.next).toBe(next + 1);
 });
 
-test("a MOVE of the leader is refused for a non-member, for a malformed body and with leader rotation", () => {
+test("the command to move the leader is refused for a non-member, for a malformed body and under leader rotation", () => {
   const at = benchAt(LEVEL_6);
   expect(order(at, encodeMove(99), 10)).toMatchObject([{ code: "REFUSED" }, null]);
   expect(order(at, Uint8Array.of(0), 11)).toMatchObject([{ code: "INVALID_ARGUMENT" }, null]);
@@ -31,7 +31,7 @@ test("a MOVE of the leader is refused for a non-member, for a malformed body and
   expect(judgeMove(inTurn, encodeMove(0))).toMatchObject({ result: { code: "REFUSED" }, leader: null });
 });
 
-test("below level 6, a MOVE is rejected as an unknown statement, as in older releases", () => {
+test("below protocol level 6, the command to move the leader is rejected as unknown, as in older releases", () => {
   const at = benchAt(LEVEL_6 - 1);
   expect(order(at, encodeMove(0), 10)).toMatchObject([{ message: "the bytes are no statement" }, null]);
 });

@@ -35,8 +35,8 @@ function restartedAfter(statements: readonly Statement[]): Governed {
   return replica;
 }
 
-describe("the REVOKE of a party", () => {
-  test("revokes all of the party's clients, including a founding one, and no others", () => {
+describe("removing a party with REVOKE", () => {
+  test("revokes all of the party's clients, including one from the cluster file, and no others", () => {
     const replica = restartedAfter([naming(1, ALICE, "dave"), grantingAs(1, OTHER, "daveson"), granting(1, APP)]);
     const clients = Array.from({ length: 33 }, () => newIdentity(nodeCrypto));
     replica.order(...clients.map((client, at) => grantingAs(1, client, `dave/${at}`)), removing(2));
@@ -45,10 +45,13 @@ describe("the REVOKE of a party", () => {
   });
 
   test.each([
-    ["a grant without its NAME", [grantingAs(20, APP, "dave/app")]],
-    ["a grant with its NAME", [grantingAs(20, APP, "dave/app"), naming(21, idOf(APP), "dave/app")]],
+    ["a GRANT that names the client", [grantingAs(20, APP, "dave/app")]],
+    [
+      "a GRANT that names the client, followed by a NAME",
+      [grantingAs(20, APP, "dave/app"), naming(21, idOf(APP), "dave/app")],
+    ],
     ["an older release's separate GRANT and NAME", [granting(20, APP), naming(21, idOf(APP), "dave/app")]],
-  ])("leaves no rights from %s, in any order of proposal and execution", (_, pending) => {
+  ])("leaves its client no rights from %s, in any order of proposal and execution", (_, pending) => {
     for (const statements of [10, 30].flatMap((number) => orders([...pending, removing(number)]))) {
       expect(restartedAfter(statements).reads(APP)).toBeNull();
     }
@@ -67,7 +70,7 @@ describe("the REVOKE of a party", () => {
     expect(replica.reads(APP)).toEqual(["a/"]);
   });
 
-  test("still blocks pending grants after it was trimmed from the record", () => {
+  test("still blocks pending grants to its clients after the removal was trimmed from the audit record", () => {
     const replica = new Governed({ level: 7 }, { limits: { record: { ...RECORD_LIMITS, entriesMax: 1 } } });
     expect(replica.order(removing(10), limiting(11, 50), grantingAs(20, APP, "dave")).at(-1)).toBe("overtaken");
   });
@@ -80,13 +83,13 @@ describe("the REVOKE of a party", () => {
   });
 });
 
-test("a named GRANT does not overwrite the name from a later NAME, in either execution order", () => {
+test("a GRANT that names a client does not overwrite the name from a later NAME command, in either execution order", () => {
   for (const replica of orders([grantingAs(10, APP, "bob"), naming(20, idOf(APP), "carol")]).map(restartedAfter)) {
     expect([replica.reads(APP), replica.executor.names.get(idOf(APP))]).toEqual([["a/"], "carol"]);
   }
 });
 
-test("a party REVOKE and a named GRANT are malformed at level 6, and the refusal stays final at level 7", () => {
+test("a REVOKE of a party and a GRANT with a name are refused at protocol level 6, and a replay at level 7 stays refused", () => {
   const replica = new Governed({ level: 6 });
   expect(replica.order(grantingAs(1, APP, "dave"), removing(10))).toEqual(["INVALID_ARGUMENT", "INVALID_ARGUMENT"]);
   expect(replica.order(removing(9, "bob"), step("revoke", 9, utf8("x")))).toEqual(["overtaken", "overtaken"]);

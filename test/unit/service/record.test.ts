@@ -43,14 +43,14 @@ function listedNumber(replica: Governed): number {
   return result.type === "listed" ? decodeListingPage(result.page).number : -1;
 }
 
-describe("statement numbers per subject", () => {
-  test("statements on different subjects do not overtake each other at level 6, unlike at level 5", () => {
+describe("sequence numbers of administrator commands", () => {
+  test("are independent for different subjects (clients, settings) at protocol level 6, unlike at level 5", () => {
     const steps = [limiting(40, 50), granting(30, APP), granting(20, OTHER)];
     expect(at(6).order(...steps, naming(10, idOf(APP), "a"), naming(10, BOB, "b"))).toEqual(Array(5).fill("executed"));
     expect(at(5).order(...steps)).toEqual(["executed", "overtaken", "overtaken"]);
   });
 
-  test("a statement must have a higher number than the last one on its subject", () => {
+  test("must increase for the same subject (client or setting), or the command is refused as overtaken", () => {
     const replica = at(6);
     expect(replica.order(limiting(20, 50), limiting(20, 60), limiting(19, 70))).toEqual([
       "executed",
@@ -61,7 +61,7 @@ describe("statement numbers per subject", () => {
     expect([replica.executor.maxClients, replica.executor.names.get(BOB)]).toEqual([50, "b"]);
   });
 
-  test("a replayed statement gets its original result and is not executed again", () => {
+  test("give a replayed command its original result without executing it again", () => {
     const replica = at(6);
     replica.order(limiting(10, 50), limiting(20, 60));
     replica.restart();
@@ -70,7 +70,7 @@ describe("statement numbers per subject", () => {
     expect([replica.executor.maxClients, replica.executor.record.next]).toEqual([60, 2]);
   });
 
-  test("a delayed or replayed GRANT cannot undo a later REVOKE", () => {
+  test("keep a delayed or replayed GRANT from undoing a later REVOKE", () => {
     const replica = at(6);
     replica.order(granting(10, APP), revoking(30, APP));
     replica.restart();
@@ -78,14 +78,14 @@ describe("statement numbers per subject", () => {
     expect(replica.reads(APP)).toBeNull();
   });
 
-  test("a refused REVOKE still cancels an older GRANT in flight, and keeps its result on replay", () => {
+  test("let a refused REVOKE still cancel an older GRANT in flight, and keep its result on replay", () => {
     const replica = at(6);
     expect(replica.order(revoking(20, APP), granting(10, APP))).toEqual(["INVALID_ARGUMENT", "overtaken"]);
     expect(replica.order(granting(30, APP), revoking(20, APP))).toEqual(["executed", "INVALID_ARGUMENT"]);
     expect(replica.reads(APP)).toEqual(["a/"]);
   });
 
-  test("a refused UPGRADE, an invitation and an expired statement do not consume their numbers", () => {
+  test("are not used up by a refused UPGRADE, a replica invitation or an expired command", () => {
     const replica = new Governed({ level: 6 }, { levelNewest: 8 });
     const late = { ...limiting(9, 50), notAfterMs: NOW - 1 };
     expect(replica.order(upgrading(8, 8), step("invite", 9, EMPTY), late)).toEqual([
@@ -97,7 +97,7 @@ describe("statement numbers per subject", () => {
     expect(replica.order(upgrading(7, 7), upgrading(8, 8))).toEqual(["executed", "executed"]);
   });
 
-  test("only executed or overtaken statements count as settled", () => {
+  test("let only executed or superseded commands skip consensus", () => {
     const replica = at(6);
     replica.order(granting(20, APP));
     const settled = [granting(20, APP), revoking(19, APP), granting(10, OTHER), revoking(21, APP)].map((statement) =>
@@ -106,7 +106,7 @@ describe("statement numbers per subject", () => {
     expect(settled).toEqual([true, true, false, false]);
   });
 
-  test("LIST returns the highest number of all subjects, and the next number changes the retention only once", () => {
+  test("are reported by LIST as the highest so far, and the next one can be used for only one retention change", () => {
     const replica = at(6, { entriesMax: 1 });
     replica.order(granting(90, APP));
     expect(listedNumber(replica)).toBe(90);
@@ -119,8 +119,8 @@ describe("statement numbers per subject", () => {
   });
 });
 
-describe("the floor for statement numbers", () => {
-  test("blocks statements from before the upgrade to level 6, which is the record's first entry", () => {
+describe("the minimum sequence number for administrator commands", () => {
+  test("blocks commands from before the upgrade to protocol level 6, which is the audit record's first entry", () => {
     const replica = at(5);
     replica.order(granting(10, APP), revoking(20, APP));
     expect(replica.executor.record.next).toBe(0);
@@ -135,39 +135,33 @@ describe("the floor for statement numbers", () => {
     expect(entriesOf(replica)).toMatchObject([{ instance: 3, statement: { type: "upgrade", number: 30 } }]);
   });
 
-  test.each([{ entriesMax: 2 }, { bytesMax: 400 }])(
-    "rises to the highest number trimmed from the record and never falls: %o",
-    (limits) => {
-      const replica = at(6, limits);
-      replica.order(
-        granting(10, APP),
-        revoking(30, APP),
-        naming(15, ALICE, "a"),
-        naming(50, BOB, "b"),
-        limiting(60, 9),
-      );
-      expect(replica.executor.record.first).toBe(3);
-      expect(replica.executor.statements.floor).toBe(30);
-      replica.restart();
-      expect(replica.order(granting(10, APP), granting(20, APP), revoking(30, APP))).toEqual([
-        "overtaken",
-        "overtaken",
-        "executed",
-      ]);
-      expect(replica.reads(APP)).toBeNull();
-      expect([...replica.store.keys()].filter((key) => key.startsWith("a"))).toHaveLength(2);
-    },
-  );
+  test.each([
+    ["entry", { entriesMax: 2 }],
+    ["byte", { bytesMax: 400 }],
+  ])("rises to the highest number trimmed from the audit record by its %s limit, and never falls", (_, limits) => {
+    const replica = at(6, limits);
+    replica.order(granting(10, APP), revoking(30, APP), naming(15, ALICE, "a"), naming(50, BOB, "b"), limiting(60, 9));
+    expect(replica.executor.record.first).toBe(3);
+    expect(replica.executor.statements.floor).toBe(30);
+    replica.restart();
+    expect(replica.order(granting(10, APP), granting(20, APP), revoking(30, APP))).toEqual([
+      "overtaken",
+      "overtaken",
+      "executed",
+    ]);
+    expect(replica.reads(APP)).toBeNull();
+    expect([...replica.store.keys()].filter((key) => key.startsWith("a"))).toHaveLength(2);
+  });
 
-  test("a subject keeps its last number when only its older entry is trimmed from the record", () => {
+  test("keeps an old GRANT refused when only the client's older entry is trimmed from the audit record", () => {
     const replica = at(6, { entriesMax: 2 });
     replica.order(granting(10, APP), revoking(30, APP), naming(15, BOB, "b"));
     expect(replica.order(granting(20, APP))).toEqual(["overtaken"]);
   });
 });
 
-describe("the record of administrator statements", () => {
-  test("has the instance, time, signatures and result of each statement", () => {
+describe("the audit record of administrator commands", () => {
+  test("has the consensus instance, time, signatures and result of each command", () => {
     const replica = at(6);
     replica.order(granting(10, APP), step("list", 0, EMPTY), revoking(5, OTHER));
     replica.restart();
@@ -208,7 +202,7 @@ describe("the record of administrator statements", () => {
     fc.assert(property, { numRuns: searched(50) });
   });
 
-  test("is rejected as corrupt if it has a gap or exists below level 6", () => {
+  test("is rejected as corrupt if it has a gap or exists below protocol level 6", () => {
     const replica = at(6);
     replica.order(limiting(1, 5), limiting(2, 6), limiting(3, 7));
     replica.restart();
@@ -220,8 +214,8 @@ describe("the record of administrator statements", () => {
   });
 });
 
-describe("names of keys", () => {
-  test("a NAME statement is rejected as unknown below level 6", () => {
+describe("names of client and administrator keys", () => {
+  test("cannot be set below protocol level 6, where NAME is an unknown command", () => {
     const replica = at(5);
     const result = decodeAdministrationResult(replica.resultOf(naming(10, BOB, "b")) ?? EMPTY);
     expect(result).toEqual({ type: "refused", code: "INVALID_ARGUMENT", message: "the bytes are no statement" });
@@ -236,19 +230,27 @@ describe("names of keys", () => {
     expect([...replica.executor.names.all]).toEqual([[BOB, "bob/app"]]);
   });
 
-  test.each(["Bob", "a/b/c", "/a", "a/", "a b", "a\n", "\u001b[2J", "ä", "a".repeat(33), "a".repeat(1_000)])(
-    "the invalid name %j is refused",
-    (name) => {
-      expect(isName(name)).toBe(false);
-      expect(at(6).order(naming(1, BOB, name))).toEqual(["INVALID_ARGUMENT"]);
-    },
-  );
+  test.each([
+    ["an uppercase letter", "Bob"],
+    ["two slashes", "a/b/c"],
+    ["a leading slash", "/a"],
+    ["a trailing slash", "a/"],
+    ["a space", "a b"],
+    ["a newline", "a\n"],
+    ["a terminal escape sequence", "\u001b[2J"],
+    ["a non-ASCII letter", "ä"],
+    ["33 characters", "a".repeat(33)],
+    ["1,000 characters", "a".repeat(1_000)],
+  ])("are refused if they have %s", (_, name) => {
+    expect(isName(name)).toBe(false);
+    expect(at(6).order(naming(1, BOB, name))).toEqual(["INVALID_ARGUMENT"]);
+  });
 
-  test("a NAME statement with a truncated key is refused", () => {
+  test("cannot be set by a NAME command with a truncated key", () => {
     expect(at(6).order(step("name", 1, utf8("bob")))).toEqual(["INVALID_ARGUMENT"]);
   });
 
-  test("at the maximum number of names, adding one is refused but renaming and deleting work", () => {
+  test("cannot be added at the maximum number of names, but can still be changed and deleted", () => {
     const names = new Names({ set: () => undefined, delete: () => undefined });
     const keyOf = (number: number): string => `${number}`.padStart(32);
     for (let number = 0; number < NAMES_MAX; number++) names.load(`n${keyOf(number)}`, utf8("a"));
@@ -270,7 +272,7 @@ describe("names of keys", () => {
   });
 });
 
-test("the initial state has the same entries that the equivalent statements would write", () => {
+test("a cluster founded with grants, names and a client limit has the entries that administrator commands would write", () => {
   const grants = [{ keys: publicKeysBytes(APP), expiresMs: 0, read: ["a/"], write: [] }];
   const founded = new Governed({ level: 6, grants, names: [{ key: bytesOf(BOB), name: "b" }], maxClients: 7 });
   const ordered = at(6);

@@ -20,7 +20,7 @@ function order(bench: Bench, retention: Retention, number: number) {
   return decodeAdministrationResult(reply.result ?? EMPTY);
 }
 
-test("from level 4 on, history retention limits below the minimum are refused", () => {
+test("from protocol level 4 on, history retention limits below the minimum are refused", () => {
   const bench = benchAt(LEVEL_4);
   for (const [at, name] of (["seconds", "changes", "bytes"] as const).entries()) {
     const refusal = order(bench, { ...LOWEST, [name]: LOWEST[name] - 1 }, 10 + at);
@@ -32,7 +32,7 @@ test("from level 4 on, history retention limits below the minimum are refused", 
   expect(bench.store.get("mhistory")).toEqual(Uint8Array.from(encodeRetention(LOWEST)));
 });
 
-test("history retention limits below the minimum that were set at level 2 stay in force at level 4", () => {
+test("history retention limits set at protocol level 2 stay in force at level 4, even if they are below its minimum", () => {
   const bench = benchAt(LEVEL_2);
   const low = { seconds: 1, changes: 2, bytes: 3 };
   expect(order(bench, low, 10)).toEqual({ type: "executed" });

@@ -22,12 +22,12 @@ function counter(level: () => number) {
   return { service, memory, add };
 }
 
-test("level 6 stores every change when snapshot() returns the same Buffer each time", () => {
+test("at protocol level 6, a custom service's changes are all stored even if its snapshot() reuses one Buffer", () => {
   const { add } = counter(() => LEVEL_6);
   expect([add(), add(), add()]).toEqual([1, 2, 3]);
 });
 
-test("below level 6, changes to a reused snapshot Buffer are missed as in old releases, until the upgrade", () => {
+test("below protocol level 6, changes in a custom service's reused snapshot Buffer are missed, as in old releases", () => {
   let level = LEVEL_6 - 1;
   const { add } = counter(() => level);
   expect([add(), add()]).toEqual([1, 1]);
@@ -35,7 +35,7 @@ test("below level 6, changes to a reused snapshot Buffer are missed as in old re
   expect([add(), add()]).toEqual([3, 4]);
 });
 
-test("snapshot chunks are copied on load, because the store reuses its Buffer", () => {
+test("a custom service's snapshot chunks are copied on load, because the store reuses its Buffer", () => {
   const { service, memory } = counter(() => 0);
   const reused = Buffer.alloc(16 * 1024, 1);
   service.load("", Buffer.from("0000000000004e20", "hex"));

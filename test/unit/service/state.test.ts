@@ -29,8 +29,8 @@ function setUp(cacheBytesMax?: number) {
   return { disk, state, flush, read };
 }
 
-describe("ReplicatedState", () => {
-  test("a value read from disk is cached, and a durable change replaces or removes it", () => {
+describe("the in-memory layer over the state store (ReplicatedState)", () => {
+  test("caches a value read from disk, and replaces or removes it when a change becomes durable", () => {
     const { disk, state, flush, read } = setUp();
     state.set("ka", bytesOf("one"));
     flush();
@@ -45,7 +45,7 @@ describe("ReplicatedState", () => {
     expect(read("ka")).toBeUndefined();
   });
 
-  test("reads return the newest value in flight while older groups become durable", () => {
+  test("returns the newest unflushed value while older writes become durable", () => {
     const { disk, state, read } = setUp();
     for (const value of ["one", "two"]) {
       state.set("ka", bytesOf(value));
@@ -68,7 +68,7 @@ describe("ReplicatedState", () => {
   });
 });
 
-describe("ValueCache", () => {
+describe("the value cache", () => {
   test("keeps recently used values and stays within its byte limit", () => {
     const cache = new ValueCache(20_000);
     cache.set("used", bytesOf("x"));
@@ -90,7 +90,7 @@ describe("ValueCache", () => {
     expect(cache.get("a")).toBeUndefined();
   });
 
-  test("refresh updates a key only if it is already cached", () => {
+  test("updates a key on refresh only if it is already cached", () => {
     const cache = new ValueCache(20_000);
     cache.refresh("a", bytesOf("new"));
     expect(cache.get("a")).toBeUndefined();
@@ -100,7 +100,7 @@ describe("ValueCache", () => {
   });
 });
 
-test("copies in an arena do not overlap, whatever their sizes", () => {
+test("byte arrays copied into the arena allocator do not overlap, whatever their sizes", () => {
   const arena = new Arena();
   const copies = Array.from({ length: 300 }, (_, index) => arena.copy(new Uint8Array((index * 37) % 5000).fill(index)));
   for (const [index, copy] of copies.entries())

@@ -27,7 +27,7 @@ function text(value: Uint8Array | undefined): string | undefined {
 }
 
 export function storageContract(name: string, makeHarness: () => Promise<StorageHarness>): void {
-  describe(`storage contract: ${name}`, () => {
+  describe(`replica storage on ${name}`, () => {
     let harness: StorageHarness;
     let storage: Storage;
 
@@ -55,7 +55,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
       return codeOf(harness.open(founding));
     }
 
-    describe("journal", () => {
+    describe("the consensus journal", () => {
       it("is empty after initialization, and still after reopening", async () => {
         const empty = {
           founding: FOUNDING,
@@ -88,7 +88,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(plain(summary.newestAccepted)).toEqual(plain(at(records, 20)));
       });
 
-      it("reports the highest instance with a certificate as the newest accept record", async () => {
+      it("reports the highest instance that has a quorum certificate as the newest accepted one", async () => {
         const records = historyOf({ count: 5, accepted: (instance) => instance <= 3 });
         await appendAll(storage, records);
         const { summary } = (await reopen()).journal;
@@ -96,7 +96,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(plain(summary.newestAccepted)).toEqual(plain(at(records, 3)));
       });
 
-      it("stores a batch of the maximum size and one with an empty request", async () => {
+      it("stores and returns a batch of the maximum size and a batch with an empty request", async () => {
         const records = historyOf({ count: 2, bytes: 4 * 1024 * 1024 - 64 });
         await appendAll(storage, records);
         const empty = historyOf({ count: 1, bytes: 0 });
@@ -143,7 +143,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(storage.journal.summary.last).toBe(50);
       });
 
-      it("keeps the highest regency of the newest view", async () => {
+      it("remembers the highest regency (leader term) of the newest view after reopening", async () => {
         for (const [view, regency] of [
           [0, 2],
           [0, 5],
@@ -157,7 +157,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect((await reopen()).journal.summary.regency).toEqual({ view: 2, regency: 1, wanted: 1 });
       });
 
-      it("returns ranges in order, within the record and byte limits", async () => {
+      it("returns a range of records in order, within the requested record and byte limits", async () => {
         const records = historyOf({ count: 30, bytes: 1000 });
         await appendAll(storage, records);
         const all = { maxRecords: 1000, maxBytes: 1e9 };
@@ -184,7 +184,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect((await reopen()).journal.summary.last).toBe(9);
       });
 
-      it("fails journal and state writes with STORAGE_FAILED after close", async () => {
+      it("fails with STORAGE_FAILED on a write after close, as does the state store", async () => {
         await storage.close();
         expect((await codeOf(storage.journal.append([{ type: "started" }]))).code).toBe("STORAGE_FAILED");
         const group = { changes: new Map(), applied: { instance: 1, digest: "", timestampMs: 0 } };
@@ -192,23 +192,23 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
       });
     });
 
-    describe("a clean-stop record (section 4, restart rules)", () => {
+    describe("the journal's clean-shutdown record", () => {
       const messages = [Buffer.from([1, 2, 3]), Buffer.alloc(0), Buffer.alloc(100_000, 7)];
       const hexes = (found: readonly Uint8Array[] | null) => found?.map((bytes) => Buffer.from(bytes).toString("hex"));
 
-      it("returns its messages unchanged on every reopen until something else is written", async () => {
+      it("returns the messages saved in it on every reopen until something else is written", async () => {
         await appendAll(storage, historyOf({ count: 3 }));
         await storage.journal.append([{ type: "cleanStop", messages }]);
         expect(hexes((await reopen()).journal.summary.cleanStop)).toEqual(hexes(messages));
         expect(hexes((await reopen()).journal.summary.cleanStop)).toEqual(hexes(messages));
       });
 
-      it("is returned as an empty list, not as null, if it has no messages", async () => {
+      it("is read back as an empty list, not as null, if it has no saved messages", async () => {
         await storage.journal.append([{ type: "cleanStop", messages: [] }]);
         expect((await reopen()).journal.summary.cleanStop).toEqual([]);
       });
 
-      it("is erased by the next start record", async () => {
+      it("is erased when the replica records its next start", async () => {
         await storage.journal.append([{ type: "regency", view: 0, regency: 4 }]);
         await storage.journal.append([{ type: "cleanStop", messages }]);
         await reopen();
@@ -221,9 +221,12 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
       });
 
       it.each([
-        ["a new instance", (records: InstanceRecord[]) => asAppend(at(records, 4))],
-        ["a replacement record", (records: InstanceRecord[]) => asAppend({ ...at(records, 3), regency: 1 })],
-        ["a regency record", () => ({ type: "regency", view: 0, regency: 1 }) as const],
+        ["a new consensus instance", (records: InstanceRecord[]) => asAppend(at(records, 4))],
+        [
+          "a new version of an existing instance",
+          (records: InstanceRecord[]) => asAppend({ ...at(records, 3), regency: 1 }),
+        ],
+        ["a new regency (leader term)", () => ({ type: "regency", view: 0, regency: 1 }) as const],
       ])("is ignored once %s is appended after it", async (_, later) => {
         const records = historyOf({ count: 4 });
         await appendAll(storage, records.slice(0, 3));
@@ -234,17 +237,17 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect((await reopen()).journal.summary).toMatchObject({ cleanStop: null, regency: { view: 0, regency: 2 } });
       });
 
-      it("is ignored if an instance follows it in the same write", async () => {
+      it("is ignored if a consensus instance follows it in the same write", async () => {
         const [first] = historyOf({ count: 1 });
         await storage.journal.append([{ type: "cleanStop", messages }, asAppend(first as InstanceRecord)]);
         expect((await reopen()).journal.summary).toMatchObject({ cleanStop: null, last: 1 });
       });
     });
 
-    describe("state store", () => {
+    describe("the state store", () => {
       const binary = String.fromCharCode(...Array.from({ length: 256 }, (_, byte) => byte));
 
-      it("is initially empty and at the genesis position", async () => {
+      it("starts empty, with no consensus instance applied", async () => {
         const genesis = { instance: 0, digest: FOUNDING.genesis, timestampMs: 0 };
         expect(storage.state.applied).toEqual(genesis);
         expect((await reopen()).state.applied).toEqual(genesis);
@@ -252,7 +255,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(await entriesOf(storage)).toEqual([]);
       });
 
-      it("persists binary and empty keys and values, deletions and the applied position", async () => {
+      it("persists binary and empty keys and values, deletions and the last applied instance", async () => {
         const records = historyOf({ count: 3 });
         await appendAll(storage, records);
         const changes = new Map<string, Uint8Array | null>([
@@ -323,13 +326,13 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(storage.state.applied.instance).toBe(40);
       });
 
-      it("throws InvariantViolation for a write that does not advance the applied instance", () => {
+      it("throws InvariantViolation for a write that does not advance the last applied instance", () => {
         const group = { changes: new Map(), applied: { instance: 0, digest: "", timestampMs: 0 } };
         expect(() => storage.state.write(group)).toThrow(InvariantViolation);
       });
     });
 
-    describe("opening", () => {
+    describe("opening the data directory", () => {
       it("fails with STORAGE_LOCKED while the directory is already open", async () => {
         expect((await codeOf(harness.open())).code).toBe("STORAGE_LOCKED");
         await appendAll(storage, historyOf({ count: 1 }));
@@ -337,7 +340,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
       });
 
       it.each(["cluster", "replica", "genesis"] as const)(
-        "refuses a directory that belongs to another %s",
+        "refuses a directory that was created with a different %s",
         async (field) => {
           const other = { ...FOUNDING, [field]: field === "replica" ? 3 : "x".repeat(32) };
           expect(await refusalOfReopening(other)).toMatchObject({ code: "CLUSTER_MISMATCH", detail: { field } });
@@ -345,7 +348,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         },
       );
 
-      it("marks the journal as forgotten after total data loss, until a 'remembered' record is appended", async () => {
+      it("after total data loss, marks the replica's past votes as unknown until recovery is recorded", async () => {
         await storage.close();
         await harness.lose();
         storage = await harness.open();
@@ -389,7 +392,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(storage.journal.summary).toMatchObject({ last: 0, forgotten: { until: null, regency: 0 } });
       });
 
-      it("quarantines a journal that ends before the state's applied instance", async () => {
+      it("quarantines a journal that ends before the last instance applied to the state store", async () => {
         const records = historyOf({ count: 5 });
         await appendAll(storage, records.slice(0, 3));
         const applied = { instance: 5, digest: at(records, 5).digest, timestampMs: 1 };
@@ -410,7 +413,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(await repairsOfReopening()).toMatchObject([{ store: "journal", setAside: "aside/journal-2" }]);
       });
 
-      it("quarantines a state whose history digest differs from the journal's", async () => {
+      it("quarantines a state store whose hash of the applied batches differs from the journal's", async () => {
         await appendAll(storage, historyOf({ count: 5 }));
         const applied = { instance: 3, digest: "z".repeat(32), timestampMs: 1 };
         await storage.state.write({ changes: new Map(), applied });

@@ -57,8 +57,8 @@ function group(instance: number, changes: Record<string, string | null>) {
 export function stateContract(harness: { storage(): Storage; reopen(): Promise<Storage> }): void {
   const { storage, reopen } = harness;
 
-  describe("state snapshots (section 6)", () => {
-    it("keep showing the entries at their instance despite later writes", async () => {
+  describe("a snapshot of the state store", () => {
+    it("keeps showing the entries from when it was taken, despite later writes", async () => {
       await appendAll(storage(), historyOf({ count: 9 }));
       const many = Object.fromEntries(Array.from({ length: 1500 }, (_, index) => [`k${index}`, `v${index}`]));
       await storage().state.write(group(3, many));
@@ -81,7 +81,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       await later.close();
     });
 
-    it("cannot be taken during a write, and fail after the store is closed", async () => {
+    it("cannot be taken during a write, and cannot be read after the store is closed", async () => {
       await appendAll(storage(), historyOf({ count: 2 }));
       const writing = storage().state.write(group(1, { a: "1" }));
       expect(() => storage().state.snapshot()).toThrow(InvariantViolation);
@@ -92,8 +92,8 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
     });
   });
 
-  describe("metadata notes", () => {
-    it("can be written, replaced and removed, separately from the state entries", async () => {
+  describe("the state store's local metadata", () => {
+    it("can be written, replaced and removed without affecting the replicated entries", async () => {
       await appendAll(storage(), historyOf({ count: 2 }));
       const { state } = storage();
       expect(state.note("roots")).toBeNull();
@@ -114,8 +114,8 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
     });
   });
 
-  describe("a staged state (section 6)", () => {
-    it("keeps its chunks across restarts and drops those not passed to retain()", async () => {
+  describe("the staging area for a state transfer", () => {
+    it("keeps received chunks across restarts, and drops those no longer wanted", async () => {
       const staged = await storage().stage();
       expect(staged.held.size).toBe(0);
       const [one, two, three, four] = [1, 2, 3, 4].map(imageChunk) as [
@@ -158,7 +158,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect(await stateOf(state)).toEqual(Object.fromEntries(all.map(([key, value]) => [key, value.toString()])));
     });
 
-    it("starts empty again if it was completed but not installed, or was discarded", async () => {
+    it("is emptied if the transfer was completed but not installed, or was discarded", async () => {
       const state = await (async () => {
         const staged = await storage().stage();
         await staged.add([chunk(1)]);
@@ -176,7 +176,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
     });
   });
 
-  describe("installing a transferred state (section 6)", () => {
+  describe("installing a transferred state", () => {
     /** Stages chunks 1 and 2 at instance 20 and executes one more on top. */
     async function completed(): Promise<void> {
       const staged = await storage().stage();
@@ -189,7 +189,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       x: "21",
     });
 
-    it("replaces the live state and starts the journal after it", async () => {
+    it("replaces the live state and restarts the journal after the transferred instance", async () => {
       const records = historyOf({ count: 25 });
       await appendAll(storage(), records.slice(0, 8));
       await storage().journal.append([{ type: "regency", view: 0, regency: 6 }]);
@@ -220,9 +220,9 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
     });
 
     it.each([
-      ["the journal's certificate if that is newer", 8, 5, 8],
-      ["the transfer's certificate if the journal has none", 0, 5, 5],
-      ["no certificate if neither the journal nor the transfer has one", 0, 0, null],
+      ["the journal's quorum certificate if it is newer than the transfer's", 8, 5, 8],
+      ["the transfer's quorum certificate if the journal has none", 0, 5, 5],
+      ["no quorum certificate if neither the journal nor the transfer has one", 0, 0, null],
     ])("keeps %s", async (_, accepted, given, kept) => {
       const records = historyOf({ count: 8, accepted: (instance) => instance <= accepted });
       await appendAll(storage(), records);
@@ -232,7 +232,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect(summary.keptCertificate?.instance ?? null).toBe(kept);
     });
 
-    it("leaves a journal unchanged that extends beyond the installed state", async () => {
+    it("leaves the journal unchanged if it extends beyond the installed state", async () => {
       await appendAll(storage(), historyOf({ count: 25 }));
       await storage().journal.truncate(23);
       await completed();
@@ -243,7 +243,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect(storage().state.applied.instance).toBe(21);
     });
 
-    it("discards the journal's newest record if it accepted a different batch than was decided", async () => {
+    it("discards the journal's newest record if its batch differs from the decided one", async () => {
       const records = historyOf({ count: 23 });
       const other = following(at(records, 20).digest, { instance: 21, bytes: 50, accepted: true });
       await appendAll(storage(), [...records.slice(0, 20), other]);
@@ -264,7 +264,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect((await reopen()).journal.summary).toMatchObject({ first: 22, last: 23 });
     });
 
-    it("keeps a journal that ends at the same instance with the same batch", async () => {
+    it("keeps the journal if it ends with the same instance and batch as the state", async () => {
       await appendAll(storage(), historyOf({ count: 21 }));
       await completed();
       await storage().install(null);
@@ -272,7 +272,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect(storage().repairs).toEqual([]);
     });
 
-    it("quarantines a state whose history digest conflicts with an empty journal's base", async () => {
+    it("quarantines the state if its history hash conflicts with an empty journal's starting hash", async () => {
       await completed();
       await storage().install(null);
       await reopen();
@@ -283,7 +283,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect(storage().repairs).toMatchObject([{ store: "state", setAside: "aside/state-1" }]);
     });
 
-    it("quarantines a state whose history digest conflicts with the journal's records", async () => {
+    it("quarantines the state if its history hash conflicts with the journal's records", async () => {
       await appendAll(storage(), historyOf({ count: 25 }));
       const staged = await storage().stage();
       await staged.complete({ ...appliedAt(20), digest: "z".repeat(32) });
@@ -294,8 +294,8 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
     });
   });
 
-  describe("condemn", () => {
-    it("quarantines the state, starts an empty one and keeps the journal", async () => {
+  describe("declaring a store damaged (condemn)", () => {
+    it("quarantines a damaged state store, starts an empty one and keeps the journal", async () => {
       await appendAll(storage(), historyOf({ count: 9 }));
       await storage().state.write(group(4, { a: "1" }));
       expect(await storage().condemn("state")).toBe("aside/state-1");
@@ -306,7 +306,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect((await storage().diskUse()).asideBytes).toBeGreaterThan(0);
     });
 
-    it("quarantines the journal and starts a forgotten one at the state's instance", async () => {
+    it("quarantines a damaged journal, and starts a new one that marks past votes as unknown", async () => {
       await appendAll(storage(), historyOf({ count: 9 }));
       await storage().state.write(group(4, { a: "1" }));
       expect(await storage().condemn("journal")).toBe("aside/journal-1");
@@ -322,8 +322,8 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
     });
   });
 
-  describe("setHistoryAside", () => {
-    it("quarantines both stores, starts empty ones and keeps the report from the first incident", async () => {
+  describe("setting aside a history that diverged from the cluster's", () => {
+    it("quarantines journal and state, starts empty ones and keeps the first incident's report", async () => {
       await appendAll(storage(), historyOf({ count: 9 }));
       await storage().state.write(group(4, { a: "1" }));
       expect(await storage().keptHistory()).toBeNull();
@@ -340,7 +340,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
     });
   });
 
-  it("opens without repairs when the state is older than the truncated log, leaving the caller to transfer", async () => {
+  it("opens without repairs if the state is older than the truncated journal, so that a state transfer can follow", async () => {
     await appendAll(storage(), historyOf({ count: 9 }));
     await storage().state.write(group(2, { a: "1" }));
     await storage().journal.truncate(6);

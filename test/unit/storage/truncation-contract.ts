@@ -8,7 +8,7 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
   const { storage, reopen } = harness;
   const journal = () => storage().journal;
 
-  describe("journal truncation (section 6)", () => {
+  describe("journal truncation", () => {
     it("drops exactly the records below the given instance, also after reopening", async () => {
       const records = historyOf({ count: 30 });
       await appendAll(storage(), records.slice(0, 25));
@@ -37,7 +37,7 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
       expect(storage().repairs).toEqual([]);
     });
 
-    it("keeps the newest certificate of the dropped records, across later truncations", async () => {
+    it("keeps the newest quorum certificate of the dropped records, across later truncations", async () => {
       const records = historyOf({ count: 40, accepted: (instance) => instance === 3 || instance === 7 });
       await appendAll(storage(), records);
       await journal().truncate(5);
@@ -79,7 +79,7 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
       expect(() => journal().append([asAppend(at(historyOf({ count: 9 }), 3))])).toThrow(InvariantViolation);
     });
 
-    it("keeps the regency and the forgotten marker, but invalidates a clean-stop record", async () => {
+    it("keeps the leader term and the lost-votes marker, but invalidates a clean-shutdown record", async () => {
       await appendAll(storage(), historyOf({ count: 9 }));
       await journal().append([{ type: "regency", view: 1, regency: 4 }]);
       await journal().append([{ type: "forgotten", until: 20, regency: 5 }]);

@@ -53,7 +53,7 @@ async function openWithLostJournal(): Promise<Storage> {
 }
 
 describe("initializing a data directory", () => {
-  it("consumes the marker from prepareDirectory on the first open", async () => {
+  it("deletes the new-replica marker file on the first open, so that a later missing journal counts as lost", async () => {
     await prepare();
     expect((await stat(directory)).mode & 0o777).toBe(0o700);
     expect(await names()).toEqual([FOUNDING_MARKER]);
@@ -80,7 +80,7 @@ describe("initializing a data directory", () => {
     expect(refusal.message).not.toContain("\n");
   });
 
-  it("treats a missing or empty directory without a marker as a lost journal", async () => {
+  it("treats a missing or empty directory without the new-replica marker file as a lost journal", async () => {
     await (await openWithLostJournal()).close();
     expect((await stat(directory)).mode & 0o777).toBe(0o700);
     const storage = await open();
@@ -91,7 +91,7 @@ describe("initializing a data directory", () => {
     await (await openWithLostJournal()).close();
   });
 
-  it("treats a missing journal as lost if a state store exists, even with a marker", async () => {
+  it("treats a missing journal as lost if a state store exists, even with the new-replica marker file", async () => {
     await fill(directory, { perSession: 2, sessions: 1, bytes: 10 });
     await rm(join(directory, "journal"), { recursive: true });
     await writeFile(join(directory, FOUNDING_MARKER), JSON.stringify({ format: 1, clusterId: CLUSTER_ID }));
@@ -108,7 +108,7 @@ describe("initializing a data directory", () => {
     await (await openWithLostJournal()).close();
   });
 
-  it("quarantines a non-empty journal that lacks its initial record, with or without a marker", async () => {
+  it("quarantines a non-empty journal that lacks its initial record, with or without the new-replica marker file", async () => {
     await fill(directory, { perSession: 2, sessions: 1, bytes: 10 });
     for (let attempt = 1; attempt <= 2; attempt++) {
       await withLevel("journal", (level) => level.del(FOUNDING_KEY as Buffer));
@@ -130,7 +130,7 @@ describe("initializing a data directory", () => {
     expect(await names(join(directory, "aside", "journal-1"))).toEqual(before.filter((name) => name !== "CURRENT"));
   });
 
-  it("deletes a marker left by a crash and keeps the initialized journal", async () => {
+  it("deletes a new-replica marker file left by a crash and keeps the initialized journal", async () => {
     await fill(directory, { perSession: 2, sessions: 1, bytes: 10 });
     await writeFile(join(directory, FOUNDING_MARKER), JSON.stringify({ format: 1, clusterId: CLUSTER_ID }));
     const storage = await open();
@@ -139,7 +139,7 @@ describe("initializing a data directory", () => {
     expect(await names()).toEqual(["journal", "state"]);
   });
 
-  it("rejects a marker that is malformed or belongs to another cluster", async () => {
+  it("rejects a new-replica marker file that is malformed or belongs to another cluster", async () => {
     await prepareDirectory({ directory, clusterId: "00".repeat(32) });
     expect((await codeOf(open())).code).toBe("CLUSTER_MISMATCH");
     for (const content of ["", "{", "null", '{"format":1,"clusterId":"zz"}', '{"format":2}']) {
@@ -184,7 +184,7 @@ describe("opening a data directory", () => {
     await expect(open()).rejects.toMatchObject({ code: "STORAGE_FAILED", message: expect.stringContaining(directory) });
   });
 
-  it("refuses another format version", async () => {
+  it("fails with STORAGE_FORMAT if the journal has an unsupported format version", async () => {
     await prepare();
     await (await open()).close();
     const value = Buffer.from(encodeFounding(nodeCrypto, FOUNDING)).subarray(16);
@@ -213,7 +213,7 @@ describe("opening a data directory", () => {
     }
   });
 
-  it("ignores truncated journal records that reappear", async () => {
+  it("ignores journal records that reappear in LevelDB after the journal was truncated", async () => {
     await fill(directory, { perSession: 12, sessions: 1, bytes: 10 });
     const before = new Map<string, [Buffer, Buffer]>();
     await withLevel("journal", async (level) => {
@@ -308,14 +308,14 @@ describe("opening a data directory", () => {
     await storage.close();
   });
 
-  it("releases the directory when opening fails", async () => {
+  it("releases the directory's lock when opening fails", async () => {
     await fill(directory, { perSession: 3, sessions: 1, bytes: 10 });
     await codeOf(openStorage({ directory, founding: { ...FOUNDING, replica: 9 } }));
     await (await open()).close();
   });
 });
 
-describe("a data directory that is deleted while open", () => {
+describe("replica storage whose files are deleted while it is open", () => {
   const DELETED = [
     ["the whole directory", ".", "journal"],
     ["the journal", "journal", "journal"],
@@ -337,7 +337,7 @@ describe("a data directory that is deleted while open", () => {
     await anew.close();
   });
 
-  it("detects that a copy replaced the directory and quarantines the copy's journal", async () => {
+  it("detects that a copy replaced the data directory and quarantines the copy's journal", async () => {
     await fill(directory, { perSession: 3, sessions: 2, bytes: 10 });
     await cp(directory, join(root, "copy"), { recursive: true });
     const storage = await open();
@@ -365,8 +365,8 @@ describe("a data directory that is deleted while open", () => {
   });
 });
 
-describe("durability", () => {
-  it("syncs every write of both stores (section 6)", async () => {
+describe("replica storage on LevelDB", () => {
+  it("requests an fsync for every write to the journal and the state store", async () => {
     await prepare();
     const probe = new Level(join(root, "probe"));
     await probe.open();
@@ -394,8 +394,8 @@ describe("durability", () => {
   });
 });
 
-describe("LevelDB memtables", () => {
-  it("fill up at different times on replicas that write the same data", async () => {
+describe("the journal's LevelDB memtables", () => {
+  it("fill up at different times on replicas that write the same data, so that flushes are staggered", async () => {
     const mebibytes = historyOf({ count: 17, bytes: 1024 * 1024 });
     const writtenUntilFull = async (replica: number): Promise<number> => {
       const path = join(root, `replica ${replica}`);
@@ -420,7 +420,7 @@ describe("LevelDB memtables", () => {
   });
 });
 
-describe("kill -9", () => {
+describe("the journal of a process killed with SIGKILL", () => {
   it("loses no acknowledged append", async () => {
     await prepare();
     const child = fileURLToPath(new URL("../append-child.ts", import.meta.url));

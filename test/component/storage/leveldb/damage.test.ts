@@ -81,7 +81,7 @@ describe("a corrupt LevelDB table", () => {
 /** Reading it fails with EIO, as from a bad sector. */
 const UNREADABLE = "/proc/self/mem";
 
-describe.skipIf(process.platform !== "linux")("a file that cannot be read (EIO)", () => {
+describe.skipIf(process.platform !== "linux")("opening a data directory with an unreadable file (EIO)", () => {
   it.each([
     ["a table of the journal", "journal", /\.ldb$/],
     ["the journal's write-ahead log", "journal", /\.log$/],
@@ -101,7 +101,7 @@ describe.skipIf(process.platform !== "linux")("a file that cannot be read (EIO)"
   });
 });
 
-describe.skipIf(process.platform === "win32")("an operating system error at startup", () => {
+describe.skipIf(process.platform === "win32")("opening a data directory", () => {
   it("fails without quarantining anything when the file size limit is hit (EFBIG)", async () => {
     await fill(directory, { perSession: 30, sessions: 1, bytes: 20_000 });
     const child = fileURLToPath(new URL("../open-child.ts", import.meta.url));

@@ -12,7 +12,7 @@ const recordings = readdirSync(new URL(".", import.meta.url)).flatMap((name) => 
   return Number.isNaN(level) ? [] : [...linesOf(read(name))].map(([seed, lines]) => ({ level, seed, lines }));
 });
 
-test("9.1: recorded level 0 batches produce the same results and state as in release 0.1.0", () => {
+test("replaying recorded protocol level 0 batches produces the same results and state as in release 0.1.0", () => {
   const recording = JSON.parse(read("level-0.json")) as Recording;
   const machine = new Machine(firstView(recording));
   expect(recording.batches.length).toBeGreaterThan(40);
@@ -21,14 +21,14 @@ test("9.1: recorded level 0 batches produce the same results and state as in rel
   }
 });
 
-test("recordings exist for levels 1 to 7", () => {
+test("the backward compatibility tests have recorded executions for protocol levels 1 to 7", () => {
   expect(recordings.map(({ level }) => level)).toEqual(
     expect.arrayContaining([LEVEL_1, LEVEL_2, LEVEL_3, LEVEL_4, LEVEL_5, LEVEL_6, LEVEL_7]),
   );
 });
 
 test.each(recordings)(
-  "9.1: level $level, seed $seed reproduces the results, entries and wake-up times recorded at its release",
+  "random batches (seed $seed) at protocol level $level give the results and state recorded at that level's release",
   ({ level, seed, lines }) => {
     const run = new Run(level, seed);
     expect(lines.length).toBeGreaterThan(40);

@@ -18,7 +18,7 @@ function withApp(): Shared {
   return cluster;
 }
 
-test("addClient needs the key's consent, a valid grant and a name within the party", () => {
+test("a party can add a client (addClient) only with the new key's consent, valid rights and a name within the party", () => {
   const valid = adding("alice", APP);
   const invalid = [
     adding("bob", APP),
@@ -30,7 +30,7 @@ test("addClient needs the key's consent, a valid grant and a name within the par
   expect(new Set(new Shared().tries("alice", ...invalid))).toEqual(new Set(["INVALID_ARGUMENT"]));
 });
 
-test("addClient refuses a key that already has or had a name, rights or data", () => {
+test("a party cannot add a client (addClient) whose key already has or had a name, rights or data", () => {
   const cluster = new Shared({}, { clients: new Set([id("founding")]) });
   cluster.name(id("named"), "nobody");
   cluster.run("bob", adding("bob", "bob/app"));
@@ -42,7 +42,7 @@ test("addClient refuses a key that already has or had a name, rights or data", (
   expect(outcomes).toEqual(keys.map(() => "REFUSED"));
 });
 
-test("only a main client can add and revoke clients, and only within its own party", () => {
+test("only a party's main client can add and revoke clients, and only within its own party", () => {
   const cluster = withApp();
   cluster.run("bob", adding("bob", "bob/app"));
   for (const client of [APP, LONER]) {
@@ -53,7 +53,7 @@ test("only a main client can add and revoke clients, and only within its own par
   expect(cluster.tries(APP, adding(APP, "alice/more", only("a/")))).toEqual([NO]);
 });
 
-test("an added client's rights are limited to its parent's current rights", () => {
+test("a client added by a party is limited to the current rights of the client that added it", () => {
   const cluster = withApp();
   const writes = () => cluster.tries(APP, put("a/1", ""), put("a/2", ""), put("b/1", ""), put("c/1", ""));
   expect(writes()).toEqual(["written", "written", "written", NO]);
@@ -69,18 +69,18 @@ test("an added client's rights are limited to its parent's current rights", () =
 });
 
 test.each([
-  ["alice", "alice/old"],
-  ["alice", "bob"],
-  [APP, "bob/app"],
-  [APP, ""],
-])("an added client loses its rights when %s is renamed to %j", (client, name) => {
+  ["the client that added it stops being the main client", "alice", "alice/old"],
+  ["the client that added it is renamed into another party", "alice", "bob"],
+  ["it is renamed into another party", APP, "bob/app"],
+  ["its name is deleted", APP, ""],
+])("a client added by a party loses its rights when %s", (_, client, name) => {
   const cluster = withApp();
   expect(cluster.executor.permits(id(APP))).toBe(true);
   cluster.name(id(client), name);
   expect(cluster.executor.permits(id(APP))).toBe(false);
 });
 
-test("an administrators' GRANT makes an added client independent of its parent", () => {
+test("a GRANT from the administrators makes a party's client independent of the client that added it", () => {
   const cluster = withApp();
   expect(cluster.executor.accountOf(id(APP))).toBe(id("alice"));
   cluster.grant(APP, only("c/"));
@@ -99,7 +99,7 @@ test("a party's revocation of its client takes effect in the same batch and cann
   expect(cluster.tries("alice", adding("alice", APP), revoking(APP))).toEqual(["REFUSED", DONE]);
 });
 
-test("a main client that revokes itself also disables the clients it added", () => {
+test("a party's main client that revokes itself also disables the clients it added", () => {
   const cluster = withApp();
   cluster.lease(APP);
   const reply = cluster.one(cluster.requestBy("alice", revoking("alice"), adding("alice", "alice/late")));
@@ -109,28 +109,28 @@ test("a main client that revokes itself also disables the clients it added", () 
   expect(cluster.grant("alice")).toBe("REFUSED");
 });
 
-test("addClient is refused once a party's added clients reach its share of maxClients", () => {
+test("a party cannot add more clients (addClient) than its share of maxClients", () => {
   const cluster = new Shared({ maxClients: 16 });
   const [first, second, third] = [adding("alice", "alice/1"), adding("alice", "alice/2"), adding("alice", "alice/3")];
   const outcomes = cluster.tries("alice", first, second, third, second, revoking("alice/1"), third);
   expect(outcomes).toEqual([DONE, DONE, "REFUSED", DONE, DONE, DONE]);
 });
 
-test("addClient is refused once a party has 4,096 named keys", () => {
+test("a party cannot add a client (addClient) once it has 4,096 named client keys", () => {
   const cluster = new Shared();
   for (let at = 3; at < PARTY_NAMES_MAX; at++) cluster.store.set(`n${`${at}`.padStart(32)}`, bytesOf("alice/old"));
   cluster.restart();
   expect(cluster.tries("alice", adding("alice", "alice/1"), adding("alice", "alice/2"))).toEqual([DONE, "REFUSED"]);
 });
 
-test("a party's clients share one work limit per batch", () => {
+test("a party's clients share one work limit per batch, and get BUSY beyond it while other parties are served", () => {
   const cluster = withApp();
   const flood = (client: string) => cluster.requestBy(client, ...Array.from({ length: 600 }, () => WHOAMI));
   const replies = cluster.batch([flood("alice"), cluster.requestBy(APP, WHOAMI), cluster.requestBy("bob", WHOAMI)]);
   expect(replies.map((reply) => resultsIn(reply).map(outcome).at(-1))).toEqual(["BUSY", "BUSY", "whoami"]);
 });
 
-test("whoami shows a client's effective rights, and lists the party's clients only to a main client", () => {
+test("whoami shows a client's effective rights, and lists a party's clients only to that party's main client", () => {
   const cluster = withApp();
   cluster.apply({ ...rule("a/n/", "owned"), ...rule("s/", "append shared") });
   cluster.grant("alice", { ...only("a/"), expiresMs: cluster.nowMs + 9_000 });
@@ -150,14 +150,14 @@ test("whoami shows a client's effective rights, and lists the party's clients on
   expect(cluster.tries(APP, { type: "rules" })).toEqual([NO]);
 });
 
-test("whoami, rules, addClient and revokeClient are unknown commands at level 6", () => {
+test("whoami, rules, addClient and revokeClient are unknown commands at protocol level 6", () => {
   const cluster = new Shared({ level: 6 });
   const commands = [WHOAMI, { type: "rules" }, adding("alice", APP), revoking("alice")] as const;
   const unknown = cluster.run("alice", { type: "unwatch", sequence: 1 });
   expect(commands.map((command) => cluster.run("alice", command))).toEqual(commands.map(() => unknown));
 });
 
-test("a party's clients share a single client's lease limit", () => {
+test("all clients of a party together may hold only as many leases as a single client", () => {
   const cluster = new Shared();
   const grants = Array.from({ length: 10_000 }, () => ({ type: "grantLease", id: null, seconds: 60 }) as const);
   expect(cluster.tries("alice", adding("alice", "alice/a"))).toEqual(["clientChanged"]);

@@ -39,8 +39,8 @@ function sessionsOf(cluster: Shared, client: string) {
   };
 }
 
-describe("a party's deleted keys in the history", () => {
-  test("block its puts until the history is trimmed, but not its deletes or other parties' puts", () => {
+describe("too many deleted keys of one party in the revision history", () => {
+  test("block the party's puts until the history is trimmed, but not its deletes or other parties' puts", () => {
     const cluster = Shared.with(quota("*", QUOTA));
     cluster.run("dave", put("kept", "1"));
     expect(churn(cluster)).toBe(2);
@@ -52,13 +52,13 @@ describe("a party's deleted keys in the history", () => {
     expect(churn(cluster, 1)).toBe(1);
   });
 
-  test("count towards its limit even if one transaction puts and deletes them", () => {
+  test("cause HISTORY_FULL even if each transaction both puts and deletes them", () => {
     const cluster = Shared.with(quota("dave", QUOTA));
     const both = () => putAndDelete(newKeys(400, 4_000));
     expect(cluster.tries("dave", both(), both())).toEqual(["txn", FULL]);
   });
 
-  test("are unbounded at level 7, and after the upgrade block its puts but not its deletes", () => {
+  test("are allowed at protocol level 7, and after the upgrade block the party's puts but not its deletes", () => {
     const cluster = Shared.with(quota("*", QUOTA), { level: 7 });
     expect([churn(cluster, 4), ...cluster.tries("dave", put("kept", "1"))]).toEqual([4, "written"]);
     cluster.order({ type: "upgrade", number: 1_000, notAfterMs: cluster.nowMs + 1_000, body: encodeUpgrade(8) });
@@ -66,20 +66,20 @@ describe("a party's deleted keys in the history", () => {
   });
 });
 
-test("a party that fills its quota once does not cause early history trimming", () => {
+test("a party that fills its storage quota once does not cause the revision history to be trimmed early", () => {
   const cluster = Shared.with(quota("*", QUOTA));
   expect(cluster.tries("dave", txn([], newKeys(240, 4_000)))).toEqual(["txn"]);
   expect(cluster.executor.wakeMs).toBeGreaterThanOrEqual(cluster.nowMs + 3_600_000);
 });
 
-test("the history stays within its byte limit when one large value displaces many small changes", () => {
+test("the revision history stays within its byte limit when one large value displaces many small changes", () => {
   const cluster = new Shared({ history: { seconds: 3_600, changes: 1e6, bytes: MIB } });
   for (let round = 0; round < 15; round++) cluster.run("dave", txn([], newKeys(1_000, 12)));
   cluster.run("dave", put("large", "v".repeat(900_000)));
   expect(cluster.executor.history?.kept?.bytes).toBeLessThanOrEqual(MIB);
 });
 
-test("a client without write rights gets a small share of its party's leases", () => {
+test("a client without write rights may hold only a small share of its party's leases", () => {
   const cluster = Shared.with(quota("*", QUOTA));
   cluster.run("alice", adding("alice", "alice/public", { write: [] }));
   const reply = cluster.one(

@@ -10,7 +10,7 @@ import { jointWrite, only, outcome, quota, resultsIn, rule, Shared, type Writes 
 const many = (count: number, one: (name: string) => Writes): Writes =>
   Object.assign({}, ...Array.from({ length: count }, (_, at) => one(`p${at}-`)));
 
-test("a joint write bypasses rules and quotas, and is attributed to the joint writer", () => {
+test("a joint (administrator-approved) write bypasses prefix rules and quotas, and is recorded with a special writer id", () => {
   const cluster = Shared.with({ ...rule("", "joint"), ...quota("*", 0) });
   expect(outcome(cluster.apply({ k: "v" }))).toBe("executed");
   const { entry } = cluster.run("bob", { type: "stamped", command: getAt("k") });
@@ -18,7 +18,7 @@ test("a joint write bypasses rules and quotas, and is attributed to the joint wr
   expect(cluster.executor.rules?.usage.map(({ used }) => used)).toEqual([0, 0, 0, 0, 0]);
 });
 
-test("a rule applies from the next command in the batch until it is deleted", () => {
+test("a new prefix rule applies from the next command in the same batch until the rule is deleted", () => {
   const cluster = new Shared();
   const write = () => cluster.requestBy("bob", put("k", "v"));
   const change = (value: string | null) => cluster.signed("apply", jointWrite(rule("k", value)));
@@ -27,25 +27,25 @@ test("a rule applies from the next command in the batch until it is deleted", ()
 });
 
 test.each<[string, Writes]>([
-  ["an unknown rule kind", rule("b/", "mine")],
-  ["a shared rule for all keys", { ...rule("a/", null), ...rule("", "owned shared") }],
-  ["an overlong rule prefix", rule("é".repeat(2_000), "owned")],
-  ["a rule nested inside another", rule("a/b", "joint")],
-  ["a rule that encloses another", rule("a", "joint")],
-  ["257 rules", many(256, (name) => rule(name, "joint"))],
-  ["257 quotas", many(257, (name) => quota(name, 1))],
-  ["a quota for a single client", quota("bob/app", 1)],
-  ["a quota with a unit", quota("bob", "1GiB")],
-  ["a quota of 16 digits", quota("bob", 1e15)],
-  ["more than 64 KiB", { large: "x".repeat(65_536) }],
-])("a joint write with %s is refused entirely", (_, writes) => {
+  ["sets a prefix rule of an unknown kind", rule("b/", "mine")],
+  ["sets a shared rule for all keys", { ...rule("a/", null), ...rule("", "owned shared") }],
+  ["sets a rule for an overlong prefix", rule("é".repeat(2_000), "owned")],
+  ["sets a prefix rule nested inside another", rule("a/b", "joint")],
+  ["sets a prefix rule that encloses another", rule("a", "joint")],
+  ["exceeds the limit of 256 prefix rules", many(256, (name) => rule(name, "joint"))],
+  ["exceeds the limit of 256 quotas", many(257, (name) => quota(name, 1))],
+  ["sets a quota for a single client instead of a party", quota("bob/app", 1)],
+  ["sets a quota with a unit instead of plain bytes", quota("bob", "1GiB")],
+  ["sets a quota too large for 15 digits", quota("bob", 1e15)],
+  ["is larger than 64 KiB", { large: "x".repeat(65_536) }],
+])("a joint (administrator-approved) write is refused entirely if it %s", (_, writes) => {
   const cluster = Shared.with(rule("a/", "owned"));
   const before = cluster.executor.rules;
   expect(outcome(cluster.apply({ k: "v", ...writes }))).toBe("INVALID_ARGUMENT");
   expect([cluster.value("k"), cluster.executor.rules]).toEqual([null, before]);
 });
 
-test("a joint write is refused if it is malformed or would be invalid as a normal command", () => {
+test("a joint (administrator-approved) write is refused if it is malformed or would be invalid as a normal command", () => {
   const cluster = new Shared();
   const twice = [utf8("k"), utf8("k")].map((key) => ({ type: "put", key, value: EMPTY }) as const);
   const bodies = [
@@ -58,7 +58,7 @@ test("a joint write is refused if it is malformed or would be invalid as a norma
   expect(outcomes).toEqual(["INVALID_ARGUMENT", "KEY_EMPTY", "DUPLICATE_KEY", "FUTURE_REVISION"]);
 });
 
-test("distinct joint writes do not overtake each other, and a replay returns the original result", () => {
+test("distinct joint (administrator-approved) writes may execute out of order, and a replay returns the original result", () => {
   const cluster = new Shared();
   const early = cluster.signed("apply", jointWrite({ k: "early" }));
   const failed = cluster.signed("apply", jointWrite({ k: "failed" }, [compare("k", "value", "=", "mine")]));
@@ -70,18 +70,18 @@ test("distinct joint writes do not overtake each other, and a replay returns the
   expect([...send(), cluster.value("k")]).toEqual(["executed", "CONFLICT", "mine"]);
 });
 
-test("at level 6, an APPLY is rejected as an unknown statement and consumes no number", () => {
+test("at protocol level 6, a joint (administrator-approved) write is rejected as unknown and uses up no sequence number", () => {
   const cluster = new Shared({ level: 6 });
   expect(cluster.apply({ k: "v" })).toMatchObject({ message: "the bytes are no statement" });
   expect([cluster.value("k"), cluster.executor.statements.number]).toEqual([null, 0]);
 });
 
-test("a joint write is refused on a custom service", () => {
+test("a joint (administrator-approved) write is refused if the cluster runs a custom service", () => {
   const cluster = new Shared({}, { service: (state) => new CounterService(state) });
   expect(outcome(cluster.apply({ k: "v" }))).toBe("REFUSED");
 });
 
-test("a shared prefix that covers .quorate/ does not allow changing rules or compacting", () => {
+test("a shared rule whose prefix covers the reserved .quorate/ keys does not let a client change rules or compact", () => {
   const cluster = Shared.with(rule(".", "owned shared"));
   cluster.grant("bob", only("bob/"));
   const attempts = [put(".x", ""), put(".quorate/rule/x", "joint"), { type: "compact", revision: 1 } as const];

@@ -38,18 +38,18 @@ test("a quota is enforced to the byte, and never blocks deleting or shrinking a 
   expect(cluster.usage("bob")?.used).toBe(0);
 });
 
-test("with a default quota, a client without a party can only delete", () => {
+test("with a default party quota, a client that belongs to no party can delete keys but not put them", () => {
   const cluster = Shared.with({ ...quota("*", 1e6), k: "v" });
   expect(cluster.tries(LONER, put("k", ""), remove("k"))).toEqual([FULL, "deleted"]);
 });
 
-describe("with a default quota, the history", () => {
+describe("with a default party quota, a full revision history", () => {
   const flood = (cluster: Shared, client: string): string[] =>
     cluster.tries(client, ...Array.from({ length: 25 }, () => put("k", "v")));
   const written = (outcomes: string[]): number => outcomes.filter((each) => each === "written").length;
   const small = (seconds = 3_600) => Shared.with(quota("*", 1e6), { history: { seconds, changes: 20, bytes: 1e6 } });
 
-  test("refuses a party's puts beyond its share when full, but accepts deletes and other parties' puts", () => {
+  test("refuses a party's puts beyond its share, but accepts deletes and other parties' puts", () => {
     const cluster = small();
     expect([written(flood(cluster, "bob")), written(flood(cluster, "alice"))]).toEqual([20, 5]);
     cluster.restart();
@@ -59,7 +59,7 @@ describe("with a default quota, the history", () => {
   test.each([
     [3_600, 310_000],
     [60, 70_000],
-  ])("with a retention of %i s schedules a wake-up for when its oldest change can be trimmed", (seconds, afterMs) => {
+  ])("with a retention of %i s schedules a trim, and accepts puts again from exactly that time", (seconds, afterMs) => {
     const cluster = small(seconds);
     flood(cluster, "bob");
     const wakeMs = cluster.nowMs + afterMs;
@@ -72,7 +72,7 @@ describe("with a default quota, the history", () => {
     expect(cluster.executor.wakeMs).toBeGreaterThan(wakeMs);
   });
 
-  test("can be compacted by a joint write, which unblocks puts", () => {
+  test("can be compacted by a joint (administrator-approved) write, which unblocks puts", () => {
     const cluster = small();
     flood(cluster, "bob");
     const compact = encodeJointWrite({ type: "compact", revision: cluster.executor.revision });
@@ -89,7 +89,7 @@ describe("with a default quota, the history", () => {
   });
 });
 
-describe("the error message of a refused command", () => {
+describe("the error message of a command refused by rights, rules or quotas", () => {
   const bob = `client bob (${hex(id("bob")).slice(0, 8)})`;
 
   test("names the client, the key, and the rule or the missing right", () => {
@@ -106,21 +106,25 @@ describe("the error message of a refused command", () => {
   });
 
   test.each([
-    ["k".repeat(100), `"${"k".repeat(100)}"`],
-    [`${"k".repeat(99)}😀`, `"${"k".repeat(99)}"...`],
-    [`${"k".repeat(95)}\\\n`, `"${"k".repeat(95)}\\\\"...`],
-    ["\u202e".repeat(17), `"${"\\u202e".repeat(16)}"...`],
-  ])("truncates a long key at a character boundary (%#)", (key, shown) => {
+    ["shows a key of 100 characters in full", "k".repeat(100), `"${"k".repeat(100)}"`],
+    ["truncates a long key without splitting an emoji", `${"k".repeat(99)}😀`, `"${"k".repeat(99)}"...`],
+    [
+      "truncates a long key without splitting an escaped newline",
+      `${"k".repeat(95)}\\\n`,
+      `"${"k".repeat(95)}\\\\"...`,
+    ],
+    ["truncates a long key without splitting a Unicode escape", "\u202e".repeat(17), `"${"\\u202e".repeat(16)}"...`],
+  ])("%s", (_, key, shown) => {
     expect(keyText(latin1(utf8(key)))).toBe(shown);
   });
 
-  test("keeps its old text at level 6", () => {
+  test("keeps the wording of older releases at protocol level 6", () => {
     const cluster = new Shared({ level: 6 });
     cluster.grant("bob", only("bob/"));
     expect(cluster.run("bob", get("x")).message).toMatch(/^this client has no right to these keys/);
   });
 
-  test("stays within its size limit with the longest names and keys, even in a full reply", () => {
+  test("stays within its size limit with the longest names and keys, even in a reply that is already full", () => {
     const party = "p".repeat(32);
     const prefix = "語".repeat(85);
     const cluster = Shared.with({ ...rule(prefix, "owned"), ...quota("*", 0) });
@@ -144,7 +148,7 @@ describe("the error message of a refused command", () => {
   });
 });
 
-test("with a default quota, each party has an equal share of all leases", () => {
+test("with a default party quota, each party is limited to an equal share of the cluster's maximum number of leases", () => {
   const others = Array.from({ length: 12 }, (_, at) => `party-${at}`);
   const parties = [...PARTIES, ...others];
   const names = parties.flatMap((name) => [administratorOf(name), bytesOf(id(name))].map((key) => ({ key, name })));

@@ -38,7 +38,7 @@ describe("revoking a lease", () => {
     expect(cluster.value("names/elm")).toBeNull();
   });
 
-  test("succeeds at level 7 even if it holds a removed party's key", () => {
+  test("succeeds at protocol level 7 even if a removed party's key is attached to it", () => {
     const { cluster, lease } = withoutDave({ level: 7 });
     expect(cluster.tries("alice", { type: "revokeLease", id: lease })).toEqual(["leaseRevoked"]);
   });
@@ -52,8 +52,8 @@ describe("revoking a lease", () => {
   });
 });
 
-describe("the successor of a removed party", () => {
-  test("inherits its keys and leases without rewriting them", () => {
+describe("the party named as successor of a removed party", () => {
+  test("inherits the removed party's keys and leases without rewriting them", () => {
     const { cluster, lease } = withoutDave();
     const { revision } = cluster.executor;
     cluster.apply(successor("dave", "alice"));
@@ -66,14 +66,14 @@ describe("the successor of a removed party", () => {
     ]);
   });
 
-  test("is not bound by its ownership offers, and its remaining clients cannot use the successor's quota", () => {
+  test("is not bound by the removed party's offers to hand over keys, nor charged for its remaining clients", () => {
     const { cluster } = withoutDave();
     cluster.apply(successor("dave", "alice"));
     expect(cluster.tries("carol", put("names/oak", "c"))).toEqual([NO]);
     expect(cluster.tries("dave", put("free", "d"), { type: "grantLease", id: null, seconds: 60 })).toEqual([NO, NO]);
   });
 
-  test("passes the keys on when it is removed too, and a cycle leaves them without an owner", () => {
+  test("passes the keys on when it is removed too, and a cycle of successors leaves them without an owner", () => {
     const { cluster } = withoutDave();
     cluster.apply({ ...successor("dave", "carol"), ...successor("carol", "dave") });
     cluster.name(latin1(administratorOf("carol")), "");
@@ -82,7 +82,7 @@ describe("the successor of a removed party", () => {
     expect(cluster.tries("bob", remove("names/oak"))).toEqual(["deleted"]);
   });
 
-  test("has no effect while the predecessor is still a party, and can only be set by a valid joint write", () => {
+  test("inherits nothing before the removal, and can be named only by a valid administrator-approved write", () => {
     const cluster = Shared.with({ ...rule("names/", "owned"), ...successor("dave", "alice") });
     cluster.run("dave", put("names/elm", "d"));
     expect(cluster.tries("alice", put("names/elm", "a"), put(".quorate/successor/bob", "alice"))).toEqual([NO, NO]);
@@ -92,7 +92,7 @@ describe("the successor of a removed party", () => {
     ]);
   });
 
-  test("takes effect at level 8 if it was stored at level 7, unless it is invalid", () => {
+  test("inherits from protocol level 8 on if it was named at level 7, unless the entry is invalid", () => {
     const { cluster } = withoutDave({ level: 7 });
     cluster.apply({ ...successor("dave", "alice"), ...successor("bob", "?") });
     expect(cluster.tries("alice", remove("names/oak"))).toEqual([NO]);
@@ -102,7 +102,7 @@ describe("the successor of a removed party", () => {
   });
 });
 
-test("a client without a party cannot reuse the space of a removed party", () => {
+test("a client that belongs to no party cannot overwrite a removed party's key to reuse its quota, but can delete it", () => {
   const cluster = Shared.with(quota("*", 1e6));
   cluster.run("dave", put("k", "large"));
   cluster.name(latin1(administratorOf("dave")), "");
@@ -110,28 +110,31 @@ test("a client without a party cannot reuse the space of a removed party", () =>
 });
 
 test.each([
-  [7, NO],
-  [8, "clientChanged"],
-])("at level %i, revoking another main client of the same party gives %s", (level, expected) => {
-  const cluster = new Shared({ level });
-  cluster.name(id(LONER), "alice");
-  cluster.run("alice", adding("alice", "alice/app"));
-  expect([...cluster.tries("bob", revoking(LONER)), ...cluster.tries("alice/app", revoking(LONER))]).toEqual([NO, NO]);
-  expect(cluster.tries("alice", revoking(LONER))).toEqual([expected]);
-});
-
-test.each([
-  [7, "INVALID_ARGUMENT", "INVALID_ARGUMENT"],
-  [8, "executed", "CONFLICT"],
+  [7, "cannot", NO],
+  [8, "can", "clientChanged"],
 ])(
-  "at level %i, a joint write conditional on a key count gives %s, and %s after a deletion",
-  (level, before, after) => {
+  "at protocol level %i, a party's main client %s revoke another main client of the same party",
+  (level, _, expected) => {
     const cluster = new Shared({ level });
-    cluster.tries("alice", put("n/1", ""), put("n/2", ""), put("o", ""));
-    const range = { from: utf8("n/"), to: utf8("n0"), bytes: EMPTY };
-    const two = [{ ...range, target: KEY_COUNT_TARGET, relation: RELATIONS.indexOf("="), number: 2 }];
-    expect(outcome(cluster.apply({ a: "1" }, two))).toBe(before);
-    cluster.run("dave", remove("n/1"));
-    expect(outcome(cluster.apply({ b: "1" }, two))).toBe(after);
+    cluster.name(id(LONER), "alice");
+    cluster.run("alice", adding("alice", "alice/app"));
+    expect([...cluster.tries("bob", revoking(LONER)), ...cluster.tries("alice/app", revoking(LONER))]).toEqual([
+      NO,
+      NO,
+    ]);
+    expect(cluster.tries("alice", revoking(LONER))).toEqual([expected]);
   },
 );
+
+test.each([
+  [7, "is rejected as invalid", "INVALID_ARGUMENT", "INVALID_ARGUMENT"],
+  [8, "executes only while the count matches", "executed", "CONFLICT"],
+])("at protocol level %i, an administrator-approved write conditional on a key count %s", (level, _, before, after) => {
+  const cluster = new Shared({ level });
+  cluster.tries("alice", put("n/1", ""), put("n/2", ""), put("o", ""));
+  const range = { from: utf8("n/"), to: utf8("n0"), bytes: EMPTY };
+  const two = [{ ...range, target: KEY_COUNT_TARGET, relation: RELATIONS.indexOf("="), number: 2 }];
+  expect(outcome(cluster.apply({ a: "1" }, two))).toBe(before);
+  cluster.run("dave", remove("n/1"));
+  expect(outcome(cluster.apply({ b: "1" }, two))).toBe(after);
+});

@@ -384,7 +384,7 @@ function run(seed: number, seen: Set<string>): void {
 }
 
 test(
-  "execution agrees with a model of rules and quotas, through restarts and state transfers",
+  "random commands obey prefix rules and quotas as a reference model predicts, through restarts and state transfers",
   () => {
     const seen = new Set<string>();
     for (let seed = SEED; seed < SEED + searched(300, 6); seed++) run(seed, seen);

@@ -44,7 +44,7 @@ test("a prefix delete cannot remove another party's owned keys or append-only ke
   expect(cluster.run("bob", count("names/", "names0"))).toMatchObject({ count: 2 });
 });
 
-test("nested transactions, failure branches and put-then-delete cannot bypass a rule", () => {
+test("nested transactions, failure branches and put-then-delete cannot bypass an owned, append or joint prefix rule", () => {
   const cluster = registry();
   const { revision } = cluster.executor;
   const never = compare("x", "version", ">", 0);
@@ -60,8 +60,8 @@ test("nested transactions, failure branches and put-then-delete cannot bypass a 
   expect(cluster.tries("bob", txn([never], [remove("names/elm")]), putThenDelete("names/oak"))).toEqual(["txn", "txn"]);
 });
 
-describe("leases under rules and quotas", () => {
-  test("a new rule is refused while a key under its prefix has a lease", () => {
+describe("leases under prefix rules and party quotas", () => {
+  test("a new append or joint rule is refused while a key under its prefix has a lease", () => {
     const cluster = new Shared();
     cluster.run("bob", set("log/1", "b", { lease: cluster.lease("bob") }));
     expect(cluster.apply(RULES)).toMatchObject({ code: "REFUSED", message: expect.stringContaining('"log/1"') });
@@ -91,7 +91,7 @@ describe("leases under rules and quotas", () => {
     expect(cluster.tries("alice", ...foreign)).toEqual([NO, NO]);
   });
 
-  test("revoking a client ends its empty leases, and the main client can list and revoke the rest", () => {
+  test("revoking a client ends its empty leases, and its party's main client can list and revoke the rest", () => {
     const cluster = registry();
     cluster.grant("alice", only("alice/"));
     cluster.tries("alice", adding("alice", "alice/app", only("names/")));
@@ -114,7 +114,7 @@ describe("leases under rules and quotas", () => {
   });
 });
 
-test("a lease-based lock works under an owned rule, but not under an append or joint rule", () => {
+test("a lease-based lock works under an 'owned' prefix rule, but not under an 'append' or 'joint' rule", () => {
   const cluster = registry();
   const lock = (party: string, key: string) => set(key, party, { lease: cluster.lease(party, 5), ifRevision: 0 });
   expect(cluster.tries("alice", ...["log/l", "config/l", "names/l"].map((key) => lock("alice", key)))).toEqual([
@@ -129,7 +129,7 @@ test("a lease-based lock works under an owned rule, but not under an append or j
   expect(cluster.tries("carol", lock("carol", "names/l"))).toEqual(["written"]);
 });
 
-test("key ownership and rules still apply after the history is compacted", () => {
+test("key ownership and prefix rules still apply after the history is compacted", () => {
   const cluster = registry();
   cluster.run("bob", { type: "raiseRevision", revision: 1_000 });
   cluster.restart();
@@ -138,7 +138,7 @@ test("key ownership and rules still apply after the history is compacted", () =>
   expect(cluster.tries("alice", put("names/elm", "still"))).toEqual(["written"]);
 });
 
-test("an ownership offer or a rule key written by a client before any rule existed has no effect", () => {
+test("a key handover offer or rule definition that a client wrote before any prefix rule existed has no effect", () => {
   const cluster = new Shared();
   cluster.tries("alice", put("names/elm", "a"));
   cluster.tries("bob", put(offer("names/elm"), "bob"), put(".quorate/rule/free/", "joint"));
@@ -149,7 +149,7 @@ test("an ownership offer or a rule key written by a client before any rule exist
   expect(cluster.tries("carol", put("free/x", "c"), remove(offer("names/elm")))).toEqual(["written", NO]);
 });
 
-test("an ownership offer works once, only for the named party, and lapses if the key changes", () => {
+test("an offer to hand over an owned key works once, only for the named party, and lapses if the key changes", () => {
   const cluster = registry();
   const give = put(offer("names/elm"), "bob");
   const take = put("names/elm", "b");
@@ -163,7 +163,7 @@ test("an ownership offer works once, only for the named party, and lapses if the
   expect(cluster.tries("alice", take, give)).toEqual([NO, NO]);
 });
 
-test("a party that accepts an offered key cannot keep the previous owner's lease on it", () => {
+test("a party that takes over an owned key from another party cannot keep the previous owner's lease on it", () => {
   const cluster = registry();
   const lease = cluster.lease("alice");
   cluster.tries("alice", set("names/elm", "a", { lease }), put(offer("names/elm"), "bob"));
@@ -184,7 +184,7 @@ test("with a default quota, one party's overwrites cannot push other parties' ch
   expect(cluster.tries("alice", put("a", "3"))).toEqual(["written"]);
 });
 
-test("a key written before an owned rule belongs to the party of its last writer", () => {
+test("a key written before its prefix got an 'owned' rule belongs to the party of its last writer", () => {
   const cluster = new Shared({ level: 6 });
   cluster.tries("alice", put("names/elm", "a"), put("names/oak", "a"));
   cluster.tries("bob", put("names/oak", "b"));
@@ -197,7 +197,7 @@ test("a key written before an owned rule belongs to the party of its last writer
   expect(cluster.tries(LONER, ...all, put("names/new", "l"))).toEqual([NO, NO, NO, NO]);
 });
 
-test("renaming a client into another party moves its keys and usage to that party", () => {
+test("renaming a client into another party moves its owned keys and quota usage to that party", () => {
   const cluster = registry();
   const before = cluster.usage("alice");
   cluster.name(id("alice"), "bob/old");
@@ -205,7 +205,7 @@ test("renaming a client into another party moves its keys and usage to that part
   expect(cluster.tries("bob", put("names/elm", "b"))).toEqual(["written"]);
 });
 
-test("a party keeps its keys and added clients when it rotates its main client's key", () => {
+test("a party keeps its owned keys and the clients it added when it rotates its main client's key pair", () => {
   const cluster = registry();
   cluster.run("alice", adding("alice", "alice/app"));
   cluster.grant("new key");
@@ -219,7 +219,7 @@ test("a party keeps its keys and added clients when it rotates its main client's
     expect(cluster.tries(client, put("names/elm", "a"))).toEqual(["written"]);
 });
 
-test("a party can recover keys given away by a stolen client key, through revocation and a joint write", () => {
+test("a party recovers owned keys that a stolen client gave away, by revoking it and an administrator-approved write", () => {
   const cluster = registry();
   cluster.tries("alice", put("names/oak", "a"), adding("alice", "alice/app"));
   cluster.tries("alice/app", put(offer("names/elm"), "bob"), put(offer("names/oak"), "bob"));
@@ -234,7 +234,7 @@ test("a party can recover keys given away by a stolen client key, through revoca
   expect(cluster.tries("alice", ...both)).toEqual(["written", "written"]);
 });
 
-test("a removed party's keys stay locked until a joint write deletes or offers them", () => {
+test("a removed party's owned keys stay locked until an administrator-approved write deletes or hands them over", () => {
   const cluster = registry();
   cluster.tries("dave", adding("dave", "dave/app"), put("names/d1", "d"), put("names/d2", "d"), put("names/d3", "d"));
   cluster.submit(cluster.signed("revoke", encodePartyRevocation({ party: "dave", except: null })));
@@ -248,7 +248,7 @@ test("a removed party's keys stay locked until a joint write deletes or offers t
   expect(cluster.usage("dave")?.keys).toBe(1);
 });
 
-test("old clients' commands cannot bypass rules, and LIST shows an added client's effective rights", () => {
+test("older clients' commands cannot bypass prefix rules, and LIST shows the effective rights of a party's added client", () => {
   const cluster = registry();
   const cas: StoreCommand = { type: "cas", key: utf8("names/elm"), value: EMPTY, expect: 2 };
   const policy = [deleteRange("", null), remove(".quorate/rule/names/"), put(".quorate/quota/bob", "1")];
@@ -267,7 +267,7 @@ test("old clients' commands cannot bypass rules, and LIST shows an added client'
   expect(listed()).toEqual([[]]);
 });
 
-test("an open cluster enforces rules, but refuses addClient and revokeClient", () => {
+test("an open cluster (no client list) enforces prefix rules, but refuses addClient and revokeClient", () => {
   const cluster = new Shared({}, { clients: "open" });
   cluster.apply({ ...RULES, ...quota("*", 0) });
   const own = [adding("alice", "alice/app"), revoking("alice")];
@@ -280,13 +280,13 @@ test("an open cluster enforces rules, but refuses addClient and revokeClient", (
   expect(cluster.tries("anybody", ...writes)).toEqual([NO, NO, NO, "written", NO]);
 });
 
-test("the first put of an owned key in a batch wins, so the leader's ordering decides a race", () => {
+test("when two parties put the same new key under an 'owned' rule in one batch, the first in the batch wins", () => {
   const cluster = registry();
   cluster.batch([cluster.requestBy("dave", put("names/oak", "d")), cluster.requestBy("bob", put("names/oak", "b"))]);
   expect(cluster.value("names/oak")).toBe("d");
 });
 
-test("a joint write can delete append-only keys, and is recorded", () => {
+test("a joint (administrator-approved) write can delete append-only keys, and enters the audit record", () => {
   const cluster = registry();
   const { next } = cluster.executor.record;
   const erasure = encodeJointWrite({ type: "txn", conditions: [], operations: [deletePrefix("log/")] });

@@ -23,7 +23,7 @@ test("a transaction needs the rights for all its comparisons and operations, in 
   });
 });
 
-test("accessOf returns null for a malformed transaction", () => {
+test("the access check (accessOf) derives no key ranges from a malformed transaction and returns null", () => {
   expect(accessOf({ ...txn([], [put("a", "1")]), failure: [utf8("no command")] })).toBeNull();
   expect(accessOf(txn([], [{ type: "history" }]))).toBeNull();
 });
@@ -55,7 +55,7 @@ test("reads need read access, writes need write access, and a compaction needs a
   expect(accessOf({ type: "compact", revision: 1 })).toEqual({ reads: [every], writes: [every] });
 });
 
-test("commands that touch no keys need no key rights", () => {
+test("store commands that name no keys, such as lease commands, need no read or write rights", () => {
   const commands: StoreCommand[] = [
     { type: "level" },
     { type: "now" },

@@ -76,7 +76,7 @@ describe("transaction limits", () => {
     expect(bench.execute(txn([all("=")], []))).toMatchObject({ succeeded: false });
   });
 
-  test("allow at most 2 MiB of existing values to be rewritten by sets without a value", () => {
+  test("allow at most 2 MiB of existing values to be rewritten by puts that keep the value", () => {
     const bench = filled(3, { valueBytes: MIB });
     const keep = (keys: number) =>
       txn(
@@ -100,7 +100,7 @@ test("a standalone deleteRange stops after 10,000 keys and returns the next key"
   expect(bench.execute(deleteRange("", null))).toEqual({ type: "deletedRange", revision: 3, deleted: 0, next: null });
 });
 
-describe("deleteRange from level 4 on", () => {
+describe("deleteRange from protocol level 4 on", () => {
   const filledAt4 = (keys: number, options?: Parameters<typeof filled>[1]) => filled(keys, { ...options, level: 4 });
 
   test("deletes at most 32,768 keys per revision, also in a transaction", () => {
@@ -127,7 +127,7 @@ describe("deleteRange from level 4 on", () => {
   });
 });
 
-describe("the work limit per batch", () => {
+describe("the store's work limit per batch", () => {
   test("allows scanning 1,000,000 keys, of which each client may use half of what remains", () => {
     const bench = new Bench(new ManyKeys(100_000));
     const sameBatch = true;
@@ -169,7 +169,7 @@ describe("the work limit per batch", () => {
     expect(bench.execute(compared)).toMatchObject({ succeeded: false });
   });
 
-  test("lets one client rewrite 2 MiB of existing values with sets that carry no value", () => {
+  test("lets one client rewrite 2 MiB of existing values with puts that keep the value", () => {
     const bench = filled(1, { valueBytes: MIB });
     const keep = set("000000", null);
     for (let run = 0; run < 2; run++)
@@ -212,14 +212,14 @@ describe("the work limit per batch", () => {
   });
 });
 
-test("a keys-only page ends after 4 MiB of older versions, because the store must read their values", () => {
+test("a keys-only range read at an old revision ends its page after 4 MiB of values, which the store must still read", () => {
   const bench = filled(100, { valueBytes: MIB / 2 });
   bench.store.commit(many(100, (index) => ({ key: String(index).padStart(6, "0"), value: utf8("2"), lease: "" })));
   const page = (revision: number) => bench.execute(rangeAt("", null, { revision, keysOnly: true }));
   expect([page(1).next, page(2).next]).toEqual(["000007", null]);
 });
 
-test("when the reply is full, only commands with small results are executed", () => {
+test("when a reply has reached its size limit, the store executes only commands with small results and answers BUSY to others", () => {
   const bench = filled(2);
   const execute = (command: Parameters<Bench["execute"]>[0]) => bench.execute(command, { replyFull: true });
   const puts = (length: number) =>
@@ -242,7 +242,7 @@ test("when the reply is full, only commands with small results are executed", ()
   expect(execute(deleteRange("000000", "000001"))).toMatchObject({ deleted: 1 });
 });
 
-test("a command counts as disk growth if it may put, and as memory growth only if it may add a key", () => {
+test("for low-space checks, a store command counts as disk growth if it may put, and as memory growth if it may add a key", () => {
   const { commands } = filled(1);
   const grows = (command: Parameters<Bench["execute"]>[0]) => [
     commands.grows(command, "disk"),

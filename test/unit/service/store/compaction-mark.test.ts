@@ -7,7 +7,7 @@ import { Raised } from "./raised.ts";
 const MARK = { type: "compactionMark" } as const;
 const compact = (mark: number) => ({ type: "markCompaction", mark, revision: mark - 1 }) as const;
 
-test("the compaction mark only increases, cannot exceed the current revision, and survives a restart", () => {
+test("the compaction revision stored for the etcd API only increases, cannot be in the future, and survives a restart", () => {
   const replica = new Raised(LEVEL_8);
   replica.run(put("a", ""), put("a", ""), put("a", ""));
   expect(replica.run(MARK, compact(2), compact(2), compact(4))).toMatchObject([
@@ -21,7 +21,7 @@ test("the compaction mark only increases, cannot exceed the current revision, an
   expect(replica.run(MARK)).toEqual([{ ...MARK, revision: 3, mark: 3 }]);
 });
 
-test("the compaction mark commands are unknown below level 8", () => {
+test("the commands that set and read the etcd API's compaction revision are unknown below protocol level 8", () => {
   const replica = new Raised(LEVEL_8 - 1);
   expect(replica.run(MARK, compact(1))).toEqual([NO_COMMAND, NO_COMMAND]);
 });

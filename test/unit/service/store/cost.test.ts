@@ -24,11 +24,15 @@ function filled(): KvService {
 }
 
 it.each<[string, StoreCommand, number]>([
-  ["counted", { type: "count", ...ALL, revision: 0 }, KEY_COST],
-  ["compared", { type: "txn", conditions: [COMPARISON], success: [], failure: [] }, KEY_COST],
-  ["returned", { type: "rangeAt", ...PAGE, revision: 0 }, KEY_COST + ENTRY_COST],
-  ["returned by the first release's range", { type: "range", ...PAGE }, KEY_COST + ENTRY_COST],
-])("keys that are %s have the same cost in ordered and unordered requests", (_, command, each) => {
+  ["a key count", { type: "count", ...ALL, revision: 0 }, KEY_COST],
+  [
+    "a range comparison in a transaction",
+    { type: "txn", conditions: [COMPARISON], success: [], failure: [] },
+    KEY_COST,
+  ],
+  ["a range read", { type: "rangeAt", ...PAGE, revision: 0 }, KEY_COST + ENTRY_COST],
+  ["the first release's range command", { type: "range", ...PAGE }, KEY_COST + ENTRY_COST],
+])("%s is charged the same execution cost per key with and without consensus", (_, command, each) => {
   const service = filled();
   service.query(bytes(command));
   expect(service.queryCost).toBe(KEYS * each);
@@ -36,7 +40,7 @@ it.each<[string, StoreCommand, number]>([
   expect(service.executionCost).toBe(KEYS * each);
 });
 
-it("each key of a deleteRange is charged like a command, and the next put has no extra cost", () => {
+it("a deleteRange is charged one command's execution cost per key, and none of it carries over to the next put", () => {
   const service = filled();
   service.execute(bytes({ type: "deleteRange", ...ALL }), CONTEXT);
   expect(service.executionCost).toBe(KEYS * (KEY_COST + COMMAND_COST));
@@ -44,7 +48,7 @@ it("each key of a deleteRange is charged like a command, and the next put has no
   expect(service.executionCost).toBe(0);
 });
 
-it("transaction operations above the per-request maximum are counted separately from the request's cost", () => {
+it("transaction operations beyond a request's maximum command count are reported as extra execution cost", () => {
   const transaction = bytes({ type: "txn", conditions: [], success: Array(999).fill(put("k")), failure: [] });
   expect(uncountedCommands([transaction])).toBe(0);
   expect(uncountedCommands(Array(15).fill(transaction))).toBe(15_000 - REQUEST_COMMANDS_MAX);

@@ -77,7 +77,7 @@ test("reads at every retained revision match a model that keeps all versions, al
   );
 });
 
-test("the store's entries and memory estimate do not depend on when it restarts", () => {
+test("the key-value store's entries and memory estimate do not depend on when the replica restarts", () => {
   fc.assert(
     fc.property(script, (given) => {
       const steady = new StoreBench();

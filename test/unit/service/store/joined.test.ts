@@ -56,7 +56,7 @@ test("a transaction creates one revision, and earlier revisions stay readable un
   expect(replica.run(past)).toEqual([{ type: "compacted", oldest: 2 }]);
 });
 
-test("level 4: a key that one transaction puts with a lease and then deletes is not attached to the lease", () => {
+test("at protocol level 4, a key that one transaction puts with a lease and then deletes is not attached to the lease", () => {
   const replica = new Raised(4);
   const other = bytesOf("lease--2");
   const grants = [LEASE, other].map((id) => ({ type: "grantLease", id, seconds: 5 }) as const);

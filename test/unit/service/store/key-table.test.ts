@@ -7,7 +7,7 @@ import { byteOrder } from "../fixtures.ts";
 const ALL = { from: "", to: null, reverse: false } as const;
 const KEYS = 1_500;
 
-test("KeyTable gives each key its own slot, and its range scans match a Map model", () => {
+test("the in-memory key index (KeyTable) gives each key its own slot, and its range scans match a Map model", () => {
   const action = fc.constantFrom("put", "delete", "remove", "look");
   const key = fc.integer({ min: 0, max: KEYS - 1 });
   // An action concerns many keys, because `settle` moves keys that are neighbours together.

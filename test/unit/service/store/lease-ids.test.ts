@@ -112,7 +112,7 @@ describe("a lease id assigned by the replicas", () => {
     expect(hex(cluster.grant())).not.toBe(hex(id));
   });
 
-  test("is not reused after the upgrade to level 6, and a live lease from level 5 can still be renewed", () => {
+  test("is not reused after the upgrade to protocol level 6, and a live lease from level 5 can still be renewed", () => {
     const cluster = clusterAt(LEVEL_5);
     const [ended, living] = [cluster.ended(), cluster.grant()];
     cluster.raise();
@@ -148,30 +148,33 @@ describe("a lease id assigned by the replicas", () => {
 });
 
 describe("a lease id chosen by a client", () => {
-  test.each([[null], [["a/"]]])(
-    "can be reused by another client, and the former owner cannot access the new lease (%j)",
-    (reads) => {
-      const cluster = clusterAt(LEVEL_6, reads);
-      for (const [former, owner] of [
-        [ALICE, BOB],
-        [BOB, ALICE],
-      ] as const) {
-        const other = cluster.grant(former);
-        expect(cluster.choose(owner, CHOSEN).type).toBe("leaseGranted");
-        expect(cluster.run(owner, put("a/own", CHOSEN)).type).toBe("written");
-        expect(cluster.run(former, put("a/secret", CHOSEN))).toMatchObject(GONE);
-        expect(cluster.run(former, txnOf(encodeStoreCommand(put("a/secret", CHOSEN))))).toMatchObject(GONE);
-        expect(cluster.run(former, { type: "keepLeases", ids: [CHOSEN, other] })).toMatchObject({ seconds: [0, 60] });
-        expect(cluster.run(former, show(CHOSEN))).toMatchObject(GONE);
-        expect(cluster.run(former, { type: "revokeLease", id: CHOSEN })).toMatchObject(GONE);
-        expect(cluster.run(owner, { type: "revokeLease", id: CHOSEN })).toMatchObject({ deleted: 1 });
-      }
+  test.each([
+    ["both have all rights", null],
+    ["one has limited rights", ["a/"]],
+  ])("can be reused by another client, and the former owner cannot access the new lease, if %s", (_, reads) => {
+    const cluster = clusterAt(LEVEL_6, reads);
+    for (const [former, owner] of [
+      [ALICE, BOB],
+      [BOB, ALICE],
+    ] as const) {
+      const other = cluster.grant(former);
+      expect(cluster.choose(owner, CHOSEN).type).toBe("leaseGranted");
+      expect(cluster.run(owner, put("a/own", CHOSEN)).type).toBe("written");
+      expect(cluster.run(former, put("a/secret", CHOSEN))).toMatchObject(GONE);
+      expect(cluster.run(former, txnOf(encodeStoreCommand(put("a/secret", CHOSEN))))).toMatchObject(GONE);
+      expect(cluster.run(former, { type: "keepLeases", ids: [CHOSEN, other] })).toMatchObject({ seconds: [0, 60] });
+      expect(cluster.run(former, show(CHOSEN))).toMatchObject(GONE);
+      expect(cluster.run(former, { type: "revokeLease", id: CHOSEN })).toMatchObject(GONE);
+      expect(cluster.run(owner, { type: "revokeLease", id: CHOSEN })).toMatchObject({ deleted: 1 });
+    }
+  });
+
+  test.each(["0000000000000001", "7fffffffffffffff", "8000000000000000", "ffffffffffffffff"])(
+    "is accepted anywhere in the 64-bit range, such as 0x%s",
+    (id) => {
+      expect(clusterAt(LEVEL_6).choose(ALICE, fromHex(id)).type).toBe("leaseGranted");
     },
   );
-
-  test.each(["0000000000000001", "7fffffffffffffff", "8000000000000000", "ffffffffffffffff"])("may be %s", (id) => {
-    expect(clusterAt(LEVEL_6).choose(ALICE, fromHex(id)).type).toBe("leaseGranted");
-  });
 
   test("can be revoked by a client with all rights that names the owner", () => {
     const cluster = clusterAt(LEVEL_6, ["a/"]);
@@ -185,7 +188,7 @@ describe("a lease id chosen by a client", () => {
   });
 });
 
-test("below level 6, revokeLeaseOf is an unknown command, also in a transaction", () => {
+test("below protocol level 6, revoking a lease by owner (revokeLeaseOf) is an unknown command, also in a transaction", () => {
   const cluster = clusterAt(LEVEL_5);
   const command = { type: "revokeLeaseOf", id: cluster.grant(), owner: bytesOf(ALICE) } as const;
   expect(cluster.run(ALICE, command)).toEqual(NO_COMMAND);

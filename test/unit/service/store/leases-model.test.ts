@@ -155,7 +155,7 @@ class LeaseService implements Service {
   }
 }
 
-test("lease entries and wake-up times do not depend on when a replica flushes or restarts", () => {
+test("stored leases and their expiry timers do not depend on when a replica flushes or restarts", () => {
   const run = (cut: Random, group: number, restart: number): string[] => {
     const bench = new Bench({ service: (state) => new LeaseService(state) });
     const random = seeded(7);

@@ -116,7 +116,7 @@ describe("expiring or revoking leases in bulk", () => {
     expect(bench.leases.wakeMs).toBeNull();
   });
 
-  test("a lease with many keys expires in chunks, is unusable after the first, and continues after a restart", () => {
+  test("an expired lease with many keys is deleted in chunks, is unusable after the first, and resumes after a restart", () => {
     const base = new NewestStore();
     const bench = new LeaseBench({ base });
     const count = 2 * ENDED_MAX + 100;
@@ -261,7 +261,7 @@ describe("lease commands", () => {
     expect(bench.names()).toHaveLength(2);
   });
 
-  test("get BUSY when the reply is full, and renew nothing", () => {
+  test("get BUSY when the reply has reached its size limit, and renew nothing", () => {
     const bench = leased();
     bench.pass(3);
     bench.replyFull = true;

@@ -28,8 +28,8 @@ function idle(replica: Raised, seconds: number): number {
   return batches;
 }
 
-describe("store limits at level 6", () => {
-  test("a value may have up to 1.5 MiB", () => {
+describe("key-value store limits", () => {
+  test("a value may have up to 1.5 MiB at protocol level 6", () => {
     const replica = new Raised(6);
     expect(replica.run(sized("a", VALUE_BYTES_MAX))).toMatchObject([{ type: "written" }]);
     expect(replica.run(txn([], [sized("b", VALUE_BYTES_MAX)]))).toMatchObject([{ type: "txn" }]);
@@ -39,24 +39,27 @@ describe("store limits at level 6", () => {
     expect(found?.type === "found" && found.value.length).toBe(VALUE_BYTES_MAX);
   });
 
-  test.each([0, 1, 2, 5])("at level %i, a value above 1 MiB gets the same errors as in earlier releases", (level) => {
-    const replica = new Raised(level);
-    const decoded = MIB + 64 * 1024;
-    const message = `the value has ${decoded} bytes; at most ${MIB} are allowed`;
-    expect(replica.run(sized("a", decoded))).toEqual([{ type: "refused", code: "VALUE_TOO_LARGE", message }]);
-    const value = new Uint8Array(decoded + 1);
-    const commands: StoreCommand[] = [
-      sized("a", value.length),
-      { type: "cas", key: utf8("a"), expect: 0, value },
-      { type: "noop", payload: value, replyBytes: 0 },
-      { type: "set", key: utf8("a"), value, lease: EMPTY, ifRevision: null },
-      txn([{ ...compare("a", "value", "=", ""), bytes: value }], []),
-      { type: "raiseRevision", revision: 9 },
-    ];
-    for (const command of commands) expect(replica.run(command)).toEqual([NO_COMMAND]);
-    const inner = level < 2 ? NO_COMMAND.message : NO_OPERATION;
-    expect(replica.run(txn([], [sized("a", value.length)]))).toMatchObject([{ message: inner }]);
-  });
+  test.each([0, 1, 2, 5])(
+    "at protocol level %i, a value above 1 MiB gets the same errors as in earlier releases",
+    (level) => {
+      const replica = new Raised(level);
+      const decoded = MIB + 64 * 1024;
+      const message = `the value has ${decoded} bytes; at most ${MIB} are allowed`;
+      expect(replica.run(sized("a", decoded))).toEqual([{ type: "refused", code: "VALUE_TOO_LARGE", message }]);
+      const value = new Uint8Array(decoded + 1);
+      const commands: StoreCommand[] = [
+        sized("a", value.length),
+        { type: "cas", key: utf8("a"), expect: 0, value },
+        { type: "noop", payload: value, replyBytes: 0 },
+        { type: "set", key: utf8("a"), value, lease: EMPTY, ifRevision: null },
+        txn([{ ...compare("a", "value", "=", ""), bytes: value }], []),
+        { type: "raiseRevision", revision: 9 },
+      ];
+      for (const command of commands) expect(replica.run(command)).toEqual([NO_COMMAND]);
+      const inner = level < 2 ? NO_COMMAND.message : NO_OPERATION;
+      expect(replica.run(txn([], [sized("a", value.length)]))).toMatchObject([{ message: inner }]);
+    },
+  );
 
   test.each([
     [
@@ -81,7 +84,7 @@ describe("store limits at level 6", () => {
         ),
     ],
     ["16 levels of nesting", () => nested(16)],
-  ])("a transaction with %s needs level 6", (_, make) => {
+  ])("a transaction with %s is too large at protocol level 5 and succeeds at level 6", (_, make) => {
     const [earlier, replica] = [new Raised(5), new Raised(6)];
     for (const each of [earlier, replica]) each.run(sized("large", 50_000));
     expect(earlier.run(make())).toMatchObject([{ code: "TXN_TOO_LARGE" }]);
@@ -102,7 +105,7 @@ describe("store limits at level 6", () => {
     expect(replica.run(txn([], reads(8)))).toMatchObject([{ code: "TXN_TOO_LARGE" }]);
   });
 
-  test("results of empty transactions count towards the frame limit, and nested results are charged", () => {
+  test("empty transactions' results count towards the reply size limit, and nested results cost extra work", () => {
     const replica = new Raised(6);
     replica.run(sized("large", 1500 * 1024));
     const reads = txn(
@@ -135,7 +138,7 @@ describe("store limits at level 6", () => {
   });
 });
 
-describe("raiseRevision", () => {
+describe("raising the store revision (raiseRevision)", () => {
   test.each([0, 2])(
     "discards older history and keeps the new revision across a restart, in a store of %i keys",
     (keys) => {
@@ -175,9 +178,9 @@ describe("history cleanup on an idle store", () => {
   }
 
   test.each([
-    [5, 6_000],
-    [6, 0],
-  ])("at level %i, leaves %i entries of keys that were deleted and compacted", (level, left) => {
+    [5, "keeps", 6_000],
+    [6, "removes", 0],
+  ])("at protocol level %i, %s the entries of keys that were deleted and compacted", (level, _, left) => {
     const replica = deleted(level);
     replica.run({ type: "compact", revision: 3_001 });
     idle(replica, 40);

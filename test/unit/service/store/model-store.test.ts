@@ -19,7 +19,7 @@ function written(): ModelStore {
   return store;
 }
 
-test("the model store can be read at every revision", () => {
+test("the tests' reference key-value store can be read at every revision", () => {
   const store = written();
   expect([0, 1, 2, 3, 4].map((at) => text(store.find("b", at)))).toEqual([null, "1", "2", null, "3"]);
   expect(store.find("b", 2)).toMatchObject({ createRevision: 1, modRevision: 2, version: 2, lease: "12345678" });
@@ -29,7 +29,7 @@ test("the model store can be read at every revision", () => {
   expect([keys(false), keys(true), keys(false, 3), keys(false, 0)]).toEqual([["a", "b"], ["b", "a"], ["a"], []]);
 });
 
-test("the model store's scanAll includes deleted keys until they are compacted", () => {
+test("the tests' reference key-value store lists deleted keys in scanAll until they are compacted", () => {
   const store = written();
   store.commit([remove("a")]);
   const keys = () =>
@@ -42,13 +42,13 @@ test("the model store's scanAll includes deleted keys until they are compacted",
   expect(keys()).toEqual([["b", "3"]]);
 });
 
-test("the model store lists all changes oldest first, and a key's changes newest first", () => {
+test("the tests' reference key-value store lists all changes oldest first, and a key's changes newest first", () => {
   const store = written();
   expect(shown(store.changes(1))).toEqual(["2 b=2", "2 a=1", "3 b=deleted", "4 b=3"]);
   expect(shown(store.changesOf("b", 4))).toEqual(["3 b=deleted", "2 b=2", "1 b=1"]);
 });
 
-test("compacting the model store drops old versions but keeps the newest of each live key", () => {
+test("the tests' reference key-value store drops old versions on compaction but keeps the newest of each live key", () => {
   const store = written();
   store.compact(2);
   expect(shown(store.changesOf("b", 5))).toEqual(["4 b=3", "3 b=deleted", "2 b=2"]);
@@ -59,7 +59,7 @@ test("compacting the model store drops old versions but keeps the newest of each
   expect(shown(store.changesOf("a", 5))).toEqual(["2 a=1"]);
 });
 
-test("the model store creates no revision for an empty commit and rejects an invalid one", () => {
+test("the tests' reference key-value store creates no revision for an empty commit and rejects an invalid one", () => {
   const store = written();
   expect(store.commit([])).toBe(4);
   expect(() => store.commit([put("a", "1"), put("a", "2")])).toThrow("changes a key once");

@@ -65,7 +65,7 @@ const batches = fc.array(
   { minLength: 1, maxLength: 20, size: "max" },
 );
 
-test("older commands get the same answers at level 2, from the UPGRADE on and after restarts", () => {
+test("get, put, delete, cas and range give the same answers after an upgrade to protocol level 2, also after restarts", () => {
   fc.assert(
     fc.property(batches, fc.integer({ min: 0, max: 10 }), (all, raisedAfter) => {
       const old = bench();
@@ -86,7 +86,7 @@ test("older commands get the same answers at level 2, from the UPGRADE on and af
   );
 });
 
-describe("the UPGRADE to level 2", () => {
+describe("the upgrade to protocol level 2 (revision history)", () => {
   test("leaves existing entries unchanged, and stores later changes as separate entries", () => {
     const at = bench();
     at.one(request({ sequence: 1, commands: [put("a", "1"), put("b", "1"), put("b", "2")] }));
@@ -114,7 +114,7 @@ describe("the UPGRADE to level 2", () => {
     expect(() => at.executor.load(name, EMPTY)).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
   });
 
-  test("does not let a custom service load history entries that it does not support", () => {
+  test("makes a custom service without history support fail with STORAGE_DAMAGED on a stored history entry", () => {
     const service: Service = { load: () => undefined, execute: () => EMPTY, query: () => null };
     const store = new Map([["mlevel", Uint8Array.of(0, 0, 0, 2)]]).set("v", EMPTY);
     const open = (): Bench => new Bench({ levelNewest: 2, store, service: () => service });
@@ -122,14 +122,14 @@ describe("the UPGRADE to level 2", () => {
   });
 });
 
-describe("a HISTORY statement", () => {
+describe("the administrator command HISTORY", () => {
   const stateOf = (service: KvService | undefined) => {
     const answer = service?.query(encodeStoreCommand({ type: "history" }));
     return answer && decodeStoreResult(answer);
   };
   const retention: Retention = { seconds: 60, changes: 2, bytes: 1000 };
 
-  test("sets the retention limits, which survive a restart", () => {
+  test("sets the history retention limits, which survive a restart", () => {
     let service: KvService | undefined;
     const store = new Map([["mlevel", Uint8Array.of(0, 0, 0, 2)]]);
     const make = (...given: ConstructorParameters<typeof KvService>): KvService => {
@@ -148,7 +148,7 @@ describe("a HISTORY statement", () => {
     expect(names(at, "l").length).toBe(3);
   });
 
-  test("is rejected as unknown below level 2, and as invalid with a malformed or out-of-range body", () => {
+  test("is rejected as unknown below protocol level 2, and as invalid with a malformed or out-of-range body", () => {
     const at = bench();
     const message = "the bytes are no statement";
     expect(order(at, encodeRetention(retention))).toEqual({ type: "refused", code: "INVALID_ARGUMENT", message });
@@ -160,7 +160,7 @@ describe("a HISTORY statement", () => {
   });
 });
 
-describe("the level 2 store reports STORAGE_DAMAGED", () => {
+describe("the key-value store with revision history", () => {
   function written(): Bench {
     const at = bench();
     at.one(request({ sequence: 1, commands: [put("a", "old"), put("b", "old")] }));
@@ -175,7 +175,13 @@ describe("the level 2 store reports STORAGE_DAMAGED", () => {
     return at;
   }
 
-  test.each(["ka", "kb", "l", "t", "v"])("if an entry with the prefix %s is missing", (start) => {
+  test.each([
+    ["an overwritten key's old value", "ka"],
+    ["a deleted key's old value", "kb"],
+    ["a change", "l"],
+    ["the age of a revision", "t"],
+    ["the history's summary", "v"],
+  ])("reports STORAGE_DAMAGED if the stored entry for %s is missing", (_, start) => {
     const at = written();
     const [name = ""] = names(at, start);
     expect(at.store.delete(name)).toBe(true);
@@ -186,7 +192,7 @@ describe("the level 2 store reports STORAGE_DAMAGED", () => {
     expect(next).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
   });
 
-  test("if a deleted entry reappears", () => {
+  test("reports STORAGE_DAMAGED if a deleted entry reappears on disk", () => {
     const at = written();
     const [former = ""] = names(at, "v");
     const value = at.store.get(former) as Uint8Array;
@@ -196,7 +202,7 @@ describe("the level 2 store reports STORAGE_DAMAGED", () => {
     expect(() => at.restart()).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
   });
 
-  test("if a value is missing from the disk when it is read", () => {
+  test("reports STORAGE_DAMAGED if a value is missing from the disk when it is read", () => {
     const at = written();
     for (const name of names(at, "l")) at.store.delete(name);
     const read = (): unknown => resultsOf(at.one(request({ sequence: 3, commands: [get("a")] })));

@@ -34,7 +34,7 @@ function fill(bench: Bench, keys: number, value: (index: number) => Uint8Array =
   return writes.map(({ key }) => key);
 }
 
-test("getAt returns a key's value at any revision, where 0 means the current one", () => {
+test("a read at a revision (getAt) returns the key's value at that revision, where 0 means the current one", () => {
   const bench = written();
   const entry = (revision: number) => bench.execute(getAt("a", revision)).entry as Plain | null;
   expect([1, 2, 3, 4, 5, 0].map((revision) => entry(revision)?.value ?? null)).toEqual(["1", "2", "2", null, "3", "3"]);
@@ -46,7 +46,7 @@ test("getAt returns a key's value at any revision, where 0 means the current one
   expect(bench.execute(getAt("c"))).toEqual({ type: "entryAt", revision: 5, entry: null });
 });
 
-test("rangeAt and count return the keys that existed at the given revision", () => {
+test("a range read or count at a revision returns the keys that existed at that revision", () => {
   const bench = written();
   const keys = (revision: number) =>
     (bench.execute(rangeAt("", null, { revision })).entries as Plain[]).map(({ key }) => key);
@@ -54,7 +54,7 @@ test("rangeAt and count return the keys that existed at the given revision", () 
   expect([1, 3, 4, 0].map((revision) => bench.execute(count("", null, revision)).count)).toEqual([1, 2, 1, 2]);
 });
 
-test("a read at a compacted revision fails, and one at a future revision must be ordered and is refused", () => {
+test("a read at a compacted revision fails, and one at a future revision goes through consensus and is refused", () => {
   const bench = written();
   bench.store.compact(3);
   for (const read of [
@@ -146,7 +146,7 @@ test("a count stops after 100,000 keys and can be resumed from the returned key"
   expect(bench.execute(count("100000", null))).toMatchObject({ next: null, count: 1 });
 });
 
-test("read-only commands are answered without ordering, and commands that may write are not", () => {
+test("read-only store commands are answered without consensus, and commands that may write are not", () => {
   const bench = written();
   for (const read of [getAt("a"), rangeAt("a", null), count("a", null), versions("a"), txn([], [getAt("a")], [])]) {
     expect(bench.query(read)).toEqual(bench.execute(read));

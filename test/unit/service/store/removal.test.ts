@@ -11,7 +11,7 @@ const LATER_MS = 60_000;
 
 const changesOf = (bench: StoreBench): number => [...bench.disk.keys()].filter((name) => name.startsWith("l")).length;
 
-describe("removal of old versions", () => {
+describe("removal of old key versions from the history", () => {
   test("waits after a compaction until the changes are 30 seconds old, so that readers can continue", () => {
     const bench = new StoreBench();
     for (const value of ["1", "2", "3"]) bench.batch([[write("a", value)]]);
@@ -26,7 +26,7 @@ describe("removal of old versions", () => {
     bench.check();
   });
 
-  test("requests a batch once compacted changes are old enough, and more until all are removed", () => {
+  test("schedules a batch once compacted changes are old enough, and more batches until all are removed", () => {
     const bench = new StoreBench();
     for (let count = 0; count < 3; count++) bench.batch(Array.from({ length: 1_000 }, () => [write("a", `${count}`)]));
     expect(bench.store.wakeMs).toBeNull();
@@ -68,7 +68,7 @@ describe("removal of old versions", () => {
     expect(bench.store.compacted).toBe(2);
   });
 
-  test("from level 4 on, keeps a large deletion for 30 seconds even if it exceeds the retention limit", () => {
+  test("from protocol level 4 on, keeps a large deletion for 30 seconds even if it exceeds the retention limit", () => {
     const names = Array.from({ length: 200 }, (_, index) => `${index}`);
     const oldestAt = (level: number): number[] => {
       const bench = new StoreBench(level);
@@ -84,7 +84,7 @@ describe("removal of old versions", () => {
     expect(oldestAt(4)).toEqual([0, 0, 2]);
   });
 
-  test("from level 4 on, keeps at most 100,000 changes under the 30-second minimum", () => {
+  test("from protocol level 4 on, removes changes younger than 30 seconds if there are more than 100,000", () => {
     const nothing = { get: () => undefined, set: () => undefined, delete: () => undefined };
     const state = { ...nothing, named: nothing };
     const store = new KvStore({ state, level: () => 4, written: () => undefined });
@@ -150,7 +150,7 @@ describe("removal of old versions", () => {
     expect(bench.store.heldBytes - before).toBeLessThan(200);
   });
 
-  test("drops changes older than the retention time, by batch time and with 10-second granularity", () => {
+  test("drops changes older than the retention time, measured by batch timestamps in 10-second steps", () => {
     const bench = new StoreBench();
     bench.store.retain({ ...DEFAULT_RETENTION, seconds: 60 });
     for (let count = 0; count < 12; count++) bench.batch([[write("a", `${count}`)]], 10_000);
@@ -164,7 +164,7 @@ describe("removal of old versions", () => {
   });
 });
 
-describe("reading old versions", () => {
+describe("reading old key versions", () => {
   test("finds each of many versions of one key, also after removals and a restart", () => {
     const bench = new StoreBench();
     const versions = 3_000;
@@ -178,7 +178,7 @@ describe("reading old versions", () => {
     }
   });
 
-  test("scanAll includes absent keys at older revisions, but skips deleted keys at the current one", () => {
+  test("lists absent keys in a full scan (scanAll) of an old revision, but skips deleted keys at the current one", () => {
     const bench = new StoreBench();
     bench.batch([[write("a", "1"), write("b", "1")], [write("a", null)]]);
     const seen = (at: number) => [...bench.store.scanAll(EVERY_KEY, at)].map(([key, version]) => `${key}${!!version}`);

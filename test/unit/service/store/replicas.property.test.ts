@@ -61,28 +61,32 @@ const batches = fc.array(
   { minLength: 1, maxLength: 25, size: "max" },
 );
 
-test.each([2, 6])("results and state do not depend on when a replica flushes or restarts, at level %i", (level) => {
-  fc.assert(
-    fc.property(batches, (all) => {
-      const open = () => new Bench({ levelNewest: level, store: new Map([["mlevel", Uint8Array.of(0, 0, 0, level)]]) });
-      const [steady, other] = [open(), open()];
-      let nowMs = 1_800_000_000_000;
-      for (const [index, { commands, client, elapsedMs, afterwards }] of all.entries()) {
-        nowMs += elapsedMs;
-        const bytes = commands.length === 0 ? [utf8("no command")] : commands.map(encodeStoreCommand);
-        const sent = request({ client, sequence: index + 1, commands: bytes });
-        const [expected, got] = [steady, other].map((at) => at.one(sent, nowMs).result);
-        expect(got && hex(got)).toBe(expected && hex(expected));
-        expect(other.executor.wakeMs).toBe(steady.executor.wakeMs);
-        if (afterwards === "write") other.write();
-        if (afterwards === "restart") other.restart();
-      }
-      steady.write();
-      other.write();
-      expect(dump(other.store)).toEqual(dump(steady.store));
-      other.restart();
-      expect({ ...other.executor.space, compactions: 0 }).toEqual({ ...steady.executor.space, compactions: 0 });
-    }),
-    { numRuns: searched(300) },
-  );
-});
+test.each([2, 6])(
+  "random store commands give the same results and state whenever a replica flushes or restarts, at protocol level %i",
+  (level) => {
+    fc.assert(
+      fc.property(batches, (all) => {
+        const open = () =>
+          new Bench({ levelNewest: level, store: new Map([["mlevel", Uint8Array.of(0, 0, 0, level)]]) });
+        const [steady, other] = [open(), open()];
+        let nowMs = 1_800_000_000_000;
+        for (const [index, { commands, client, elapsedMs, afterwards }] of all.entries()) {
+          nowMs += elapsedMs;
+          const bytes = commands.length === 0 ? [utf8("no command")] : commands.map(encodeStoreCommand);
+          const sent = request({ client, sequence: index + 1, commands: bytes });
+          const [expected, got] = [steady, other].map((at) => at.one(sent, nowMs).result);
+          expect(got && hex(got)).toBe(expected && hex(expected));
+          expect(other.executor.wakeMs).toBe(steady.executor.wakeMs);
+          if (afterwards === "write") other.write();
+          if (afterwards === "restart") other.restart();
+        }
+        steady.write();
+        other.write();
+        expect(dump(other.store)).toEqual(dump(steady.store));
+        other.restart();
+        expect({ ...other.executor.space, compactions: 0 }).toEqual({ ...steady.executor.space, compactions: 0 });
+      }),
+      { numRuns: searched(300) },
+    );
+  },
+);

@@ -128,8 +128,8 @@ class Cluster extends Bench {
   }
 }
 
-describe("a change's stamp (writer and time)", () => {
-  test("matches the request for every kind of write, also after a restart", () => {
+describe("the writer and time recorded for a change", () => {
+  test("match the request for every kind of write, also after a restart", () => {
     const cluster = Cluster.at(LEVEL_6);
     cluster.batch([cluster.requestOf(ALICE, put("a", "1")), cluster.requestOf(BOB, put("a", "2"))], START_MS + 1);
     cluster.run(2, BOB, remove("a"));
@@ -145,7 +145,7 @@ describe("a change's stamp (writer and time)", () => {
     }
   });
 
-  test("has no writer for a lease expiry, and names the revoking client for a revocation", () => {
+  test("name no writer for a lease expiry, and the revoking client for a lease revocation", () => {
     const cluster = Cluster.at(LEVEL_6);
     const [ends, revoked] = [cluster.grant(0), cluster.grant(0)];
     cluster.run(1, ALICE, txn([], [leased("ends", ends), leased("revoked", revoked)]));
@@ -155,7 +155,7 @@ describe("a change's stamp (writer and time)", () => {
     expect(cluster.stamps(versions("revoked"))).toEqual(["bob 2", "alice 1"]);
   });
 
-  test("is kept when the rest of its transaction is trimmed from the history", () => {
+  test("are kept when the rest of its transaction is trimmed from the history", () => {
     const cluster = Cluster.at(LEVEL_6);
     cluster.run(1, ALICE, txn([], [put("a", "1"), put("b", "1")]));
     cluster.run(2, BOB, put("a", "2"));
@@ -165,7 +165,7 @@ describe("a change's stamp (writer and time)", () => {
     expect(cluster.stamps(rangeAt("", "z"))).toEqual(["bob 2", "alice 1"]);
   });
 
-  test("is stored before the value and counts towards the history size", () => {
+  test("are stored before the value and count towards the history size", () => {
     const [before, stamps] = [Cluster.at(LEVEL_5), Cluster.at(LEVEL_6)] as const;
     for (const cluster of [before, stamps]) cluster.run(0, ALICE, put("a", "1"));
     expect(stamps.history.kept?.bytes).toBe((before.history.kept?.bytes ?? 0) + STAMP_BYTES);
@@ -178,7 +178,7 @@ describe("a change's stamp (writer and time)", () => {
     ]);
   });
 
-  test("is rejected as malformed if it is truncated", () => {
+  test("are rejected as malformed if their encoding is truncated", () => {
     const stamp = writeStamp(new Writer(), 2 ** 48 - 1, BOB).finish();
     const entry = writeChange(
       new Writer(),
@@ -192,8 +192,8 @@ describe("a change's stamp (writer and time)", () => {
   });
 });
 
-describe("stamps (writer and time) below level 6", () => {
-  test("are not recorded, and the stamp commands are unknown", () => {
+describe("the writer and time of changes below protocol level 6", () => {
+  test("are not recorded, and the commands that read them are unknown", () => {
     const cluster = Cluster.at(LEVEL_5);
     cluster.run(1, ALICE, put("old", "1"));
     const commands: StoreCommand[] = [{ type: "now" }, stamped(getAt("old")), { type: "name", client: bytesOf(BOB) }];
@@ -204,7 +204,7 @@ describe("stamps (writer and time) below level 6", () => {
     expect(cluster.stamps(versions("old"))).toEqual(["bob 3", "none"]);
   });
 
-  test("are rejected as corrupt when the state is loaded", async () => {
+  test("are rejected as corrupt if found in the stored state", async () => {
     const cluster = Cluster.at(LEVEL_6);
     cluster.run(1, ALICE, put("a", "1"));
     const refounded = await cluster.refounded(LEVEL_6);
@@ -212,8 +212,8 @@ describe("stamps (writer and time) below level 6", () => {
   });
 });
 
-describe("the time of a revision", () => {
-  test("is the time of the first level 6 batch, for the last revision written before the upgrade", () => {
+describe("the timestamp of a revision", () => {
+  test("is that of the first batch at protocol level 6, for the last revision written before the upgrade", () => {
     const cluster = Cluster.at(LEVEL_5);
     cluster.run(1, ALICE, put("a", "1"));
     cluster.run(2, ALICE, put("a", "2"));
@@ -237,7 +237,7 @@ describe("the time of a revision", () => {
     expect([cluster.history.compacted, cluster.timeOf(3)]).toEqual([3, 2 * HOURS_2]);
   });
 
-  test("is the batch time for a revision set by raiseRevision", () => {
+  test("is that of the batch in which raiseRevision jumped to it", () => {
     const cluster = Cluster.at(LEVEL_6);
     cluster.run(1, ALICE, put("a", "1"));
     cluster.run(5, ALICE, { type: "raiseRevision", revision: 100 });
@@ -246,7 +246,7 @@ describe("the time of a revision", () => {
     expect(cluster.timeOf(100)).toBe(5);
   });
 
-  test("has a stored entry whose loss is detected as corruption", () => {
+  test("depends on a stored entry whose loss is detected as corruption at restart", () => {
     const cluster = Cluster.at(LEVEL_6);
     cluster.batch([], START_MS);
     cluster.restart();
@@ -275,7 +275,7 @@ describe("founding a cluster from a snapshot", () => {
     });
   });
 
-  test("drops the stamps if the new cluster is below level 6 and could not load them", async () => {
+  test("drops each key's writer and time if the new cluster is below protocol level 6 and could not load them", async () => {
     const old = Cluster.at(LEVEL_6);
     old.run(1, ALICE, put("a", "1"));
     expect((await old.refounded(LEVEL_6, LEVEL_5)).ask(getAt("a"))).toMatchObject({
@@ -284,8 +284,8 @@ describe("founding a cluster from a snapshot", () => {
   });
 });
 
-describe("a stamped read", () => {
-  test("needs the same rights as the wrapped read, and is refused for a future revision", () => {
+describe("a read that also returns each key's writer and time", () => {
+  test("needs the same rights as the plain read, and is refused for a future revision", () => {
     const { accessRules } = new KvService(new Map(), () => LEVEL_6);
     const access = accessRules.access(encodeStoreCommand(stamped(rangeAt("a", "b"))));
     expect(access).toEqual({ reads: [{ from: "a", to: "b" }], writes: [] });
@@ -295,7 +295,7 @@ describe("a stamped read", () => {
     expect(cluster.run(1, BOB, stamped(watchOf()))).toEqual(NO_COMMAND);
   });
 
-  test("counts the stamps, and the values read to get them, towards the page size", () => {
+  test("counts that metadata, and the values read to get it, towards the page size", () => {
     const cluster = Cluster.at(LEVEL_6);
     const small = Array.from({ length: 7_000 }, (_, at) => put(`k${1_000 + at}`, ""));
     for (let at = 0; at < small.length; at += 1_000) cluster.run(1, ALICE, txn([], small.slice(at, at + 1_000)));
@@ -305,8 +305,8 @@ describe("a stamped read", () => {
   });
 });
 
-describe("a stamped watch", () => {
-  test("gets a stamp with the first matching change of each revision, while a plain watch gets none", () => {
+describe("a watch that also reports writer and time", () => {
+  test("gets them with the first matching change of each revision, while a plain watch does not", () => {
     const cluster = Cluster.at(LEVEL_6);
     cluster.run(1, ALICE, txn([], [put("a", "1"), put("b", "1"), put("c", "1")]));
     cluster.run(2, BOB, remove("b"));
@@ -342,7 +342,7 @@ describe("a stamped watch", () => {
   });
 });
 
-test("a store listener receives the stored changes at startup, and then the new ones", () => {
+test("a change listener on the key-value service receives the stored changes at startup, and then the new ones", () => {
   const cluster = Cluster.at(1);
   const received: string[] = [];
   const listening = () =>
@@ -372,7 +372,7 @@ test("a store listener receives the stored changes at startup, and then the new 
   expect(received).toEqual(["a=1", "b=2 by bob", "a=- by bob", "c=3 by bob"]);
 });
 
-test("the name command returns a client's current name, even if the old one was cached", () => {
+test("looking up a client's name returns the current name after a rename, even if the old one was cached", () => {
   const bench = new Governed({ level: LEVEL_6, names: [{ key: bytesOf(BOB), name: "bob/old" }] });
   const commands = [encodeStoreCommand({ type: "name", client: bytesOf(BOB) })];
   const name = () => resultIn(bench.executor.query(request({ commands }))?.result);

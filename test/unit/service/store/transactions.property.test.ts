@@ -98,7 +98,7 @@ function normalized(result: Plain): unknown {
 const LEVELS = [LEVEL_2, LEVEL_4];
 
 test.each(LEVELS)(
-  "level %i: random transactions match a reference interpreter, and a refused one changes nothing",
+  "at protocol level %i, random transactions match a reference interpreter, and a refused one changes nothing",
   (level) => {
     const seen = new Set<unknown>();
     const step = fc.oneof(

@@ -49,7 +49,7 @@ describe("transaction comparisons", () => {
     expect([holds("b", "lease", "=", ""), holds("b", "lease", ">", "")]).toEqual([true, false]);
   });
 
-  test("treat an absent key as revision 0, version 0 and no lease, and fail on its value", () => {
+  test("treat an absent key as revision 0, version 0 and no lease, and never hold for its value", () => {
     const relations = ["=", "!=", "<", ">"] as const;
     expect(relations.map((relation) => holds("c", "value", relation, ""))).toEqual([false, false, false, false]);
     expect(relations.map((relation) => holds("c", "version", relation, 0))).toEqual([true, false, false, false]);
@@ -246,7 +246,7 @@ describe("transaction validation", () => {
   });
 });
 
-describe("a set that keeps the existing value or lease", () => {
+describe("a put that keeps the key's existing value or lease", () => {
   test("changes only the lease or only the value", () => {
     const bench = new Bench();
     bench.execute(set("a", "1", { lease: lease("l") }));
@@ -275,7 +275,7 @@ describe("a set that keeps the existing value or lease", () => {
   });
 });
 
-describe("etcd-compatible transactions from level 4 on", () => {
+describe("etcd-compatible transactions from protocol level 4 on", () => {
   const etcdBench = (): Bench => new Bench(new ModelStore(), LEVEL_4);
   const inner = (...steps: StoreCommand[]) => txn([], steps);
   const DUPLICATE = refusedAs("DUPLICATE_KEY");

@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { sizeBytes } from "../../../../storage/base/files.ts";
 import { temporary } from "../directories.ts";
 
-test("sizeBytes splits a hard-linked file's size between its links, rounding down", async () => {
+test("measuring a directory's disk usage splits a hard-linked file's size between its links, rounding down", async () => {
   const folder = await temporary();
   onTestFinished(() => rm(folder, { recursive: true }));
   const [live, copy] = [join(folder, "live"), join(folder, "copy")];

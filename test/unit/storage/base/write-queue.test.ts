@@ -16,7 +16,7 @@ function heldQueue(bytesMax: number) {
 
 const settled = () => new Promise((resolve) => setImmediate(resolve));
 
-describe("WriteQueue", () => {
+describe("the disk write queue (group commit)", () => {
   it("writes immediately when idle, and batches the items queued during a write in order", async () => {
     const { queue, groups, items } = heldQueue(100);
     const all = ["a", "b", "c"].map((item) => queue.push(item));

@@ -59,7 +59,7 @@ async function damagedCopy(name: string, damage: (bytes: Buffer) => void): Promi
   await writeFile(join(copy, name), bytes);
 }
 
-describe(`a flipped bit in a LevelDB file, seed ${SEED}`, () => {
+describe(`a flipped bit in a LevelDB file (seed ${SEED})`, () => {
   it.each([
     ["with a complete journal", undefined],
     ["with a truncated journal", 25],
@@ -92,7 +92,7 @@ describe(`a flipped bit in a LevelDB file, seed ${SEED}`, () => {
     expect(outcomes.prefix).toBeGreaterThan(0);
   });
 
-  it("is always detected by the block checksums of a state table, and the state is quarantined", async () => {
+  it("is always detected by the block checksums if it is in a state table, and the state is quarantined", async () => {
     await fill(directory, { perSession: 20, sessions: 2, bytes: 10 });
     const tables = (await filesOf(/\.ldb$/)).filter((name) => name.startsWith("state"));
     let checked = 0;
@@ -114,9 +114,9 @@ describe(`a flipped bit in a LevelDB file, seed ${SEED}`, () => {
   });
 });
 
-describe(`a LevelDB write-ahead log truncated at a random byte, seed ${SEED}`, () => {
+describe(`a LevelDB write-ahead log truncated at a random byte (seed ${SEED})`, () => {
   it.each(["journal", "state"])(
-    "leaves the %s at a consistent instance, or is detected",
+    "leaves the %s store at a consistent earlier instance, or is detected as damage",
     { timeout: 60_000 },
     async (store) => {
       const records = await fill(directory, { perSession: 40, sessions: 2, bytes: 300 });

@@ -8,7 +8,7 @@ import { storageContract } from "../contract.ts";
 import { appendAll, asAppend, at, codeOf, FOUNDING, historyOf } from "../history.ts";
 import { appliedAt, chunk, stateOf } from "../state-contract.ts";
 
-storageContract("simulated disk", async () => {
+storageContract("a simulated disk", async () => {
   const disk = new SimulatedDisk();
   return {
     open: (founding = FOUNDING) => disk.open({ founding }),
@@ -58,10 +58,10 @@ async function crashAfter(
 
 describe("a crash of the simulated disk", () => {
   it.each([
-    ["loses the pending write with keep = none", "none", 2],
-    ["persists the pending write with keep = all", "all", 3],
-    ["persists the pending write if the keep function selects it", (write: number) => write === 5, 3],
-    ["loses the pending write if the keep function selects another", (write: number) => write === 6, 2],
+    ["loses the pending write if set to keep no writes", "none", 2],
+    ["persists the pending write if set to keep all writes", "all", 3],
+    ["persists the pending write if set to keep that write", (write: number) => write === 5, 3],
+    ["loses the pending write if set to keep only another write", (write: number) => write === 6, 2],
   ] as const)("%s, and never acknowledges it", async (_, keep, last) => {
     const { disk, held, holding } = heldDisk();
     const [one, two, three, four] = historyOf({ count: 4 }).map(asAppend);
@@ -99,11 +99,11 @@ describe("a crash of the simulated disk", () => {
   });
 });
 
-describe("a failed disk write", () => {
+describe("a failed disk write in replica storage", () => {
   it.each([
     ["EIO", "STORAGE_FAILED"],
     ["ENOSPC", "STORAGE_FULL"],
-  ] as const)("with %s rejects with %s, and later appends fail without touching the disk", async (code, expected) => {
+  ] as const)("reports %s as %s, and later journal appends fail without touching the disk", async (code, expected) => {
     const disk = new SimulatedDisk();
     const storage = await disk.open({ founding: FOUNDING });
     const [one, two, three, four] = historyOf({ count: 4 }).map((record) => [asAppend(record)]);
@@ -122,7 +122,7 @@ describe("a failed disk write", () => {
     expect((await disk.open({ founding: FOUNDING })).journal.summary.last).toBe(1);
   });
 
-  it("can still be persisted and visible after reopening", async () => {
+  it("may have reached the disk anyway, and is then visible after reopening", async () => {
     const disk = new SimulatedDisk();
     const storage = await disk.open({ founding: FOUNDING });
     disk.failWrite({ nth: 1, code: "EIO", reachesDisk: true });
@@ -131,7 +131,7 @@ describe("a failed disk write", () => {
     expect((await disk.open({ founding: FOUNDING })).journal.summary.last).toBe(1);
   });
 
-  it("to the state store fails later state writes, but not journal appends", async () => {
+  it("blocks later state writes, but not journal appends, if it hit the state store", async () => {
     const disk = new SimulatedDisk();
     const storage = await disk.open({ founding: FOUNDING });
     const [record] = historyOf({ count: 1 });
@@ -149,11 +149,11 @@ describe("a failed disk write", () => {
   });
 });
 
-describe("the messages of a clean-stop record", () => {
+describe("the messages saved in the journal at a clean shutdown", () => {
   it.each([
     ["by the same process", false],
     ["after reopening", true],
-  ])("are deleted from disk when the next start record is written %s", async (_, again) => {
+  ])("are deleted from disk when the next start is recorded %s", async (_, again) => {
     const disk = new SimulatedDisk();
     let storage = await disk.open({ founding: FOUNDING });
     const [one, two] = historyOf({ count: 2 });
@@ -249,14 +249,14 @@ describe("corruption on the simulated disk", () => {
     expect(newest).toHaveLength(1);
   });
 
-  it("a state that lost its applied position is quarantined", async () => {
+  it("a state store that lost its record of the last applied instance is quarantined", async () => {
     const disk = await written();
     disk.dropRecord({ store: "state", record: 0 });
     expect(await damagedStores(disk)).toEqual(["state"]);
     expect(disk.aside).toEqual(["aside/state-1"]);
   });
 
-  it("damage to both stores quarantines both and restarts from genesis with a forgotten journal", async () => {
+  it("damage to journal and state quarantines both, and the replica starts empty with its past votes unknown", async () => {
     const disk = await written();
     disk.flipByte({ store: "state", record: 0, byte: 3 });
     disk.flipByte({ store: "journal", record: 3, byte: 3 });
@@ -265,7 +265,7 @@ describe("corruption on the simulated disk", () => {
     expect(storage.journal.summary).toMatchObject({ base: { instance: 0 }, forgotten: { until: null, regency: 0 } });
   });
 
-  it("a corrupt journal with a leftover initialization marker is never treated as new, even after a crash", async () => {
+  it("a corrupt journal with a leftover new-replica marker is never treated as new, even after a crash", async () => {
     const disk = new SimulatedDisk();
     const marked = disk.copy();
     const holding = { on: false };
@@ -286,7 +286,7 @@ describe("corruption on the simulated disk", () => {
     }
   });
 
-  it("a lost state store restarts from genesis and the journal is kept", async () => {
+  it("a lost state store is recreated empty and the journal is kept", async () => {
     const disk = await written();
     disk.loseState();
     const storage = await disk.open({ founding: FOUNDING });
@@ -357,7 +357,7 @@ describe("installing a transferred state", () => {
     },
   );
 
-  it("keeps the new state and its certificate if the journal is then found to be corrupt", async () => {
+  it("keeps the new state and its quorum certificate if the journal is then found to be corrupt", async () => {
     const { disk, storage } = await ready();
     await storage.install(at(historyOf({ count: 22 }), 22).certificate);
     disk.dropRecord({ store: "journal", record: 4 });
@@ -371,7 +371,7 @@ describe("installing a transferred state", () => {
     });
   });
 
-  it("restores the old state if the staged one is corrupted after a crash mid-install", async () => {
+  it("restores the old state if the new one is corrupted after a crash in mid-install", async () => {
     const { disk, held, holding, storage } = await ready();
     const act = () => storage.install(null);
     await crashAfter(disk, { holding, held, writes: 2, keep: "all", act });
@@ -427,7 +427,7 @@ describe("the simulated disk", () => {
   });
 });
 
-describe("an acknowledged journal write that the disk loses (section 6)", () => {
+describe("an acknowledged journal write that the disk loses", () => {
   type Step = "append" | "replace" | "regency" | "truncate" | "stop" | "reopen" | "both";
   const steps = fc.array(
     fc.constantFrom<Step>("append", "append", "append", "replace", "regency", "truncate", "stop", "reopen", "both"),
@@ -468,7 +468,7 @@ describe("an acknowledged journal write that the disk loses (section 6)", () => 
     return { writes, summary: opened.journal.summary, damaged: opened.repairs.length > 0 };
   }
 
-  it("is detected, unless later writes had superseded it", { timeout: 60_000 }, async () => {
+  it("is detected on reopening, unless later writes had superseded it", { timeout: 60_000 }, async () => {
     let found = 0;
     await fc.assert(
       fc.asyncProperty(steps, fc.nat(), async (given, pick) => {

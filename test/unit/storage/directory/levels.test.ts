@@ -49,8 +49,8 @@ async function formats(): Promise<{ journal: number; state: number }> {
   return found;
 }
 
-describe("9.6: on-disk format numbers", () => {
-  it("appending an UPGRADE permanently raises the journal's format", async () => {
+describe("the on-disk format version", () => {
+  it("of the journal rises permanently when a protocol UPGRADE is appended", async () => {
     const records = historyOf({ count: 3 });
     await appendAll(storage, records.slice(0, 2));
     expect(await formats()).toEqual({ journal: 2, state: 1 });
@@ -63,7 +63,7 @@ describe("9.6: on-disk format numbers", () => {
     expect(await formats()).toEqual({ journal: 3, state: 1 });
   });
 
-  it("writing the level entry permanently raises the state's format", async () => {
+  it("of the state store rises permanently when a protocol level is written to it", async () => {
     await appendAll(storage, historyOf({ count: 3 }));
     await storage.state.write({ changes: new Map([["a", LEVEL_1]]), applied: appliedAt(1) });
     expect(await formats()).toEqual({ journal: 2, state: 1 });
@@ -73,7 +73,7 @@ describe("9.6: on-disk format numbers", () => {
     expect(await formats()).toEqual({ journal: 2, state: 2 });
   });
 
-  it("a transferred state gets the format of its level", async () => {
+  it("of a transferred state matches that state's protocol level", async () => {
     const staged = await storage.stage();
     await staged.add([{ digest: "d".repeat(32), bytes: 10, entries: [[LEVEL_ENTRY, LEVEL_1]] }]);
     await staged.complete(appliedAt(5));
@@ -84,9 +84,9 @@ describe("9.6: on-disk format numbers", () => {
   });
 
   it.each([
-    { level: LEVEL_1, newest: false },
-    { level: LEVEL_5, newest: true },
-  ])("a transferred state uses CRCs and value files only from level 5 on: $newest", async ({ level, newest }) => {
+    ["uses neither CRCs nor separate files for large values at protocol level 1", { level: LEVEL_1, newest: false }],
+    ["uses CRCs and separate files for large values at protocol level 5", { level: LEVEL_5, newest: true }],
+  ])("of a transferred state %s", async (_, { level, newest }) => {
     const large = Buffer.alloc(100_000, 7);
     const staged = await storage.stage();
     await staged.add([{ digest: "c".repeat(32), bytes: 10, entries: [["klarge", large]] }]);
@@ -103,7 +103,7 @@ describe("9.6: on-disk format numbers", () => {
     expect(large.equals(storage.state.get("klarge") ?? level)).toBe(true);
   });
 
-  it("the UPGRADE to level 5 raises the journal's format again, and no later UPGRADE lowers it", async () => {
+  it("of the journal rises again with the UPGRADE to protocol level 5, and no later UPGRADE lowers it", async () => {
     const toFour = upgradeAfter(FOUNDING.genesis, { instance: 1, level: 4 });
     const toFive = upgradeAfter(toFour.digest, { instance: 2, level: 5 });
     await appendAll(storage, [toFour]);
@@ -114,7 +114,7 @@ describe("9.6: on-disk format numbers", () => {
     expect(await formats()).toEqual({ journal: 4, state: 1 });
   });
 
-  it("appending a level 5 batch raises the journal's format", async () => {
+  it("of the journal rises when a batch in the format of protocol level 5 is appended", async () => {
     const record = at(historyOf({ count: 1 }), 1);
     const batch = Buffer.concat([Buffer.from("QBT3"), record.batch.subarray(4)]);
     await appendAll(storage, [{ ...record, batch }]);
@@ -122,7 +122,7 @@ describe("9.6: on-disk format numbers", () => {
     expect(await formatIn("journal", 16)).toBe(4);
   });
 
-  it("writing level 5 raises the state's format again, and a recreated journal gets the new format too", async () => {
+  it("of the state store rises again at protocol level 5, and a recreated journal gets the new version too", async () => {
     await appendAll(storage, historyOf({ count: 2 }));
     await storage.state.write({ changes: new Map([[LEVEL_ENTRY, LEVEL_5]]), applied: appliedAt(1) });
     expect(await formats()).toEqual({ journal: 2, state: 3 });
@@ -133,7 +133,7 @@ describe("9.6: on-disk format numbers", () => {
     expect(await formats()).toEqual({ journal: 4, state: 3 });
   });
 
-  it("installing a transferred level 5 state raises the formats of both stores", async () => {
+  it("of both journal and state store rises when a transferred state of protocol level 5 is installed", async () => {
     const staged = await storage.stage();
     await staged.add([{ digest: "d".repeat(32), bytes: 10, entries: [[LEVEL_ENTRY, LEVEL_5]] }]);
     await staged.complete(appliedAt(5));

@@ -13,7 +13,7 @@ const table = (first: number, last: number, bytes: number) => ({
   bytes,
 });
 
-test("compacting a narrow key range needs free space for all tables that its deletions overlap", () => {
+test("a LevelDB compaction of a narrow key range needs free disk space for all tables that its deletions overlap", () => {
   const bottom = Array.from({ length: 100 }, (_, key) => table(key, key, 8));
   const range = { from: Buffer.of(0), to: sliceEnd([bottom], WHOLE_STORE, 16) };
   expect(range.to).toEqual(Buffer.of(2));
@@ -22,7 +22,7 @@ test("compacting a narrow key range needs free space for all tables that its del
   expect(spaceNeeded([[], [table(0, 99, 1)], bottom], range, 8)).toBe(801);
 });
 
-test("compact() returns false without enough free disk space, and reclaims deleted keys with enough", async () => {
+test("a LevelDB compaction is skipped without enough free disk space, and reclaims deleted keys once there is enough", async () => {
   const directory = await temporary();
   const store = await LevelStore.open("state", directory, 64 * 1024);
   const free = vi.spyOn(NODE_SYSTEM, "freeBytes").mockResolvedValue(500_000);

@@ -14,7 +14,7 @@ import { CLUSTER_ID, temporary } from "../directories.ts";
 import { appendAll, at, codeOf, FOUNDING, following, plain } from "../history.ts";
 import { upgradeAfter } from "../upgrades.ts";
 
-describe("large values in value files", () => {
+describe("separate files for large values, outside LevelDB", () => {
   const LARGE = Buffer.alloc(FILED_ENTRY_BYTES_MIN, "large");
   let root: string;
   let directory: string;
@@ -63,9 +63,9 @@ describe("large values in value files", () => {
   });
 
   it.each([
-    [LEVEL_5 - 1, 0],
-    [LEVEL_5, 1],
-  ])("9.6: at level %i, each store has %i value files", async (level, files) => {
+    ["not used", LEVEL_5 - 1, 0],
+    ["used", LEVEL_5, 1],
+  ])("are %s by the journal and the state store at protocol level %i", async (_, level, files) => {
     await fillAt(level);
     expect([(await filesOf("journal")).length, (await filesOf("state")).length]).toEqual([files, files]);
     const [log = ""] = (await readdir(join(directory, "state"))).filter((name) => name.endsWith(".log"));
@@ -78,7 +78,7 @@ describe("large values in value files", () => {
     expect(values.map(String)).toEqual(["early", String(LARGE), "small", ""]);
   });
 
-  it("count towards the log size, and truncating the log deletes their file", async () => {
+  it("count towards the log size, and are deleted when the log is truncated", async () => {
     await fillAt(LEVEL_5);
     const before = storage.journal.logBytes;
     storage = await open();
@@ -90,12 +90,12 @@ describe("large values in value files", () => {
   });
 
   it.each([
-    ["journal", "missing", rm],
-    ["journal", "too short", (file: string) => truncate(file, 100)],
-    ["journal", "does not match", flip],
-    ["state", "missing", rm],
-    ["state", "too short", (file: string) => truncate(file, 100)],
-  ] as const)("the %s is quarantined at startup if its value file is damaged: %s", async (store, reason, corrupt) => {
+    ["journal", "is missing", "missing", rm],
+    ["journal", "is truncated", "too short", (file: string) => truncate(file, 100)],
+    ["journal", "has a flipped bit", "does not match", flip],
+    ["state", "is missing", "missing", rm],
+    ["state", "is truncated", "too short", (file: string) => truncate(file, 100)],
+  ] as const)("get the %s store quarantined at startup if one %s", async (store, _, reason, corrupt) => {
     await fillAt(LEVEL_5);
     await corrupt(join(directory, store, "000001.values"));
     storage = await open();
@@ -103,7 +103,7 @@ describe("large values in value files", () => {
     expect(storage.journal.summary.forgotten !== null).toBe(store === "journal");
   });
 
-  it("a flipped bit in a state value file causes STORAGE_DAMAGED on read", async () => {
+  it("cause STORAGE_DAMAGED on a state read if one has a flipped bit", async () => {
     await fillAt(LEVEL_5);
     await flip(join(directory, "state", "000001.values"));
     storage = await open();
@@ -111,7 +111,7 @@ describe("large values in value files", () => {
     expect(damage).toMatchObject({ code: "STORAGE_DAMAGED", detail: { store: "state", key: "large" } });
   });
 
-  it("a store that has only its value files left is quarantined together with them", async () => {
+  it("are quarantined if they are all that is left of a store", async () => {
     await fillAt(LEVEL_5);
     const state = join(directory, "state");
     for (const name of await readdir(state)) if (!name.endsWith(".values")) await rm(join(state, name));
@@ -121,10 +121,10 @@ describe("large values in value files", () => {
   });
 });
 
-describe("the CRC of an entry", () => {
+describe("the CRC of a stored entry", () => {
   const key = entryKey("key");
 
-  it.each([0, 1, 100])("detects every flipped bit and a wrong key, for a value of %i bytes", (length) => {
+  it.each([0, 1, 100])("detects every flipped bit and a wrong key, for a %i-byte value", (length) => {
     const value = new Uint8Array(length).fill(7);
     const stored = Buffer.from(sealedWithCrc(key, value) as Uint8Array);
     expect([...unseal(nodeCrypto, key, stored)]).toEqual([...value]);

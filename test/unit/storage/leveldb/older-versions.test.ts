@@ -95,32 +95,29 @@ async function openStore(): Promise<ByteStore> {
   return quiet(await LevelStore.open("state", path, 16 * MIB));
 }
 
-describe("raw LevelDB with an open snapshot", () => {
+describe("LevelDB's bug of compacting with an open snapshot", () => {
   it.each([
     ["overwritten", overwritten(MIB), "new"],
     ["deleted", deleted(MIB), undefined],
-  ])(
-    "returns a stale value for a key that was %s, which misplacedVersions finds and repairs",
-    async (_, newest, right) => {
-      const level = await openLevel();
-      await splitVersions(withSnapshot(level), newest);
-      expect(text(level.getSync(bytes("k")))).toBe("old");
-      await level.close();
+  ])("yields a stale value for a key that was %s, which the repair scan finds and fixes", async (_, newest, right) => {
+    const level = await openLevel();
+    await splitVersions(withSnapshot(level), newest);
+    expect(text(level.getSync(bytes("k")))).toBe("old");
+    await level.close();
 
-      const fixes = await misplacedVersions(path);
-      expect(fixes.map(([key, value]) => [String(key), text(value ?? undefined)])).toEqual([["k", right]]);
-      const store = await openStore();
-      await store.write(fixes);
-      expect(text(store.get(bytes("k")))).toBe(right);
-      for (const key of ["a0", "a1", "a2", "z1", "z2"]) expect(text(store.get(bytes(key)))).toBe(key.slice(1));
-      await store.close();
-      // The write-ahead log is newer than all tables.
-      expect(await misplacedVersions(path)).toEqual([]);
-    },
-  );
+    const fixes = await misplacedVersions(path);
+    expect(fixes.map(([key, value]) => [String(key), text(value ?? undefined)])).toEqual([["k", right]]);
+    const store = await openStore();
+    await store.write(fixes);
+    expect(text(store.get(bytes("k")))).toBe(right);
+    for (const key of ["a0", "a1", "a2", "z1", "z2"]) expect(text(store.get(bytes(key)))).toBe(key.slice(1));
+    await store.close();
+    // The write-ahead log is newer than all tables.
+    expect(await misplacedVersions(path)).toEqual([]);
+  });
 });
 
-describe("a data directory with misplaced versions from an earlier release", () => {
+describe("a data directory in which a LevelDB compaction bug left stale values under an earlier release", () => {
   it("is repaired on open, so the first read returns the newest value", async () => {
     const directory = join(path, "data");
     await prepareDirectory({ directory, clusterId: CLUSTER_ID });
@@ -139,7 +136,7 @@ describe("a data directory with misplaced versions from an earlier release", () 
   });
 });
 
-describe("a store marked as having no misplaced versions", () => {
+describe("a store already checked for stale values from the LevelDB compaction bug", () => {
   it("is not scanned again, unless another release has opened it since", async () => {
     const level = await openLevel();
     await splitVersions(withSnapshot(level), overwritten(MIB));
@@ -154,7 +151,7 @@ describe("a store marked as having no misplaced versions", () => {
   });
 });
 
-describe("a LevelStore snapshot (section 6)", () => {
+describe("taking a snapshot of Quorate's LevelDB store", () => {
   it.each([
     ["overwritten", overwritten(8 * MIB), "new"],
     ["deleted", deleted(8 * MIB), undefined],

@@ -4,7 +4,7 @@ import { SimulatedDisk } from "../../../simulation/disk.ts";
 import { appendAll, FOUNDING, historyOf } from "../history.ts";
 import { appliedAt, stateOf } from "../state-contract.ts";
 
-describe("a state scan during a write (section 6)", () => {
+describe("a range scan of the state store during a write", () => {
   it("waits for the write, and later point reads return the new value", async () => {
     const disk = new SimulatedDisk({ schedule: (complete) => void setImmediate(complete) });
     const storage = await disk.open({ founding: FOUNDING });

@@ -5,7 +5,7 @@ import { SplitStore } from "../../../../storage/leveldb/split-store.ts";
 import { storageContract } from "../contract.ts";
 import { harness } from "../directories.ts";
 
-storageContract("LevelDB, with every value in a file", async () => {
+storageContract("LevelDB with values in separate files", async () => {
   const { write } = SplitStore.prototype;
   const filed = ([key, value]: Change): Change => {
     return [

@@ -111,9 +111,9 @@ async function filedBytes(): Promise<number> {
   return bytes;
 }
 
-describe("a store with value files", () => {
+describe("a LevelDB store with large values in separate files", () => {
   it.each(keys(searched(10)))(
-    "behaves like a Map, also across reopens: seed %i",
+    "behaves like a Map under random writes and reopens (seed %i)",
     { timeout: 120_000 },
     async (seed) => {
       const random = generator(seed + 1);
@@ -167,7 +167,7 @@ describe("a store with value files", () => {
     expect(read()).toEqual([500, 600, undefined, 700]);
   });
 
-  it("returns ranges in chunks of limited size, and counts the files in its size", async () => {
+  it("returns ranges in chunks of limited size, and includes those files in its disk usage", async () => {
     const bytes = 100_000;
     await store.write(keys(40).map((key) => large(key, "first", bytes)));
     const sizesOf = async (chunks: AsyncIterable<readonly Entry[]>): Promise<number[]> => {
@@ -181,7 +181,7 @@ describe("a store with value files", () => {
     expect(await store.sizeBytes()).toBeLessThan(41 * bytes);
   });
 
-  it("keeps a snapshot's values readable after their value files are deleted", async () => {
+  it("keeps a snapshot's values readable after their files are deleted", async () => {
     const changes = keys(35).map((key) => large(key));
     await store.write(changes);
     const snapshot = await store.snapshot();
@@ -221,11 +221,11 @@ describe("a store with value files", () => {
   });
 });
 
-describe("a store with value files on a nearly full disk", () => {
+describe("a LevelDB store with large values in separate files, on a nearly full disk", () => {
   const thinOut = () => store.write(keys(100).flatMap((key) => (key % 10 === 0 ? [] : [deleted(key)])));
   beforeEach(() => store.write(keys(100).map((key) => large(key))));
 
-  it("postpones rewriting sparse value files until there is space again", async () => {
+  it("postpones rewriting mostly dead files until there is space again", async () => {
     const room = vi.spyOn(ValueFiles.prototype, "hasSpace").mockResolvedValue(false);
     await thinOut();
     expect(await valueFiles()).toHaveLength(10);
@@ -236,7 +236,7 @@ describe("a store with value files on a nearly full disk", () => {
     expect(await listed(store.chunks(ALL))).toHaveLength(12);
   });
 
-  it("fails a snapshot with LevelDB's error if a rewrite could not be flushed to a table", async () => {
+  it("fails a snapshot with LevelDB's error if a file rewrite could not be flushed to a table", async () => {
     await thinOut();
     const full = new QuorateError("STORAGE_FULL", "the disk is full");
     vi.spyOn(LevelStore.prototype, "compact").mockResolvedValue(true);
@@ -246,7 +246,7 @@ describe("a store with value files on a nearly full disk", () => {
   });
 });
 
-describe("a power cut in a store with value files", () => {
+describe("a power cut in a LevelDB store with large values in separate files", () => {
   it("leaves the state from before or after the write, and leaks no file", { timeout: 120_000 }, async () => {
     const images: { directory: string; model: Map<string, string> }[] = [];
     let [before, after] = [new Map<string, string>(), new Map<string, string>()];
@@ -299,13 +299,13 @@ describe("a power cut in a store with value files", () => {
   });
 });
 
-describe("a value file", () => {
+describe("a file that holds large values outside LevelDB", () => {
   const DAMAGES = [
     ["is missing", (file: string) => rm(file)],
     ["is too short", (file: string) => truncate(file, 2 * VALUE_BYTES - 1)],
   ] as const;
 
-  it.each(DAMAGES)("that %s causes STORAGE_DAMAGED on every read and on the next open", async (what, corrupt) => {
+  it.each(DAMAGES)("causes STORAGE_DAMAGED on every read and on the next open if it %s", async (what, corrupt) => {
     await store.write([large(1), large(2)]);
     await corrupt(join(path, valueFileName(1)));
     const damage = { code: "STORAGE_DAMAGED", message: expect.stringContaining(`000001.values ${what}`) };
@@ -315,7 +315,7 @@ describe("a value file", () => {
     expect(await codeOf(reopen())).toMatchObject(damage);
   });
 
-  it("that is deleted while open for appending makes present() return false", async () => {
+  it("makes the store report its files as lost if it is deleted while open for appending", async () => {
     await store.write([large(1)]);
     expect(await store.present()).toBe(true);
     await rm(join(path, valueFileName(1)));
@@ -342,7 +342,7 @@ describe("a value file", () => {
     expect(await listed(store.chunks(ALL))).toEqual(sorted(applied(new Map(), changes)));
   });
 
-  it("that hits a full disk fails the whole write, and is deleted by the first write after reopening", async () => {
+  it("fails the whole write if the disk fills up, and is deleted by the first write after reopening", async () => {
     await store.write([small(1, "old")]);
     await writeInPieces(2);
     const refusal = await codeOf(store.write([small(1, "new"), large(2), large(3)]));
@@ -355,8 +355,8 @@ describe("a value file", () => {
   });
 });
 
-describe("shrinking a store with value files", () => {
-  it("reclaims even a tenth of deleted values in thorough mode", async () => {
+describe("shrinking a LevelDB store with large values in separate files", () => {
+  it("in thorough mode reclaims the space even if only a tenth of the values were deleted", async () => {
     await store.write(keys(50).map((key) => large(key)));
     await store.write(keys(5).map((key) => deleted(10 * key)));
     expect(await store.shrink({ thorough: true })).toBe(true);

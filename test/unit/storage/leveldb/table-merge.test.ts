@@ -28,7 +28,7 @@ async function entriesBetween(snapshot: ByteSnapshot, from: number, to: number):
   return found;
 }
 
-it("a snapshot range scan returns exactly the newest version of each key, across table boundaries", async () => {
+it("a range scan of a LevelDB snapshot returns exactly the newest version of each key, across table boundaries", async () => {
   const store = await LevelStore.open("state", join(directory, "state"), MEMTABLE_BYTES);
   for (const [round, factor] of ROUNDS.entries()) {
     for (let from = 0; from < KEYS; from += 1_000) {
@@ -48,7 +48,7 @@ it("a snapshot range scan returns exactly the newest version of each key, across
   await store.close();
 });
 
-it("after one full scan, a snapshot range scan does not open tables below its range", async () => {
+it("after one full scan of a LevelDB snapshot, a range scan does not open table files below its range", async () => {
   const store = await LevelStore.open("state", join(directory, "state"), MEMTABLE_BYTES);
   await store.write([[keyOf(0), Buffer.from("first")]]);
   await store.compact(NO_KEYS);

@@ -35,7 +35,7 @@ describe("crc32c", () => {
   });
 });
 
-describe("tableIntact", () => {
+describe("the checksum verification of a LevelDB table file", () => {
   let directory: string;
   let table: Buffer;
   let name: string;
@@ -53,7 +53,7 @@ describe("tableIntact", () => {
   });
   afterAll(() => rm(directory, { recursive: true, force: true }));
 
-  it("accepts a table of many blocks", () => {
+  it("accepts an intact table of many blocks", () => {
     expect(table.length).toBeGreaterThan(20_000);
     expect(tableIntact(table)).toBe(true);
   });
@@ -76,7 +76,7 @@ describe("tableIntact", () => {
     }
   });
 
-  it("lets damageIn report a corrupt or missing table, but nothing for a missing directory", async () => {
+  it("reports a corrupt or missing table in a directory, but nothing for a missing directory", async () => {
     expect(await damageIn(join(directory, "missing"))).toBeNull();
     expect(await damageIn(directory)).toBeNull();
     await writeFile(join(directory, name), table.subarray(0, 1000));
@@ -86,7 +86,7 @@ describe("tableIntact", () => {
   });
 });
 
-describe("damageIn", () => {
+describe("the corruption check of a LevelDB directory", () => {
   it("detects corruption in each of several tables, although it reuses its read buffers", async () => {
     const directory = await mkdtemp(join(tmpdir(), "quorate-tables-"));
     onTestFinished(() => rm(directory, { recursive: true, force: true }));
