@@ -70,7 +70,7 @@ function files(file: ClusterFile | string, key: string, mode = 0o600): string {
 
 const clientKey = () => keyFileText("client", newIdentity());
 
-describe("connect over WebSockets", () => {
+describe("the SDK's connect() over WebSockets", () => {
   test("accepts timeoutMs: Infinity, and dials with a longer timeout per address than Node's default", async () => {
     const dialled = vi.spyOn(net, "connect");
     cleanups.push(() => dialled.mockRestore());
@@ -90,7 +90,7 @@ describe("connect over WebSockets", () => {
     await expect(connect({ cluster: files(cluster, clientKey()) })).rejects.toMatchObject(error);
   });
 
-  test("serves put, get and range across a replica's disconnect, and leaves no socket open after close", async () => {
+  test("gives a client that keeps working when a replica disconnects, and leaves no socket open after close", async () => {
     const { cluster, file, state } = await listening();
     // The file has other ports than the fake cluster, so the view digests differ. Replies carry only the view's id.
     const kv = await connect({ cluster: files(file, clientKey()) });
@@ -109,7 +109,7 @@ describe("connect over WebSockets", () => {
     await expect.poll(() => state.sockets, LONG_POLL).toBe(0);
   });
 
-  test("the browser client writes and reads a large value through the global WebSocket", async () => {
+  test("in the browser build uses the global WebSocket, and can write and read a large value", async () => {
     const { cluster, file, state } = await listening();
     vi.stubGlobal("WebSocket", WebSocket);
     cleanups.push(() => {
@@ -139,18 +139,27 @@ describe("connect over WebSockets", () => {
   });
 });
 
-describe("connect with a bad configuration", () => {
+describe("the SDK's connect() with a bad configuration", () => {
   test.each([
-    ["CONFIG_MISSING", () => "/nonexistent/cluster.json"],
-    ["CONFIG_INVALID", () => files("{", clientKey())],
-    ["CONFIG_INVALID", () => files('{"format":1}', clientKey())],
-    ["KEY_FILE_INVALID", () => files(new FakeCluster({ clock: new FakeClock() }).file, "nonsense")],
+    ["the cluster file is missing", "CONFIG_MISSING", () => "/nonexistent/cluster.json"],
+    ["the cluster file is not JSON", "CONFIG_INVALID", () => files("{", clientKey())],
+    ["the cluster file lacks required fields", "CONFIG_INVALID", () => files('{"format":1}', clientKey())],
     [
+      "the key file contains garbage",
+      "KEY_FILE_INVALID",
+      () => files(new FakeCluster({ clock: new FakeClock() }).file, "nonsense"),
+    ],
+    [
+      "the key file is a replica's, not a client's",
       "KEY_FILE_INVALID",
       () => files(new FakeCluster({ clock: new FakeClock() }).file, keyFileText("replica", newIdentity())),
     ],
-    ["KEY_FILE_PERMISSIONS", () => files(new FakeCluster({ clock: new FakeClock() }).file, clientKey(), 0o644)],
-  ])("fails with %s for the corresponding defect in the cluster file or key file", async (code, path) => {
+    [
+      "the key file is readable by other users",
+      "KEY_FILE_PERMISSIONS",
+      () => files(new FakeCluster({ clock: new FakeClock() }).file, clientKey(), 0o644),
+    ],
+  ])("fails if %s, with the code %s", async (_, code, path) => {
     await expect(connect({ cluster: path() })).rejects.toMatchObject({ code });
   });
 
@@ -171,7 +180,7 @@ describe("connect with a bad configuration", () => {
   });
 });
 
-test("if the runtime hides the user id, accepts a key file with mode 600 and reports the runtime's error for 640", async () => {
+test("if the runtime hides the user id, the SDK reads a key file with mode 600 but reports the runtime's error for 640", async () => {
   const { file } = new FakeCluster({ clock: new FakeClock() });
   const key = join(dirname(files(file, clientKey())), "client.key");
   const hidden = vi.spyOn(process as { getuid(): number }, "getuid").mockImplementation(() => {
@@ -183,7 +192,7 @@ test("if the runtime hides the user id, accepts a key file with mode 600 and rep
   await expect(readIdentityFile(key)).rejects.toThrow(/needs --allow-sys$/);
 });
 
-describe("the client's handshake", () => {
+describe("the client's handshake with the replicas", () => {
   test("waits for a quorum, and connects to the remaining replicas in the background", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
@@ -263,8 +272,8 @@ describe("the client's handshake", () => {
   });
 });
 
-describe("session numbers", () => {
-  test("are microseconds since 1970 with random low bits, increase across small clock steps back, and exceed the floor", () => {
+describe("the SDK's session numbers", () => {
+  test("are microsecond timestamps with random low bits, increase if the clock steps back a little, and obey a minimum", () => {
     const clock = new FakeClock();
     const numbers = new SessionNumbers();
     const first = numbers.next(clock);

@@ -48,6 +48,6 @@ test("client/browser.ts bundles without Node builtins, and the bundle can put an
   await awaitResult(clock, kv.close());
 });
 
-test("client/index.ts fails to bundle for a browser, which shows that the bundler detects Node builtins", async () => {
+test("the SDK's Node entry point fails to bundle for a browser, which shows that the bundling test detects Node builtins", async () => {
   await expect(bundle("index.ts")).rejects.toThrow(/node:|Could not resolve/);
 });

@@ -3,7 +3,7 @@ import { grantBody } from "../../../client/base/grant-arguments.ts";
 import { newIdentity } from "../../../client/index.ts";
 import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 
-test("a grant with too many prefixes is refused with the limit", () => {
+test("the SDK refuses a grant of write rights to more than 256 prefixes, and the error states the limit", () => {
   const keys = publicKeysBytes(newIdentity());
   const write = Array.from({ length: 257 }, (_, index) => `app/${index}/`);
   expect(() => grantBody({ keys, write })).toThrow("256 to write, not 257");

@@ -7,7 +7,7 @@ import { connectedToService } from "./real-store.ts";
 
 const POLICY = { "rule/acl/": "joint", "rule/log/": "append", "quota/alice": "10000" };
 
-test("a RefusedError carries the reason, key, rule and quota as typed fields", async () => {
+test("the SDK's RefusedError for a write that violates a rule or quota has the reason, key, rule and quota as fields", async () => {
   const { clock, kv } = await connectedToService(() => LEVEL_NEWEST, POLICY);
   const refusalOf = async (call: Promise<unknown>) => {
     const error = await errorOf(clock, call);

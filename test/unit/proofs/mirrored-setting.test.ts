@@ -22,8 +22,8 @@ const init = (...options: string[]) => kv(["init", "--dir", folder.in("c"), "--r
 const nodeFile = (): string => folder.in("c/replica-0/node.yaml");
 const mirroredIn = (file: string, env = {}) => loadServerConfig(file, { env }).mirrored;
 
-describe("the mirrored setting", () => {
-  test("is written by kv init and can be overridden by QUORATE_MIRRORED", async () => {
+describe("the replica setting `mirrored` (prefixes that mirrors may serve)", () => {
+  test("is written by kv init and can be overridden by the environment variable QUORATE_MIRRORED", async () => {
     expect((await init("--mirrored", "pub/", "--mirrored", "12")).code).toBe(0);
     expect(mirroredIn(nodeFile())).toEqual(["pub/", "12"]);
     const from = (text: string) => mirroredIn(nodeFile(), { QUORATE_MIRRORED: text });
@@ -40,15 +40,15 @@ describe("the mirrored setting", () => {
   });
 
   test.each([
-    ["pub/", "must be of type array"],
-    ["[pub/, pub/]", '"pub/" is listed twice'],
-    ["[pub/a, x, pub/]", '"pub/a" begins with "pub/"'],
-    ['["", a]', '"a" begins with ""'],
-    ["[12]", "must be of type string"],
-    ['["\\ud800"]', "is not Unicode text"],
-    [`[${"é".repeat(2049)}]`, "at most 4096 bytes"],
-    [`[${[..."abcdefghijklmnopq"]}]`, "at most 16 prefixes"],
-  ])("rejects an invalid prefix list, case %#", (value, cause) => {
+    ["a single prefix instead of a list", "pub/", "must be of type array"],
+    ["a prefix that is listed twice", "[pub/, pub/]", '"pub/" is listed twice'],
+    ["a prefix that begins with another listed prefix", "[pub/a, x, pub/]", '"pub/a" begins with "pub/"'],
+    ["the empty prefix together with another", '["", a]', '"a" begins with ""'],
+    ["a prefix that is a number", "[12]", "must be of type string"],
+    ["a prefix that is not valid Unicode", '["\\ud800"]', "is not Unicode text"],
+    ["a prefix above 4,096 bytes", `[${"é".repeat(2049)}]`, "at most 4096 bytes"],
+    ["more than 16 prefixes", `[${[..."abcdefghijklmnopq"]}]`, "at most 16 prefixes"],
+  ])("rejects %s", (_, value, cause) => {
     const text = `{ format: 1, replica: 0, cluster: c, keyFile: k, dataDir: d, mirrored: ${value} }`;
     expect(() => parseNodeFile(text, "node.yaml")).toThrow(cause);
   });
@@ -93,7 +93,7 @@ describe("the mirrored setting", () => {
   });
 });
 
-describe("reporting mirrored prefixes", () => {
+describe("monitoring of mirrored prefixes", () => {
   const tree = (prefix: string, waitingCuts = 0) => ({ prefix, keys: 5, bytes: 2048, waitingCuts, headTimeMs: null });
 
   test("kv status lists the replicas that mirror each prefix and warns if they are too few", () => {
@@ -111,7 +111,7 @@ describe("reporting mirrored prefixes", () => {
     expect(JSON.parse(statusJson(cluster)).replicas[1].mirrored).toEqual(trees[1]);
   });
 
-  test("the metrics have each prefix as a label", async () => {
+  test("a replica's Merkle tree metrics have each prefix as an escaped label", async () => {
     const metrics = new Metrics();
     metrics.trees = [tree('a"\n', 3)];
     const text = await metrics.text().finally(() => metrics.close());

@@ -144,22 +144,22 @@ function replicaWithHistory(): Replica {
   return replica;
 }
 
-describe("the timestamp of a signed note", () => {
-  test("is refused if it is before the revision was written", () => {
+describe("a replica asked to sign a receipt for a revision and time", () => {
+  test("refuses a time before the revision was written", () => {
     expect([99, 100, null].map((ms) => replicaWithHistory().timeOf(1, ms))).toEqual(["WRONG_TIME", 100, 100]);
     expect(replicaWithHistory().timeOf(2, 199)).toBe("WRONG_TIME");
   });
 
-  test("is refused if it is after the next revision was written", () => {
+  test("refuses a time after the next revision was written", () => {
     expect([200, 201].map((ms) => replicaWithHistory().timeOf(1, ms))).toEqual([200, "WRONG_TIME"]);
   });
 
-  test("gets NOT_READY if it is after the agreed time or the revision does not exist yet", () => {
+  test("answers NOT_READY if the time is after the cluster's time or the revision does not exist yet", () => {
     expect([300, 301].map((ms) => replicaWithHistory().timeOf(2, ms))).toEqual([300, "NOT_READY"]);
     expect(replicaWithHistory().timeOf(3, null)).toBe("NOT_READY");
   });
 
-  test("is refused if it is more than 10 s ahead of the replica's corrected clock", () => {
+  test("refuses a time more than 10 s ahead of its own corrected clock", () => {
     const replica = replicaWithHistory();
     replica.clockBehindMs = 10_001;
     expect([replica.timeOf(2, 299), replica.timeOf(2, 300), replica.ask(head(START_MS + 300))]).toEqual([
@@ -173,7 +173,7 @@ describe("the timestamp of a signed note", () => {
     expect(replica.timeOf(2, null)).toBe(200);
   });
 
-  test("is available only for the last of the revisions written below level 6", () => {
+  test("signs only the last of the revisions written below protocol level 6, which have no timestamps", () => {
     const replica = new Replica();
     replica.level = LEVEL_6 - 1;
     replica.at(100, put("a"));
@@ -186,7 +186,7 @@ describe("the timestamp of a signed note", () => {
     expect(replica.ask(changes(0, 2))).toMatchObject({ entries: [{ timeMs: 0, writer: null }, { timeMs: 0 }] });
   });
 
-  test("is refused for compacted revisions, but a key's newest version keeps its writer and time", () => {
+  test("refuses compacted revisions, but still knows the writer and time of a key's newest version", () => {
     const replica = replicaWithHistory();
     replica.at(400, put("b"), remove("b"), { type: "compact", revision: 4 });
     replica.at(60_000);
@@ -203,7 +203,7 @@ describe("the timestamp of a signed note", () => {
     more: fc.constantFrom("", "", "", "compact", "compact all", "raise", "restart"),
   });
 
-  test("is consistent with random histories, and the current revision can always be signed", () => {
+  test("signs only true keys and times in random histories, and can always sign the current revision", () => {
     const property = fc.property(fc.nat(3), fc.array(step, { minLength: 1, maxLength: 12 }), (upgradeAt, steps) => {
       const replica = new Replica();
       const made: { revision: number; timeMs: number; key: string; exists: boolean }[] = [];
@@ -246,19 +246,27 @@ describe("the timestamp of a signed note", () => {
   });
 });
 
-describe("a replica refuses to sign notes", () => {
+describe("a replica refuses to sign receipts", () => {
   const QUESTIONS = [keys(2), changes(0, 2), head(START_MS)];
 
   test.each<[string, Partial<Replica>, string]>([
     ["while it does not serve reads, such as with an unverified state", { answersReads: false }, "NOT_READY"],
-    ["after it has executed a change to the next view", { executedView: { ...cluster.view, id: 1 } }, "NOT_READY"],
+    [
+      "for its old view after it has executed a membership change",
+      { executedView: { ...cluster.view, id: 1 } },
+      "NOT_READY",
+    ],
     ["if it is not a member", { self: 9 }, "NOT_READY"],
     [
       "while other members report a different history",
       { core: { otherHistory: {}, time: { clockCorrectionMs: 0 } } },
       "OTHER_HISTORY",
     ],
-    ["while it keeps a quarantined conflicting history", { keepsOtherHistory: true }, "OTHER_HISTORY"],
+    [
+      "while it keeps quarantined data from a history that conflicts with the cluster's",
+      { keepsOtherHistory: true },
+      "OTHER_HISTORY",
+    ],
     ["in crash mode", { view: { ...cluster.view, mode: "cft" } }, "CRASH_MODE"],
     ["for a client whose rights were revoked", { rights: null }, "NOT_PERMITTED"],
     ["for a client that may only write", { rights: { read: [], write: [""] } }, "NOT_PERMITTED"],
@@ -274,7 +282,7 @@ describe("a replica refuses to sign notes", () => {
   });
 });
 
-describe("access control for signed notes", () => {
+describe("a replica's access control for signing receipts", () => {
   test("requires read access to every range, and the error reveals nothing about the keys", () => {
     const replica = replicaWithHistory();
     replica.at(400, ...Array.from({ length: 1_001 }, (_, at) => put(`secret/${at}`)));
@@ -290,7 +298,7 @@ describe("access control for signed notes", () => {
     expect(replica.ask(forbidden[0] as Question)).toBe("NOT_PERMITTED");
   });
 
-  test("requires read access to the whole prefix for a tree head", () => {
+  test("requires read access to the whole prefix for a signed Merkle tree head", () => {
     const replica = replicaWithHistory();
     replica.rights = { read: ["p/1"], write: [] };
     expect(replica.ask(head(START_MS))).toBe("NOT_PERMITTED");
@@ -300,7 +308,7 @@ describe("access control for signed notes", () => {
   });
 });
 
-describe("the content of a signed note", () => {
+describe("a replica's signed answer to a receipt request", () => {
   test("lists changes by revision and key, with one entry for a key that a transaction puts and deletes", () => {
     const replica = replicaWithHistory();
     const deleteRange: StoreCommand = { type: "deleteRange", from: utf8("z"), to: null };
@@ -315,7 +323,7 @@ describe("the content of a signed note", () => {
     ]);
   });
 
-  test("comes with large values only from a replica that the client chose as replier", () => {
+  test("includes large values only if the client chose this replica, or all, to send them", () => {
     const replica = replicaWithHistory();
     replica.at(400, put("large", "v".repeat(20_000)));
     const hasValues = (revision: number, replier: number) =>
@@ -324,11 +332,11 @@ describe("the content of a signed note", () => {
   });
 });
 
-describe("limits and cost of a signed note", () => {
+describe("a replica's size limits for receipts", () => {
   const puts = (count: number, keyOf: (at: number) => string) =>
     Array.from({ length: count }, (_, at) => put(keyOf(at)));
 
-  test("refuses a note with more than 1,000 entries", () => {
+  test("refuse a receipt with more than 1,000 entries", () => {
     const replica = new Replica();
     replica.at(0, ...puts(1_001, String));
     expect(
@@ -337,13 +345,13 @@ describe("limits and cost of a signed note", () => {
     expect([replica.ask(keys(1_001)), replica.ask(changes(0, 1_001))]).toEqual(["NOTE_TOO_LARGE", "NOTE_TOO_LARGE"]);
   });
 
-  test("refuses a note with more than 256 KiB of text after keys are escaped", () => {
+  test("refuse a receipt with more than 256 KiB of text after keys are escaped", () => {
     const replica = new Replica();
     replica.at(0, ...puts(22, (at) => `${at}`.padEnd(4_096, "\0")));
     expect([replica.ask(keys(21)), replica.ask(keys(22))]).toMatchObject([{ revision: 21 }, "NOTE_TOO_LARGE"]);
   });
 
-  test("refuses a note with more than 4 MiB of values, and charges for the bytes read", () => {
+  test("refuse a receipt with more than 4 MiB of values, and still charge the client for the bytes read", () => {
     const replica = new Replica();
     for (const key of "abcd") replica.at(0, put(key, "v".repeat(2 ** 20)));
     for (const key of "efghij") replica.at(0, put(key, "v".repeat(key === "e" ? 1 : 2 ** 20)));
@@ -356,7 +364,7 @@ describe("limits and cost of a signed note", () => {
     expect(Math.round(mibs)).toBe(2 * 4);
   });
 
-  test("refuses a note that needs a scan of more than 100,000 keys or changes", () => {
+  test("refuse a receipt that needs a scan of more than 100,000 keys or changes", () => {
     const replica = new Replica();
     replica.at(0, put("first"));
     for (let batch = 0; batch < 100; batch++) replica.at(0, txn(...puts(1_000, (at) => `k${batch}.${at}`)));
@@ -366,8 +374,8 @@ describe("limits and cost of a signed note", () => {
   });
 });
 
-describe("a SIGN request", () => {
-  test("is not a store command, so it has no effect when ordered", () => {
+describe("a request to sign a receipt (SIGN)", () => {
+  test("is not a store command, so it has no effect if it goes through consensus", () => {
     const replica = replicaWithHistory();
     const command = encodeSign(keys(2));
     expect(isRejection(decoded(() => decodeStoreCommand(command)))).toBe(true);
@@ -375,19 +383,22 @@ describe("a SIGN request", () => {
     expect(replica.notary.answer({ client: ALICE, commands: [command, command] }, EVERYBODY)).toBe(null);
   });
 
-  test.each<Question>([
-    keys(1, null, []),
-    keys(1, null, [{ from: "b", to: "b" }]),
-    keys(1, null, [rangeOfKey("b"), rangeOfKey("a")]),
-    keys(1, null, [EVERY_KEY, rangeOfKey("a")]),
-    keys(1, null, [..."abcdefghijklmnopq"].map(rangeOfKey)),
-    changes(2, 1),
-    { kind: "tree", ranges: [rangeOfKey("a"), rangeOfKey("b")], timeMs: 0 },
-  ])("is rejected as malformed if its ranges or revisions are invalid: %j", (question) => {
+  test.each<[string, Question]>([
+    ["no key range", keys(1, null, [])],
+    ["an empty key range", keys(1, null, [{ from: "b", to: "b" }])],
+    ["key ranges out of order", keys(1, null, [rangeOfKey("b"), rangeOfKey("a")])],
+    ["overlapping key ranges", keys(1, null, [EVERY_KEY, rangeOfKey("a")])],
+    ["more than 16 key ranges", keys(1, null, [..."abcdefghijklmnopq"].map(rangeOfKey))],
+    ["a revision interval that ends before it starts", changes(2, 1)],
+    [
+      "two key ranges for one Merkle tree head",
+      { kind: "tree", ranges: [rangeOfKey("a"), rangeOfKey("b")], timeMs: 0 },
+    ],
+  ])("is rejected as malformed if it has %s", (_, question) => {
     expect(replicaWithHistory().ask(question)).toBe("NO_COMMAND");
   });
 
-  test("gets a refusal or a well-formed note when any single bit is flipped", () => {
+  test("with any single bit flipped gets either a refusal or a well-formed signed text", () => {
     const replica = replicaWithHistory();
     let notes = 0;
     for (const question of [
@@ -407,7 +418,7 @@ describe("a SIGN request", () => {
     expect(notes).toBeGreaterThan(10);
   });
 
-  test("gets a full reply and is throttled like a read of the same cost", () => {
+  test("gets a full reply rather than a digest, and is throttled like a read of the same cost", () => {
     const replica = new Replica();
     replica.at(0, put("a", "v".repeat(1_500_000)));
     replica.at(0, ...Array.from({ length: 20 }, (_, at) => put(`k${at}`)));

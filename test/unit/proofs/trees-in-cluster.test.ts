@@ -6,7 +6,7 @@ import type { Machine } from "../../simulation/machine.ts";
 import { FaultFreeWorld, SECOND_US } from "../../simulation/service/fault-free-world.ts";
 import { rangeOf, storedHead } from "./stored-root.ts";
 
-test("all replicas have equal tree heads after a journal replay, a state transfer and a view change", async () => {
+test("all replicas have equal Merkle roots for a mirrored prefix after a restart, a state transfer and a view change", async () => {
   const world = new FaultFreeWorld({ mirrored: ["pub/"], checkpointPeriod: 20 });
   const sleep = (seconds: number): Promise<void> =>
     new Promise((resolve) => world.clock.after(seconds * 1000, resolve));

@@ -110,7 +110,7 @@ class Replica {
   }
 }
 
-describe("a tree head", () => {
+describe("a replica's Merkle tree head for a mirrored prefix", () => {
   it("includes all changes before its timestamp and none at or after it", () => {
     const replica = new Replica();
     replica.batch(999, put("pub/a", "1"), put("other", "1"));
@@ -124,7 +124,7 @@ describe("a tree head", () => {
     expect(replica.head(2000)).toBe("NOT_READY");
   });
 
-  it("exists for every whole second of an idle period, and only for an exact mirrored prefix", () => {
+  it("exists for every whole second of an idle period, but not for other times or other key ranges", () => {
     const replica = new Replica();
     replica.batch(1500, put("pub/a", "1"));
     const idle = replica.stored();
@@ -146,7 +146,7 @@ describe("a tree head", () => {
     expect([replica.head(1000), replica.head(2000)]).toMatchObject(["HEAD_GONE", { revision: 1 }]);
   });
 
-  it("is not created until a batch at level 6 has given the revision a timestamp", () => {
+  it("is not created until a batch at protocol level 6 has given the revision a timestamp", () => {
     const replica = new Replica(LEVEL_6 - 1);
     replica.batch(0, put("pub/a", "old"));
     replica.raise();
@@ -156,7 +156,7 @@ describe("a tree head", () => {
     expect([replica.head(5000), replica.head(6000)]).toEqual(["HEAD_GONE", replica.stored()]);
   });
 
-  it("is not created from a transferred state that is not yet verified", () => {
+  it("is not created from a state transfer that is not yet verified", () => {
     const replica = new Replica();
     replica.settledFrom = replica.bench.executor.applied.instance + 2;
     replica.restart();
@@ -203,7 +203,7 @@ describe("a tree head", () => {
   });
 });
 
-describe("a replica whose tree updates lag", () => {
+describe("a replica whose Merkle trees for mirrored prefixes lag", () => {
   /** One write per second. Returns the expected head of each second. */
   function write(replica: Replica, seconds: number): Map<number, object> {
     const heads = new Map<number, object>();
@@ -222,15 +222,15 @@ describe("a replica whose tree updates lag", () => {
   }
 
   it.each([
-    [9, [1, 2, 3, 4, 5, 6, 7, 8, 9]],
-    [30, [8, 16, 24]],
-  ])("after a lag of %i seconds, has the heads for seconds %j", (seconds, expected) => {
+    ["every second after a lag of 9 s", 9, [1, 2, 3, 4, 5, 6, 7, 8, 9]],
+    ["only every eighth second after a lag of 30 s", 30, [8, 16, 24]],
+  ])("has a correct tree head for %s", (_, seconds, expected) => {
     const replica = new Replica();
     replica.slices();
     expect(secondsWithHead(replica, write(replica, seconds))).toEqual(expected);
   });
 
-  it("queues at most 16 pending heads, skips those that are too old, and then catches up", () => {
+  it("queues at most 16 pending tree heads, skips those that are too old, and then catches up", () => {
     const replica = new Replica();
     const heads = write(replica, 300);
     expect(replica.trees.status[0]?.waitingCuts).toBe(16);
@@ -242,7 +242,7 @@ describe("a replica whose tree updates lag", () => {
     expect(replica.trees.status[0]).toMatchObject({ prefix: "pub/", waitingCuts: 0, headTimeMs: NOW + 301_000 });
   });
 
-  it("pauses the updates while stopped for a view change and resumes them afterwards", () => {
+  it("pauses the tree updates while stopped for a view change and resumes them afterwards", () => {
     const replica = new Replica();
     const heads = write(replica, 3);
     replica.trees.stop();
@@ -252,13 +252,13 @@ describe("a replica whose tree updates lag", () => {
   });
 });
 
-describe("a malicious writer under a mirrored prefix", () => {
+describe("a malicious writer who makes a mirrored prefix's Merkle tree very deep", () => {
   /** Each key leaves the path of zeros one bit later than the one before, so the tree is a chain. */
   const chainKey = (bit: number): string => "\0".repeat(bit >> 3) + String.fromCharCode(128 >> (bit & 7));
   const chain = (length: number): StoreCommand[] =>
     Array.from({ length }, (_, bit) => ({ ...put("", "v"), key: bytesOf(`pub/${chainKey(bit)}`) }));
 
-  it("cannot delay execution or other prefixes' heads, because a deep tree is built in short slices", () => {
+  it("cannot delay execution or other prefixes' tree heads, because the tree is built in short time slices", () => {
     const replica = new Replica();
     replica.slices();
     replica.batch(500, ...chain(600), put("keys/a", "1"));
@@ -274,7 +274,7 @@ describe("a malicious writer under a mirrored prefix", () => {
     expect(replica.head(1000)).toEqual(deep);
   });
 
-  it("cannot delay startup, because trees are built in the background", () => {
+  it("cannot delay a replica's startup, because trees are built in the background", () => {
     const replica = new Replica();
     const ordinary = Array.from({ length: 1100 }, (_, index) => put(`keys/${index}`, "v"));
     replica.batch(500, ...ordinary.splice(0, 600));
@@ -286,7 +286,7 @@ describe("a malicious writer under a mirrored prefix", () => {
     for (const prefix of PREFIXES) expect(replica.head(1000, prefix)).toEqual(replica.stored(prefix));
   });
 
-  it("cannot break verification with the deepest possible tree, whose proof has 1.1 MB", () => {
+  it("cannot break proof verification, even with the deepest possible tree, whose proof has 1.1 MB", () => {
     const tree = new Tree(nodeCrypto);
     const entry = entryWith("v");
     const keyAt = (bit: number): string => {

@@ -17,7 +17,7 @@ const folder = folderPerTest();
 
 const modeOf = (path: string): number => statSync(path).mode & 0o777;
 
-test("the console's CSP allows connections only to the replicas and its own server, and requires Trusted Types", () => {
+test("the console's Content Security Policy allows only the replicas and its own server, and requires Trusted Types", () => {
   const policy = contentPolicy([{ host: "10.0.0.1", clientPort: 7000 }]);
   const rules = policy.split("; ");
   expect(rules).toContain("default-src 'none'");
@@ -51,7 +51,7 @@ test("the console serves the client key only to requests with the bearer token",
   }
 });
 
-test("the console does not block on a slow replica's status, and uses the response when it arrives", async () => {
+test("the console's status poll does not wait for a slow replica, and uses its response once it arrives", async () => {
   const asked: ((answer: StatusAnswer) => void)[] = [];
   const ask = withoutWaiting(() => new Promise((resolve) => asked.push(resolve)), 1);
   const address = { host: "far.example", adminPort: 7_002 };
@@ -66,7 +66,7 @@ test("the console does not block on a slow replica's status, and uses the respon
   expect(asked).toHaveLength(2);
 });
 
-test("kv ui passes the token to the browser in an owner-only file, not as an argument", () => {
+test("kv ui passes the console's access token to the browser in an owner-only file, not as a process argument", () => {
   const path = writeRedirect(folder.path, "http://127.0.0.1:7999/#secret");
   expect(modeOf(path)).toBe(0o600);
   expect(readFileSync(path, "utf8")).toContain("url=http://127.0.0.1:7999/#secret");
@@ -75,7 +75,7 @@ test("kv ui passes the token to the browser in an owner-only file, not as an arg
   expect(openerOf({ env: {} }, "darwin")).toBe("open");
 });
 
-test("kv ui finds its cluster's kv dev through an owner-only file and controls replicas through it", async () => {
+test("kv ui finds a running `kv dev` cluster through an owner-only file, and can make its replicas lie through it", async () => {
   const replicas: LocalReplica[] = [{ replica: 3, condition: "running", changing: false }];
   const changed: [number, Condition][] = [];
   const clusterPath = folder.in("cluster.json");
@@ -100,7 +100,7 @@ test("kv ui finds its cluster's kv dev through an owner-only file and controls r
   expect(findDevControl(clusterPath)).toBe(null);
 });
 
-test("the kv dev control API requires a POST with a replica id and a known condition", async () => {
+test("the control API of `kv dev` accepts only a POST with a replica id and a known state, such as 'cut off'", async () => {
   const change = async (replica: number, condition: Condition) => json({ replica, condition });
   const ask = (body: string, { method = "POST", path = "/api/replicas/3" } = {}) =>
     answerChange({ method, path, body: Buffer.from(body) }, change);

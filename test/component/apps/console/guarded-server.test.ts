@@ -42,7 +42,7 @@ function ask(path: string, headers: Record<string, string> = {}, method = "GET",
 
 const token = () => ({ Authorization: `Bearer ${server.token}` });
 
-test("the console server passes an API request with the token and its body to the handler", async () => {
+test("the console server passes an API request that has the bearer token, with its body, to the API handler", async () => {
   expect(await ask("/api/keys?x=1", token(), "POST", "hello")).toMatchObject({ status: 200, body: '{"secret":true}' });
   expect(asked).toEqual(["POST /api/keys hello"]);
 });
@@ -107,7 +107,7 @@ test("the console server's response headers forbid caching and cross-origin read
   }
 });
 
-test("each console server has its own 32-byte token", async () => {
+test("each console server generates its own 32-byte access token", async () => {
   const other = await openGuarded({ port: 0, api: async () => json({}) });
   await other.close();
   expect(other.token).not.toBe(server.token);

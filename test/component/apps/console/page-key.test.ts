@@ -34,7 +34,7 @@ async function keyServedFor(identity: string): Promise<string | null> {
   }
 }
 
-test("a console started with admin.key gives the page client.key, or no key if that is unusable", async () => {
+test("a console started with admin.key gives the browser client.key instead, or no key if that is damaged or missing", async () => {
   await createCluster("listed");
   expect(await keyServedFor("admin.key")).toBe(read("client.key"));
   write("client.key", "damaged");
@@ -43,13 +43,13 @@ test("a console started with admin.key gives the page client.key, or no key if t
   expect(await keyServedFor("admin.key")).toBeNull();
 });
 
-test("a console started with admin.key generates a client key for the page in an open cluster", async () => {
+test("a console started with admin.key generates a client key for the browser if the cluster admits any client", async () => {
   await createCluster("open");
   rmSync(folder.in("c/client.key"), { force: true });
   expect(JSON.parse((await keyServedFor("admin.key")) ?? "")).toMatchObject({ role: "client" });
 });
 
-test("the console withholds an administrator's key labelled as a client's, and any key labelled admin", async () => {
+test("the console never gives the browser an administrator's key, even in a client key file, or any admin key file", async () => {
   await createCluster("listed");
   write("client.key", read("admin.key").replace('"admin"', '"client"'));
   expect(await keyServedFor("client.key")).toBeNull();

@@ -10,7 +10,7 @@ import { trustedCertificates } from "../../../../files/trusted-certificates.ts";
 import { temporaryFolder } from "../../../support/cluster.ts";
 import { eventually } from "../../../support/eventually.ts";
 
-test("the etcd TLS server accepts only clients of its intermediate CA, and rate-limits refusal warnings", async () => {
+test("the etcd API's TLS server accepts only client certificates from its intermediate CA, and warns once of others", async () => {
   const folder = temporaryFolder();
   const issue = (name: string, by?: string) => {
     const key = `-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout ${name}.key -out ${name}.crt`;

@@ -24,12 +24,12 @@ function expectWindows(session: Http2Session, bytes: number): Promise<void> {
   });
 }
 
-test("the etcd API server's HTTP/2 windows fit the largest request", async () => {
+test("the etcd API server opens HTTP/2 flow-control windows that fit the largest request (1.5 MiB)", async () => {
   const server = createServer({ pauseOnConnect: true }, (socket) => serveHttp2(socket, () => undefined, 60_000));
   await expectWindows(connect(await urlOf(server)), 1.5 * MIB);
 });
 
-test("the etcd import client's HTTP/2 windows fit a whole page", async () => {
+test("the client that imports from etcd opens HTTP/2 flow-control windows that fit a page of keys (4 MiB)", async () => {
   const etcd = createHttp2Server();
   const client = new EtcdClient({ url: await urlOf(etcd), tls: {}, user: null, timeoutMs: 60_000 });
   onTestFinished(() => client.close());

@@ -15,31 +15,31 @@ import { Notary, WRITER } from "../../../unit/protocol/proofs/notary.ts";
 const SOON = { timeout: 60_000 };
 const ENTRIES = { "pub/a": "1", "pub/a b": "<script>", "pub/\xff": "3" };
 
-describe("mirror routes", () => {
+describe("the HTTP API of a mirror for the prefix pub/", () => {
   const store = new SignedStore(ENTRIES);
   const answer = store.mirror();
 
   test.each([
-    ["/get?key=pub/none", 200],
-    ["/any/base/get?key=pub%2Fa&other=1", 200],
-    ["/range", 200],
-    ["/range?from=pub/b&limit=99999", 200],
-    ["/value?key=pub/none", 404],
-    ["/", 404],
-    ["/get/", 404],
-    ["/get", 400],
-    ["/get?key", 400],
-    ["/get?key=pub/%f", 400],
-    ["/get?key=pub/a&key=pub/b", 400],
-    ["/get?key=pub/a&min=-1", 400],
-    ["/range?limit=0", 400],
-    ["/range?from=pub/b&to=pub/a", 400],
-    ["/get?key=private", 422],
-    ["/value?key=pub", 422],
-    ["/range?from=", 422],
-    ["/range?from=q", 422],
-    ["/range?to=q", 422],
-  ])("responds to %s with status %i", (target, status) => {
+    ["a /get of an absent key", "/get?key=pub/none", 200],
+    ["a /get with a base path, an escaped key and an unknown parameter", "/any/base/get?key=pub%2Fa&other=1", 200],
+    ["a /range without bounds", "/range", 200],
+    ["a /range with a very large limit", "/range?from=pub/b&limit=99999", 200],
+    ["a raw /value of an absent key", "/value?key=pub/none", 404],
+    ["a request for the root path", "/", 404],
+    ["a route with a trailing slash", "/get/", 404],
+    ["a /get without a key", "/get", 400],
+    ["a /get whose key parameter has no value", "/get?key", 400],
+    ["a /get whose key has a broken percent escape", "/get?key=pub/%f", 400],
+    ["a /get with two keys", "/get?key=pub/a&key=pub/b", 400],
+    ["a /get with a negative minimum revision", "/get?key=pub/a&min=-1", 400],
+    ["a /range with a limit of 0", "/range?limit=0", 400],
+    ["a /range whose start is after its end", "/range?from=pub/b&to=pub/a", 400],
+    ["a /get of a key outside the prefix", "/get?key=private", 422],
+    ["a raw /value of a key just outside the prefix", "/value?key=pub", 422],
+    ["a /range that starts before the prefix", "/range?from=", 422],
+    ["a /range that starts after the prefix", "/range?from=q", 422],
+    ["a /range that ends after the prefix", "/range?to=q", 422],
+  ])("answers %s (%s) with status %i", (_, target, status) => {
     expect(answer(target).status).toBe(status);
   });
 
@@ -63,7 +63,7 @@ describe("mirror routes", () => {
     }
   });
 
-  test("allows caching until the next head is due, except for errors and responses below min", () => {
+  test("allows caching until the next refresh, except for errors and answers older than the requested revision", () => {
     const served = { ...store.served({ timeMs: 0 }), everyMs: 3_600_000 };
     const kept = (target: string, everyMs = served.everyMs) => answerOf({ ...served, everyMs }, target).keepSeconds;
     for (const target of ["/get?key=pub/a&min=1", "/range", "/value?key=pub/none", "/views?min=0"]) {
@@ -75,7 +75,7 @@ describe("mirror routes", () => {
   });
 });
 
-describe("mirror HTTP server", () => {
+describe("a mirror's HTTP server", () => {
   async function serving(options: Pick<PublicOptions, "answer"> & Partial<PublicOptions>) {
     const server = await servePublic({ host: "127.0.0.1", port: 0, onError: () => {}, ...options });
     onTestFinished(() => server.close());
@@ -142,7 +142,7 @@ describe("mirror HTTP server", () => {
     expect([old < body.length, young > body.length]).toEqual([true, true]);
   });
 
-  test("lets timers run between expensive responses", async () => {
+  test("does not starve the event loop: timers run between expensive responses", async () => {
     const events: string[] = [];
     const { send } = await serving({
       answer(target) {
@@ -158,7 +158,7 @@ describe("mirror HTTP server", () => {
   });
 });
 
-describe("mirror commands", () => {
+describe("the command line with mirrors", () => {
   /** A folder with nothing but the cluster file. */
   function reader({ file }: Notary) {
     const folder = temporaryFolder();
@@ -181,7 +181,7 @@ describe("mirror commands", () => {
     expect(existsSync(views)).toBe(false);
   });
 
-  test("kv get exits with 4 on an invalid proof and 3 on a stale one, unless another mirror answers", async () => {
+  test("kv get exits with 4 on an invalid proof and 3 on a stale one, unless another mirror answers correctly", async () => {
     const store = new SignedStore(ENTRIES);
     const { run } = reader(store.notary);
     const honest = store.mirror();
@@ -201,7 +201,7 @@ describe("mirror commands", () => {
     });
   });
 
-  test("kv get saves new views next to the cluster file and then rejects heads signed with replaced keys", async () => {
+  test("kv get saves new views next to the cluster file, and then rejects answers signed with replaced replica keys", async () => {
     const store = new SignedStore(ENTRIES);
     const { notary } = store;
     const { run, views } = reader(notary);
@@ -216,15 +216,15 @@ describe("mirror commands", () => {
   });
 
   test.each([
-    ["get a --max-age 5s", "need --mirror"],
-    ["get a --mirror http://127.0.0.1/ --revision 3", "cannot be used with"],
-    ["range --mirror http://127.0.0.1/ --reverse", "cannot be used with"],
-    ["get a --mirror localhost:7300", "must start with http://"],
-    ["mirror", "--prefix"],
-    ["mirror --prefix pub/ --every 1500ms", "whole seconds"],
-    ["mirror --prefix pub/ --listen 7300", "127.0.0.1:7300"],
-    ["mirror --prefix pub/ --listen 127.0.0.1:0", "client.key does not exist"],
-  ])("kv %s exits with a usage error", async (line, message) => {
+    ["--max-age without --mirror", "get a --max-age 5s", "need --mirror"],
+    ["--revision together with --mirror", "get a --mirror http://127.0.0.1/ --revision 3", "cannot be used with"],
+    ["--reverse together with --mirror", "range --mirror http://127.0.0.1/ --reverse", "cannot be used with"],
+    ["a mirror URL without http://", "get a --mirror localhost:7300", "must start with http://"],
+    ["kv mirror without --prefix", "mirror", "--prefix"],
+    ["a refresh interval that is not whole seconds", "mirror --prefix pub/ --every 1500ms", "whole seconds"],
+    ["a --listen address without a host", "mirror --prefix pub/ --listen 7300", "127.0.0.1:7300"],
+    ["kv mirror without a client key file", "mirror --prefix pub/ --listen 127.0.0.1:0", "client.key does not exist"],
+  ])("exits with a usage error for %s (kv %s)", async (_, line, message) => {
     const ran = await reader(new Notary()).run(...line.split(" "));
     expect(ran).toMatchObject({ code: 2, err: expect.stringContaining(message) });
   });

@@ -11,11 +11,11 @@ const CALLS: [string, (kv: Kv<string>) => Promise<unknown>][] = [
   ["put", (kv) => kv.put("a", "1")],
   ["get", (kv) => kv.get("a")],
   ["put with its own timeout", (kv) => kv.put("a", "1", { timeoutMs: 1_000 })],
-  ["local get", (kv) => kv.get("a", { consistency: "local" })],
+  ["single-replica (local) get", (kv) => kv.get("a", { consistency: "local" })],
 ];
 
 test.each(CALLS)(
-  "%s succeeds although the event loop was blocked for 10 s before or after it was sent",
+  "the SDK's %s does not time out if the event loop is blocked for 10 s before or after it is sent",
   async (_, call) => {
     for (const sent of [false, true]) {
       const { clock, cluster, kv } = await connectedToStore();
@@ -28,7 +28,7 @@ test.each(CALLS)(
   },
 );
 
-test("connect keeps trying after the event loop was blocked for longer than its timeout", async () => {
+test("the SDK's connect() keeps trying after the event loop was blocked for longer than its timeout", async () => {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ clock });
   for (const replica of cluster.replicas) replica.down = true;
@@ -40,7 +40,7 @@ test("connect keeps trying after the event loop was blocked for longer than its 
   expect((await awaitResult(clock, connecting, 2_000)).replicas()[0]?.connected).toBe(true);
 });
 
-test("a call still times out if the event loop is blocked repeatedly, and the error mentions the blocking", async () => {
+test("an SDK call still times out if the event loop is blocked repeatedly, and the error mentions the blocking", async () => {
   const { clock, cluster, kv } = await connectedToStore();
   cluster.paused = true;
   const failed = kv.put("a", "1").catch((error: unknown) => error);
@@ -53,7 +53,7 @@ test("a call still times out if the event loop is blocked repeatedly, and the er
   });
 });
 
-test("a lease that is lost while the event loop is blocked gives the blocking as the reason", async () => {
+test("if the SDK loses a lease because the event loop was blocked, the error names the blocking as the reason", async () => {
   const { clock, kv } = await connectedToStore();
   const lease = await awaitResult(clock, kv.lease(30));
   clock.now += 25_000;

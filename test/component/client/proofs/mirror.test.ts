@@ -48,8 +48,8 @@ function answerAtOnce(answer: (target: string) => Answer): { url: string } {
   return { url: "http://127.0.0.1/" };
 }
 
-describe("reading from an honest mirror", () => {
-  test("skips or reports a value that the codec rejects, as onInvalid specifies", async () => {
+describe("a client that reads from an honest mirror", () => {
+  test("skips or reports a value that it cannot decode, as the onInvalid option specifies", async () => {
     const store = new SignedStore({ ...FOUR, "pub/b": "{" });
     const reader = await readerOf(store, [await site(store.mirror())], { codec: json<string>() });
     expect(await keysOf(reader.range({ prefix: "pub/", limit: 2, onInvalid: "skip" }))).toEqual(["pub/a", "pub/c"]);
@@ -93,7 +93,7 @@ describe("reading from an honest mirror", () => {
     expect(await keysOf(reader.range({ prefix: "pub/x" }))).toEqual([]);
   });
 
-  test("works for a prefix without keys and for the empty prefix", async () => {
+  test("can read a mirrored prefix that has no keys, and a mirror of the whole store", async () => {
     const empty = new SignedStore({ other: "1" });
     expect(await (await readerOf(empty, [await site(empty.mirror())])).get("pub/a")).toBeNull();
     const whole = new SignedStore({ a: "1", "\xff\xff": "2" }, "");
@@ -120,7 +120,7 @@ describe("reading from an honest mirror", () => {
     await expect(reader.page({ from: "pub/a" })).rejects.toMatchObject({ code: "NOT_MIRRORED" });
   });
 
-  test("works through quorate/verify, which exports only connectMirror, verifyReceipt and QuorateError", async () => {
+  test("works through the quorate/verify entry point, which exports only connectMirror, verifyReceipt and QuorateError", async () => {
     expect(Object.keys(portable).sort()).toEqual(["QuorateError", "connectMirror", "verifyReceipt"]);
     const store = new SignedStore(FOUR);
     const { url } = await site(store.mirror());
@@ -132,7 +132,7 @@ describe("reading from an honest mirror", () => {
     expect((await reader.get("pub/c"))?.value).toBe("3");
   });
 
-  test("verifies the signatures of a tree head only once for several reads", async () => {
+  test("checks the signatures of a Merkle tree head only once for several reads", async () => {
     const store = new SignedStore(FOUR);
     const trust = store.notary.trust();
     const verify = vi.fn(trust.crypto.verify);
@@ -144,7 +144,7 @@ describe("reading from an honest mirror", () => {
 });
 
 describe("a faulty or malicious mirror", () => {
-  test("is tried last if its DNS lookup is slow", async () => {
+  test("is tried last by the client if its DNS lookup is slow", async () => {
     const store = new SignedStore(FOUR);
     const [slow, other] = [await site(store.mirror()), await site(store.mirror())];
     const readWith = (hasSlowName: (url: string) => Promise<boolean>) =>
@@ -188,7 +188,7 @@ describe("a faulty or malicious mirror", () => {
     await expect(readAt(Date.now() + 2 * HOUR_MS)).rejects.toMatchObject(fault("STALE", "FUTURE"));
   });
 
-  test("cannot serve a tree head beyond maxAgeMs, even one that the reader has already verified", async () => {
+  test("cannot serve a signed tree head older than maxAgeMs, even one that the reader has already verified", async () => {
     const store = new SignedStore(FOUR);
     const reader = await readerOf(store, [await site(store.mirror())]);
     await reader.get("pub/a");
@@ -197,7 +197,7 @@ describe("a faulty or malicious mirror", () => {
     await expect(reader.get("pub/a")).rejects.toMatchObject(fault("STALE", "TOO_OLD"));
   });
 
-  test("cannot change or invent a key", async () => {
+  test("cannot change a value or invent a key without the reader rejecting the proof", async () => {
     const store = new SignedStore(FOUR);
     const honest = store.mirror();
     const forger = new SignedStore({ ...FOUR, "pub/a": "9", "pub/new": "5" }).mirror();
@@ -263,7 +263,7 @@ describe("a faulty or malicious mirror", () => {
     }
   });
 
-  test("cannot truncate a range with short pages, or exceed the page limit", async () => {
+  test("cannot truncate a range by sending short pages, or make the reader return more than its page limit", async () => {
     const store = new SignedStore(FOUR);
     const honest = store.mirror();
     const liar = await site((target) => honest(target.replace(/limit=\d+/, "limit=1")));
@@ -352,7 +352,7 @@ describe("a faulty or malicious mirror", () => {
   });
 });
 
-describe("reading from a mirror through an HTTP cache", () => {
+describe("a client that reads from a mirror through an HTTP cache", () => {
   /** A cache that stores every cacheable answer forever. */
   function cacheOf(origin: () => (target: string) => Answer): (target: string) => Answer {
     const kept = new Map<string, Answer>();
@@ -378,7 +378,7 @@ describe("reading from a mirror through an HTTP cache", () => {
     expect(cache.asked.slice(1)).toEqual(["/get?key=pub/a", "/get?key=pub/a&min=2", "/get?key=pub/a&min=2"]);
   });
 
-  test("bypasses a cached answer that is too old, even if nothing was written since", async () => {
+  test("bypasses a cached answer that is older than maxAgeMs, even if nothing was written since", async () => {
     const store = new SignedStore(FOUR);
     let origin = store.mirror({ timeMs: 1 });
     const cached = cacheOf(() => origin);
@@ -388,12 +388,12 @@ describe("reading from a mirror through an HTTP cache", () => {
   });
 });
 
-describe("a mirror reader across membership changes", () => {
+describe("a client that reads from a mirror across membership changes", () => {
   function rotate({ notary }: SignedStore, ids: readonly number[], timeMs = Date.now()): void {
     for (const id of ids) notary.change((view) => notary.world.rotating(view, id), timeMs);
   }
 
-  test("fetches views only for a tree head from an unknown view, and can pass them to another reader", async () => {
+  test("fetches the views only when an answer is signed by an unknown view, and can pass them to another client", async () => {
     const store = new SignedStore(FOUR);
     const mirror = await site(store.mirror());
     const reader = await readerOf(store, [mirror]);
@@ -407,7 +407,7 @@ describe("a mirror reader across membership changes", () => {
     expect(verifyReceipt(receipt, { cluster: store.notary.file }).get("pub/b")).toMatchObject({ value: "2" });
   });
 
-  test("rejects a view chain that is forged, malformed or lacks the view of the tree head", async () => {
+  test("rejects a chain of views that is forged, malformed or lacks the view that signed the answer", async () => {
     const store = new SignedStore(FOUR);
     const before = store.notary.views;
     rotate(store, [0]);
@@ -427,7 +427,7 @@ describe("a mirror reader across membership changes", () => {
     }
   });
 
-  test("rejects a tree head signed by a quorum of a view that had already ended, even one it verified earlier", async () => {
+  test("rejects an answer signed by a quorum of a view that had already ended, even one that it verified earlier", async () => {
     const store = new SignedStore(FOUR);
     const thief = store.mirror();
     const mirror = await site(thief);
@@ -440,7 +440,7 @@ describe("a mirror reader across membership changes", () => {
     await expect(reader.get("pub/a")).rejects.toMatchObject(fault("RECEIPT_INVALID", "VIEW_ENDED"));
   });
 
-  test("accepts a tree head from just before a view ended only while f+1 of its signers have not rotated their keys", async () => {
+  test("accepts an answer signed just before a view ended only while f+1 of its signers still have the same keys", async () => {
     const store = new SignedStore(FOUR);
     const old = answerAtOnce(store.mirror());
     const read = async () => (await readerOf(store, [old], { views: store.notary.views, timeoutMs: 50 })).get("pub/a");
@@ -451,39 +451,39 @@ describe("a mirror reader across membership changes", () => {
   });
 });
 
-describe("invalid arguments to the mirror reader", () => {
+describe("the client for mirrors", () => {
   const store = new SignedStore();
 
   test.each([
-    { urls: [] },
-    { urls: "http://127.0.0.1/" },
-    { urls: ["127.0.0.1:7300"] },
-    { urls: ["localhost:7300"] },
-    { urls: ["http://user:secret@127.0.0.1/"] },
-    { urls: ["http://127.0.0.1/?a=b"] },
-    { maxAgeMs: Number.NaN },
-    { maxAgeMs: "60s" },
-    { timeoutMs: 0 },
-    { minRevision: 5 },
-    { maxAge: 5 },
-  ])("connectMirror rejects %o", async (wrong) => {
+    ["an empty list of URLs", { urls: [] }],
+    ["a single URL instead of a list", { urls: "http://127.0.0.1/" }],
+    ["a URL with an IP address but no scheme", { urls: ["127.0.0.1:7300"] }],
+    ["a URL with a host name but no scheme", { urls: ["localhost:7300"] }],
+    ["a URL with a user name and password", { urls: ["http://user:secret@127.0.0.1/"] }],
+    ["a URL with a query string", { urls: ["http://127.0.0.1/?a=b"] }],
+    ["a maxAgeMs of NaN", { maxAgeMs: Number.NaN }],
+    ["a maxAgeMs that is a string", { maxAgeMs: "60s" }],
+    ["a timeoutMs of 0", { timeoutMs: 0 }],
+    ["a minRevision that is not a bigint", { minRevision: 5 }],
+    ["an unknown option", { maxAge: 5 }],
+  ])("fails to connect with INVALID_ARGUMENT if given %s", async (_, wrong) => {
     const connecting = readerOf(store, [{ url: "http://127.0.0.1/" }], wrong as object);
     await expect(connecting).rejects.toMatchObject(fault("INVALID_ARGUMENT"));
   });
 
   test.each([
-    { key: "pub/a", prefix: "pub/" },
-    { from: "pub/b", to: "pub/b" },
-    { prefix: "pub/", revision: 3n },
-    { prefix: "pub/", limit: -1 },
-    { prefix: "pub/", continuation: "=61" },
-  ])("page rejects %o without sending a request", async (wrong) => {
+    ["both a key and a prefix", { key: "pub/a", prefix: "pub/" }],
+    ["an empty range", { from: "pub/b", to: "pub/b" }],
+    ["a past revision", { prefix: "pub/", revision: 3n }],
+    ["a negative limit", { prefix: "pub/", limit: -1 }],
+    ["a continuation token outside the prefix", { prefix: "pub/", continuation: "=61" }],
+  ])("rejects a page read with %s, without sending a request", async (_, wrong) => {
     const mirror = await site(() => undefined);
     await expect((await readerOf(store, [mirror])).page(wrong)).rejects.toMatchObject(fault("INVALID_ARGUMENT"));
     expect(mirror.asked).toEqual([]);
   });
 
-  test("connectMirror rejects a cluster in crash mode", async () => {
+  test("refuses to connect for a cluster in crash mode", async () => {
     const { file } = new Notary({ n: 3, mode: "cft" });
     await expect(connectMirror({ cluster: file, urls: ["http://127.0.0.1/"] })).rejects.toThrow("crash mode");
   });

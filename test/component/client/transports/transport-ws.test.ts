@@ -112,11 +112,11 @@ function rawServer(answer: (socket: net.Socket, accepting: string) => void): Pro
 const noUws = await whyNoUws();
 
 test.for([
-  ["ws", "ws", () => wsServer(echo)],
-  ["ws with TLS", "wss", () => wssServer({ trusted: true })],
+  ["the ws library", "ws", () => wsServer(echo)],
+  ["the ws library with TLS", "wss", () => wssServer({ trusted: true })],
   ["uWebSockets.js", "ws", uwsServer],
 ] as const)(
-  "%s: exchanges frames of all sizes on two channels at once, and reports the close code and reason",
+  "the SDK's WebSocket exchanges frames of all sizes with a server of %s, and reports its close code and reason",
   async ([, scheme, start], { skip }) => {
     if (start === uwsServer && noUws !== null) skip(noUws);
     const port = await start();
@@ -136,8 +136,8 @@ test.for([
   },
 );
 
-describe("an open WebSocket channel", () => {
-  test("joins fragments, ignores text, and answers pings", async () => {
+describe("the SDK's open WebSocket connection", () => {
+  test("joins fragmented messages, ignores text messages, and answers pings", async () => {
     const port = await wsServer((socket) => {
       socket.send("text");
       socket.send(Uint8Array.of(1), { fin: false });
@@ -149,7 +149,7 @@ describe("an open WebSocket channel", () => {
     expect(Buffer.from(frames[0] ?? []).toString()).toBe("\x01ping");
   });
 
-  test("counts the bytes that the server has not read, and closes if unsent pongs pile up", async () => {
+  test("counts its queued bytes if the server stops reading, and closes if unsent pongs pile up", async () => {
     let server: net.Socket | undefined;
     const port = await rawServer((socket, accepting) => {
       server = socket.pause();
@@ -191,7 +191,7 @@ describe("an open WebSocket channel", () => {
     expect(await dial(port).ended()).toEqual({ code: 1001, reason: "" });
   });
 
-  test("reports no frame after it was closed", async () => {
+  test("delivers no further frame after the client has closed it", async () => {
     const frame = serverFrame(OPCODES.BINARY, GREETING);
     const port = await rawServer((socket, accepting) =>
       socket.write(Buffer.concat([Buffer.from(accepting), frame, frame])),
@@ -207,26 +207,33 @@ describe("an open WebSocket channel", () => {
     expect(count).toBe(1);
   });
 
-  test.each<[number, string, Uint8Array]>([
-    [1006, "", new Uint8Array(0)],
-    [1006, "", serverFrame(OPCODES.BINARY, GREETING).subarray(0, 4)],
-    [1005, "", serverFrame(OPCODES.CLOSE, new Uint8Array(0))],
-    [1006, "Invalid WebSocket frame: invalid status code 0", serverFrame(OPCODES.CLOSE, new Uint8Array(2))],
-    [1006, "Invalid WebSocket frame: invalid opcode 3", serverFrame(3, GREETING)],
-    [1006, "Max payload size exceeded", Uint8Array.of(0x82, 127, 0, 0, 0, 1, 0, 0, 0, 0)],
-  ])(
-    "closes with code %i and reason '%s' if the server hangs up or sends an invalid frame",
-    async (code, reason, bytes) => {
-      const port = await rawServer((socket, accepting) => socket.end(Buffer.concat([Buffer.from(accepting), bytes])));
-      const { frames, ended } = dial(port);
-      expect(await ended()).toEqual({ code, reason });
-      expect(frames).toEqual([]);
-    },
-  );
+  test.each<[string, number, string, Uint8Array]>([
+    ["hangs up without a close frame", 1006, "", new Uint8Array(0)],
+    ["hangs up in the middle of a frame", 1006, "", serverFrame(OPCODES.BINARY, GREETING).subarray(0, 4)],
+    ["sends a close frame without a code", 1005, "", serverFrame(OPCODES.CLOSE, new Uint8Array(0))],
+    [
+      "sends a close frame with the invalid code 0",
+      1006,
+      "Invalid WebSocket frame: invalid status code 0",
+      serverFrame(OPCODES.CLOSE, new Uint8Array(2)),
+    ],
+    [
+      "sends a frame with a reserved opcode",
+      1006,
+      "Invalid WebSocket frame: invalid opcode 3",
+      serverFrame(3, GREETING),
+    ],
+    ["announces a frame of 4 GiB", 1006, "Max payload size exceeded", Uint8Array.of(0x82, 127, 0, 0, 0, 1, 0, 0, 0, 0)],
+  ])("closes if the server %s, and reports code %i", async (_, code, reason, bytes) => {
+    const port = await rawServer((socket, accepting) => socket.end(Buffer.concat([Buffer.from(accepting), bytes])));
+    const { frames, ended } = dial(port);
+    expect(await ended()).toEqual({ code, reason });
+    expect(frames).toEqual([]);
+  });
 });
 
-describe("opening a WebSocket channel", () => {
-  test("accepts a handshake response that arrives byte by byte", async () => {
+describe("opening the SDK's WebSocket connection", () => {
+  test("succeeds if the server's handshake response arrives byte by byte", async () => {
     const port = await rawServer(async (socket, accepting) => {
       socket.setNoDelay(true);
       for (const byte of Buffer.concat([Buffer.from(accepting), serverFrame(OPCODES.BINARY, GREETING)])) {
@@ -236,23 +243,36 @@ describe("opening a WebSocket channel", () => {
     await dial(port).received(1);
   });
 
-  test.each<[string, (socket: net.Socket, accepting: string) => void]>([
-    ["closed the connection at once", (socket) => socket.end()],
-    ["closed the connection at once", (socket) => socket.resetAndDestroy()],
-    ["Unexpected server response: 404", (socket) => socket.write("HTTP/1.1 404 Not Found\r\n\r\n")],
-    ["Expected HTTP/", (socket) => socket.write("SSH-2.0\r\n")],
-    ["Parse Error", (socket) => socket.write("HTTP/1.1 fine\r\n\r\n")],
-    ["Header overflow", (socket) => socket.write(`HTTP/1.1 101 ${"x".repeat(20_000)}`)],
-    ["Invalid Upgrade header", (socket, accepting) => socket.write(accepting.replace("WebSocket", "h2c"))],
+  test.each<[string, string, (socket: net.Socket, accepting: string) => void]>([
+    ["hangs up without a response", "closed the connection at once", (socket) => socket.end()],
+    ["resets the connection", "closed the connection at once", (socket) => socket.resetAndDestroy()],
     [
+      "responds with status 404",
+      "Unexpected server response: 404",
+      (socket) => socket.write("HTTP/1.1 404 Not Found\r\n\r\n"),
+    ],
+    ["speaks SSH instead of HTTP", "Expected HTTP/", (socket) => socket.write("SSH-2.0\r\n")],
+    ["sends a malformed status line", "Parse Error", (socket) => socket.write("HTTP/1.1 fine\r\n\r\n")],
+    [
+      "sends an oversized response header",
+      "Header overflow",
+      (socket) => socket.write(`HTTP/1.1 101 ${"x".repeat(20_000)}`),
+    ],
+    [
+      "upgrades to another protocol",
+      "Invalid Upgrade header",
+      (socket, accepting) => socket.write(accepting.replace("WebSocket", "h2c")),
+    ],
+    [
+      "sends a wrong Sec-WebSocket-Accept value",
       "Invalid Sec-WebSocket-Accept header",
       (socket, accepting) => socket.write(accepting.replace("accept:", "accept:x")),
     ],
-  ])("fails on a bad handshake response with the reason: %s", async (text, answer) => {
+  ])("fails if the server %s, with the reason '%s'", async (_, text, answer) => {
     expect(await dial(await rawServer(answer)).ended()).toEqual({ code: 0, reason: expect.stringContaining(text) });
   });
 
-  test("reports code 0 if the channel is closed before it opens or the connection is refused", async () => {
+  test("fails with close code 0 if the client closes it first or the server refuses the connection", async () => {
     const server = net.createServer();
     const port = await listen(server);
     const closed = dial(port);
@@ -262,7 +282,7 @@ describe("opening a WebSocket channel", () => {
     expect(await dial(port).ended()).toEqual({ code: 0, reason: expect.stringContaining("ECONNREFUSED") });
   });
 
-  test("rejects a TLS certificate that is untrusted or does not match the host", async () => {
+  test("fails if the TLS certificate is untrusted or does not match the host", async () => {
     const unknown = dial(await wssServer({ trusted: false }), "wss");
     expect(await unknown.ended()).toEqual({ code: 0, reason: expect.stringMatching(/self.signed certificate/) });
     const port = await wssServer({ trusted: true, host: "localhost" });
@@ -272,13 +292,13 @@ describe("opening a WebSocket channel", () => {
 });
 
 test.each(["localhost:7000", "1.2.3.4.5", ":::"])(
-  "a channel to the invalid host %s closes with a reason that names the host",
+  "the SDK's WebSocket to the invalid host name '%s' closes with a reason that names the host",
   async (host) => {
     expect(await dial(1, "ws", host).ended()).toEqual({ code: 0, reason: expect.stringContaining(host) });
   },
 );
 
-test("masks each frame with a new key (RFC 6455, section 5.3)", async () => {
+test("the SDK's WebSocket masks each frame with a new key (RFC 6455, section 5.3)", async () => {
   const [frames, frameBytes] = [4, 7];
   let wire = Buffer.alloc(0);
   const port = await rawServer((socket, accepting) => {

@@ -19,7 +19,7 @@ function shown(from: string | Uint8Array, to: string | Uint8Array): string[] {
 
 const numbered = (count: number) => Array.from({ length: count }, (_, at) => `line ${at + 1}\n`);
 
-test("a text diff shows the changed lines with three lines of context", () => {
+test("the console's diff of two text values shows the changed lines with three lines of context", () => {
   const older = numbered(20).join("");
   expect(shown(older, older)).toEqual(["The values are equal."]);
   expect(shown(older, older.replace("line 10\n", "line ten\nmore\n"))).toEqual([
@@ -32,7 +32,7 @@ test("a text diff shows the changed lines with three lines of context", () => {
   expect(shown("", "a\n")).toEqual(["0 lines removed, 1 added.", "1+a"]);
 });
 
-test("both texts can be reconstructed from the rows of their diff", () => {
+test("the console's diff of two text values has rows from which both texts can be reconstructed", () => {
   const lines = fc.array(fc.constantFrom("a", "b", "ab", "😀", "😁"), { maxLength: 4 });
   fc.assert(
     fc.property(lines, lines, (older, newer) => {
@@ -45,13 +45,13 @@ test("both texts can be reconstructed from the rows of their diff", () => {
   );
 });
 
-test("a diff shows carriage returns, final newlines and direction marks, and does not split a character", () => {
+test("the console's diff shows carriage returns, final newlines and direction marks, and does not split a character", () => {
   expect(shown("a\r\nb", "a\nb\n").slice(1)).toEqual(["1-a«␍»", "1+a", "2 b", "3+"]);
   expect(shown("pay", "p\u202eay").at(-1)).toBe("1+p«\\u{202e}»ay");
   expect(shown("x😀", "x😁").at(-1)).toBe("1+x«😁»");
 });
 
-test("a diff indents single-line JSON and preserves its numbers, strings and duplicate names", () => {
+test("the console's diff indents single-line JSON and preserves its numbers, strings and duplicate names", () => {
   const json = (last: number) => `{"id":1234567890123456789${last},"id":[ ],"s":"a, \\"{b}\\""}`;
   expect(shown(json(0), json(1))).toEqual([
     "1 line removed, 1 added. The JSON is indented here.",
@@ -65,7 +65,7 @@ test("a diff indents single-line JSON and preserves its numbers, strings and dup
   ]);
 });
 
-test("a binary diff shows the hex rows around the difference, with their offsets", () => {
+test("the console's diff of two binary values shows the hex rows around the difference, with their offsets", () => {
   const older = new Uint8Array(1024 * 1024);
   const newer = older.with(100_001, 0x41);
   expect(shown(older, newer)).toEqual([
@@ -78,7 +78,7 @@ test("a binary diff shows the hex rows around the difference, with their offsets
   expect(shown(older, "text")[0]).toContain("Only 4096 bytes are shown, starting at the first difference");
 });
 
-test("a diff of very large values is truncated and reports what it omits", () => {
+test("the console's diff of very large values is truncated and reports what it omits", () => {
   const [summary, ...rows] = shown(numbered(100_000).join(""), numbered(100_000).reverse().join(""));
   expect([summary, rows.length, rows.at(-1)]).toEqual([
     expect.stringMatching(/^Too many/),

@@ -13,7 +13,7 @@ import { hex, prefixEndBytes, utf8 } from "../../../../protocol/base/bytes.ts";
 
 const anyBytes = fc.uint8Array({ maxLength: 64 });
 
-test("a console URL round-trips any key or prefix, including binary ones", () => {
+test("the console encodes any key or prefix, including a binary one, in its URL and decodes it unchanged", () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 64 }), (key) => {
       expect(routeIn(addressOf({ type: "key", key }))).toEqual({ type: "key", key });
@@ -55,7 +55,7 @@ describe("value display in the console", () => {
   });
 });
 
-describe("key folders in the console", () => {
+describe("the console's key browser", () => {
   test("computes the range end and the parent folder of a prefix", () => {
     expect(hex(prefixEndBytes(Uint8Array.of(1, 255)) as Uint8Array)).toBe("02");
     expect(prefixEndBytes(Uint8Array.of(255))).toBe(null);
@@ -64,26 +64,29 @@ describe("key folders in the console", () => {
   });
 });
 
-describe("formatted JSON", () => {
+describe("the console's JSON formatter", () => {
   test("changes only white space, and shows invisible characters", () => {
     expect(formattedJson('{"a":[12345678901234567890,{ }],"a":"x,\\":{\u202e"}')).toBe(
       '{\n  "a": [\n    12345678901234567890,\n    {}\n  ],\n  "a": "x,\\":{\\u{202e}"\n}',
     );
   });
 
-  test.each(["12", '"text"', "{oops", "[]", '{\n  "a": 1\n}'])(
-    "returns null for %j, which needs no formatting",
-    (text) => {
-      expect(formattedJson(text)).toBeNull();
-    },
-  );
+  test.each([
+    ["a bare number", "12"],
+    ["a bare string", '"text"'],
+    ["invalid JSON", "{oops"],
+    ["an empty array", "[]"],
+    ["JSON that is already indented", '{\n  "a": 1\n}'],
+  ])("returns null (nothing to format) for %s", (_, text) => {
+    expect(formattedJson(text)).toBeNull();
+  });
 
   test("limits the indentation of deeply nested values", () => {
     expect(formattedJson(`${"[".repeat(2_000)}1${"]".repeat(2_000)}`)?.length).toBeLessThan(200_000);
   });
 });
 
-describe("instance timeline in the console", () => {
+describe("the console's timeline of a consensus instance", () => {
   const steps = (instance: number, writes: Record<string, number>) => ({
     instance,
     leader: 0,
@@ -123,12 +126,12 @@ describe("instance timeline in the console", () => {
   });
 });
 
-test("rounds and abbreviates numbers for chart labels", () => {
+test("the console's charts round up their axis limits and shorten the numbers in labels", () => {
   expect([0.3, 1, 3, 70, 501, 1_000].map(roundUp)).toEqual([0.5, 1, 5, 100, 1_000, 1_000]);
   expect([0, 0.123, 12.34, 1_234.5].map(shortNumber)).toEqual(["0", "0.12", "12.3", "1,235"]);
 });
 
-test("the read throughput chart excludes the console's own reads, even with stale reports or restarts", () => {
+test("the console's read throughput chart excludes its own reads, even with stale status reports or replica restarts", () => {
   const throughput = new Throughput();
   const report = (unordered: number): StatusAnswer[] => {
     const usual = {

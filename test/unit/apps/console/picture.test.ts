@@ -55,7 +55,7 @@ describe("the console's cluster summary", () => {
       );
   });
 
-  test("warns that four of six replicas can serve requests but cannot replace the leader", () => {
+  test("warns that with two of six replicas down the cluster can serve requests but cannot replace its leader", () => {
     const without = (...down: number[]) => {
       const answers = [0, 1, 2, 3, 4, 5].map((replica) => answer(replica, down.includes(replica) ? null : {}));
       return pictureOf(known(answers, { view: { ...VIEW, n: 6, quorum: 4 } }));
@@ -147,7 +147,7 @@ describe("the console's cluster summary", () => {
   });
 });
 
-test("the console formats replica ids as an English list", () => {
+test("the console formats a list of replica ids as English text, such as 'replicas 0, 1 and 3'", () => {
   expect([[2], [1, 2], [0, 1, 3]].map(named)).toEqual(["replica 2", "replicas 1 and 2", "replicas 0, 1 and 3"]);
 });
 
@@ -178,7 +178,7 @@ describe("the console's detection of faulty replicas", () => {
     ],
   });
 
-  test("flags a replica for a wrong read reply without confirmation from other replicas", () => {
+  test("flags a replica whose read reply differs from a quorum's, without needing reports from other replicas", () => {
     const evidence = new Evidence();
     const replies = [0, 1, 2, 3].map((replica) => ({ replica, answer: replica === 2 ? "b" : "a" }));
     evidence.read(replies, 3, 1_000);
@@ -201,7 +201,7 @@ describe("the console's detection of faulty replicas", () => {
     expect(detail).toMatch(/^Replica 2 contradicts the others, and a cluster in crash mode tolerates none\./);
   });
 
-  test("flags no replica without a quorum of matching replies", () => {
+  test("flags no replica if read replies differ but no quorum of them matches", () => {
     const evidence = new Evidence();
     evidence.read(
       [0, 1, 2, 3].map((replica) => ({ replica, answer: String(replica % 2) })),
@@ -234,7 +234,7 @@ describe("the console's detection of faulty replicas", () => {
     expect(report(8)).toMatchObject([{ replica: 3, kind: "votes", what: "8" }]);
   });
 
-  test("ignores faults from before the page was opened, and overdue requests at any time", () => {
+  test("flags newly reported protocol faults, but not those from before the page was opened or overdue requests", () => {
     const evidence = new Evidence();
     const report = (count: number) => {
       const faults = ["WRITE_SIGNATURE", "REQUEST_OVERDUE"].map((code) => ({ replica: 1, code, count }));
@@ -254,7 +254,7 @@ describe("the console's detection of faulty replicas", () => {
     expect(evidence.contradictions(2, 0)).toMatchObject([{ replica: 3, kind: "history", witnesses: [0, 1, 2] }]);
   });
 
-  test("clears the flag after a minute, or when the replica is restarted", () => {
+  test("stops flagging a replica a minute after its last lie, or when it is restarted", () => {
     const evidence = new Evidence();
     const lie = (nowMs = 0): void => {
       const replies = [0, 1, 2, 3].map((replica) => ({ replica, answer: replica ? "a" : "b" }));

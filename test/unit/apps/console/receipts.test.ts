@@ -19,27 +19,27 @@ function connection({ level = 6, mode = notary.file.mode } = {}) {
   return { kv: { level: async () => level, receipt }, cluster: { ...notary.file, mode } };
 }
 
-test("the console fetches a version's receipt at its own revision or, if compacted, the last one that held it", async () => {
+test("the console fetches a key version's receipt at its own revision or, if compacted, the last one that held it", async () => {
   const signed = async (revision: bigint, next: bigint | null) =>
     (await receiptOf(connection(), { type: "put", key, revision, next })).revision;
   expect([await signed(7n, null), await signed(3n, 7n)]).toEqual([7n, 6n]);
 });
 
 test.each([
-  ["a compacted version", "put", 2n, 3n],
-  ["a version that was replaced while the page showed it as the newest", "put", 3n, null],
-  ["a deletion whose change is compacted", "delete", 5n, 7n],
-] as const)("%s gets no receipt", async (_, type, revision, next) => {
+  ["a compacted version of a key", "put", 2n, 3n],
+  ["a compacted key version that the page still shows as the newest", "put", 3n, null],
+  ["a compacted deletion of a key", "delete", 5n, 7n],
+] as const)("the console reports that there is no receipt for %s", async (_, type, revision, next) => {
   await expect(receiptOf(connection(), { type, key, revision, next })).rejects.toThrow("has no receipt");
 });
 
-test("the console explains that receipts are unavailable in crash mode or below level 6", async () => {
+test("the console explains that receipts are unavailable in crash mode or below protocol level 6", async () => {
   expect(await whyNoReceipts(connection())).toBeNull();
   expect(await whyNoReceipts(connection({ level: 5 }))).toContain("need level 6");
   expect(await whyNoReceipts(connection({ mode: "cft" }))).toContain("crash mode");
 });
 
-test("a receipt's file name is sanitized so that a key cannot inject a path, hidden file or extension", () => {
+test("the console sanitizes a receipt's file name, so that a key cannot inject a path, hidden file or extension", () => {
   const names = ["../a/b.exe", "\u202e", "x".repeat(4_096)].map((text) =>
     receiptName({ key: utf8(text), revision: 4n }),
   );

@@ -24,7 +24,7 @@ async function afterBurst({ writers = 100, utilization = 1, latencyMs = 10 } = {
   return { clock, groups, write };
 }
 
-test("group commit sends concurrent writes in two groups, each with half of the writers", async () => {
+test("the etcd API's group commit sends concurrent writes in two groups, each with half of the writers", async () => {
   const { write } = await afterBurst({ writers: 101 });
   expect([await write(50), await write(1), await write(49), await write(1)]).toEqual([0, 51, 0, 50]);
 });
@@ -33,7 +33,7 @@ test.for([
   { latencyMs: 10, waitMs: 20 },
   { latencyMs: 5_000, waitMs: 50 },
 ])(
-  "group commit with a latency of $latencyMs ms delays a write by at most $waitMs ms",
+  "the etcd API's group commit delays a write by at most $waitMs ms if the cluster's latency is $latencyMs ms",
   async ({ latencyMs, waitMs }) => {
     const { write } = await afterBurst({ latencyMs });
     expect(await write(1, waitMs - 1)).toBe(0);
@@ -41,26 +41,26 @@ test.for([
   },
 );
 
-test.for([{ writers: 15 }, { utilization: 0.2 }])(
-  "group commit does not delay writes under light load (%o)",
-  async (load) => {
-    const { write } = await afterBurst(load);
-    expect(await write(1)).toBe(1);
-  },
-);
+test.for<[string, { writers?: number; utilization?: number }]>([
+  ["only 15 concurrent writers", { writers: 15 }],
+  ["an event loop that is only 20% busy", { utilization: 0.2 }],
+])("the etcd API's group commit does not delay writes with %s", async ([, load]) => {
+  const { write } = await afterBurst(load);
+  expect(await write(1)).toBe(1);
+});
 
-test("group commit does not delay writes while hundreds are in flight", async () => {
+test("the etcd API's group commit does not delay writes while hundreds are in flight", async () => {
   const { write } = await afterBurst({ writers: 1_000 });
   expect(await write(300)).toBe(300);
 });
 
-test("group commit stops delaying writes once the number of writers drops", async () => {
+test("the etcd API's group commit stops delaying writes once the number of writers drops", async () => {
   const { write } = await afterBurst({ writers: 1_000 });
   for (let round = 0; round < 10; round++) await write(1, 30);
   expect(await write(1)).toBe(1);
 });
 
-test("a failed write does not fail its commit group and no longer counts as in flight", async () => {
+test("in the etcd API's group commit, a failed write does not fail the others and no longer counts as in flight", async () => {
   const { groups, write } = await afterBurst({ writers: 16 });
   const failed = groups.run(() => Promise.reject(new Error("refused"))).catch(String);
   expect(await write(7, 10)).toBe(7);

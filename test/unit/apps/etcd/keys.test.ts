@@ -19,7 +19,7 @@ async function filled(): Promise<ApiServer> {
   return apiServer;
 }
 
-test("Range returns the entries with their revisions, and the key count", async () => {
+test("etcd Range returns the entries with their revisions, and the key count", async () => {
   const apiServer = await filled();
   const answer = await range(apiServer, { key: base64("a"), range_end: base64("c") });
   expect(answer).toMatchObject({ header: { revision: 6 }, count: 2, more: false });
@@ -34,21 +34,41 @@ test("Range returns the entries with their revisions, and the key count", async 
 });
 
 test.each([
-  [{}, ["a", "b", "c", "d"]],
-  [{ sort_order: "DESCEND" }, ["d", "c", "b", "a"]],
-  [{ sort_target: "VALUE" }, ["b", "d", "c", "a"]],
-  [{ sort_target: "VALUE", keys_only: true }, ["b", "d", "c", "a"]],
-  [{ sort_target: "MOD", sort_order: "DESCEND" }, ["a", "b", "d", "c"]],
-  [{ sort_target: "CREATE", sort_order: "DESCEND" }, ["d", "c", "b", "a"]],
-  [{ sort_target: "VERSION", sort_order: "ASCEND", limit: 2 }, ["c", "d"]],
-  [{ min_mod_revision: 5 }, ["a", "b"]],
-  [{ max_mod_revision: 4 }, ["c", "d"]],
-  [{ min_create_revision: 2, max_create_revision: 3 }, ["b", "c"]],
-  [{ revision: 3 }, ["a", "b", "c"]],
-  [{ limit: 3 }, ["a", "b", "c"]],
-  [{ limit: 2, sort_order: "DESCEND" }, ["d", "c"]],
-  [{ limit: 4 }, ["a", "b", "c", "d"]],
-])("Range with the options %j returns the expected keys in order", async (options, keys) => {
+  ["returns keys in ascending order by default", {}, ["a", "b", "c", "d"]],
+  ["returns keys in descending order with sort_order DESCEND", { sort_order: "DESCEND" }, ["d", "c", "b", "a"]],
+  ["sorts by value with sort_target VALUE", { sort_target: "VALUE" }, ["b", "d", "c", "a"]],
+  [
+    "sorts by value even if keys_only omits the values",
+    { sort_target: "VALUE", keys_only: true },
+    ["b", "d", "c", "a"],
+  ],
+  [
+    "sorts by modification revision, newest first, with sort_target MOD and DESCEND",
+    { sort_target: "MOD", sort_order: "DESCEND" },
+    ["a", "b", "d", "c"],
+  ],
+  [
+    "sorts by creation revision, newest first, with sort_target CREATE and DESCEND",
+    { sort_target: "CREATE", sort_order: "DESCEND" },
+    ["d", "c", "b", "a"],
+  ],
+  [
+    "sorts by version before it applies the limit, with sort_target VERSION",
+    { sort_target: "VERSION", sort_order: "ASCEND", limit: 2 },
+    ["c", "d"],
+  ],
+  ["omits keys last modified before min_mod_revision", { min_mod_revision: 5 }, ["a", "b"]],
+  ["omits keys last modified after max_mod_revision", { max_mod_revision: 4 }, ["c", "d"]],
+  [
+    "returns only keys created between min_create_revision and max_create_revision",
+    { min_create_revision: 2, max_create_revision: 3 },
+    ["b", "c"],
+  ],
+  ["returns the keys that existed at a past revision", { revision: 3 }, ["a", "b", "c"]],
+  ["returns the first keys and sets `more` if the limit is below the key count", { limit: 3 }, ["a", "b", "c"]],
+  ["returns the last keys with a limit and sort_order DESCEND", { limit: 2, sort_order: "DESCEND" }, ["d", "c"]],
+  ["returns all keys and does not set `more` if the limit equals the key count", { limit: 4 }, ["a", "b", "c", "d"]],
+])("etcd Range %s", async (_, options, keys) => {
   const answer = await range(await filled(), { ...ALL, ...options });
   expect(keysOf(answer)).toEqual(keys);
   const { limit = 4, keys_only, revision } = options as { limit?: number; keys_only?: boolean; revision?: number };
@@ -58,7 +78,7 @@ test.each([
   if (keys_only) expect(answer.kvs[0].value).toBe("");
 });
 
-test("Range with count_only returns the count and no entries", async () => {
+test("etcd Range with count_only returns the count and no entries", async () => {
   expect(await range(await filled(), { ...ALL, count_only: true, limit: 1 })).toMatchObject({ count: 4, kvs: [] });
 });
 
@@ -83,21 +103,21 @@ describe("etcd Put", () => {
   });
 
   test.each([
-    [{ key: "" }, "etcdserver: key is not provided"],
-    [{ ignore_value: true }, "etcdserver: value is provided"],
-    [{ ignore_lease: true, lease: 5 }, "etcdserver: lease is provided"],
-    [{ ignore_value: true, value: "" }, "etcdserver: key not found"],
-    [{ lease: 5 }, "etcdserver: requested lease not found"],
-    [{ value: base64("x".repeat(2 ** 20 + 1)) }, "etcdserver: request is too large"],
-    [{ key: base64("x".repeat(5_000)) }, "etcdserver: request is too large"],
-  ])("rejects an invalid request with etcd's error message (%#)", async (wrong, message) => {
+    ["an empty key", { key: "" }, "etcdserver: key is not provided"],
+    ["a value together with ignore_value", { ignore_value: true }, "etcdserver: value is provided"],
+    ["a lease together with ignore_lease", { ignore_lease: true, lease: 5 }, "etcdserver: lease is provided"],
+    ["ignore_value for an absent key", { ignore_value: true, value: "" }, "etcdserver: key not found"],
+    ["an unknown lease", { lease: 5 }, "etcdserver: requested lease not found"],
+    ["an oversized value", { value: base64("x".repeat(2 ** 20 + 1)) }, "etcdserver: request is too large"],
+    ["an oversized key", { key: base64("x".repeat(5_000)) }, "etcdserver: request is too large"],
+  ])("rejects %s with etcd's error message", async (_, wrong, message) => {
     const apiServer = await startApiServer();
     const putting = put(apiServer, "a", "1", wrong);
     await expect(putting).rejects.toMatchObject({ details: message });
   });
 });
 
-test("DeleteRange returns the number of deleted keys, and their entries with prev_kv", async () => {
+test("etcd DeleteRange returns the number of deleted keys, and their entries with prev_kv", async () => {
   const apiServer = await filled();
   const remove = (request: object) => apiServer.call("etcdserverpb.KV/DeleteRange", request);
   expect(await remove({ key: base64("x") })).toMatchObject({ deleted: 0, header: { revision: 6 } });
@@ -159,12 +179,12 @@ describe("etcd Txn", () => {
     ["LESS", "9000000000000000000", true],
     ["GREATER", 1, true],
     ["EQUAL", 2, true],
-  ])("evaluates the version comparison 2 %s %s as %s", async (result, version, succeeded) => {
+  ])("evaluates the comparison 'version %s %s' as %s for a key at version 2", async (result, version, succeeded) => {
     const compare = [{ target: "VERSION", result, key: base64("a"), version }];
     expect(await txn(await filled(), { compare })).toMatchObject({ succeeded, header: { revision: 6 } });
   });
 
-  test("returns all entries of large ranges, as each operation saw them", async () => {
+  test("returns all entries of large ranges, each reflecting the transaction's earlier writes", async () => {
     const apiServer = await startApiServer();
     const large = "x".repeat(100_000);
     for (const key of ["a", "b", "c", "d", "e", "f"]) await put(apiServer, key, `${key}${large}`);
@@ -189,16 +209,24 @@ describe("etcd Txn", () => {
   });
 
   test.each([
-    [{ success: [value("a", "1"), value("a", "2")] }, "etcdserver: duplicate key given in txn request"],
-    [{ success: [{}] }, "etcdserver: key not found"],
-    [{ success: [{ request_range: { key: "" } }] }, "etcdserver: key is not provided"],
-    [{ success: Array.from({ length: 1_100 }, () => read) }, "etcdserver: too many operations in txn request"],
-  ])("rejects an invalid request with etcd's error message (%#)", async (request, details) => {
+    [
+      "two puts of the same key",
+      { success: [value("a", "1"), value("a", "2")] },
+      "etcdserver: duplicate key given in txn request",
+    ],
+    ["an empty operation", { success: [{}] }, "etcdserver: key not found"],
+    ["a range without a key", { success: [{ request_range: { key: "" } }] }, "etcdserver: key is not provided"],
+    [
+      "too many operations",
+      { success: Array.from({ length: 1_100 }, () => read) },
+      "etcdserver: too many operations in txn request",
+    ],
+  ])("rejects %s with etcd's error message", async (_, request, details) => {
     await expect(txn(await startApiServer(), request)).rejects.toMatchObject({ details });
   });
 });
 
-test("Range rejects a compacted revision, and Compact rejects a future or already compacted one", async () => {
+test("etcd Range rejects a compacted revision, and Compact rejects a future or already compacted one", async () => {
   const apiServer = await filled();
   const compact = (revision: number) => apiServer.call("etcdserverpb.KV/Compact", { revision });
   await expect(compact(9)).rejects.toThrow("etcdserver: mvcc: required revision is a future revision");

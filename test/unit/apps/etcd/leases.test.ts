@@ -37,7 +37,7 @@ test("an etcd lease with a client-chosen id can be granted, kept alive and revok
   );
 });
 
-test("a lock goes to the next client when it is released", async () => {
+test("the etcd Lock service gives a lock to the next client when it is released", async () => {
   const apiServer = await startApiServer();
   for (const ID of [16, 17]) await grant(apiServer, { ID, TTL: 60 });
   const lock = (lease: number) => apiServer.call("v3lockpb.Lock/Lock", { name: base64("l"), lease });
@@ -50,7 +50,7 @@ test("a lock goes to the next client when it is released", async () => {
   expect(await lock(17)).toMatchObject({ key: "l/11" });
 });
 
-test("reusing the id of a revoked lease does not give its former owner the new owner's lock", async () => {
+test("the etcd Lock service does not give a revoked lease's former owner the lock of a new lease with the same id", async () => {
   const service = await connectedToService(() => LEVEL_6);
   const kv = await awaitResult(service.clock, opened(service.cluster, service.clock));
   const [former, owner] = [await startApiServer([], service), await startApiServer([], { ...service, kv })];
@@ -62,12 +62,12 @@ test("reusing the id of a revoked lease does not give its former owner the new o
   await expect(lock(former)).rejects.toThrow("etcdserver: requested lease not found");
 });
 
-test("Unlock rejects a request without a key", async () => {
+test("etcd Unlock rejects a request without a key", async () => {
   const apiServer = await startApiServer();
   await expect(apiServer.call("v3lockpb.Lock/Unlock", {})).rejects.toThrow("key is not provided");
 });
 
-test("a failed lease renewal ends the LeaseKeepAlive stream even while the client sends nothing", async () => {
+test("a failed lease renewal ends the etcd LeaseKeepAlive stream even while the client sends nothing", async () => {
   const store = { newestHeader: async () => ({}), repeat: () => Promise.reject(new Error("no quorum")) };
   async function* once() {
     yield { ID: Long.ONE };
@@ -77,7 +77,7 @@ test("a failed lease renewal ends the LeaseKeepAlive stream even while the clien
   await expect(new LeaseService(store as never).leaseKeepAlive(once(), call as never)).rejects.toThrow("no quorum");
 });
 
-test("an election leader can proclaim values to observers until it resigns", async () => {
+test("the etcd Election service lets a leader proclaim values to observers until it resigns", async () => {
   const apiServer = await startApiServer();
   await grant(apiServer, { ID: 16, TTL: 60 });
   const election = (call: string, request: object) => apiServer.call(`v3electionpb.Election/${call}`, request);

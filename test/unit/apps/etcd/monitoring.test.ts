@@ -10,7 +10,7 @@ const KEY = { key: base64("k") };
 const NO_LEADER = { code: 14, details: "etcdserver: no leader" };
 
 test.for(["are gone", "are silent"])(
-  "when two of four replicas %s, only streams that require a leader are closed",
+  "when two of four replicas %s, the etcd API closes only the streams that require a leader",
   async (fault) => {
     const service = await connectedToService();
     const { clock, cluster } = service;
@@ -70,12 +70,12 @@ test("replica alarms make the etcd API server's health checks fail, as in etcd",
   expect(await (await withAlarm("ROOT_MISMATCH")).page("/readyz")).toMatchObject({ code: 503 });
 });
 
-test("/health does not wait for the report of a replica that does not answer", async () => {
+test("the etcd API's /health endpoint does not wait for the status of a replica that does not answer", async () => {
   const apiServer = await startApiServer(new Promise(() => {}));
   expect(await apiServer.page("/health")).toEqual({ code: 200, body: { health: "true", reason: "" } });
 });
 
-test("/metrics counts calls by their outcome", async () => {
+test("the etcd API's /metrics endpoint counts gRPC calls by their status code", async () => {
   const apiServer = await startApiServer();
   await apiServer.call("etcdserverpb.KV/Put", KEY);
   await expect(apiServer.call("etcdserverpb.KV/Put")).rejects.toThrow("key is not provided");
@@ -91,25 +91,25 @@ test("/metrics counts calls by their outcome", async () => {
   );
 });
 
-test.for([REVOKED_REASON, ""])(
-  "the etcd API reports a refused client key (reason %j) as permission denied until it is granted again",
-  async (reason) => {
-    const service = await connectedToService();
-    const { clock, cluster } = service;
-    const apiServer = await startApiServer([], service);
-    const stream = apiServer.stream("etcdserverpb.Lease/LeaseKeepAlive", { requiresLeader: true });
-    for (const replica of cluster.replicas) {
-      replica.closeCode = CLOSE_CODES.NOT_A_CLIENT;
-      cluster.disconnect(replica, { code: replica.closeCode, reason });
-    }
-    await clock.advance(7_000);
-    const denied = { code: 7, details: "etcdserver: permission denied" };
-    expect(await stream.ended).toMatchObject(denied);
-    for (const requiresLeader of [true, false])
-      await expect(apiServer.call("etcdserverpb.KV/Put", KEY, { requiresLeader })).rejects.toMatchObject(denied);
-    expect(await apiServer.page("/health")).toMatchObject({ code: 503, body: { reason: denied.details } });
-    for (const replica of cluster.replicas) replica.closeCode = null;
-    await clock.advance(60_000);
-    expect(await apiServer.page("/health")).toMatchObject({ code: 200 });
-  },
-);
+test.for<[string, string]>([
+  ["a revoked client key", REVOKED_REASON],
+  ["a client key refused without a reason", ""],
+])("the etcd API reports %s as permission denied until it is granted again", async ([, reason]) => {
+  const service = await connectedToService();
+  const { clock, cluster } = service;
+  const apiServer = await startApiServer([], service);
+  const stream = apiServer.stream("etcdserverpb.Lease/LeaseKeepAlive", { requiresLeader: true });
+  for (const replica of cluster.replicas) {
+    replica.closeCode = CLOSE_CODES.NOT_A_CLIENT;
+    cluster.disconnect(replica, { code: replica.closeCode, reason });
+  }
+  await clock.advance(7_000);
+  const denied = { code: 7, details: "etcdserver: permission denied" };
+  expect(await stream.ended).toMatchObject(denied);
+  for (const requiresLeader of [true, false])
+    await expect(apiServer.call("etcdserverpb.KV/Put", KEY, { requiresLeader })).rejects.toMatchObject(denied);
+  expect(await apiServer.page("/health")).toMatchObject({ code: 503, body: { reason: denied.details } });
+  for (const replica of cluster.replicas) replica.closeCode = null;
+  await clock.advance(60_000);
+  expect(await apiServer.page("/health")).toMatchObject({ code: 200 });
+});

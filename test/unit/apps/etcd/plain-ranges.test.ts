@@ -8,7 +8,7 @@ import { keyValueOf } from "../../../../apps/etcd/operations.ts";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
 import { type Answer, base64, startApiServer } from "./fixture.ts";
 
-test("encodeEntries produces the same bytes as protobufjs", () => {
+test("the etcd API's own encoder for Range entries produces the same bytes as protobufjs", () => {
   const type = loadDefinitions().lookupType("etcdserverpb.RangeResponse");
   const number = fc.oneof(
     fc.constantFrom(1, 127, 128, 16_383, 16_384, 2 ** 32),
@@ -49,7 +49,7 @@ async function withKeys(value: string) {
 }
 
 test.each([1, 100_000])(
-  "a paginated Range over %i-byte values counts the keys only once per revision",
+  "a paginated etcd Range over %i-byte values counts the keys only once per revision",
   async (bytes) => {
     const { put, list, revision } = await withKeys("v".repeat(bytes));
     expect(await list("a", {})).toBe("abcdefg of 7");
@@ -61,7 +61,7 @@ test.each([1, 100_000])(
   },
 );
 
-test("a cached Range count is not reused for another revision or range", async () => {
+test("the etcd API does not reuse a cached Range key count for another revision or range", async () => {
   const { put, list, revision } = await withKeys("v");
   await list("a", { limit: 2 });
   await put("h");
@@ -70,13 +70,13 @@ test("a cached Range count is not reused for another revision or range", async (
   expect(await list("b", { limit: 2, revision })).toBe("bc of 6, more, counted");
 });
 
-test("the count of a serializable Range is not cached", async () => {
+test("the etcd API does not cache the key count of a serializable Range", async () => {
   const { list, revision } = await withKeys("v");
   expect(await list("a", { limit: 2, serializable: true })).toBe("ab of 7, more, counted");
   expect(await list("b\0", { limit: 2, revision })).toBe("cd of 5, more, counted");
 });
 
-test("Range stops reading pages when the client cancels the call", async () => {
+test("etcd Range stops reading pages from the cluster when the client cancels the call", async () => {
   const { server, read } = await withKeys("v".repeat(100_000));
   const request = { key: base64("a"), range_end: base64("x") };
   const answer = server.call("etcdserverpb.KV/Range", request, { signal: AbortSignal.abort() });
@@ -84,7 +84,7 @@ test("Range stops reading pages when the client cancels the call", async () => {
   expect(read.mock.calls.filter(([{ type }]) => type === "rangeAt").length).toBeLessThan(3);
 });
 
-test("Range fails for a compacted revision even if its count is cached", async () => {
+test("etcd Range fails for a compacted revision even if its key count is cached", async () => {
   const { server, put, list, revision } = await withKeys("v");
   await list("a", { limit: 2 });
   await put("h");

@@ -11,7 +11,7 @@ const change = (revision: number, version: number, value: string | Uint8Array | 
   lease: EMPTY,
 });
 
-test("the prev_kv cache returns an entry only if it directly precedes the change", async () => {
+test("the etcd API's prev_kv cache for watches returns an entry only if it is the version just before the change", async () => {
   const read: number[] = [];
   const entries = new PreviousEntries(async (_, revision) => {
     read.push(revision);
@@ -28,7 +28,7 @@ test("the prev_kv cache returns an entry only if it directly precedes the change
   expect(read).toEqual([4, 5, 7, 11]);
 });
 
-test("the prev_kv cache does not keep an entry that exceeds its memory limit", async () => {
+test("the etcd API's prev_kv cache for watches does not keep an entry that exceeds its memory limit", async () => {
   const read: number[] = [];
   const entries = new PreviousEntries(async (_, revision) => {
     read.push(revision);
@@ -40,7 +40,7 @@ test("the prev_kv cache does not keep an entry that exceeds its memory limit", a
   expect(read).toEqual([1]);
 });
 
-test("a cached prev_kv entry retains neither its network frame nor a pooled buffer", async () => {
+test("the etcd API's prev_kv cache copies entries, so that they do not keep larger network buffers in memory", async () => {
   const entries = new PreviousEntries(async () => null);
   const frame = Buffer.alloc(64 * 1024, "a");
   await entries.before({

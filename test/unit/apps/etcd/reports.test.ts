@@ -26,13 +26,13 @@ test("the etcd API reports an alarm only when the replicas without it cannot for
   expect(both).toMatchObject({ alarms: [1, 2], corrupt: [2] });
 });
 
-test("a lying replica cannot inflate the dbSize that Status reports", async () => {
+test("a lying replica cannot inflate the dbSize that etcd Status reports", async () => {
   expect(await shown(report(1e12), report(30), report(20), report(10))).toMatchObject({ dbSize: 30 });
   expect(await shown(report(0), report(30), report(20))).toMatchObject({ dbSize: 20 });
   expect(await shown(report(30), report(30), report(null))).toMatchObject({ dbSize: 1 });
 });
 
-test("Status and /version report etcd 3.6, which kubeadm and RejectOldCluster require", async () => {
+test("the etcd API's Status and /version report etcd 3.6, which kubeadm and the RejectOldCluster option require", async () => {
   const apiServer = await startApiServer();
   const status = await apiServer.call("etcdserverpb.Maintenance/Status");
   expect(status).toMatchObject({ version: "3.6.5", storageVersion: "3.6.0", downgradeInfo: { enabled: false } });

@@ -19,7 +19,7 @@ function bytesOf({ type, id, length }: Frame): Buffer {
   return frame;
 }
 
-test("ResetFilter removes and reports exactly the well-formed RST_STREAM frames, however the bytes are split", () => {
+test("the etcd API's HTTP/2 filter removes and reports exactly the valid RST_STREAM frames, however bytes are split", () => {
   const frame = fc.record({ type: fc.constantFrom(0, 1, 3), id: fc.nat(), length: fc.constantFrom(0, 4, 5, 300) });
   const sizes = fc.array(fc.oneof(fc.nat(14), fc.nat(700)), { maxLength: 60, size: "max" });
   const isReset = ({ type, length }: Frame): boolean => type === 3 && length === 4;

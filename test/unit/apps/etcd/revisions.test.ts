@@ -41,7 +41,7 @@ test.for([
   [LEVEL_4, 1],
   [LEVEL_2, 2],
 ] as const)(
-  "an empty cluster at level %i starts at revision %i, which produces no watch event",
+  "the etcd API starts an empty cluster of protocol level %i at revision %i, without a watch event for it",
   async ([level, first]) => {
     const { one, other, clock, put } = await started(level);
     for (const { store } of [one, other]) await awaitResult(clock, store.compaction.firstRevision());
@@ -53,7 +53,7 @@ test.for([
   },
 );
 
-test("the compaction revision stays readable and watchable through every API server", async () => {
+test("after an etcd Compact, the compaction revision stays readable and watchable through every etcd API server", async () => {
   const { one, other, put, age } = await started();
   for (const key of ["a", "b", "c"]) await put(key);
   await one.call(`${KV}/DeleteRange`, { key: base64("a") });
@@ -72,7 +72,7 @@ test("the compaction revision stays readable and watchable through every API ser
   await expect(other.call(`${KV}/Compact`, { revision: 3 })).rejects.toThrow("has been compacted");
 });
 
-test("a Compact through one API server immediately applies to all reads through another", async () => {
+test("a Compact through one etcd API server immediately applies to all reads through another", async () => {
   const { one, put, startOther } = await started(LEVEL_NEWEST);
   for (const key of ["a", "b", "c", "d"]) await put(key);
   await one.call(`${KV}/Compact`, { revision: 2 });
@@ -92,7 +92,7 @@ test("a Compact through one API server immediately applies to all reads through 
   for (const [method, request] of calls(3)) await (await startOther()).call(method, request);
 });
 
-test("compacting at a large deletion frees its values, and a cancelled watch gets a usable compact_revision", async () => {
+test("an etcd Compact at a large deletion frees its values, and a watch can resume from the reported compact_revision", async () => {
   const { one, other, clock, kv, put, age } = await started();
   await one.call(`${KV}/Txn`, {
     success: Array.from({ length: 20 }, (_, at) => ({ request_put: { key: base64(`k${at}`) } })),
@@ -107,7 +107,7 @@ test("compacting at a large deletion frees its values, and a cancelled watch get
   expect(await watched(other, compacted)).toMatchObject({ events: [`a@${revision}`], compacted: 0 });
 });
 
-test("a watch can start at the revision of a read even when all history is compacted", async () => {
+test("an etcd watch can start at the revision of a read even when all history is compacted", async () => {
   const { one, clock, kv, put, age } = await started();
   await awaitResult(clock, kv.compact(BigInt(await put("a"))));
   await age();
@@ -116,7 +116,7 @@ test("a watch can start at the revision of a read even when all history is compa
   expect(await watched(one, header.revision)).toMatchObject({ events: [`b@${revision}`], compacted: 0 });
 });
 
-test("response headers carry the latest revision, even if another client wrote it", async () => {
+test("etcd response headers carry the latest revision, even if another client wrote it", async () => {
   const { one, put } = await started();
   await put("a");
   for (const [path, request] of [
@@ -140,7 +140,7 @@ test("response headers carry the latest revision, even if another client wrote i
   expect((await watched(one, 2)).created).toBe(beforeWatch);
 });
 
-test("the chunks of RangeStream add up to the response of Range", async () => {
+test("the chunks of an etcd RangeStream add up to the response of the same Range", async () => {
   const { one, put } = await started();
   for (const key of "abcde") await put(key, key.repeat(100_000));
   await put("a", "new");
@@ -165,7 +165,7 @@ test("the chunks of RangeStream add up to the response of Range", async () => {
   }
 });
 
-test("Range can paginate past a key of the maximum length", async () => {
+test("etcd Range can paginate past a key of the maximum length", async () => {
   const { one, put } = await started();
   const longest = "k".repeat(4_096);
   for (const key of [longest, "l"]) await put(key);

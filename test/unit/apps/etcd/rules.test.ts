@@ -19,14 +19,14 @@ async function started() {
   return { ...service, api, put };
 }
 
-test("a put that violates a rule or quota fails without affecting other puts in the same request", async () => {
+test("an etcd Put that violates a prefix rule or quota fails without affecting the other puts batched with it", async () => {
   const { cluster, put } = await started();
   const puts = [put("a"), put("log/1"), put("log/2"), put("large", "x".repeat(99_000)), put("b")];
   expect(await Promise.all(puts)).toEqual(["ok", DENIED, "ok", NO_SPACE, "ok"]);
   expect(cluster.executed.slice(1).some(({ commands }) => commands.length > 2)).toBe(true);
 });
 
-test("with a default quota, a compaction hides the history and leaves its removal to retention", async () => {
+test("in a cluster with a default quota, etcd Compact succeeds and makes earlier revisions unreadable", async () => {
   const { api, put } = await started();
   for (const value of ["1", "2", "3"]) await put("a", value);
   const { revision } = api.store;

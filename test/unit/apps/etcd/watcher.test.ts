@@ -3,7 +3,7 @@ import { expect, test, vi } from "vitest";
 import type { Store } from "../../../../apps/etcd/store.ts";
 import { Watcher } from "../../../../apps/etcd/watcher.ts";
 
-test("a watcher releases its slot when opening the watch fails", () => {
+test("the etcd API frees a watch's slot on its cluster connection if opening the watch fails", () => {
   const watch = () => {
     throw new Error("busy");
   };

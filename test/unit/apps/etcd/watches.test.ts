@@ -23,7 +23,7 @@ function eventsOf({ answers }: Stream, id: number): string[] {
   );
 }
 
-test("watches on one stream each receive events according to their own start revision and filters", async () => {
+test("etcd watches on one stream each receive events according to their own start revision and filters", async () => {
   const apiServer = await startApiServer();
   await put(apiServer, "a", "1");
   await put(apiServer, "b", "1");
@@ -53,7 +53,7 @@ test("watches on one stream each receive events according to their own start rev
   await stream.ended;
 });
 
-test("watch events include the previous entry with prev_kv", async () => {
+test("etcd watch events include the previous entry with prev_kv", async () => {
   const apiServer = await startApiServer();
   const stream = apiServer.stream(WATCH);
   await create(stream, { ...ALL, prev_kv: true });
@@ -66,7 +66,7 @@ test("watch events include the previous entry with prev_kv", async () => {
   stream.cancel();
 });
 
-test("a cancelled watch receives no more events", async () => {
+test("a cancelled etcd watch receives no more events", async () => {
   const apiServer = await startApiServer();
   const stream = apiServer.stream(WATCH);
   await create(stream, ALL);
@@ -80,7 +80,7 @@ test("a cancelled watch receives no more events", async () => {
   stream.cancel();
 });
 
-test("a watch that cannot be created is cancelled with etcd's reason", async () => {
+test("an etcd watch with a duplicate id, an empty range or a compacted revision is cancelled with etcd's reason", async () => {
   const apiServer = await startApiServer();
   for (const value of ["1", "2", "3", "4"]) await put(apiServer, "a", value);
   await apiServer.call("etcdserverpb.KV/Compact", { revision: 3 });
@@ -103,7 +103,7 @@ test("a watch that cannot be created is cancelled with etcd's reason", async () 
   stream.cancel();
 });
 
-test("a large revision is fragmented only for a watch with the fragment option", async () => {
+test("an etcd watch gets a large revision in several responses only if it has the fragment option", async () => {
   const apiServer = await startApiServer();
   // Three previous values exceed the 1.5 MiB of one response, and two do not.
   for (const key of ["a", "b", "c"]) await put(apiServer, key, "x".repeat(700_000));
@@ -126,7 +126,7 @@ test("a large revision is fragmented only for a watch with the fragment option",
 });
 
 test.each([1, 2])(
-  "watch progress never falls below the last delivered event, with %i watches on the stream",
+  "an etcd watch's progress notification is never behind the last delivered event (watches on the stream: %i)",
   async (watches) => {
     const apiServer = await startApiServer();
     const stream = apiServer.stream(WATCH);
@@ -156,7 +156,7 @@ test.each([
   ["KV/Range", { key: base64("a"), revision: 1 }],
   ["KV/Txn", { success: [{ request_range: { key: base64("a"), revision: 1 } }] }],
   ["Maintenance/HashKV", { revision: 1 }],
-])("%s fails if its revision is compacted while it is being read", async (name, request) => {
+])("the etcd call %s fails if its revision is compacted while it is being read", async (name, request) => {
   const apiServer = await startApiServer();
   for (const value of ["1", "2", "3"]) await put(apiServer, "a", value);
   const { store } = apiServer;

@@ -19,40 +19,80 @@ async function read(name: string, body: string): Promise<object[]> {
 }
 
 test.for([
-  ["LeaseGrantRequest", '{"TTL":60,"ID":7587869753155676423}', [{ TTL: "60", ID: "7587869753155676423" }]],
-  ["LeaseGrantRequest", '{"ID": -9223372036854775807 }', [{ ID: "-9223372036854775807" }]],
-  ["LeaseGrantRequest", '{"TTL":6e1,"ID":"9007199254740993"}', [{ TTL: "60", ID: "9007199254740993" }]],
-  ["TxnRequest", '{"compare":[{"lease":9007199254740993,"x":1}]}', [{ compare: [{ lease: "9007199254740993" }] }]],
-  ["AlarmRequest", '{"memberID":18446744073709551615}', [{ memberID: "18446744073709551615" }]],
-  ["AuthenticateRequest", '{"name":"\\"}: 12345678901234567,"}', [{ name: '"}: 12345678901234567,' }]],
   [
+    "a 64-bit integer without losing precision",
+    "LeaseGrantRequest",
+    '{"TTL":60,"ID":7587869753155676423}',
+    [{ TTL: "60", ID: "7587869753155676423" }],
+  ],
+  [
+    "a negative 64-bit integer surrounded by spaces",
+    "LeaseGrantRequest",
+    '{"ID": -9223372036854775807 }',
+    [{ ID: "-9223372036854775807" }],
+  ],
+  [
+    "an integer with an exponent, and a 64-bit integer in a string",
+    "LeaseGrantRequest",
+    '{"TTL":6e1,"ID":"9007199254740993"}',
+    [{ TTL: "60", ID: "9007199254740993" }],
+  ],
+  [
+    "a nested 64-bit integer next to an unknown field",
+    "TxnRequest",
+    '{"compare":[{"lease":9007199254740993,"x":1}]}',
+    [{ compare: [{ lease: "9007199254740993" }] }],
+  ],
+  [
+    "the largest unsigned 64-bit integer",
+    "AlarmRequest",
+    '{"memberID":18446744073709551615}',
+    [{ memberID: "18446744073709551615" }],
+  ],
+  [
+    "a string with quotes, braces and digits unchanged",
+    "AuthenticateRequest",
+    '{"name":"\\"}: 12345678901234567,"}',
+    [{ name: '"}: 12345678901234567,' }],
+  ],
+  [
+    "camelCase names, URL-safe or unpadded base64, null and unknown fields",
     "RangeRequest",
     '{"key":"aw","rangeEnd":"-_-_","limit":null,"note":{"a":[1]}}',
     [{ key: "aw==", range_end: "+/+/" }],
   ],
-  ["LeaseKeepAliveRequest", ' {"ID":1}\r\n{"ID":2}{"ID":3}\n', [{ ID: "1" }, { ID: "2" }, { ID: "3" }]],
-  ["StatusRequest", "", [{}]],
-] as const)("parses a %s from the JSON body %s", async ([name, body, requests]) => {
+  [
+    "several requests in one body",
+    "LeaseKeepAliveRequest",
+    ' {"ID":1}\r\n{"ID":2}{"ID":3}\n',
+    [{ ID: "1" }, { ID: "2" }, { ID: "3" }],
+  ],
+  ["an empty body as an empty request", "StatusRequest", "", [{}]],
+] as const)("the etcd API's JSON parser reads %s (%s)", async ([, name, body, requests]) => {
   expect(await read(name, body)).toEqual(requests);
 });
 
 test.for([
-  ["LeaseGrantRequest", '{"ID":7.587869753155676423e18}'],
-  ["LeaseGrantRequest", '{"ID":"9007199254740993.0"}'],
-  ["LeaseGrantRequest", '{"ID":9223372036854775808}'],
-  ["PutRequest", '{"key":1234567890123456}'],
-  ["TxnRequest", '{"compare":[{"target":"value"}]}'],
-  ["RangeRequest", '{"key":"aw=="'],
-  ["RangeRequest", '[{"key":"aw=="}]'],
-  ["RangeRequest", '{"key":"aw==\\n"}'],
-  ["RangeRequest", '{"key":"aw==","key":"bA=="}'],
-  ["RangeRequest", "0"],
-  ["RangeRequest", "key=aw"],
-] as const)("rejects a %s with the invalid JSON body %s", async ([name, body]) => {
+  [
+    "a 64-bit integer with an exponent, which would lose precision",
+    "LeaseGrantRequest",
+    '{"ID":7.587869753155676423e18}',
+  ],
+  ["a 64-bit integer with a decimal point", "LeaseGrantRequest", '{"ID":"9007199254740993.0"}'],
+  ["an integer above the int64 range", "LeaseGrantRequest", '{"ID":9223372036854775808}'],
+  ["a number in place of a base64 key", "PutRequest", '{"key":1234567890123456}'],
+  ["an enum value in lower case", "TxnRequest", '{"compare":[{"target":"value"}]}'],
+  ["a truncated object", "RangeRequest", '{"key":"aw=="'],
+  ["an array in place of an object", "RangeRequest", '[{"key":"aw=="}]'],
+  ["base64 with a line break", "RangeRequest", '{"key":"aw==\\n"}'],
+  ["a duplicate field", "RangeRequest", '{"key":"aw==","key":"bA=="}'],
+  ["a number in place of an object", "RangeRequest", "0"],
+  ["a form-encoded body", "RangeRequest", "key=aw"],
+] as const)("the etcd API's JSON parser rejects %s (%s)", async ([, name, body]) => {
   await expect(read(name, body)).rejects.toMatchObject({ code: 3 });
 });
 
-test("gRPC frames are decoded however the byte stream is split", () => {
+test("the etcd API decodes gRPC frames however the byte stream is split", () => {
   fc.assert(
     fc.property(fc.array(fc.uint8Array()), fc.integer({ min: 1, max: 40 }), (messages, size) => {
       const bytes = Buffer.concat(messages.map((message) => frameOf(message)));
@@ -64,7 +104,7 @@ test("gRPC frames are decoded however the byte stream is split", () => {
   );
 });
 
-test("the gRPC message size limit also applies after decompression", () => {
+test("the etcd API's gRPC message size limit also applies after decompression", () => {
   const packed = (bytes: number): Buffer => frameOf(gzipSync(Buffer.alloc(bytes))).fill(1, 0, 1);
   expect(new FrameReader(100).push(packed(100))).toEqual([Buffer.alloc(100)]);
   expect(() => new FrameReader(100).push(packed(101))).toThrow("at most 100 bytes");

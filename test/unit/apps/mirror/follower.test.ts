@@ -141,7 +141,7 @@ test("a mirror serves a write only after its next refresh, and reads cause no re
   expect([await mirror.ended, mirror.io.err()]).toEqual([undefined, ""]);
 });
 
-test("a mirror keeps serving its old head until all changes for the new head have arrived", async () => {
+test("a mirror keeps serving its old signed state until all changes for the new one have arrived", async () => {
   const { cluster, mirror } = await started();
   cluster.delivered = cluster.changes.length + 2;
   cluster.write({ "pub/a": null, "pub/new": "5", "pub/b": "6" });
@@ -152,7 +152,7 @@ test("a mirror keeps serving its old head until all changes for the new head hav
   expect([mirror.values(), cluster.calls.changes]).toEqual([{ b: "6", new: "5" }, 1]);
 });
 
-test("a mirror serves verifiable heads under continuous writes, including writes during the initial load", async () => {
+test("a mirror serves verifiable answers under continuous writes, including writes during its initial load", async () => {
   const cluster = new Cluster(Object.fromEntries(Array.from({ length: 20 }, (_, at) => [`pub/${at}`, "0"])));
   const mirror = mirrorOf(cluster);
   for (let step = 0; step < 400; step++) {
@@ -163,7 +163,7 @@ test("a mirror serves verifiable heads under continuous writes, including writes
   expect([mirror.heads.length, mirror.io.err()]).toEqual([4, ""]);
 });
 
-test("a mirror reloads the prefix after a compaction and serves its old head meanwhile", async () => {
+test("a mirror reloads its prefix if its watch is compacted, and serves its old signed state meanwhile", async () => {
   const { cluster, mirror } = await started();
   cluster.failing.changes = new QuorateError("COMPACTED", "gone");
   cluster.failing.page = new QuorateError("TIMEOUT", "timed out");
@@ -180,7 +180,7 @@ test("a mirror reloads the prefix after a compaction and serves its old head mea
   );
 });
 
-test("a mirror whose keys do not match a new head keeps the old head and reloads the keys", async () => {
+test("a mirror whose keys do not match a newly signed Merkle root keeps serving its old state and reloads the keys", async () => {
   const { cluster, mirror } = await started();
   cluster.lost = "pub/a";
   cluster.write({ "pub/a": "lost" });
@@ -190,7 +190,7 @@ test("a mirror whose keys do not match a new head keeps the old head and reloads
   expect([mirror.values(), mirror.io.err()]).toEqual([{ a: "lost", b: "2" }, expect.stringContaining("do not match")]);
 });
 
-test("during a cluster outage a mirror serves its last head, logs the outage once and turns unhealthy", async () => {
+test("during a cluster outage a mirror serves its last signed state, logs the outage once and turns unhealthy", async () => {
   const { cluster, mirror } = await started();
   cluster.failing.now = new QuorateError("QUORUM_UNAVAILABLE", "replica 2 at 10.0.0.2 is down");
   await advance(5_000);
@@ -204,7 +204,7 @@ test("during a cluster outage a mirror serves its last head, logs the outage onc
   expect(mirror.io.err().split("\n")).toHaveLength(3);
 });
 
-test("a mirror that gets no heads coalesces old changes of a key and catches up later", async () => {
+test("a mirror that gets no signed tree heads from the replicas coalesces old changes of a key and catches up later", async () => {
   const { cluster, mirror } = await started();
   const stage = vi.spyOn(mirror.served.keys, "stage");
   cluster.failing.head = declinedError("NOT_MIRRORED");
@@ -219,7 +219,7 @@ test("a mirror that gets no heads coalesces old changes of a key and catches up 
   expect([mirror.values(), cluster.calls.changes]).toEqual([{ a: "59", b: "2" }, 1]);
 });
 
-test("a mirror keeps following without errors when the replicas sign heads less often than it polls", async () => {
+test("a mirror stays up to date without errors when the replicas sign tree heads less often than it polls", async () => {
   const { cluster, mirror } = await started();
   await advance(8_000);
   cluster.headsEveryMs = 8_000;
@@ -231,7 +231,7 @@ test("a mirror keeps following without errors when the replicas sign heads less 
   expect(cluster.calls.now).toBeLessThan(28);
 });
 
-test("a mirror does not follow a cluster whose revision has gone backwards", async () => {
+test("a mirror keeps its state and reports a problem if the cluster's revision has gone backwards", async () => {
   const { cluster, mirror } = await started();
   cluster.revision = cluster.changes.length = 0;
   await advance(3_000);
@@ -242,13 +242,16 @@ test.each([
   ["NOT_MIRRORED", 'add exactly this prefix to "mirrored" in node.yaml'],
   ["NOT_PERMITTED", "kv client grant --read"],
   ["LEVEL_TOO_LOW", "kv view upgrade"],
-] as const)("a starting mirror exits with advice on %s before loading any keys", async (code, advice) => {
-  const cluster = new Cluster({ "pub/a": "1" });
-  cluster.failing.head = declinedError(code);
-  const { ended } = mirrorOf(cluster);
-  await advance(100);
-  expect([await ended, cluster.calls.page]).toMatchObject([{ code, message: expect.stringContaining(advice) }, 0]);
-});
+] as const)(
+  "a starting mirror that the replicas refuse with %s exits with advice before it loads any keys",
+  async (code, advice) => {
+    const cluster = new Cluster({ "pub/a": "1" });
+    cluster.failing.head = declinedError(code);
+    const { ended } = mirrorOf(cluster);
+    await advance(100);
+    expect([await ended, cluster.calls.page]).toMatchObject([{ code, message: expect.stringContaining(advice) }, 0]);
+  },
+);
 
 test("a starting mirror responds with 503 and retries until the replicas are ready", async () => {
   const cluster = new Cluster({ "pub/a": "1" });

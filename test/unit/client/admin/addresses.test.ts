@@ -20,7 +20,7 @@ function move(cluster: FakeCluster, ids: readonly number[]): void {
   for (const id of ids) cluster.replica(id).member = { ...cluster.replica(id).member, ...addressOf(id + 10) };
 }
 
-test("a client that reaches one replica gets the address list from it, finds the moved replicas and saves the list", async () => {
+test("a client that reaches only one replica gets the signed list of new addresses from it, connects and saves it", async () => {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ clock });
   const moved = [1, 2, 3];
@@ -41,7 +41,7 @@ test("a client that reaches one replica gets the address list from it, finds the
   await awaitResult(clock, kv.close());
 });
 
-test("a client with a stored address list connects to all replicas, whether the list is right or wrong", async () => {
+test("a client with a saved list of new replica addresses connects to all replicas, whether they have moved or not", async () => {
   for (const moved of [[0, 1, 2, 3], []]) {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
@@ -73,7 +73,7 @@ function withForeign(cluster: FakeCluster, clock: FakeClock, taken: readonly num
 }
 
 const MOVES = {
-  "a list": (cluster: FakeCluster, ids: readonly number[]) => {
+  "a signed address list": (cluster: FakeCluster, ids: readonly number[]) => {
     move(cluster, ids);
     cluster.replica(0).addresses = encodeAddressList(listOf(cluster, ids));
   },
@@ -83,7 +83,7 @@ const MOVES = {
 };
 
 test.each(Object.entries(MOVES))(
-  "a client finds the moved replicas through one slow member with %s, although another cluster has their old addresses",
+  "a client finds moved replicas through %s from one slow member, although another cluster has their old addresses",
   async (_, moveAway) => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
@@ -97,7 +97,7 @@ test.each(Object.entries(MOVES))(
   },
 );
 
-test("connect fails with CLUSTER_MISMATCH once the remaining member has no newer addresses, or at the timeout", async () => {
+test("connect() fails with CLUSTER_MISMATCH if another cluster has three addresses and the last member gives no new ones", async () => {
   for (const [silentAboutLinks, waitMs] of [
     [false, 600],
     [true, 5_000],
@@ -110,7 +110,7 @@ test("connect fails with CLUSTER_MISMATCH once the remaining member has no newer
   }
 });
 
-test("an address list does not change the client's view, and a list with an older number is ignored", () => {
+test("a signed list of new replica addresses does not change the client's view, and an older list is ignored", () => {
   const cluster = new FakeCluster({ clock: new FakeClock() });
   const chain = ViewChain.of(cluster.world.genesis);
   const adopted: number[] = [];

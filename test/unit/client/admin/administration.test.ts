@@ -9,7 +9,7 @@ import { LEVEL_2 } from "../../../support/levels.ts";
 import { behaviours, crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
 import { awaitResult, errorOf, opened } from "../fixture.ts";
 
-test("with too few administrator keys, the error states how many were given and how many must sign", async () => {
+test("an admin call with too few administrator keys fails, and states how many were given and how many must sign", async () => {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ clock, administrators: 3, threshold: 2 });
   for (const replica of cluster.replicas) {
@@ -26,7 +26,7 @@ test("with too few administrator keys, the error states how many were given and 
   await awaitResult(clock, administration.close());
 });
 
-test("checks administrator keys against the current view, even if the client starts with only the first view", async () => {
+test("the admin client checks administrator keys against the current view, even if it starts with only the first view", async () => {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ clock });
   const [before] = cluster.world.administrators;
@@ -40,7 +40,7 @@ test("checks administrator keys against the current view, even if the client sta
   expect(await refused).toMatchObject({ code: "NOT_ADMINISTRATOR" });
 });
 
-test("reports an unknown outcome if the replicas reject the administrator after a change was sent", async () => {
+test("the admin client reports an unknown outcome if the replicas reject its key after a change was sent", async () => {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ clock });
   const { administrators } = cluster.world;
@@ -61,7 +61,7 @@ test("reports an unknown outcome if the replicas reject the administrator after 
   await awaitResult(clock, administration.close());
 });
 
-test("9.8: kv.level() returns 0 for a new cluster and the new level after an upgrade", async () => {
+test("kv.level() returns protocol level 0 for a new cluster, and the new level after an upgrade", async () => {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ clock });
   const { administrators } = cluster.world;
@@ -76,7 +76,7 @@ test("9.8: kv.level() returns 0 for a new cluster and the new level after an upg
   await awaitResult(clock, kv.close());
 });
 
-describe("history retention", () => {
+describe("the cluster's history retention setting", () => {
   const LIMITS = { seconds: 86_400, changes: 10_000, bytes: 2 ** 32 };
 
   async function connected(level: number) {
@@ -97,7 +97,7 @@ describe("history retention", () => {
     await awaitResult(clock, kv.close());
   });
 
-  test("cannot be set below level 2 or to limits outside the allowed range", async () => {
+  test("cannot be set below protocol level 2 or to limits outside the allowed range", async () => {
     const { clock, administration } = await connected(LEVEL_2 - 1);
     expect(await errorOf(clock, administration.limitHistory(LIMITS), 1_000)).toMatchObject({ code: "LEVEL_TOO_LOW" });
     for (const wrong of [{ seconds: 59 }, { changes: 9_999 }, { changes: 1e9 }, { bytes: 1.5 }, { bytes: undefined }]) {

@@ -19,7 +19,7 @@ async function written({ clock, kv }: Fixture, ...pairs: (readonly [string, stri
   for (const [key, value] of pairs) await awaitResult(clock, kv.put(key, value));
 }
 
-describe("reading at a revision", () => {
+describe("reading at a revision with the SDK", () => {
   test("get, page and range return the state at that revision", async () => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;
@@ -52,7 +52,10 @@ describe("reading at a revision", () => {
     expect(await awaitResult(clock, kv.historyState())).toMatchObject({ revision: 3n, oldest: 2n, seconds: 3_600 });
   });
 
-  test.each([false, true])("all pages of a range belong to one revision (reverse: %s)", async (reverse) => {
+  test.each([
+    ["forward", false],
+    ["reverse", true],
+  ])("returns all pages of a %s range from one revision, despite concurrent writes", async (_, reverse) => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;
     await written(fixture, ["a", "1"], ["b", "1"], ["c", "1"], ["d", "1"]);
@@ -69,7 +72,7 @@ describe("reading at a revision", () => {
     expect(await awaitResult(clock, reading)).toEqual(reverse ? all.reverse() : all);
   });
 
-  test("page continues at the same revision despite later writes", async () => {
+  test("kv.page continues at the same revision despite later writes", async () => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;
     await written(fixture, ["a", "1"], ["b", "1"], ["c", "1"]);
@@ -86,7 +89,7 @@ describe("reading at a revision", () => {
   });
 });
 
-test("getMany reads all keys at one revision and returns them in order, typed as a tuple", async () => {
+test("kv.getMany reads all keys at one revision and returns them in order, typed as a tuple", async () => {
   const fixture = await connectedToStore();
   const { clock, cluster, kv, store } = fixture;
   await written(fixture, ["a", "1"], ["b", "1"]);
@@ -109,7 +112,7 @@ test("getMany reads all keys at one revision and returns them in order, typed as
   expect(last?.type === "getAt" && [latin1(last.key), last.revision]).toEqual(["a", 3]);
 });
 
-test("count spans as many commands as needed, all at one revision", async () => {
+test("kv.count counts a large range in several requests, all at the same revision", async () => {
   const fixture = await connectedToStore();
   const { clock, kv, store } = fixture;
   await written(fixture, ["a", ""], ["b/1", ""], ["b/2", ""], ["b/3", ""], ["c", ""]);
@@ -166,8 +169,8 @@ describe("kv.history", () => {
   });
 });
 
-describe("deletePrefix", () => {
-  test("repeats until no key is left, and returns the number of deleted keys", async () => {
+describe("kv.deletePrefix", () => {
+  test("sends further requests until no key is left, and returns the number of deleted keys", async () => {
     const fixture = await connectedToStore();
     const { clock, kv, store } = fixture;
     await written(fixture, ["a", ""], ["b/1", ""], ["b/2", ""], ["b/3", ""], ["c", ""]);
@@ -190,7 +193,7 @@ describe("deletePrefix", () => {
   });
 });
 
-describe("a namespace", () => {
+describe("an SDK namespace (kv.namespace)", () => {
   test("confines reads, writes and deletions to its prefix, and strips the prefix from results", async () => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;
@@ -223,8 +226,8 @@ describe("a namespace", () => {
   });
 });
 
-describe("a cluster below level 2", () => {
-  test("rejects every call that needs level 2 with LEVEL_TOO_LOW, and changes no data", async () => {
+describe("the SDK with a cluster below protocol level 2", () => {
+  test("fails history reads, transactions, leases and locks with LEVEL_TOO_LOW, and changes no data", async () => {
     const fixture = await connected();
     const { clock, kv } = fixture;
     await written(fixture, ["a", "1"]);

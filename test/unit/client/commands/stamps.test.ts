@@ -20,7 +20,7 @@ async function first<T>(count: number, items: AsyncIterable<T>): Promise<T[]> {
   return found;
 }
 
-test("reads return stamps (writer and time) only on request, and null for versions written below level 6", async () => {
+test("SDK reads return a version's writer and time only on request, and null if it predates protocol level 6", async () => {
   let level: number = LEVEL_5;
   const { clock, cluster, kv: whole } = await connectedToService(() => level);
   const other = await awaitResult(clock, opened(cluster, clock));
@@ -45,7 +45,7 @@ test("reads return stamps (writer and time) only on request, and null for versio
 });
 
 test.each([0, LEVEL_5])(
-  "at level %i, reads return null for writer and time, and kv.now() fails with LEVEL_TOO_LOW",
+  "at protocol level %i, SDK reads return null for writer and time, and kv.now() fails with LEVEL_TOO_LOW",
   async (level) => {
     const { clock, kv } = await connectedToService(() => level);
     await awaitResult(clock, Promise.all([kv.put("a", "1"), kv.put("b", "2")]));
@@ -57,7 +57,7 @@ test.each([0, LEVEL_5])(
   },
 );
 
-test("a running watch reports writer and time after the upgrade to level 6, and delivers each change once", async () => {
+test("a running watch reports writer and time after the upgrade to protocol level 6, and delivers each change once", async () => {
   let level: number = LEVEL_5;
   const { clock, kv } = await connectedToService(() => level);
   const watch = kv.watch({ stamps, previous: true, fromRevision: 1n });
@@ -74,7 +74,7 @@ test("a running watch reports writer and time after the upgrade to level 6, and 
   ]);
 });
 
-test("each change of a revision has its writer, also in watches that share a stream", async () => {
+test("a watch reports the writer of each change in a multi-key revision, also if it shares a stream with other watches", async () => {
   const { clock, kv } = await connectedToService(() => LEVEL_6);
   await awaitResult(clock, Promise.all([kv.put("a", "1"), kv.put("b", "1")]));
   await awaitResult(clock, kv.deletePrefix(""));
@@ -84,7 +84,7 @@ test("each change of a revision has its writer, also in watches that share a str
   expect(plain[0]).not.toHaveProperty("writer");
 });
 
-test("a watch does not deliver a change with a forged writer, even if other replicas report different intervals", async () => {
+test("a watch does not deliver a change whose writer one replica forged, even if replicas split reports differently", async () => {
   const { kv } = await connectedToService();
   const change = (revision: number, writer: string): StampedChange => {
     const put = { key: bytesOf("a"), revision, value: EMPTY, createRevision: 1, version: revision, lease: EMPTY };
@@ -104,7 +104,7 @@ test("a watch does not deliver a change with a forged writer, even if other repl
   expect(proof.take()).toEqual({ upTo: 1, changes: [change(1, "a")] });
 });
 
-test("WriterNames drops a name with control characters and rejects a malformed client id", async () => {
+test("the SDK's lookup of writer names drops a name with control characters and rejects a malformed client id", async () => {
   const answers = ["bob/app", "\u001b[2Jalice"];
   const invokeUnordered = async () => encodeStoreResult({ type: "name", name: answers.shift() ?? "again" });
   const names = new WriterNames({ service: { invokeUnordered } as unknown as ServiceProxy });

@@ -19,20 +19,22 @@ function clientAhead(ms: number, tellsTime = true) {
 }
 
 describe("a client whose clock is wrong", () => {
-  test.each([2 * HOUR_MS, 5 * YEAR_MS, -2 * HOUR_MS, -30 * YEAR_MS])(
-    "can write and use deadlines with an offset of %d ms",
-    async (ms) => {
-      const { clock, cluster, kv } = await connected({ prepare: clientAhead(ms) });
-      // The write succeeds in a second session, whose number comes from the cluster's time.
-      await awaitResult(clock, kv.put("a", "1"), 500);
-      await awaitResult(clock, kv.put("a", "2", { deadlineMs: clock.wallMs() + 1_000 }));
-      const late = kv.put("a", "3", { deadlineMs: clock.wallMs() - 10_000 });
-      expect(await errorOf(clock, late)).toMatchObject({ code: "DEADLINE" });
-      expect((await awaitResult(clock, kv.get("a")))?.value).toBe("2");
-      const session = cluster.replica(0).sessions.at(-1) ?? 0;
-      expect(Math.abs(session / 1_000 - (clock.wallMs() - ms))).toBeLessThan(HOUR_MS);
-    },
-  );
+  test.each([
+    ["2 hours ahead", 2 * HOUR_MS],
+    ["5 years ahead", 5 * YEAR_MS],
+    ["2 hours behind", -2 * HOUR_MS],
+    ["30 years behind", -30 * YEAR_MS],
+  ])("can write and use deadlines if it is %s", async (_, ms) => {
+    const { clock, cluster, kv } = await connected({ prepare: clientAhead(ms) });
+    // The write succeeds in a second session, whose number comes from the cluster's time.
+    await awaitResult(clock, kv.put("a", "1"), 500);
+    await awaitResult(clock, kv.put("a", "2", { deadlineMs: clock.wallMs() + 1_000 }));
+    const late = kv.put("a", "3", { deadlineMs: clock.wallMs() - 10_000 });
+    expect(await errorOf(clock, late)).toMatchObject({ code: "DEADLINE" });
+    expect((await awaitResult(clock, kv.get("a")))?.value).toBe("2");
+    const session = cluster.replica(0).sessions.at(-1) ?? 0;
+    expect(Math.abs(session / 1_000 - (clock.wallMs() - ms))).toBeLessThan(HOUR_MS);
+  });
 
   test("learns the cluster's time again after a deadline expires too early", async () => {
     const { clock, cluster, kv } = await connected({ prepare: clientAhead(0) });
@@ -51,7 +53,7 @@ describe("a client whose clock is wrong", () => {
     expect(String(error)).toMatch(/clock is more than an hour ahead/);
   });
 
-  test('gets the outcome "unknown" for a write that was sent while all replica clocks were ahead', async () => {
+  test("gets the outcome 'unknown' for a timed-out write if the replicas' clocks were hours ahead and are then corrected", async () => {
     const { clock, cluster, kv } = await connected({ prepare: clientAhead(-6 * HOUR_MS) });
     cluster.paused = true;
     const { requestId } = (await errorOf(clock, kv.put("a", "1", { timeoutMs: 1_000 }), 1_500)) as UnknownOutcomeError;
@@ -63,15 +65,15 @@ describe("a client whose clock is wrong", () => {
     expect(refusedBy({ lane: "resolve" } as Call, "SESSION_AHEAD").message).toMatch(/not executed yet/);
   });
 
-  test("opens only one session if the offset is just a second", async () => {
+  test("keeps its first session if the clock is only a second ahead", async () => {
     const { clock, cluster, kv } = await connected({ prepare: clientAhead(1_000) });
     await awaitResult(clock, kv.put("a", "1"));
     expect(new Set(cluster.replica(0).sessions).size).toBe(1);
   });
 });
 
-describe("the timestamp in a handshake nonce", () => {
-  test("is decoded from a nonce of the same cluster, and is null for a foreign or random nonce", () => {
+describe("the replica's time in a handshake nonce", () => {
+  test("is decoded by a client of the same cluster, and is null for another cluster's nonce or a random one", () => {
     const cluster = "c".repeat(32);
     expect(timeIn(crypto, cluster, nonceAt(crypto, cluster, { timeMs: 1_790_000_000_123.4, encrypts: true }))).toBe(
       1_790_000_000_123,

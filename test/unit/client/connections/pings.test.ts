@@ -119,15 +119,19 @@ async function onLine(kind: { blind?: boolean; older?: boolean } = {}) {
   return { clock, kv, line, wire };
 }
 
-const KINDS = [{}, { blind: true }, { older: true }];
+const KINDS: [string, { blind?: boolean; older?: boolean }][] = [
+  ["in Node.js", {}],
+  ["in a browser", { blind: true }],
+  ["with an older replica release", { older: true }],
+];
 /** The client ignores answers to this signal, whatever they contain. */
 const LARGE_FRAME = encodeLinks(
   readU32(encodeSignal("CAN_LARGE_ANSWERS"), 1),
   Array(16).fill(new Uint8Array(LINK_BYTES_MAX)),
 );
 
-describe("a dead client connection", () => {
-  test.each(KINDS)("is replaced within 5 s although the client is idle: %j", async (kind) => {
+describe("a client connection that silently drops all traffic", () => {
+  test.each(KINDS)("is replaced within 5 s although the client is idle, %s", async (_, kind) => {
     for (const directions of [["up", "down"], ["up"], ["down"]] as const) {
       const { clock, line, wire } = await onLine(kind);
       for (const direction of directions) wire[direction].dead = true;
@@ -144,7 +148,7 @@ describe("a dead client connection", () => {
     expect(line.requestBytes[0]).toBeGreaterThan(1_000_000);
   });
 
-  test("between a browser and an older gateway is replaced within 20 s", async () => {
+  test("between a browser and a replica of an older release is replaced within 20 s", async () => {
     const { clock, line, wire } = await onLine({ blind: true, older: true });
     wire.up.dead = wire.down.dead = true;
     await clock.advance(20_000);
@@ -178,7 +182,7 @@ describe("a dead client connection", () => {
 });
 
 describe("the client keeps a connection open", () => {
-  test.each(KINDS)("while it is idle, and pings the gateway at least every 3 s: %j", async (kind) => {
+  test.each(KINDS)("while it is idle, and pings the replica at least every 3 s, %s", async (_, kind) => {
     const { clock, line, wire } = await onLine(kind);
     await clock.advance(120_000);
     expect(line.wires).toHaveLength(1);
@@ -205,7 +209,7 @@ describe("the client keeps a connection open", () => {
     expect(line.logins).toBe(1);
   });
 
-  test.each(KINDS)("while it receives a large frame over a slow link: %j", async (kind) => {
+  test.each(KINDS)("while it receives a large frame over a slow link, %s", async (_, kind) => {
     const { clock, kv, line, wire } = await onLine(kind);
     line.bytesPerSecond = 5_000;
     wire.session?.send(LARGE_FRAME);
@@ -216,7 +220,10 @@ describe("the client keeps a connection open", () => {
     expect(line.wires).toHaveLength(1);
   });
 
-  test.each([{}, { blind: true }])("while it sends a large frame over a slow link: %j", async (kind) => {
+  test.each<(typeof KINDS)[number]>([
+    ["in Node.js", {}],
+    ["in a browser", { blind: true }],
+  ])("while it sends a large frame over a slow link, %s", async (_, kind) => {
     const { clock, kv, line } = await onLine(kind);
     line.bytesPerSecond = 5_000;
     kv.put("a", "x".repeat(250_000), { timeoutMs: 60_000 }).catch(() => undefined);

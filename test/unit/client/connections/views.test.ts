@@ -41,8 +41,8 @@ class MemoryViewStore implements ViewStore {
   }
 }
 
-describe("a client adopting a new view (section 7)", () => {
-  test("fetches the view link after a NEWER_VIEW reply and completes the same request", async () => {
+describe("a client during a membership (view) change", () => {
+  test("fetches the proof of the new view after a NEWER_VIEW reply, and completes the same request", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     const view = cluster.reconfigure((now) => cluster.world.adding(now, 4));
@@ -83,7 +83,7 @@ describe("a client adopting a new view (section 7)", () => {
     }
   });
 
-  test("resends pending writes in the new view, but not aborted ones", async () => {
+  test("resends pending writes in the new view, even if another write of the same request was aborted", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const aborted = new AbortController();
@@ -162,7 +162,7 @@ describe("a client adopting a new view (section 7)", () => {
     expect(await awaitResult(clock, written, 10_000)).toMatchObject({ version: 1n });
   });
 
-  test("does not complete an unordered read by combining replies from the old and the new view", async () => {
+  test("does not complete a quorum read by combining replies from the old and the new view", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     // Two of the three equal answers that a read takes.
@@ -185,8 +185,8 @@ describe("a client adopting a new view (section 7)", () => {
   });
 });
 
-describe("a client that missed several views (section 7)", () => {
-  test("follows the view chain after all original members were replaced, as long as their addresses still answer", async () => {
+describe("a client that missed several membership (view) changes", () => {
+  test("learns the newest view after all original members were replaced, as long as their addresses still answer", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     replaceAllMembers(cluster);
@@ -222,7 +222,7 @@ describe("a client that missed several views (section 7)", () => {
     await awaitResult(clock, kv.put("a", "1"), 1_000);
   });
 
-  test("fetches a long view chain in several requests", async () => {
+  test("fetches a long chain of view proofs in several requests", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     for (let step = 0; step < 2 * LINKS_PER_ANSWER_MAX + 3; step++) cluster.reconfigure(setF(step % 2));
@@ -231,7 +231,7 @@ describe("a client that missed several views (section 7)", () => {
     expect(kv.view.id).toBe(2 * LINKS_PER_ANSWER_MAX + 3);
   });
 
-  test("saves the view chain, resumes from it, and ignores a corrupt or foreign one", async () => {
+  test("saves the chain of view proofs, resumes from it, and ignores a corrupt one or another cluster's", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     replaceAllMembers(cluster);
@@ -266,7 +266,7 @@ describe("a client that missed several views (section 7)", () => {
     expect(elsewhere.view.cluster).toBe(other.cluster.id);
   });
 
-  test("connects even if loading and saving the view chain fail", async () => {
+  test("connects even if loading and saving the chain of view proofs fail", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     replaceAllMembers(cluster);
@@ -277,7 +277,7 @@ describe("a client that missed several views (section 7)", () => {
   });
 });
 
-describe("a client and replicas that lie about views (section 7)", () => {
+describe("a client whose replicas lie about membership (view) changes", () => {
   /** A client of an old view whose replica 0 serves these links instead. */
   async function servedBy(lie: (cluster: FakeCluster) => FakeReplica["links"], changes = 2) {
     const { clock, cluster, kv } = await connected();
@@ -298,26 +298,26 @@ describe("a client and replicas that lie about views (section 7)", () => {
 
   test.each<[string, (cluster: FakeCluster) => FakeReplica["links"]]>([
     [
-      "a forged signature",
+      "a view proof with a forged signature",
       ({ links }) =>
         () =>
           links.map(encodeLink).map(forged),
     ],
     [
-      "a link that skips a view",
+      "a chain of view proofs that skips a view",
       ({ links }) =>
         () =>
           links.slice(1).map(encodeLink),
     ],
     [
-      "the first link twice",
+      "the same view proof twice",
       ({ links }) =>
         () =>
           [links[0], links[0]].flatMap((link) => (link ? [encodeLink(link)] : [])),
     ],
-    ["garbage", () => () => [utf8("garbage")]],
+    ["garbage instead of a view proof", () => () => [utf8("garbage")]],
     [
-      "a link of another cluster",
+      "a view proof of another cluster",
       () => {
         const other = new FakeCluster({ clock: new FakeClock() });
         other.reconfigure(setF(0));
@@ -325,13 +325,13 @@ describe("a client and replicas that lie about views (section 7)", () => {
       },
     ],
     [
-      "a link with too few signatures",
+      "a view proof with too few signatures",
       ({ links }) =>
         () =>
           links.map((link) => encodeLink({ ...link, votes: link.votes.slice(1) })),
     ],
     [
-      "a link signed with keys that are not the members'",
+      "a view proof signed by non-members",
       ({ world, links }) =>
         () => {
           const [first] = links;
@@ -341,7 +341,7 @@ describe("a client and replicas that lie about views (section 7)", () => {
             : [];
         },
     ],
-  ])("keeps its view and records a fault of the replica that sends %s", async (_, lie) => {
+  ])("keeps its view and marks a replica as faulty if it sends %s", async (_, lie) => {
     const { clock, cluster, kv, liar } = await servedBy(lie);
     expect(liar.fetches).toBeGreaterThan(0);
     expect(kv.view.id).toBe(0);
@@ -350,7 +350,7 @@ describe("a client and replicas that lie about views (section 7)", () => {
     expect(cluster.executed).toHaveLength(1);
   });
 
-  test("keeps its view if all four replicas claim a newer one but send no view link", async () => {
+  test("keeps its view if all four replicas claim a newer one but send no proof of it", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) {
       replica.links = () => [];
@@ -364,7 +364,7 @@ describe("a client and replicas that lie about views (section 7)", () => {
     await awaitResult(clock, other, 10_000);
   });
 
-  test("fetches links at most twice a second during a flood of NEWER_VIEW, and its requests still complete", async () => {
+  test("fetches view proofs at most twice a second during a flood of NEWER_VIEW replies, and still completes requests", async () => {
     const { clock, cluster, kv } = await connected();
     const liar = cluster.replica(0);
     liar.links = () => [];
@@ -379,7 +379,7 @@ describe("a client and replicas that lie about views (section 7)", () => {
     expect([kv.view.id, cluster.executed.length]).toEqual([0, 20]);
   });
 
-  test("records a fault for unsolicited view links and for an answer with too many links", async () => {
+  test("marks a replica as faulty if it sends unsolicited view proofs, or too many in one answer", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.reconfigure(setF(0));
     for (const replica of cluster.replicas) replica.view = cluster.world.genesis;
@@ -393,7 +393,7 @@ describe("a client and replicas that lie about views (section 7)", () => {
     expect(kv.replicas()[2]?.fault?.message).toContain("FRAME_LINKS");
   });
 
-  test("reports CLUSTER_MISMATCH if another replica answers at a member's address and has no view links", async () => {
+  test("records CLUSTER_MISMATCH for an unknown replica at a member's address that has no proof of a newer view", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     cluster.replica(0).hello = { replica: 9, view: 3 };
@@ -402,7 +402,7 @@ describe("a client and replicas that lie about views (section 7)", () => {
     expect(cluster.replica(0).fetches).toBe(1);
   });
 
-  test("times out if another replica answers at a member's address and ignores the request for view links", async () => {
+  test("records TIMEOUT for an unknown replica at a member's address that ignores the request for view proofs", async () => {
     const { clock, cluster, kv } = await connected();
     const replica = cluster.replica(0);
     replica.hello = { replica: 9, view: 3 };
@@ -415,7 +415,7 @@ describe("a client and replicas that lie about views (section 7)", () => {
   });
 });
 
-describe("the view file", () => {
+describe("the client's cache file of membership views", () => {
   const directories: string[] = [];
   afterEach(() => {
     for (const directory of directories.splice(0)) rmSync(directory, { recursive: true, force: true });

@@ -21,7 +21,7 @@ function obstructed(change: (cluster: Shared, count: number) => unknown) {
   }).reads;
 }
 
-test('reads client names while a party keeps renaming a client, and shows that client\'s label as "?"', async () => {
+test("listing client names succeeds while a party keeps renaming a client, and shows that client as 'PARTY/?'", async () => {
   const reads = obstructed((cluster, count) =>
     cluster.run("bob", { ...adding("bob", "bob/app", only("bob/")), name: `bob/n${count}` }),
   );
@@ -34,7 +34,7 @@ test('reads client names while a party keeps renaming a client, and shows that c
   ]);
 });
 
-test("a client whose rights keep changing is listed with all rights of its parent", async () => {
+test("listing clients shows a client whose rights keep changing with all rights of the client that added it", async () => {
   const reads = obstructed((cluster, count) => cluster.run("bob", adding("bob", "bob/app", only(`bob/${count}`))));
   const { clients, changing } = await reads.clients();
   const writes = (label: string) =>
@@ -42,7 +42,7 @@ test("a client whose rights keep changing is listed with all rights of its paren
   expect([changing, writes("bob/app"), writes("bob/steady")]).toEqual([["bob"], ["bob/", "names/"], ["bob/a"]]);
 });
 
-test("a review's read marks a key range that keeps changing, and counts the other ranges exactly", async () => {
+test("the state read for a proposal's review flags a key range that keeps changing, and counts the others exactly", async () => {
   const reads = obstructed((cluster, count) => cluster.run("bob", put(`names/${count}`, "")));
   const ranges = [
     { from: utf8("names/"), to: utf8("names0") },
@@ -54,15 +54,20 @@ test("a review's read marks a key range that keeps changing, and counts the othe
 });
 
 test.each([
-  ["one member claims", (replica: number) => replica === BOB, true],
-  ["two members have", (replica: number) => replica <= BOB, false],
-])(
-  "lists clients if %s an older release, with effective rights only if a quorum supports them",
-  async (_, isOld, hasEffective) => {
-    const { reads } = readsOf(new Shared(), (replica, path, answer) =>
-      isOld(replica) && /settled|managed|policy/.test(path) ? NOT_FOUND : answer(),
-    );
-    const { clients } = await reads.clients();
-    expect([clients.length, clients.every(({ effective }) => effective)]).toEqual([6, hasEffective]);
-  },
-);
+  [
+    "with their effective rights if one of four replicas claims to run an older release",
+    (replica: number) => replica === BOB,
+    true,
+  ],
+  [
+    "without their effective rights if two of four replicas run an older release",
+    (replica: number) => replica <= BOB,
+    false,
+  ],
+])("listing clients succeeds %s", async (_, isOld, hasEffective) => {
+  const { reads } = readsOf(new Shared(), (replica, path, answer) =>
+    isOld(replica) && /settled|managed|policy/.test(path) ? NOT_FOUND : answer(),
+  );
+  const { clients } = await reads.clients();
+  expect([clients.length, clients.every(({ effective }) => effective)]).toEqual([6, hasEffective]);
+});

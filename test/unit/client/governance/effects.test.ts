@@ -30,8 +30,8 @@ async function proposed(cluster: Shared, change: ProposedChange) {
   return { signed, review, effects: plain(review.effects ?? []), warnings: plain(review.warnings).join("\n") };
 }
 
-describe("the effect shown in a proposal's review", () => {
-  test("of removing a party includes the clients that it added and the keys that it owns", async () => {
+describe("the effects listed in a proposal's review", () => {
+  test("include, for a party's removal, the clients that it added and the keys that it owns", async () => {
     expect((await proposed(registry(), { type: "removeParty", name: "dave" })).effects).toEqual([
       "seats of dave: none (before: 0 replicas and 1 administrator key)",
       '2 keys under "names/" will no longer belong to dave, and have no owner',
@@ -40,12 +40,12 @@ describe("the effect shown in a proposal's review", () => {
     ]);
   });
 
-  test("of removing a party with a successor names the new owner of its keys", async () => {
+  test("name, for a party's removal with a successor, the new owner of its keys", async () => {
     const { effects } = await proposed(registry(), { type: "removeParty", name: "dave", successor: "alice" });
     expect(effects).toContain('2 keys under "names/" will pass from dave to alice');
   });
 
-  test("of naming a client includes the rights that come with the name", async () => {
+  test("include, when a client is given a party's name, the rights that come with the name", async () => {
     const cluster = registry();
     cluster.grant(LONER, only("x/"));
     const { effects } = await proposed(cluster, { type: "name", names: [{ key: hex(id(LONER)), name: "bob" }] });
@@ -54,7 +54,7 @@ describe("the effect shown in a proposal's review", () => {
     ]);
   });
 
-  test("of a range deletion includes the prefix rule that it deletes", async () => {
+  test("include, for a range deletion, the prefix rule that it deletes", async () => {
     const { effects } = await proposed(registry(), { type: "write", do: [op.deleteRange({ prefix: "." })] });
     expect(effects).toEqual([
       'under "names/", any client with write rights may change any key (before: only a key\'s owner may change it)',
@@ -63,19 +63,19 @@ describe("the effect shown in a proposal's review", () => {
     ]);
   });
 
-  test("of overwriting an owned key names its owner", async () => {
+  test("name the owner of an owned key that the proposal overwrites", async () => {
     const { effects } = await proposed(registry(), { type: "write", do: [op.put("names/elm", "x")] });
     expect(effects).toEqual(['dave will no longer own "names/elm"']);
   });
 
-  test("of a grant includes the removal of an expiry time", async () => {
+  test("include, for a new grant to a client, that its rights no longer expire", async () => {
     const cluster = registry();
     cluster.grant(LONER, { ...only("x/"), expiresMs: cluster.nowMs + 60_000 });
     const { effects } = await proposed(cluster, { type: "grant", keys: publicKeysBytes(keyOf(LONER)), ...only("x/") });
     expect(effects).toEqual([expect.stringMatching(/will have rights without expiry \(before: 20\d\d-/)]);
   });
 
-  test("comes before the steps, together with the keys to confirm, also offline", () => {
+  test("come before the steps, together with the public keys to confirm, even without a cluster connection", () => {
     const { file, identities } = joiningParty("erin");
     const lines = reviewLines(reviewed(steps({ type: "replaceParty", name: "dave", party: { file } })));
     const head = lines.slice(
@@ -92,7 +92,7 @@ describe("the effect shown in a proposal's review", () => {
   });
 });
 
-test("the client list and whoami report the same rights", async () => {
+test("the administrators' client list and a client's own whoami command report the same rights", async () => {
   const cluster = registry();
   const { clients } = await readsOf(cluster).reads.clients();
   for (const label of ["alice", "dave/app", LONER]) {
@@ -121,10 +121,10 @@ describe("a proposal that adds an `owned` rule to a prefix", () => {
   };
 
   test.each([
-    ["nothing", "executed", []],
+    ["no change", "executed", []],
     ["a put", "CONFLICT", [put("new/0", "d")]],
     ["a deletion", "CONFLICT", [remove("new/0")]],
-  ])("is executed only if no key changed since its review: %s in between (%s)", async (_, expected, commands) => {
+  ])("after %s under the prefix since its review has the result '%s'", async (_, expected, commands) => {
     const cluster = withKeys(3);
     const { signed, warnings } = await proposed(cluster, OWNED);
     cluster.tries("dave", ...commands);
@@ -134,7 +134,7 @@ describe("a proposal that adds an `owned` rule to a prefix", () => {
     ]);
   });
 
-  test("is executed with 10,000 existing keys, the most that it can compare", async () => {
+  test("is executed with 10,000 existing keys, the most that it can guard against concurrent changes", async () => {
     const cluster = withKeys(10_000);
     const { signed, warnings } = await proposed(cluster, OWNED);
     expect([warnings, outcome(cluster.submit(cluster.signed("apply", signed[0]?.body as Uint8Array)))]).toEqual([
@@ -145,18 +145,27 @@ describe("a proposal that adds an `owned` rule to a prefix", () => {
 
   const vacuous = [compare({ prefix: "new/" }).modRevision("<", 10n ** 12n)];
   test.each<[string, number, number, ProposedChange, RegExp]>([
-    ["too many keys", 10_001, 8, OWNED, /more than 10000 keys.*joint first/],
-    ["--no-compare", 3, 8, { ...OWNED, compare: false }, /no comparison guards the keys under "new\/".*joint first/],
-    ["level 7", 3, 7, OWNED, /does not notice .* deleted.*joint first/],
+    ["there are more than 10,000", 10_001, 8, OWNED, /more than 10000 keys.*joint first/],
     [
-      "a comparison that is always true",
+      "it uses --no-compare",
+      3,
+      8,
+      { ...OWNED, compare: false },
+      /no comparison guards the keys under "new\/".*joint first/,
+    ],
+    ["the cluster is at protocol level 7", 3, 7, OWNED, /does not notice .* deleted.*joint first/],
+    [
+      "its comparison is always true",
       3,
       8,
       { type: "write", if: vacuous, do: [op.put(".quorate/rule/new/", "owned")] },
       /no comparison guards the keys/,
     ],
-    ["the kind `joint` instead", 3, 8, { ...OWNED, kind: "joint" }, /check them afterwards/],
-  ])("gets a warning about unguarded keys with %s", async (_, count, level, change, expected) => {
-    expect((await proposed(withKeys(count, level), change)).warnings).toMatch(expected);
-  });
+    ["the rule is `joint` instead", 3, 8, { ...OWNED, kind: "joint" }, /check them afterwards/],
+  ])(
+    "gets a review warning that existing keys may change unnoticed if %s",
+    async (_, count, level, change, expected) => {
+      expect((await proposed(withKeys(count, level), change)).warnings).toMatch(expected);
+    },
+  );
 });

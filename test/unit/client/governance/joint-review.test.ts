@@ -49,7 +49,7 @@ it("a proposed write is guarded by a comparison of each key, and its review show
   expect(text).not.toContain("warning");
 });
 
-it("warns of written keys that no comparison guards, even if there is one that is always true", () => {
+it("the review of a proposed write warns of keys that no comparison guards, even if one is always true", () => {
   const always = [compare("fee").modRevision("!=", 10n ** 9n)];
   expect(shown({ type: "write", if: always, do: [op.put("fee", "3")], compare: false })).toContain(
     'no comparison guards "fee"',
@@ -60,7 +60,7 @@ it("warns of written keys that no comparison guards, even if there is one that i
   );
 });
 
-it("a proposal's title mentions rules or quotas that a later operation or a range deletion changes", () => {
+it("a proposal's title says that it changes rules or quotas, even if only a later operation or range deletion does", () => {
   const title = (...operations: Parameters<typeof op.put>[] | never[]) =>
     reviewed(steps({ type: "write", do: operations.map(([key, value]) => op.put(key, value as string)) })).title;
   expect(title(["a", "1"], [".quorate/quota/bob", "0"])).toBe('put "a", and 1 more change, including rules or quotas');
@@ -68,7 +68,7 @@ it("a proposal's title mentions rules or quotas that a later operation or a rang
   expect(reviewed(range).title).toContain("including rules or quotas");
 });
 
-it("the reviews of two transactions differ even if only an unused operand differs", () => {
+it("the reviews of two proposed transactions differ even if only an unused comparison operand differs", () => {
   const texts = [0, 1].map((number) => {
     const condition = { from: bytesOf("a"), to: null, target: 0, relation: 0, number, bytes: bytesOf("x") };
     return JSON.stringify(
@@ -78,7 +78,7 @@ it("the reviews of two transactions differ even if only an unused operand differ
   expect(texts[0]).not.toBe(texts[1]);
 });
 
-it("the review of a new rule counts the existing keys by writer, and shows the comparison that guards them", () => {
+it("the review of a proposed prefix rule counts existing keys by writer, and shows the comparison that guards them", () => {
   const rule = { type: "rule", prefix: "names/", kind: "owned", shared: true } as const;
   const text = shown(rule, { rulePrefixes: ["names/a/"], of: () => ({ ...FOUND, leased: 2 }) });
   expect(text).toContain('set the rule for "names/" to owned shared');
@@ -89,7 +89,7 @@ it("the review of a new rule counts the existing keys by writer, and shows the c
   expect(shown(rule, { rulePrefixes: ["names/"] })).not.toContain("all keys under");
 });
 
-it("the review of a default quota lists clients without a party, and how many changes the history can hold", () => {
+it("the review of a proposed default quota lists clients without a party, and how many changes the history can hold", () => {
   const text = shown({ type: "quota", party: "*", bytes: 2 ** 30 });
   expect(text).toMatch(
     /set the default quota to 1\.0 GiB[\s\S]*3,300 changes[\s\S]*will be unable to add data: 55555555$/m,
@@ -97,29 +97,37 @@ it("the review of a default quota lists clients without a party, and how many ch
   expect(shown({ type: "quota", party: "zoe", bytes: 1 })).toContain("there is no party zoe now");
 });
 
-it.each<[ProposedChange, string]>([
-  [{ type: "rule", prefix: "", kind: "owned", shared: true }, "a shared rule needs a prefix"],
-  [{ type: "quota", party: "Bob!", bytes: 1 }, "a quota belongs to a party"],
-  [{ type: "quota", party: "bob", bytes: 1.5 }, "a number of bytes"],
-  [{ type: "write", do: [op.put("a", "1"), op.delete("a")] }, "changes a key twice"],
-])("the review refuses %j as an invalid step", (change, why) => {
+it.each<[string, ProposedChange, string]>([
+  [
+    "a shared rule for the empty prefix",
+    { type: "rule", prefix: "", kind: "owned", shared: true },
+    "a shared rule needs a prefix",
+  ],
+  ["a quota for an invalid party name", { type: "quota", party: "Bob!", bytes: 1 }, "a quota belongs to a party"],
+  ["a quota with a fractional number of bytes", { type: "quota", party: "bob", bytes: 1.5 }, "a number of bytes"],
+  [
+    "a write that changes the same key twice",
+    { type: "write", do: [op.put("a", "1"), op.delete("a")] },
+    "changes a key twice",
+  ],
+])("a proposal's review refuses %s as an invalid step", (_, change, why) => {
   expect(reviewed(steps(change)).refusals).toEqual([{ code: "STEP_INVALID", text: expect.stringContaining(why) }]);
 });
 
-it("refuses a joint write that reads, uses a lease, is too large or needs a higher level", () => {
+it("a proposed write is refused if it reads, uses a lease, is too large or needs a higher protocol level", () => {
   expect(() => steps({ type: "write", do: [op.get("a")] })).toThrow("no reads");
   expect(() => steps({ type: "write", do: [op.put("a", "", { lease: "0".repeat(16) })] })).toThrow("leases");
   expect(() => steps({ type: "write", do: [op.put("a", new Uint8Array(65_536))] })).toThrow("limited to 65536 bytes");
   expect(reviewed(steps({ type: "compact", revision: 1n }), { level: 6 }).refusals[0]?.code).toBe("LEVEL");
 });
 
-it("the review of a grant shows the rights that it removes", () => {
+it("the review of a proposed grant shows the existing rights that it removes", () => {
   const grant = { type: "grant", keys: publicKeysBytes(app), read: [""] } as const;
   expect(shown({ ...grant, write: ["names/"] })).toContain('and removes: write "bob/"');
   expect(shown({ ...grant, write: ["b"] })).not.toContain("and removes");
 });
 
-it("the review of a client's renaming shows how many keys change owner and which rights the name gives", () => {
+it("the review of a proposal to rename a client shows how many keys change owner and which rights the name gives", () => {
   const text = shown({ type: "name", names: [{ key: appId, name: "carol" }] });
   expect(text).toMatch(
     /the 3 keys last written by this client.* move to carol[\s\S]*may add and revoke that party's clients/,
@@ -127,7 +135,7 @@ it("the review of a client's renaming shows how many keys change owner and which
   expect(shown({ type: "name", names: [{ key: appId, name: "bob/shop" }] })).not.toContain("note:");
 });
 
-it("warns of an administrator key rotation if the new key has no name yet", () => {
+it("the review of an administrator key rotation warns if the new key is not yet named after its party", () => {
   const { signKey } = newIdentity(crypto);
   const name = { key: hex(signKey), name: "alice" };
   const rotation = steps({ type: "administrators", keys: [signKey, ...administrators.slice(1)], names: [name] });
@@ -139,7 +147,7 @@ it("warns of an administrator key rotation if the new key has no name yet", () =
   expect(warnings(new Map([...names, [name.key, "alice"]]))).not.toContain("alice loses");
 });
 
-it("warns if a joining party reuses the name of a former party", () => {
+it("a proposal's review warns if a joining party reuses the name of a former party", () => {
   const join = steps({ type: "addParty", party: joiningParty("erin") });
   const warnings = reviewed(join, { names: new Map([...names, [appId, "erin/app"]]) }).warnings;
   expect(warnings.map(({ text }) => text)).toContainEqual(expect.stringContaining("the name erin was used before"));
@@ -163,13 +171,18 @@ it.each([
   [" 1.5 gb", 1.5e9],
   ["64M", 2 ** 26],
   ["4096", 4096],
-])("parseSize accepts %j", (text, bytes) => expect(parseSize(text)).toBe(bytes));
+])("the command line parses the size %j as %i bytes", (text, bytes) => expect(parseSize(text)).toBe(bytes));
 
-it.each(["", "1,5GB", "-1", "1000TB"])("parseSize rejects %j", (text) =>
+it.each([
+  ["an empty size", ""],
+  ["a size with a decimal comma", "1,5GB"],
+  ["a negative size", "-1"],
+  ["a size of 1000TB or more", "1000TB"],
+])("the command line rejects %s (%j), and shows a valid example", (_, text) =>
   expect(() => parseSize(text)).toThrow("such as 500MiB"),
 );
 
-it("warns if the present state could not be read", () => {
+it("a proposal's review warns if the cluster's current state could not be read", () => {
   const { warnings } = reviewed(steps({ type: "revoke", id: appId }), { present: null });
   expect(warnings.map(({ code }) => code)).toEqual(["PRESENT_UNKNOWN"]);
 });

@@ -88,8 +88,8 @@ class Cluster {
 
 const instancesOf = ({ entries }: LogPage): number[] => entries.map(({ instance }) => instance);
 
-describe("governance reads, which need a quorum of equal answers", () => {
-  test("do not accept a false name from f replicas", async () => {
+describe("quorum reads of governance data (client names, rights and log)", () => {
+  test("do not accept a false client name from f replicas", async () => {
     const cluster = new Cluster();
     cluster.order(naming(1, BOB, "bob"));
     cluster.replicas[0]?.order(naming(2, BOB, "mallory"));
@@ -101,7 +101,7 @@ describe("governance reads, which need a quorum of equal answers", () => {
     });
   });
 
-  test("return the newest name although one replica lies and another lags", async () => {
+  test("return the newest client name although one replica lies and another lags", async () => {
     const cluster = new Cluster();
     for (const replica of cluster.replicas.slice(2)) replica.order(naming(1, BOB, "bob"));
     cluster.behaviours.set(1, () => cluster.replicas[1]?.order(naming(1, BOB, "bob")));
@@ -111,17 +111,17 @@ describe("governance reads, which need a quorum of equal answers", () => {
   test.each<[string, Behaviour]>([
     ["is silent", "silent"],
     ["is not ready", "not-ready"],
-    ["refuses", { problem: null, status: 403, body: EMPTY }],
+    ["refuses access", { problem: null, status: 403, body: EMPTY }],
     ["sends a malformed answer", { problem: null, status: 200, body: Uint8Array.of(0xff, 1) }],
     ["runs an older release", { problem: "is old", cause: "unsupported" }],
-  ])("need no retry if one replica %s", async (_, behaviour) => {
+  ])("succeed without a retry if one replica %s", async (_, behaviour) => {
     const cluster = new Cluster();
     cluster.behaviours.set(0, behaviour);
     expect(await cluster.reads().standing()).toEqual({ level: 6, highest: 0, statements: [] });
     expect(cluster.requests).toBe(4);
   });
 
-  test("do not count replicas that are not ready", async () => {
+  test("fail without a quorum if two of four replicas are not ready", async () => {
     const cluster = new Cluster();
     for (const id of [0, 1]) cluster.behaviours.set(id, "not-ready");
     await expect(cluster.reads().clients(SHORT_TIMEOUT)).rejects.toThrow(/replica 0: is not ready/);
@@ -140,7 +140,7 @@ describe("governance reads, which need a quorum of equal answers", () => {
   });
 });
 
-test("any client may read names; other governance reads need an administrator or read access to all keys", async () => {
+test("any client may read client names, but other governance data needs an administrator or read access to all keys", async () => {
   const cluster = new Cluster();
   cluster.order(granting(1, APP));
   const reads = cluster.reads(APP);
@@ -153,7 +153,7 @@ test("any client may read names; other governance reads need an administrator or
 });
 
 // The client asks for the standing first, so its refusal would hide an unguarded route.
-test("a replica refuses a limited client on every route except those for names", () => {
+test("a replica refuses a client without full read access on every governance route except those for client names", () => {
   const cluster = new Cluster();
   cluster.order(granting(1, APP));
   const { executor } = cluster.replicas[0] as Governed;
@@ -164,7 +164,7 @@ test("a replica refuses a limited client on every route except those for names",
   );
 });
 
-test("long lists of names and clients are read in pages and reflect the latest change", async () => {
+test("long lists of client names and rights are read in pages and reflect the latest change", async () => {
   const keyOf = (number: number) => bytesOf(`${number}`.padStart(32));
   const names = Array.from({ length: NAMES_PAGE_MAX + 1 }, (_, number) => ({ key: keyOf(number), name: `n${number}` }));
   const grants = names
@@ -186,11 +186,11 @@ test("long lists of names and clients are read in pages and reflect the latest c
   expect([(await reads.names()).size, (await reads.clients()).clients.length]).toEqual([NAMES_PAGE_MAX, 601]);
 });
 
-describe("the standing of administrators' statements", () => {
+describe("the status query for signed administrator commands", () => {
   const states = async (cluster: Cluster, statements: Statement[]): Promise<string[]> =>
     (await cluster.reads().standing(statements)).statements.map(({ state }) => state);
 
-  test("reports each statement as open, executed, refused, overtaken or forgotten, also for 1,400 at once", async () => {
+  test("reports each as pending, executed, refused, superseded or no longer known, also for 1,400 at once", async () => {
     const cluster = new Cluster({ level: 5 });
     const [early, upgrade, refused] = [limiting(5, 9), upgrading(10, 6), revoking(30, APP)];
     cluster.order(early);
@@ -216,7 +216,7 @@ describe("the standing of administrators' statements", () => {
 });
 
 describe("the governance log", () => {
-  test("lists statements and view changes, newest first, with times, signers and results", async () => {
+  test("lists administrator commands and view changes, newest first, with times, signers and results", async () => {
     const cluster = new Cluster();
     cluster.order(granting(1, APP));
     cluster.reconfigure(MOVE);
@@ -261,7 +261,7 @@ describe("the governance log", () => {
     await expect(reads.log({ limit: 0 })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
   });
 
-  test("reports why older statements are missing", async () => {
+  test("reports whether older entries are missing because they predate protocol level 6 or were trimmed", async () => {
     const cluster = new Cluster({ level: 5 }, 2);
     const shown = async () => {
       const page = await cluster.reads().log();

@@ -118,7 +118,7 @@ describe("the review text of a proposal", () => {
     ]);
   });
 
-  it("mentions in its title the steps that follow a harmless first step", () => {
+  it("has a title that also mentions the steps after a harmless first step", () => {
     const takeOver = steps({ type: "administrators", keys: [stranger.signKey], threshold: 1 });
     expect(reviewed([...limit, ...grant, ...takeOver]).title).toBe(
       "allow at most 9 clients; also grant, change of members or administrators",
@@ -127,12 +127,12 @@ describe("the review text of a proposal", () => {
 });
 
 describe("the review of a proposal", () => {
-  it("accepts correctly built proposals, and does not let force override a refusal", () => {
+  it("accepts correctly built proposals, and does not let --force override a refusal", () => {
     for (const list of [limit, grant, join]) expect(reviewed(list)).toMatchObject({ refusals: [], risks: [] });
     expect(() => requireApprovable(reviewed(join.slice(0, 1)), { force: true })).toThrow("this cannot be approved");
   });
 
-  it("refuses a proposal number more than 10 minutes in the future", () => {
+  it("refuses a proposal whose number, a timestamp, is more than 10 minutes in the future", () => {
     const ahead = (minutes: number) => refusalsOf(proposalOf(limit, { number: (NOW_MS + minutes * 60_000) * 1_000 }));
     expect([ahead(10), ahead(11)]).toEqual([[], ["NUMBER_AHEAD"]]);
   });
@@ -143,10 +143,10 @@ describe("the review of a proposal", () => {
   });
 
   it.each<[string, Step]>([
-    ["an unreadable step", { type: "grant", body: utf8("x") }],
+    ["a step that cannot be decoded", { type: "grant", body: utf8("x") }],
     ["a step that changes nothing", { type: "list", body: new Uint8Array(0) }],
     [
-      "an upgrade to a level that this release does not know",
+      "an upgrade to a protocol level that this release does not know",
       { type: "upgrade", body: encodeUpgrade(LEVEL_NEWEST + 1) },
     ],
     [
@@ -161,7 +161,7 @@ describe("the review of a proposal", () => {
     expect(refusalsOf([...limit, step])).toEqual(["STEP_INVALID"]);
   });
 
-  it("refuses an invitation that does not match the joining replica", () => {
+  it("refuses a join whose invitation step has another id, address or key than the joining replica", () => {
     const inviting = (other: Member, during: string | null = view.digest): string[] =>
       refusalsOf([{ type: "invite", body: encodeInvitation(other, during) }, ...join]);
     expect(inviting(member)).toEqual([]);
@@ -177,7 +177,7 @@ describe("the review of a proposal", () => {
     expect(refusalsOf([...limit, ...join.slice(0, 1)])).toEqual(["INVITATION"]);
   });
 
-  it("refuses a view change whose digests differ from the computed ones", () => {
+  it("refuses a membership change whose digest of the old or new view differs from the computed one", () => {
     const [step] = steps({ type: "setF", f: 0 }) as [Step];
     const forged = (part: object): Step[] => [
       { ...step, body: encodeReconfiguration({ ...decodeReconfiguration(step.body), ...part }) },
@@ -187,24 +187,24 @@ describe("the review of a proposal", () => {
     expect(refusalsOf(forged({ expected: other }))).toEqual(["STEP_INVALID"]);
   });
 
-  it("refuses two changes of the same view, between which the sender could choose", () => {
+  it("refuses two membership changes from the same view, since the submitter could choose between them", () => {
     expect(refusalsOf([...steps({ type: "setF", f: 0 }), ...join])).toEqual(["OTHER_VIEW"]);
   });
 
-  it("refuses a change of a past view, unless it is the change that ended that view", () => {
+  it("refuses a membership change based on a past view, unless it is the change that ended that view", () => {
     const { link } = world.step(view, () => ({ type: "setF", f: 0 }), 100);
     const chain = ViewChain.of(view).extended(crypto, link) as ViewChain;
     expect(refusalsOf(steps({ type: "setF", f: 0 }), { chain })).toEqual([]);
     expect(refusalsOf(join, { chain })).toEqual(["OTHER_VIEW"]);
   });
 
-  it("refuses steps that need a higher level, and an upgrade that skips a level", () => {
+  it("refuses steps that need a higher protocol level, and an upgrade that skips a level", () => {
     expect(refusalsOf(join, { level: 5 })).toEqual(["LEVEL", "LEVEL"]);
     expect(refusalsOf([...steps({ type: "upgrade" }, { level: 5 }), ...join], { level: 5 })).toEqual([]);
     expect(refusalsOf(steps({ type: "upgrade" }, { level: 5 }), { level: 4 })).toEqual(["LEVEL"]);
   });
 
-  it("refuses a join that old clients cannot follow, unless the proposal declares it or parties founded the cluster", () => {
+  it("refuses a replica's join that older SDKs cannot follow, unless it is declared or parties founded the cluster", () => {
     expect(refusalsOf(join, { chartered: false })).toEqual(["OLD_CLIENTS"]);
     const saying = reviewed(proposalOf(join, { dropsOldClients: true }), { chartered: false });
     expect(saying.refusals).toEqual([]);
@@ -212,7 +212,7 @@ describe("the review of a proposal", () => {
   });
 });
 
-describe("after the required administrators approved a join", () => {
+describe("after the required administrators approved a replica's join", () => {
   it("the submitter cannot substitute other keys or another address for the new replica", () => {
     const signers = world.administrators
       .slice(0, 3)
@@ -245,7 +245,7 @@ describe("after the required administrators approved a join", () => {
 describe("the review of a proposal that concentrates power in one party", () => {
   const second = steps({ type: "administrators", keys: [...administrators, stranger.signKey] });
 
-  it("requires force if a party gets a second administrator key or replica", () => {
+  it("requires --force if a party gets a second administrator key or replica", () => {
     for (const list of [
       [...naming(stranger.signKey, "dave/spare"), ...second],
       steps({ type: "add", member, name: "dave" }),
@@ -257,12 +257,12 @@ describe("the review of a proposal that concentrates power in one party", () => 
     }
   });
 
-  it("reports a risk if an administrator key has no name or loses its name", () => {
+  it("reports a risk if an administrator key has no party name or loses it", () => {
     expect(codes(reviewed(second).risks)).toEqual(["UNNAMED_KEY"]);
     expect(codes(reviewed(naming(administrators[3] as Uint8Array, "")).risks)).toEqual(["UNNAMED_KEY"]);
   });
 
-  it("reports the risk even if a later step, which the sender could omit, removes the extra key", () => {
+  it("reports the risk even if a later step, which the submitter could omit, removes the extra key", () => {
     const back = steps({ type: "administrators", keys: administrators }, { view: after(view, second[0] as Step) });
     const review = reviewed([...naming(stranger.signKey, "dave"), ...second, ...back]);
     expect(review.parties.map(({ administrators: count }) => count)).toEqual([1, 1, 1, 1]);
@@ -276,7 +276,7 @@ describe("the review of a proposal that concentrates power in one party", () => 
     expect(reviewLines(review).join("\n")).toContain(party.file.keys.admin.signKey);
   });
 
-  it("reports no risk for power that a party already had, or for unnamed keys below level 6", () => {
+  it("reports no risk for power that a party already had, or for unnamed keys below protocol level 6", () => {
     const one = new Map([...names.keys()].map((key) => [key, "owner"]));
     for (const present of [one, new Map()]) expect(reviewed(grant, { names: present }).risks).toEqual([]);
     const review = reviewed(second, { level: 5, names: new Map() });
@@ -284,14 +284,14 @@ describe("the review of a proposal that concentrates power in one party", () => 
   });
 });
 
-describe("the review's warnings about other pending proposals", () => {
+describe("the review of a proposal while others are pending", () => {
   const pendingOf = (list: Step[], offset: number, approvals = 1) => {
     const proposal = proposalOf(list, { number: NOW_MS * 1_000 + offset });
     return [{ id: reviewed(proposal).id, proposal, approvers: administrators.slice(0, approvals) }];
   };
   const told = (...given: Parameters<typeof reviewed>) => codes(reviewed(...given).warnings);
 
-  it("name those that this proposal voids: same subject, same view, or below level 6 any earlier one", () => {
+  it("warns of those that it would void: with the same subject or view, or any earlier one below protocol level 6", () => {
     const pending = pendingOf(grant, -5);
     expect(reviewed(grant, { pending }).warnings).toEqual([
       { code: "VOIDS", text: expect.stringContaining(pending[0]?.id.slice(0, 12) as string) },
@@ -303,12 +303,12 @@ describe("the review's warnings about other pending proposals", () => {
     expect(told(grant, { pending: pendingOf(grant, 0) })).toEqual([]);
   });
 
-  it("include a pending grant that could undo this revocation", () => {
+  it("warns of a pending grant that could undo this revocation", () => {
     const revoke = steps({ type: "revoke", id: reviewed(grant).steps[0]?.fields[0]?.value as string });
     expect(told(revoke, { pending: pendingOf(grant, 5) })).toEqual(["UNDONE_BY"]);
   });
 
-  it("include one that a lower threshold would complete, and a threshold that is too low", () => {
+  it("warns if a lower approval threshold would complete another proposal, or is too low", () => {
     const lower = (threshold: number) => steps({ type: "administrators", keys: administrators, threshold });
     expect(told(lower(2), { pending: pendingOf(grant, -5, 1) })).toEqual([]);
     expect(told(lower(2), { pending: pendingOf(grant, -5, 2) })).toEqual(["COMPLETES"]);

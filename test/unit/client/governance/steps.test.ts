@@ -16,17 +16,17 @@ describe("a proposal for a replica's new address", () => {
   const move = (host: string) =>
     steps({ type: "setAddress", id: 3, address: { host, clientPort: 7030, peerPort: 7031, adminPort: 7032 } });
 
-  it.each(["localhost:7030", "1.2.3.4.5", ":::"])("is rejected for the invalid host %s", (host) => {
+  it.each(["localhost:7030", "1.2.3.4.5", ":::"])("is rejected for the invalid host name '%s'", (host) => {
     expect(() => move(host)).toThrow(`"${host}" is not a host name or address`);
   });
 
-  it.each(["q.erin.example", "::1", "10.0.0.7"])("is accepted for the host %s", (host) => {
+  it.each(["q.erin.example", "::1", "10.0.0.7"])("is accepted for the valid host '%s'", (host) => {
     expect(typesOf(move(host))).toBe("reconfigure");
   });
 });
 
 describe("the steps of a proposal that changes parties", () => {
-  it("come in the order: invitation, members, rights, names, administrators", () => {
+  it("come in the order: invite the replica, change members, change rights, set names, change administrators", () => {
     const clients = [client("1"), client("2", "founding"), client("3"), client("4"), client("5", "revoked")];
     const given = ["dave", "dave/app", "daveson", undefined, "dave/old"];
     const all = new Map([...names, ...clients.flatMap(({ id }, at) => (given[at] ? [[id, given[at]] as const] : []))]);
@@ -38,19 +38,19 @@ describe("the steps of a proposal that changes parties", () => {
     expect(review.parties.map(({ party }) => party)).toEqual(["alice", "bob", "carol", "erin"]);
   });
 
-  it("include no grant in an open cluster, which would refuse it", () => {
+  it("include no grant in a cluster that admits any client, since it would refuse the grant", () => {
     const list = steps({ type: "addParty", party: joiningParty("erin") }, { clients: { open: true, clients: [] } });
     expect(typesOf(list)).toBe("invite reconfigure name name name reconfigure");
   });
 
-  it("set the administrator threshold to the quorum, unless a threshold is given", () => {
+  it("set the number of required administrator signatures to the quorum size, unless a threshold is given", () => {
     const last = (threshold?: number) =>
       reviewed(steps({ type: "addParty", party: joiningParty("erin"), threshold })).steps.at(-1);
     expect(last()?.title).toContain("4 of 5 must sign");
     expect(last(3)?.title).toContain("3 of 5 must sign");
   });
 
-  it("lower f before a removal that leaves too few replicas, and need force if f becomes 0", () => {
+  it("lower f before a removal that leaves too few replicas, and need --force if f becomes 0", () => {
     const review = reviewed(steps({ type: "removeParty", name: "dave" }));
     expect(review.steps.map(({ title }) => title)).toEqual([
       "set f from 1 to 0: view 0 -> 1",
@@ -74,14 +74,14 @@ describe("the steps of a proposal that changes parties", () => {
   });
 });
 
-it("a key rotation proposal gives the replica's new key its existing name", () => {
+it("a proposal to rotate a replica's key gives the new key the party name of the old one", () => {
   const { signKey, boxKey } = newIdentity(crypto);
   const review = reviewed(steps({ type: "rotateKey", id: 2, signKey, boxKey }));
   expect(review.steps.at(-1)?.title).toBe(`name replica 2: carol (${hex(signKey).slice(0, 8)})`);
   expect(review.risks).toEqual([]);
 });
 
-it("an upgrade proposal has one step per level", () => {
+it("a proposal to upgrade the protocol level has one step per level", () => {
   const levels = (to?: number) => steps({ type: "upgrade", to }, { level: 3 }).map(({ body }) => decodeUpgrade(body));
   expect([levels(), levels(4)]).toEqual([[4, 5, 6, 7, 8], [4]]);
   expect(() => levels(3)).toThrow("level 3 is in force");

@@ -5,7 +5,7 @@ import { awaitResult, connected, errorOf } from "../fixture.ts";
 
 afterEach(() => vi.restoreAllMocks());
 
-describe("JSON.stringify of an entry", () => {
+describe("JSON.stringify of a key-value entry from the SDK", () => {
   test("gives revisions as text, and bytes that are not UTF-8 as base64", async () => {
     const { clock, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
@@ -26,7 +26,7 @@ describe("JSON.stringify of an entry", () => {
   });
 });
 
-test("if the codec rejects a value, the error names the key and suggests a codec that works", async () => {
+test("if the SDK's codec cannot decode a value, the error names the key and suggests a codec that works", async () => {
   const { clock, kv } = await connected();
   await awaitResult(clock, kv.withCodec(bytes).put("color/sky", Uint8Array.of(0xff)));
   for (const read of [() => kv.get("color/sky"), () => kv.page({ prefix: "color/" })]) {
@@ -37,7 +37,7 @@ test("if the codec rejects a value, the error names the key and suggests a codec
   expect((await awaitResult(clock, kv.withCodec(bytes).get("color/sky"), 100))?.value).toEqual(Uint8Array.of(0xff));
 });
 
-test("warns once about a misspelt option and suggests the right name, but not about valid options", async () => {
+test("the SDK warns once about a misspelt option and suggests the right name, but not about valid options", async () => {
   const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
   const { clock, kv } = await connected();
   await awaitResult(

@@ -33,11 +33,11 @@ describe("writes through the SDK", () => {
   });
 
   test.each([
-    ["KEY_EMPTY", ""],
-    ["KEY_TOO_LARGE", "k".repeat(KEY_BYTES_MAX + 1)],
-    ["KEY_TOO_LARGE", new Uint8Array(KEY_BYTES_MAX + 1)],
-    ["INVALID_ARGUMENT", "\ud800"],
-  ])("an invalid key fails with %s before anything is sent", async (code, key) => {
+    ["an empty key", "KEY_EMPTY", ""],
+    ["a text key above 4 KiB", "KEY_TOO_LARGE", "k".repeat(KEY_BYTES_MAX + 1)],
+    ["a binary key above 4 KiB", "KEY_TOO_LARGE", new Uint8Array(KEY_BYTES_MAX + 1)],
+    ["a key with a lone UTF-16 surrogate", "INVALID_ARGUMENT", "\ud800"],
+  ])("reject %s with %s before anything is sent", async (_, code, key) => {
     const { clock, cluster, kv } = await connected();
     for (const promise of [kv.put(key, ""), kv.get(key), kv.delete(key), kv.cas(key, { expect: 1n, value: "" })]) {
       expect(await errorOf(clock, promise)).toMatchObject({ code });
@@ -95,7 +95,7 @@ describe("writes through the SDK", () => {
     expect(cluster.replica(0).received).toHaveLength(sent);
   });
 
-  test("invokeOrdered resolves with the service's refusal and its code for a malformed command", async () => {
+  test("return the store's INVALID_ARGUMENT refusal as the result of a malformed raw command (invokeOrdered)", async () => {
     const { clock, kv } = await connected();
     const result = await awaitResult(clock, kv.service.invokeOrdered(utf8Bytes("nonsense")));
     expect(decodeResult(result)).toMatchObject({ type: "refused", code: "INVALID_ARGUMENT" });
@@ -132,7 +132,7 @@ describe("reads through the SDK", () => {
     expect((await awaitResult(clock, kv.page())).entries[0]?.key).toBe("\ufeffkey");
   });
 
-  test("range honours prefix, bounds, limit, reverse and keysOnly with any page size", async () => {
+  test("kv.range honours prefix, bounds, limit, reverse and keysOnly with any page size", async () => {
     const { clock, kv } = await connected();
     const keys = ["a", "b/1", "b/2", "b/3", "b\uffff", "c"];
     await awaitResult(clock, Promise.all(keys.map((key) => kv.put(key, `v ${key}`))));
@@ -153,7 +153,7 @@ describe("reads through the SDK", () => {
     expect(only.map((entry) => "value" in entry)).toEqual(keys.map(() => false));
   });
 
-  test("page returns the store revision and a continuation, and rejects invalid options", async () => {
+  test("kv.page returns the store revision and a continuation token, and rejects invalid options", async () => {
     const { clock, kv } = await connected();
     await awaitResult(clock, Promise.all(["a", "b", "c"].map((key) => kv.put(key, key))));
     const first = await awaitResult(clock, kv.page({ limit: 2 }));
@@ -175,7 +175,7 @@ describe("reads through the SDK", () => {
     }
   });
 
-  test("range stops before the next page after an abort", async () => {
+  test("kv.range stops before the next page after an abort", async () => {
     const { clock, kv } = await connected();
     await awaitResult(clock, Promise.all(["a", "b", "c"].map((key) => kv.put(key, key))));
     const controller = new AbortController();
@@ -191,7 +191,7 @@ describe("reads through the SDK", () => {
   });
 });
 
-describe("codecs", () => {
+describe("the SDK's value codecs", () => {
   test("json validates values against its schema on both write and read", async () => {
     const { clock, kv } = await connected();
     const users = kv.withCodec(json(z.object({ name: z.string() })));
@@ -219,7 +219,7 @@ describe("codecs", () => {
     expect(bytes.decode(raw)).not.toBe(raw);
   });
 
-  test("json rejects an asynchronous schema", () => {
+  test("json rejects a schema whose validation is asynchronous", () => {
     const codec = json<number>({ "~standard": { validate: (value) => Promise.resolve({ value: value as number }) } });
     expect(() => codec.decode(utf8Bytes("1"))).toThrow(/asynchronous/);
   });

@@ -10,7 +10,7 @@ async function collected<T>(entries: AsyncIterable<T>): Promise<T[]> {
   return all;
 }
 
-test("the SDK reads a key's history and past revisions from the real service until they are compacted", async () => {
+test("the SDK reads a key's history and past revisions from the real key-value service until they are compacted", async () => {
   const { clock, kv } = await connectedToService();
   for (const value of ["1", "2", "3"]) await awaitResult(clock, kv.put("a", value));
   await awaitResult(clock, kv.delete("a"));
@@ -33,7 +33,7 @@ test("the SDK reads a key's history and past revisions from the real service unt
   expect(await awaitResult(clock, kv.historyState())).toMatchObject({ revision: 6n, oldest: 3n });
 });
 
-test("the SDK reads all pages of a range from the real service at one revision, in both directions", async () => {
+test("the SDK reads all pages of a range from the real key-value service at one revision, in both directions", async () => {
   const { clock, kv } = await connectedToService();
   for (const key of ["a", "b", "c", "d"]) await awaitResult(clock, kv.put(key, "1"));
   for (const reverse of [false, true]) {
@@ -54,7 +54,7 @@ test("the SDK reads all pages of a range from the real service at one revision, 
   expect(await awaitResult(clock, kv.count())).toBe(0);
 });
 
-test("the real service executes the SDK's transactions with conditions, every operation and nesting", async () => {
+test("the real key-value service executes the SDK's transactions with conditions, every operation and nesting", async () => {
   const { clock, cluster, kv } = await connectedToService();
   await awaitResult(clock, kv.put("a", "1"));
   await awaitResult(clock, kv.put("b", "2"));
@@ -88,7 +88,7 @@ test("the real service executes the SDK's transactions with conditions, every op
   expect(cluster.executed).toHaveLength(ordered);
 });
 
-test("the SDK's leases, locks and elections work against the real service", async () => {
+test("the SDK's leases, locks and elections work against the real key-value service", async () => {
   const { clock, cluster, kv } = await connectedToService();
   const other = await awaitResult(clock, opened(cluster, clock));
   const lease = await awaitResult(clock, kv.lease(60));

@@ -9,7 +9,7 @@ import { TXN_DEPTH_MAX, TXN_LIST_MAX } from "../../../../protocol/base/limits.ts
 import { behaviours } from "../fake-replicas.ts";
 import { awaitResult, connectedToStore, errorOf } from "../fixture.ts";
 
-describe("a transaction", () => {
+describe("an SDK transaction", () => {
   test("returns one result per operation, typed by that operation", async () => {
     const { clock, kv } = await connectedToStore();
     await awaitResult(clock, Promise.all([kv.put("a", "1"), kv.put("b", "2")]));
@@ -80,7 +80,7 @@ describe("a transaction", () => {
     });
   });
 
-  test("is sent as an unordered read if it has no writes", async () => {
+  test("is sent as a quorum read, without consensus, if it has no writes", async () => {
     const { clock, cluster, kv } = await connectedToStore();
     await awaitResult(clock, kv.put("a", "1"));
     const ordered = cluster.executed.length;
@@ -90,7 +90,7 @@ describe("a transaction", () => {
   });
 });
 
-test("a read-only transaction goes to all replicas even if reads are local by default", async () => {
+test("a read-only transaction goes to all replicas even if the client defaults to single-replica (local) reads", async () => {
   const { clock, cluster, kv } = await connectedToStore({ consistency: "local" });
   await awaitResult(clock, kv.txn().do(op.get("a")).commit());
   expect(cluster.replicas.filter(({ received }) => received.length > 0)).toHaveLength(4);
@@ -135,7 +135,7 @@ test("transaction conditions compare values, revisions, versions and leases, of 
   expect(await holds()).toBe(true);
 });
 
-test("a transaction's values and conditions are typed by the codec", async () => {
+test("the TypeScript types of a transaction's values and conditions follow the SDK's value codec", async () => {
   const { clock, kv } = await connectedToStore();
   const colors = kv.withCodec(json<"red" | "blue">());
   const users = kv.withCodec(json<{ name: string; tags: string[] }>());
@@ -159,7 +159,7 @@ test("a transaction's values and conditions are typed by the codec", async () =>
   users.txn().do(colors.txn().do(op.put("color", "red")));
 });
 
-test("each builder call returns a new transaction, so a common prefix can be reused", async () => {
+test("each call of the SDK's transaction builder returns a new transaction, so a partly built one can be reused", async () => {
   const { clock, kv } = await connectedToStore();
   const free = kv.txn().if(compare("a").missing());
   const first = free.do(op.put("a", "1"));
@@ -184,7 +184,7 @@ test("a transaction in a namespace applies the prefix to all conditions and oper
   expect(await awaitResult(clock, kv.get("app/a"))).toMatchObject({ value: "1" });
 });
 
-describe("a rejected transaction", () => {
+describe("a rejected SDK transaction", () => {
   test("fails before anything is sent if it has invalid arguments, too many operations or too deep nesting", async () => {
     const { clock, kv, store } = await connectedToStore();
     const many = Array.from({ length: TXN_LIST_MAX }, (_, index) => op.put(`${index}`, ""));

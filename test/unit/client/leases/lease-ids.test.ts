@@ -9,7 +9,7 @@ import { connectedToService } from "../real-store.ts";
 
 const grantOf = (id: string) => encodeStoreCommand({ type: "grantLease", id: fromHex(id), seconds: 30 });
 
-test("the SDK chooses random lease ids below level 6, and keeps doing so after the upgrade", async () => {
+test("the SDK chooses random lease ids below protocol level 6, and keeps doing so after the upgrade", async () => {
   let level: number = LEVEL_5;
   const { clock, kv } = await connectedToService(() => level);
   const ids = [(await awaitResult(clock, kv.lease(30))).id, (await awaitResult(clock, kv.lease(30))).id];
@@ -24,7 +24,7 @@ test("the SDK chooses random lease ids below level 6, and keeps doing so after t
   expect(await awaitResult(clock, listed())).toEqual(ids.sort());
 });
 
-test("below level 6, a lock's signal aborts if another client takes over its lease id", async () => {
+test("below protocol level 6, a lock's abort signal fires if another client takes over its lease id", async () => {
   const { clock, cluster, kv } = await connectedToService(() => LEVEL_5);
   const other = await awaitResult(clock, opened(cluster, clock));
   const lease = await awaitResult(clock, kv.lease(30));
@@ -38,7 +38,7 @@ test("below level 6, a lock's signal aborts if another client takes over its lea
   expect(lease.signal.reason).toMatchObject({ message: expect.stringContaining("another client") });
 });
 
-test("from level 6, revokeLease revokes an id that another client chose only if given that owner", async () => {
+test("from protocol level 6, kv.revokeLease revokes a lease whose id another client chose only if given that owner", async () => {
   let level: number = LEVEL_5;
   const { clock, cluster, kv } = await connectedToService(() => level);
   const other = await awaitResult(clock, opened(cluster, clock));

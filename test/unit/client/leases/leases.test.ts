@@ -7,7 +7,7 @@ import { awaitResult, connectedToStore, errorOf, opened } from "../fixture.ts";
 
 const reasonOf = ({ signal }: Lease) => (signal.aborted ? signal.reason.code : "in use");
 
-describe("a lease in use", () => {
+describe("a lease that the SDK keeps alive", () => {
   test("is renewed in one command with all other leases of the connection", async () => {
     const { clock, kv, store } = await connectedToStore();
     const long = await awaitResult(clock, kv.lease(60));
@@ -60,7 +60,7 @@ describe("a lease in use", () => {
   });
 });
 
-test("renewLease renews a lease by its id from another connection, and fails for an unknown id", async () => {
+test("kv.renewLease renews a lease by its id from another connection, and fails for an unknown id", async () => {
   const { clock, cluster, kv, store } = await connectedToStore();
   const lease = await awaitResult(clock, kv.lease(60));
   const other = await awaitResult(clock, opened(cluster, clock));
@@ -73,13 +73,13 @@ test("renewLease renews a lease by its id from another connection, and fails for
   });
 });
 
-describe("a lease's signal aborts", () => {
+describe("the SDK signals the loss of a lease", () => {
   // A lease is safe after a renewal for its TTL minus 10 s, or for two thirds of a short TTL.
   test.each([
     [60, 50],
     [30, 20],
     [15, 10],
-  ])("before a TTL of %i s can expire, if no renewal succeeds for %i s", async (seconds, safe) => {
+  ])("before its TTL of %i s can expire, if no renewal succeeds for %i s", async (seconds, safe) => {
     const { clock, cluster, kv, store } = await connectedToStore();
     const lease = await awaitResult(clock, kv.lease(seconds));
     await clock.advance((seconds / 3) * 1_000);
@@ -113,7 +113,7 @@ describe("a lease's signal aborts", () => {
     expect([reasonOf(lease), reasonOf(other)]).toEqual(["LEASE_NOT_FOUND", "in use"]);
   });
 
-  test("before anything is sent, if the process resumes after being suspended for too long", async () => {
+  test("before it sends anything, if the process resumes after being suspended for too long", async () => {
     const { clock, kv, store } = await connectedToStore();
     const lease = await awaitResult(clock, kv.lease(60));
     const sent = store.seen.length;
@@ -126,7 +126,7 @@ describe("a lease's signal aborts", () => {
     expect([reasonOf(lease), sentBefore]).toEqual(["LEASE_NOT_FOUND", sent]);
   });
 
-  test("with CLOSED when the connection is closed, and no timer remains", async () => {
+  test("with CLOSED when the connection is closed, and leaves no timer behind", async () => {
     const { clock, kv } = await connectedToStore();
     const lease = await awaitResult(clock, kv.lease(60));
     await awaitResult(clock, kv.close());

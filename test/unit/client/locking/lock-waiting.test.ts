@@ -35,7 +35,7 @@ const keyOf = (lock: Lock): string => Buffer.from(lock.held.of as Uint8Array).to
 const leaseOf = (lock: Lock): string => keyOf(lock).slice(-18, -2);
 const REPLACED = { hello: { cluster: crypto.sha256(Uint8Array.of(1)) } };
 
-describe("tryLock", () => {
+describe("kv.tryLock", () => {
   test("acquires a free lock, and leaves no key or lease behind if the lock is held", async () => {
     const { clock, kv, lock, left } = await held();
     expect(await awaitResult(clock, kv.tryLock("l"))).toBeNull();
@@ -53,7 +53,7 @@ describe("tryLock", () => {
   });
 });
 
-describe("a lock's signal aborts within a second", () => {
+describe("the SDK signals the loss of a lock within a second", () => {
   test.each([0, 5_000])("if its key is deleted or its lease revoked %i ms after it was acquired", async (ms) => {
     const { clock, kv, holder, lock } = await held();
     const leadership = await awaitResult(clock, holder.elect("e", "me"));
@@ -68,7 +68,7 @@ describe("a lock's signal aborts within a second", () => {
     }
   });
 
-  test("if its key is deleted, even with more locks than the watch limit, and other watches still work", async () => {
+  test("if its key is deleted, even if the client holds more locks than it may have watches, and its other watches work", async () => {
     const { clock, cluster, kv } = await connectedToService();
     const holder = await awaitResult(clock, opened(cluster, clock));
     const names = Array.from({ length: WATCH_RANGES_MAX + 100 }, (_, name) => `${name}`);
@@ -83,11 +83,11 @@ describe("a lock's signal aborts within a second", () => {
   });
 });
 
-describe("errors of lock holders and waiters", () => {
+describe("lock holders and waiters", () => {
   test.each([
-    ["CLUSTER_MISMATCH", REPLACED],
-    ["REFUSED", { closeCode: CLOSE_CODES.NOT_A_CLIENT }],
-  ])("carry the code %s if all replicas reject the connection for that reason", async (code, as) => {
+    ["belong to another cluster", "CLUSTER_MISMATCH", REPLACED],
+    ["reject the client's key", "REFUSED", { closeCode: CLOSE_CODES.NOT_A_CLIENT }],
+  ])("get an error if all replicas %s, with the code %s", async (_, code, as) => {
     const { clock, kv, lock, restart } = await held();
     const waiters = [handled(kv.lock("l")), handled(kv.elect("l", "me"))];
     await clock.advance(1_000);
@@ -97,7 +97,7 @@ describe("errors of lock holders and waiters", () => {
     expect(lock.signal.reason).toMatchObject({ code });
   });
 
-  test("are not triggered by a single lying replica", async () => {
+  test("get no error because of a single lying replica", async () => {
     const { clock, cluster, kv, lock, restart } = await held();
     const waiter = kv.lock("l");
     const refusal = encodeResults([encodeStoreResult({ type: "refused", code: "NOT_PERMITTED", message: "no" })]);
@@ -110,7 +110,7 @@ describe("errors of lock holders and waiters", () => {
     await awaitResult(clock, waiter, 3_000);
   });
 
-  test("report LEASE_NOT_FOUND, not ABORTED, if the caller's lease is lost in an outage", async () => {
+  test("get LEASE_NOT_FOUND, not ABORTED, if their lease is lost in an outage", async () => {
     const { clock, kv, lock, restart } = await held();
     const waiter = handled(kv.lock("l", { lease: await awaitResult(clock, kv.lease(30)) }));
     await clock.advance(1_000);
@@ -120,7 +120,7 @@ describe("errors of lock holders and waiters", () => {
     expect(lock.signal.reason).toMatchObject(lost);
   });
 
-  test("state the length of an overlong lock name as the caller passed it", async () => {
+  test("get an error for an overlong lock name that states its length and the maximum", async () => {
     const { clock, kv } = await held();
     await awaitResult(clock, kv.lock("n".repeat(4_077)));
     expect(await errorOf(clock, kv.lock("n".repeat(4_078)))).toMatchObject({
@@ -131,7 +131,7 @@ describe("errors of lock holders and waiters", () => {
 
 describe("a client waiting for a lock", () => {
   test.each([25_000, 120_000])(
-    "keeps waiting through an outage of %i ms, and is notified through onQuorum",
+    "keeps waiting through a cluster outage of %i ms, and is told of it through the onQuorum callback",
     async (ms) => {
       const { clock, kv, lock, restart, left } = await held();
       await clock.advance(9_000);
@@ -190,7 +190,10 @@ describe("a client waiting for a lock", () => {
 });
 
 describe("a lock waiter that gives up leaves no key behind", () => {
-  test.each(["close", "abort and close"])("after %s", async (how) => {
+  test.each([
+    ["the client is closed", "close"],
+    ["it is aborted and the client is then closed", "abort and close"],
+  ])("after %s", async (_, how) => {
     const { clock, kv, left } = await held();
     const stop = new AbortController();
     const lease = await awaitResult(clock, kv.lease(600));

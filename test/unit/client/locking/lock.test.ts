@@ -28,8 +28,8 @@ async function clients({ cluster, clock }: Fixture, count: number): Promise<Kv<s
 
 const write = (kv: Kv<string>, lock: Lock, value: string) => kv.txn().if(lock.held).do(op.put("data", value)).commit();
 
-describe("a lock", () => {
-  test("is granted in request order, each time with a higher fencing number", async () => {
+describe("an SDK lock", () => {
+  test("is granted in request order, each time with a higher fencing token", async () => {
     const fixture = await connectedToStore();
     const { clock, store } = fixture;
     const turns: string[] = [];
@@ -50,14 +50,14 @@ describe("a lock", () => {
     expect([store.leases.size, [...store.store.scan({ from: "", to: null, reverse: false })]]).toEqual([0, []]);
   });
 
-  test("ignores unrelated keys under its name", async () => {
+  test("is not blocked by unrelated keys that have its name as a prefix", async () => {
     const { clock, kv } = await connectedToStore();
     for (const key of ["l/last", "l/last-1", "l/42", "l/0/1", "l/"]) await awaitResult(clock, kv.put(key, ""));
     const lock = await awaitResult(clock, kv.lock("l"), 1_000);
     expect(lock.fencingNumber).toBe(6n);
   });
 
-  test("waits for a holder that uses etcd's key format, which has only the lease id", async () => {
+  test("waits for a holder whose key has etcd's lock key format (name/lease id)", async () => {
     const fixture = await connectedToStore();
     const { clock } = fixture;
     const [first, second] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];
@@ -182,7 +182,7 @@ describe("a lock", () => {
   });
 });
 
-describe("an election", () => {
+describe("an election through kv.elect", () => {
   test("has one leader at a time, whose value every client can read", async () => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;

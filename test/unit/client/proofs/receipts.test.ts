@@ -20,7 +20,7 @@ const raw =
   (result: Uint8Array, status: Answer["status"] = "OK"): Lie =>
   () => [{ status, body: "full", result }];
 
-describe("a receipt", () => {
+describe("a receipt from kv.receipt", () => {
   test("proves a key, an absent key, a prefix, a range and several ranges", async () => {
     const { put, verified, kv } = await signingCluster();
     for (const key of ["a/1", "a/2", "b"]) await put(key, `of ${key}`);
@@ -37,14 +37,14 @@ describe("a receipt", () => {
     expect(await keysOf({ ranges: ["b", { prefix: "a/2" }, utf8("a/2")] })).toEqual(["a/2", "b"]);
   });
 
-  test("proves an empty store, equal values and an empty value", async () => {
+  test("can prove an empty store, several keys with the same value, and an empty value", async () => {
     const { put, verified } = await signingCluster();
     expect(await verified({ key: "a" })).toMatchObject({ revision: 0n, entries: [] });
     for (const [key, value] of Object.entries({ a: "same", b: "same", c: "" })) await put(key, value);
     expect((await verified({})).entries).toMatchObject([{ value: "same" }, { value: "same" }, { value: "" }]);
   });
 
-  test("has the write time for a past revision, and the current time for the newest state", async () => {
+  test("is dated at the write for a past revision, and at the current time for the newest state", async () => {
     const { put, verified, clock } = await signingCluster();
     const writtenMs = clock.wallMs();
     const { revision } = await put("a", "old");
@@ -70,7 +70,7 @@ describe("a receipt", () => {
     ]);
   });
 
-  test("for a namespace has the full keys, and none outside the prefix", async () => {
+  test("requested through a namespace has the keys with their full prefix, and none outside it", async () => {
     const { put, receipt, clock, cluster } = await signingCluster();
     for (const key of ["n/a", "o"]) await put(key, "1");
     const { text } = await awaitResult(clock, receipt({}, new Scope(textCodec).namespace("n/")));
@@ -78,8 +78,8 @@ describe("a receipt", () => {
   });
 });
 
-describe("getting a receipt", () => {
-  test("takes one round of signatures, plus one ordered request unless a revision is given", async () => {
+describe("kv.receipt", () => {
+  test("takes one round of signatures, plus one consensus request unless a revision is given", async () => {
     const { put, verified, cluster } = await signingCluster();
     const { revision } = await put("a", "1");
     await verified({ key: "a", revision });
@@ -98,7 +98,7 @@ describe("getting a receipt", () => {
     expect([cluster.asked.length, cluster.sentValues.length]).toEqual([4, 1]);
   });
 
-  test("leaves no timer behind", async () => {
+  test("leaves no retry timer behind once it has a quorum of signatures", async () => {
     const { put, verified, cluster, clock } = await signingCluster();
     const { revision } = await put("a", "1");
     await clock.advance(100);
@@ -111,31 +111,31 @@ describe("getting a receipt", () => {
 
 const LIES: Record<string, Lie> = {
   silence: silent,
-  "a note without the key": hidingKeys,
-  "a note of another time": signing((note) => ({ ...note, timeMs: note.timeMs + 1 })),
-  "a note of another view": signing((note) => ({ ...note, view: 7 })),
-  "a false signature on the true note": (honest) => saying({ ...honest, signature: new Uint8Array(64).fill(7) }),
-  "a signature of another key": (honest) =>
+  "a signed text that omits the key": hidingKeys,
+  "a signed text with another time": signing((note) => ({ ...note, timeMs: note.timeMs + 1 })),
+  "a signed text with another view": signing((note) => ({ ...note, view: 7 })),
+  "a forged signature on the correct text": (honest) => saying({ ...honest, signature: new Uint8Array(64).fill(7) }),
+  "a signature by a foreign key": (honest) =>
     saying({ ...honest, signature: crypto.signer(new Uint8Array(32))(honest.text) }),
-  "a signed text that is no note": (honest, { identity }) =>
+  "a signed text that is malformed": (honest, { identity }) =>
     saying({ ...honest, text: utf8("no"), signature: crypto.signer(identity.signSeed)(utf8("no")) }),
-  "its answer many times": (honest) => [...saying(honest), ...saying(honest), ...saying(honest)],
+  "three copies of their answer": (honest) => [...saying(honest), ...saying(honest), ...saying(honest)],
   "false values": (honest) => saying({ ...honest, values: [utf8("false")] }),
-  "no values": (honest) => saying({ ...honest, values: null }),
+  "a signature but no values": (honest) => saying({ ...honest, values: null }),
   "too many values": (honest) => saying({ ...honest, values: [...(honest.values ?? []), EMPTY] }),
-  "a huge note": (honest) => saying({ ...honest, text: new Uint8Array(7_000_000) }),
-  "a huge refusal": raw(new Uint8Array(7_000_000), "REFUSED"),
-  "bytes that are no answer": raw(utf8("nonsense")),
-  "NOT_READY for ever": () => [NOT_READY],
-  "MUST_SIGN forever": raw(EMPTY, "MUST_SIGN"),
-  "a view that does not exist": (honest) => saying(honest, { view: 9 }),
+  "a signed text of 7 MB": (honest) => saying({ ...honest, text: new Uint8Array(7_000_000) }),
+  "a refusal of 7 MB": raw(new Uint8Array(7_000_000), "REFUSED"),
+  "undecodable bytes": raw(utf8("nonsense")),
+  "NOT_READY every time": () => [NOT_READY],
+  "a demand for a signed request (MUST_SIGN) every time": raw(EMPTY, "MUST_SIGN"),
+  "the number of a view that does not exist": (honest) => saying(honest, { view: 9 }),
   "an unknown-command error": raw(encodeResults([encodeStoreResult(NO_COMMAND)])),
-  "a NOT_PERMITTED refusal": raw(utf8("NOT_PERMITTED"), "REFUSED"),
-  ...Object.fromEntries(DECLINES.map((reason) => [reason, declining(reason)])),
+  "a false REFUSED status for lack of permission": raw(utf8("NOT_PERMITTED"), "REFUSED"),
+  ...Object.fromEntries(DECLINES.map((reason) => [`a false refusal to sign (${reason})`, declining(reason)])),
 };
 
-describe("getting a receipt with lying replicas", () => {
-  test.each(Object.entries(LIES))("succeeds if two of seven answer first with: %s", async (_, lie) => {
+describe("kv.receipt with lying replicas", () => {
+  test.each(Object.entries(LIES))("succeeds if two of seven replicas answer first, with %s", async (_, lie) => {
     const { put, verified, cluster } = await signingCluster({ n: 7 });
     await put("a", "true");
     for (const { id } of cluster.replicas) cluster.lies.set(id, id < 2 ? lie : late);
@@ -143,25 +143,29 @@ describe("getting a receipt with lying replicas", () => {
     expect(cluster.asked.length).toBeLessThan(20);
   });
 
-  test.each(["silence", "false values", "no values", "NOT_READY for ever", "a note without the key", "COMPACTED"])(
-    "succeeds if the replica chosen to send large values answers with: %s",
-    async (name) => {
-      const { put, verified, cluster } = await signingCluster();
-      await put("a", LARGE);
-      let liar: number | undefined;
-      const lie: Lie = (honest, replica) => {
-        if (honest.values) liar ??= replica.id;
-        return replica.id === liar ? (LIES[name] as Lie)(honest, replica) : saying(honest);
-      };
-      for (const { id } of cluster.replicas) cluster.lies.set(id, lie);
-      expect((await verified({ key: "a" }, name === "silence" ? 1_100 : 0)).get("a")).toMatchObject({ value: LARGE });
-    },
-  );
+  test.each([
+    "silence",
+    "false values",
+    "a signature but no values",
+    "NOT_READY every time",
+    "a signed text that omits the key",
+    "a false refusal to sign (COMPACTED)",
+  ])("succeeds if the replica chosen to send large values responds with %s", async (name) => {
+    const { put, verified, cluster } = await signingCluster();
+    await put("a", LARGE);
+    let liar: number | undefined;
+    const lie: Lie = (honest, replica) => {
+      if (honest.values) liar ??= replica.id;
+      return replica.id === liar ? (LIES[name] as Lie)(honest, replica) : saying(honest);
+    };
+    for (const { id } of cluster.replicas) cluster.lies.set(id, lie);
+    expect((await verified({ key: "a" }, name === "silence" ? 1_100 : 0)).get("a")).toMatchObject({ value: LARGE });
+  });
 
   test("times out if f+1 replicas lie, and the error states what each of them did", async () => {
     const { put, receipt, cluster, clock } = await signingCluster();
     await put("a", "true");
-    cluster.lies.set(0, hidingKeys).set(1, LIES["a false signature on the true note"] as Lie);
+    cluster.lies.set(0, hidingKeys).set(1, LIES["a forged signature on the correct text"] as Lie);
     expect(await errorOf(clock, receipt({ key: "a", timeoutMs: 3_000 }), 3_100)).toMatchObject({
       code: "TIMEOUT",
       message:
@@ -169,7 +173,7 @@ describe("getting a receipt with lying replicas", () => {
     });
   });
 
-  test("succeeds although a liar and a replica that has not yet seen a grant answer NOT_PERMITTED", async () => {
+  test("succeeds although a liar and a replica that has not yet seen the client's grant both answer NOT_PERMITTED", async () => {
     const { put, receipt, cluster, clock } = await signingCluster();
     await put("a", "true");
     cluster.lies.set(0, declining("NOT_PERMITTED")).set(1, declining("NOT_PERMITTED"));
@@ -187,7 +191,7 @@ describe("getting a receipt with lying replicas", () => {
     });
   });
 
-  test("keeps a valid signature even if its replica later signs a different note", async () => {
+  test("keeps a valid signature even if its replica later signs a different text", async () => {
     const { put, verified, cluster, clock } = await signingCluster();
     await put("a", "true");
     cluster.lies.set(3, silent);
@@ -203,7 +207,7 @@ describe("getting a receipt with lying replicas", () => {
   });
 });
 
-describe("getting a receipt from replicas that cannot sign yet", () => {
+describe("kv.receipt with replicas that cannot sign yet", () => {
   test("retries only the replica that was not ready", async () => {
     const { put, verified, cluster, clock } = await signingCluster();
     await put("a", "1");
@@ -224,7 +228,7 @@ describe("getting a receipt from replicas that cannot sign yet", () => {
     expect((await verified({ key: "a", revision }, 900)).signers).toEqual([1, 2, 3]);
   });
 
-  test("signs the request for a replica that answers MUST_SIGN", async () => {
+  test("resends its request with a client signature to a replica that demands one (MUST_SIGN)", async () => {
     const { put, verified, cluster } = await signingCluster();
     await put("a", "1");
     const demanding: Lie = (honest, replica) =>
@@ -235,7 +239,7 @@ describe("getting a receipt from replicas that cannot sign yet", () => {
     expect((await verified({ key: "a" }, 100)).signers).toEqual([1, 2, 3]);
   });
 
-  test("collects the new members' signatures and includes the view link if the view changes meanwhile", async () => {
+  test("collects the new members' signatures and includes the proof of the new view if the membership changes meanwhile", async () => {
     const { put, receipt, cluster, clock } = await signingCluster();
     const { revision } = await put("a", "1");
     cluster.lies.set(2, () => [NOT_READY]).set(3, () => [NOT_READY]);
@@ -259,8 +263,11 @@ describe("getting a receipt from replicas that cannot sign yet", () => {
   });
 });
 
-describe("a receipt request fails immediately", () => {
-  test.each([{}, { revision: 1n }])("below level 6, with options %o", async (asked) => {
+describe("kv.receipt fails immediately", () => {
+  test.each<[string, ReceiptOptions]>([
+    ["the newest state", {}],
+    ["a given revision", { revision: 1n }],
+  ])("with LEVEL_TOO_LOW below protocol level 6, when asked for %s", async (_, asked) => {
     const { put, receipt, clock } = await signingCluster({ level: 5 });
     await put("a", "1");
     expect(await errorOf(clock, receipt(asked))).toMatchObject({ code: "LEVEL_TOO_LOW", detail: { needed: 6 } });
@@ -272,7 +279,10 @@ describe("a receipt request fails immediately", () => {
     expect(cluster.replicas.flatMap(({ received }) => received)).toEqual([]);
   });
 
-  test.each([{}, { revision: 1n }])("if the cluster runs another service, with options %o", async (asked) => {
+  test.each<[string, ReceiptOptions]>([
+    ["the newest state", {}],
+    ["a given revision", { revision: 1n }],
+  ])("if the cluster runs a custom service instead of the store, when asked for %s", async (_, asked) => {
     const service = () => ({ load: () => undefined, execute: () => utf8("42"), query: () => null });
     const { receipt, clock } = await signingCluster({ service });
     expect(await errorOf(clock, receipt(asked))).toMatchObject({
@@ -280,7 +290,10 @@ describe("a receipt request fails immediately", () => {
     });
   });
 
-  test.each([{ revision: 9n }, { changesAfter: 9n }])("for a future revision, with options %o", async (asked) => {
+  test.each<[string, ReceiptOptions]>([
+    ["the keys at", { revision: 9n }],
+    ["the changes after", { changesAfter: 9n }],
+  ])("with FUTURE_REVISION when asked for %s a future revision", async (_, asked) => {
     const { put, receipt, clock } = await signingCluster();
     await put("a", "1");
     expect(await errorOf(clock, receipt(asked))).toMatchObject({ code: "FUTURE_REVISION" });
@@ -292,22 +305,22 @@ describe("a receipt request fails immediately", () => {
     expect(await errorOf(clock, receipt({}))).toMatchObject({ code: "NOTE_TOO_LARGE" });
   });
 
-  test.each<ReceiptOptions>([
-    { key: "a", prefix: "a" },
-    { ranges: ["a"], to: "b" },
-    { key: undefined },
-    { key: null as never },
-    { ranges: [{ key: "a" } as never] },
-    { ranges: [] },
-    { ranges: "a" as never },
-    { ranges: [null as never] },
-    { ranges: [..."abcdefghijklmnopq"] },
-    { from: "b", to: "a" },
-    { revision: 0n },
-    { revision: 1 as never },
-    { revision: 1n, changesAfter: 2n },
-    { graceMs: -1 },
-  ])("for the invalid options %o", async (asked) => {
+  test.each<[string, ReceiptOptions]>([
+    ["both a key and a prefix", { key: "a", prefix: "a" }],
+    ["both a list of ranges and a range end", { ranges: ["a"], to: "b" }],
+    ["an undefined key", { key: undefined }],
+    ["a null key", { key: null as never }],
+    ["a list of ranges with a `key` object in it", { ranges: [{ key: "a" } as never] }],
+    ["an empty list of ranges", { ranges: [] }],
+    ["a string instead of a list of ranges", { ranges: "a" as never }],
+    ["null in the list of ranges", { ranges: [null as never] }],
+    ["more than 16 ranges", { ranges: [..."abcdefghijklmnopq"] }],
+    ["a range whose start is after its end", { from: "b", to: "a" }],
+    ["revision 0", { revision: 0n }],
+    ["a revision that is not a bigint", { revision: 1 as never }],
+    ["a changesAfter that is above the revision", { revision: 1n, changesAfter: 2n }],
+    ["a negative graceMs", { graceMs: -1 }],
+  ])("with INVALID_ARGUMENT for %s", async (_, asked) => {
     const { receipt, clock } = await signingCluster();
     expect(await errorOf(clock, receipt(asked))).toMatchObject({ code: "INVALID_ARGUMENT" });
   });

@@ -23,7 +23,7 @@ function afterRounds({ congestion, latency }: ReturnType<typeof newWindow>, roun
   return congestion.bytes / KIB;
 }
 
-describe("the congestion window for bytes", () => {
+describe("the SDK's congestion window for bytes in flight", () => {
   test("grows up to 16 MiB while answers are quick, and shrinks down to 256 KiB while they are slow", () => {
     const window = newWindow();
     expect(afterRounds(window, 1, 10)).toBe(384);
@@ -33,7 +33,7 @@ describe("the congestion window for bytes", () => {
     expect(afterRounds(window, 20, 300)).toBe(256);
   });
 
-  test("grows at a steady latency of 600 ms, but not at 800 ms", () => {
+  test("grows at a steady latency of 600 ms, but stays at its minimum at 800 ms", () => {
     expect(afterRounds(newWindow(), 20, 600)).toBe(16 * KIB);
     expect(afterRounds(newWindow(), 20, 800)).toBe(256);
   });
@@ -45,8 +45,8 @@ describe("the congestion window for bytes", () => {
   });
 });
 
-describe("the congestion window for requests", () => {
-  test("halves on BUSY, at most once per pause and down to 1, and grows back to 64 with replies", () => {
+describe("the SDK's congestion window for requests in flight", () => {
+  test("halves on BUSY, at most once per backoff pause and down to 1, and grows back to 64 with replies", () => {
     const { congestion } = newWindow();
     expect(congestion.requests).toBe(64);
     let now = 1_000;
@@ -90,17 +90,20 @@ describe("a client with large values", () => {
   test.each([
     { bytes: 100, leastMs: 200 * 0.75, mostMs: 200 * 1.25 },
     { bytes: KIB * 1_000, leastMs: 1_200 * 0.75, mostMs: 1_200 * 1.25 },
-  ])("resends a value of $bytes bytes after 200 ms plus 1 ms per KiB", async ({ bytes, leastMs, mostMs }) => {
-    const { clock, cluster, kv } = await connected();
-    for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
-    kv.put("a", "x".repeat(bytes)).catch(() => undefined);
-    await clock.advance(leastMs - 1);
-    expect(cluster.replica(0).received).toHaveLength(1);
-    await clock.advance(mostMs - leastMs + 51);
-    expect(cluster.replica(0).received).toHaveLength(2);
-  });
+  ])(
+    "resends an unanswered put of $bytes bytes after about 200 ms plus 1 ms per KiB",
+    async ({ bytes, leastMs, mostMs }) => {
+      const { clock, cluster, kv } = await connected();
+      for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
+      kv.put("a", "x".repeat(bytes)).catch(() => undefined);
+      await clock.advance(leastMs - 1);
+      expect(cluster.replica(0).received).toHaveLength(1);
+      await clock.advance(mostMs - leastMs + 51);
+      expect(cluster.replica(0).received).toHaveLength(2);
+    },
+  );
 
-  test("holds back most writes while none is answered, but still sends ordered reads", async () => {
+  test("holds back most writes while none is answered, but still sends reads that go through consensus", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
     const puts = Promise.all(Array.from({ length: 40 }, (_, at) => kv.put(`k${at}`, VALUE)));
@@ -125,7 +128,7 @@ describe("a client with large values", () => {
     await awaitResult(clock, puts, 5_000);
   });
 
-  test("waits about a second for large unordered reads before it falls back to ordered reads", async () => {
+  test("waits about a second for large quorum reads before it falls back to reads through consensus", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", VALUE));
     await awaitResult(clock, kv.get("a"));

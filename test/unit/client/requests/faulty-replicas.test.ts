@@ -117,7 +117,7 @@ describe("a client with faulty replicas", () => {
     await fc.assert(property, { numRuns: searched(80) });
   });
 
-  test("accepts a forged value from three of four colluding replicas, which shows that the test's lies work", async () => {
+  test("accepts a value forged by three of four replicas (more than f), which shows that the test's forgery works", async () => {
     const { clock, cluster, kv } = await connected();
     const lies = (honest: Answer) => ({
       ...honest,

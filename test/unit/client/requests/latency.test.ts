@@ -9,9 +9,9 @@ function usually(latencyMs: number): Latency {
 }
 
 test.each<[string, (latency: Latency) => void, number]>([
-  ["moves towards a new sample by the gain of 1/8", (latency) => latency.sampled(180), 110],
-  ["counts a retransmitted sample as at most 400 ms", (latency) => latency.sampled(9_000, true), 137.5],
-  ["is not lowered by a retransmitted sample", (latency) => latency.sampled(20, true), 100],
+  ["moves 1/8 of the way towards a new sample", (latency) => latency.sampled(180), 110],
+  ["counts the latency of a retransmitted request as at most 400 ms", (latency) => latency.sampled(9_000, true), 137.5],
+  ["is not lowered by a fast reply to a retransmitted request", (latency) => latency.sampled(20, true), 100],
   [
     "is not raised by a slow reply to a request that went to only some replicas",
     (latency) => latency.undercut(9_000),
@@ -23,12 +23,12 @@ test.each<[string, (latency: Latency) => void, number]>([
     100,
   ],
   ["counts a much faster reply from only some replicas at twice its latency", (latency) => latency.undercut(10), 90],
-])("a latency estimate of 100 ms %s", (_, happens, usualMs) => {
+])("the SDK's latency estimate of 100 ms %s", (_, happens, usualMs) => {
   const latency = usually(100);
   happens(latency);
   expect(latency.usualMs).toBe(usualMs);
 });
 
-test("the retry timeout is three times the estimated latency, but at least the given minimum", () => {
+test("the SDK's retry timeout is three times the estimated latency, but at least the given minimum", () => {
   expect([usually(10).waitMs(200), usually(100).waitMs(200)]).toEqual([200, 300]);
 });

@@ -67,8 +67,8 @@ async function writes({ clock, kv }: { clock: FakeClock; kv: Kv<string> }, count
   for (let at = 0; at < count; at++) await awaitResult(clock, kv.put(`k${at}`, "v"), ms);
 }
 
-describe("sending requests only to the leader, which collects the replies", () => {
-  test("takes one frame for a write or an ordered read, while unordered reads go to all replicas", async () => {
+describe("a client that sends requests only to the leader, which relays the replies", () => {
+  test("sends one frame for a write or a read through consensus, while quorum reads go to all replicas", async () => {
     const { clock, cluster, kv } = await connectedToLeader();
     expect(await awaitResult(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
     expect([frames(cluster), alone(cluster)]).toEqual([
@@ -82,14 +82,14 @@ describe("sending requests only to the leader, which collects the replies", () =
     expectOnce(cluster);
   });
 
-  test("returns a large result without contacting the followers", async () => {
+  test("gets a large result without contacting the followers", async () => {
     const { clock, cluster, kv } = await connectedToLeader();
     await awaitResult(clock, kv.put("a", LARGE));
     expect((await awaitResult(clock, kv.get("a", { ordered: true })))?.value).toBe(LARGE);
     expect(frames(cluster)).toEqual([2, 0, 0, 0]);
   });
 
-  test("gets a DEADLINE error from each replica directly, and keeps trusting the leader", async () => {
+  test("gets DEADLINE for an expired write without a resend, and keeps trusting the leader", async () => {
     const fixture = await connectedToLeader();
     const { clock, cluster, kv } = fixture;
     cluster.paused = true;
@@ -102,7 +102,7 @@ describe("sending requests only to the leader, which collects the replies", () =
     expect(await next(fixture), "an honest leader stays trusted").toBe("leader");
   });
 
-  test("is not used if the caller wants each replica's reply or all results in full", async () => {
+  test("sends to all replicas instead if the caller wants each replica's reply or all results in full", async () => {
     const { clock, cluster, kv } = await connectedToLeader();
     const command = Uint8Array.from(encodeCommand({ type: "get", key: utf8("a") }));
     await awaitResult(clock, kv.service.invokeOrdered(command));
@@ -117,30 +117,33 @@ describe("sending requests only to the leader, which collects the replies", () =
     expect(frames(cluster)).toEqual([3, 2, 2, 2]);
   });
 
-  test("is not used for signed requests", async () => {
+  test("sends signed requests to all replicas instead", async () => {
     const fixture = await connectedToLeader({ signed: true });
     expect(await next(fixture)).toBe("all");
   });
 });
 
-describe("a client that checks the leader's collected reply", () => {
+describe("a client that checks the replies relayed by the leader", () => {
   type Fault = Partial<Pick<FakeReplica, "behaviour" | "collecting">>;
   const macs = (others: (honest: Collected["others"]) => Collected["others"]): Fault => ({
     collecting: (honest) => ({ own: honest.own, others: others(honest.others) }),
   });
   test.each<[string, Fault]>([
-    ["forges MACs", macs((others) => others.map(({ replica }) => ({ replica, mac: new Uint8Array(16).fill(7) })))],
-    ["omits a MAC", macs((others) => others.slice(1))],
-    ["names one replica twice", macs((others) => [...others.slice(1), ...others.slice(1)])],
+    [
+      "forges the followers' MACs",
+      macs((others) => others.map(({ replica }) => ({ replica, mac: new Uint8Array(16).fill(7) }))),
+    ],
+    ["omits a follower's MAC", macs((others) => others.slice(1))],
+    ["includes one follower's MAC twice", macs((others) => [...others.slice(1), ...others.slice(1)])],
     [
       "passes off one replica's MAC as another's",
       macs((others) => others.map(({ replica }) => ({ ...others[0], replica }) as never)),
     ],
-    ["claims that the result is gone", { behaviour: behaviours.gone }],
+    ["claims that the result is no longer cached", { behaviour: behaviours.gone }],
     ["withholds the result", { behaviour: behaviours.withholding }],
     ["sends a result that does not match its digest", { behaviour: behaviours.wrongBody }],
     ["sends a false result", { behaviour: behaviours.wrongResult }],
-  ])("resends to all replicas at once, and then distrusts the leader, if the leader %s", async (_, fault) => {
+  ])("resends to all replicas at once, and later bypasses the leader, if the leader %s", async (_, fault) => {
     const fixture = await connectedToLeader();
     const { clock, cluster, kv } = fixture;
     Object.assign(cluster.leader, fault);
@@ -155,7 +158,7 @@ describe("a client that checks the leader's collected reply", () => {
     expectOnce(cluster);
   });
 
-  test("records a fault and still completes the write if the leader's own MAC is wrong", async () => {
+  test("marks the leader as faulty and still completes the write if the leader's own MAC is wrong", async () => {
     const { clock, cluster, kv } = await connectedToLeader();
     cluster.plain = true;
     cluster.leader.behaviour = behaviours.wrongMac;
@@ -193,7 +196,7 @@ describe("a client that sends requests only to the leader", () => {
     cluster.leader.behaviour = null;
   }
 
-  test("falls back to all replicas if the leader is silent, and avoids it for 10 s, doubling each time", async () => {
+  test("falls back to all replicas if the leader is silent, and bypasses it for 10 s, doubling each time", async () => {
     const fixture = await connectedToLeader();
     const { clock, cluster } = fixture;
     for (const distrustMs of [10_000, 20_000, 40_000]) {
@@ -223,7 +226,7 @@ describe("a client that sends requests only to the leader", () => {
   });
 
   test.each([20, 140, 190])(
-    "detects from latency samples a leader that delays every reply by %i ms",
+    "notices that the leader delays every reply by %i ms, and sends most requests to all replicas instead",
     async (delayMs) => {
       const { clock, cluster, kv } = await connectedToLeader();
       cluster.leader.behaviour = behaviours.delayed(delayMs);
@@ -235,17 +238,20 @@ describe("a client that sends requests only to the leader", () => {
     },
   );
 
-  test.each([1, 20, 100])("keeps trusting a leader that drops only request number %i", async (late) => {
-    const { clock, cluster, kv } = await connectedToLeader();
-    for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(1);
-    let taken = 0;
-    cluster.leader.behaviour = (honest, _, { received }) => {
-      const last = received.at(-1);
-      return last && isAlone(last) && ++taken === late ? null : { ...honest, delayMs: 1 };
-    };
-    await writes({ clock, kv }, 200, 600);
-    expect(taken).toBeGreaterThan(180);
-  });
+  test.each([1, 20, 100])(
+    "keeps doing so if the leader drops a single one of 200 requests (number %i)",
+    async (late) => {
+      const { clock, cluster, kv } = await connectedToLeader();
+      for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(1);
+      let taken = 0;
+      cluster.leader.behaviour = (honest, _, { received }) => {
+        const last = received.at(-1);
+        return last && isAlone(last) && ++taken === late ? null : { ...honest, delayMs: 1 };
+      };
+      await writes({ clock, kv }, 200, 600);
+      expect(taken).toBeGreaterThan(180);
+    },
+  );
 
   test("limits the total delay from a leader that drops every tenth request", async () => {
     const { clock, cluster, kv } = await connectedToLeader();
@@ -259,7 +265,7 @@ describe("a client that sends requests only to the leader", () => {
     expect(clock.now - startMs).toBeLessThan(6_000);
   });
 
-  test("keeps trusting the leader if all replicas slow down equally", async () => {
+  test("keeps doing so if all replicas slow down equally", async () => {
     const { clock, cluster, kv } = await connectedToLeader();
     const slower = (delayMs: number) => {
       for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(delayMs);
@@ -290,7 +296,7 @@ describe("a client that sends requests only to the leader", () => {
   };
 
   test.each([300, 800])(
-    "sends eight requests to all replicas when all slow down to %i ms, then uses only the leader again",
+    "sends eight requests to all replicas when every replica slows down to %i ms, then uses only the leader again",
     async (delayMs) => {
       const { clock, cluster, kv } = await connectedToLeader();
       delayAll(cluster, delayMs);
@@ -323,7 +329,7 @@ describe("a client that sends requests only to the leader", () => {
     expect(alone(cluster)).toEqual([1, 0, 0, 0]);
   });
 
-  test("resends a small request every second despite backoff once a replica has executed it", async () => {
+  test("resends a small request every second, despite backoff, once some replicas have answered but no quorum", async () => {
     const { clock, cluster, kv } = await connectedToLeader();
     for (const replica of cluster.replicas.slice(0, 2)) replica.behaviour = behaviours.silent;
     const put = kv.put("a", "v", { timeoutMs: 60_000 });
@@ -335,7 +341,7 @@ describe("a client that sends requests only to the leader", () => {
     await awaitResult(clock, put, 1_000);
   });
 
-  test("keeps trusting the leader through repeated brief slowdowns of all replicas", async () => {
+  test("keeps doing so through repeated brief slowdowns of all replicas", async () => {
     const fixture = await connectedToLeader();
     const { clock, cluster, kv } = fixture;
     for (let round = 0; round < 2 * FAULTS; round++) {
@@ -347,7 +353,7 @@ describe("a client that sends requests only to the leader", () => {
     }
   });
 
-  test("does not wait longer for a silent leader because its first requests were slow", async () => {
+  test("falls back from a silent leader within 300 ms, even if the connection's first requests were slow", async () => {
     const { clock, cluster, kv } = await connected({ prepare: (made) => Object.assign(made, { regency: 0 }) });
     delayAll(cluster, 400);
     await writes({ clock, kv }, 2, 500);
@@ -358,7 +364,7 @@ describe("a client that sends requests only to the leader", () => {
   });
 
   test.each([20, 50, 150])(
-    "loses at most a second to a long-trusted leader that starts delaying replies by %i ms",
+    "is delayed by at most a second in total if a leader that was fast starts delaying replies by %i ms",
     async (delayMs) => {
       const fixture = await connectedToLeader();
       const { clock, cluster, kv } = fixture;
@@ -372,7 +378,7 @@ describe("a client that sends requests only to the leader", () => {
     },
   );
 
-  test("trusts a new leader although the previous one was slow", async () => {
+  test("does so with a new leader although it bypassed the previous, slow one", async () => {
     const fixture = await connectedToLeader();
     const { clock, cluster, kv } = fixture;
     cluster.leader.behaviour = behaviours.delayed(140);
@@ -384,7 +390,7 @@ describe("a client that sends requests only to the leader", () => {
     expect(await next(fixture)).toBe("leader");
   });
 
-  test("postpones a latency sample to all replicas if the request is large", async () => {
+  test("uses a small request, not a large one, for its periodic latency probe to all replicas", async () => {
     const fixture = await connectedToLeader();
     const { clock, cluster, kv } = fixture;
     await clock.advance(4_500);
@@ -393,7 +399,7 @@ describe("a client that sends requests only to the leader", () => {
     expect(await next(fixture)).toBe("all");
   });
 
-  test("sends one request in 256, and one every four seconds, to all replicas as a latency sample", async () => {
+  test("sends one request in 256, and one every four seconds, to all replicas as a latency probe", async () => {
     const { clock, cluster, kv } = await connectedToLeader();
     await writes({ clock, kv }, 512);
     expect(frames(cluster)).toEqual([512, 2, 2, 2]);
@@ -406,8 +412,8 @@ describe("a client that sends requests only to the leader", () => {
   });
 });
 
-describe("a client whose leader rejects leader-only requests", () => {
-  test("stops sending them if the leader always answers BUSY", async () => {
+describe("a client whose leader rejects requests sent only to it", () => {
+  test("sends most requests to all replicas if the leader always answers BUSY", async () => {
     const { clock, cluster, kv } = await connectedToLeader();
     cluster.leader.refusesAlone = "BUSY";
     await writes({ clock, kv }, 200, 600);
@@ -416,7 +422,7 @@ describe("a client whose leader rejects leader-only requests", () => {
   });
 
   test.each(["BUSY", "MUST_SIGN", "NEWER_VIEW", "REFUSED", "NOT_READY"] as const)(
-    "resends to all replicas at once after %s",
+    "resends to all replicas at once if the leader answers %s",
     async (status) => {
       const { clock, cluster, kv } = await connectedToLeader();
       cluster.leader.refusesAlone = status;
@@ -435,7 +441,7 @@ describe("a client whose leader rejects leader-only requests", () => {
 });
 
 describe("a client tracking the leader", () => {
-  test("resends leader-only requests to the other replicas at once if the leader's connection drops", async () => {
+  test("resends requests that only the leader got to the other replicas at once if the leader's connection drops", async () => {
     const fixture = await connectedToLeader();
     const { clock, cluster, kv } = fixture;
     cluster.paused = true;
@@ -472,14 +478,14 @@ describe("a client tracking the leader", () => {
     expectOnce(cluster);
   });
 
-  test("sends requests to all replicas while the leader does not collect replies", async () => {
+  test("sends requests to all replicas while the leader says that it does not relay their replies", async () => {
     const fixture = await connectedToLeader();
     fixture.cluster.leader.hint = { collects: false };
     fixture.cluster.lead(0);
     expect(await next(fixture)).toBe("all");
   });
 
-  test("uses leader-only sending just for large requests if the leader advises direct replies", async () => {
+  test("sends only large requests to the leader alone if the leader advises getting replies from each replica", async () => {
     const fixture = await connectedToLeader();
     const { cluster, clock, kv } = fixture;
     cluster.leader.hint = { direct: true };
@@ -490,7 +496,7 @@ describe("a client tracking the leader", () => {
     expect(alone(cluster)).toEqual([1, 0, 0, 0]);
   });
 
-  test("sends every request to all replicas if too few of them send leader hints", async () => {
+  test("sends every request to all replicas if too few of them announce who leads", async () => {
     const old = await connected();
     await sampled(old);
     expect(await next(old)).toBe("all");
@@ -506,7 +512,7 @@ describe("a client tracking the leader", () => {
   test.each([
     { n: 4, liars: [3] },
     { n: 7, liars: [5, 6] },
-  ])("ignores f of $n replicas that claim to lead a later regency", async ({ n, liars }) => {
+  ])("ignores f of $n replicas that falsely claim to lead in a later term (regency)", async ({ n, liars }) => {
     const fixture = await connectedToLeader({ n });
     const { cluster } = fixture;
     for (const id of liars) cluster.replica(id).hint = { regency: n * 100 + id, collects: true };
@@ -524,7 +530,7 @@ describe("a client tracking the leader", () => {
     expect(alone(cluster)).toEqual([0, 1, 0, 0]);
   });
 
-  test("completes a pending leader-only write exactly once after a view change", async () => {
+  test("completes a pending write that only the leader got exactly once after a membership change", async () => {
     const fixture = await connectedToLeader({ n: 5, f: 1 });
     const { clock, cluster, kv } = fixture;
     cluster.paused = true;
@@ -540,7 +546,7 @@ describe("a client tracking the leader", () => {
   });
 });
 
-test("each write is answered once and executed once under any sequence of leader faults", async () => {
+test("a client's writes are each answered once and executed once under any sequence of leader faults", async () => {
   const trouble = fc.constantFrom<(cluster: FakeCluster) => void>(
     (cluster) => cluster.lead((cluster.regency ?? 0) + 1),
     (cluster) => cluster.disconnect(cluster.leader),

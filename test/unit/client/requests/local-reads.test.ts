@@ -17,7 +17,7 @@ const asked = (cluster: FakeCluster): number[] =>
     received.some(({ request }) => request.kind === "unordered") ? [id] : [],
   );
 
-describe("a local read", () => {
+describe("a local (single-replica) read", () => {
   test("asks one replica and accepts its answer unchecked", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
@@ -32,7 +32,7 @@ describe("a local read", () => {
     expect(ordered(cluster)).toHaveLength(1);
   });
 
-  test("tries another replica if one is not ready or silent, and is never ordered", async () => {
+  test("tries another replica if one is not ready or silent, and never goes through consensus", async () => {
     for (const behaviour of [behaviours.says("NOT_READY"), () => null]) {
       const { clock, cluster, kv } = await connected();
       await awaitResult(clock, kv.put("a", "1"));
@@ -55,7 +55,7 @@ describe("a local read", () => {
     expect(new Set(marks())).toEqual(new Set([0]));
   });
 
-  test("tries the next replica after FUTURE_REVISION", async () => {
+  test("tries the next replica if a lagging one answers FUTURE_REVISION", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     const future = encodeResults([encodeResult({ type: "refused", code: "FUTURE_REVISION", message: "" })]);
@@ -63,7 +63,7 @@ describe("a local read", () => {
     for (const _ of cluster.replicas) expect((await awaitResult(clock, kv.get("a", local)))?.value).toBe("1");
   });
 
-  test("times out if no replica is ready, without falling back to an ordered read", async () => {
+  test("times out if no replica is ready, without falling back to a read through consensus", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.says("NOT_READY");
     const error = await errorOf(clock, kv.get("a", { ...local, timeoutMs: 1_000 }), 2_000);
@@ -85,7 +85,7 @@ describe("a local read", () => {
   });
 });
 
-describe("the consistency option", () => {
+describe("the SDK's read consistency option", () => {
   test("defaults to linearizable, which asks a quorum", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.get("a"));
@@ -100,7 +100,7 @@ describe("the consistency option", () => {
     expect(asked(cluster).length).toBeGreaterThanOrEqual(cluster.cluster.view.quorum);
   });
 
-  test("rejects unknown values, and local combined with ordered reads", async () => {
+  test("rejects unknown values, and 'local' combined with reads through consensus", async () => {
     const { clock, kv } = await connected();
     expect(await errorOf(clock, kv.get("a", { ...local, ordered: true }))).toMatchObject({ code: "INVALID_ARGUMENT" });
     const wrong = { consistency: "eventual" as never };

@@ -25,8 +25,8 @@ function reply(status: ReplyStatus, resultDigest: string, body: ReplyBody = "dig
   };
 }
 
-describe("Votes", () => {
-  test("counts only the latest vote of each member", () => {
+describe("the SDK's tally of replica replies", () => {
+  test("counts only the latest reply of each replica", () => {
     const votes = new Votes(4);
     votes.add(0, reply("OK", "a"));
     votes.add(0, reply("OK", "a"));
@@ -35,7 +35,7 @@ describe("Votes", () => {
     expect([votes.voters, votes.count("OK", "a"), votes.count("OK", "b")]).toEqual([1, 0, 1]);
   });
 
-  test("counts votes as equal only if both status and digest match", () => {
+  test("counts replies as matching only if both status and result digest are equal", () => {
     const votes = new Votes(4);
     votes.add(0, reply("OK", "a"));
     votes.add(1, reply("DEADLINE", "a"));
@@ -43,7 +43,7 @@ describe("Votes", () => {
     expect([votes.count("OK", "a"), votes.count("DEADLINE", "a"), votes.countStatus("OK")]).toEqual([1, 1, 2]);
   });
 
-  test("keeps a member's full result if it later repeats only the digest", () => {
+  test("keeps a replica's full result if that replica later repeats only the digest", () => {
     const votes = new Votes(4);
     votes.add(1, reply("OK", "a", "full"));
     votes.add(1, reply("OK", "a", "gone"));
@@ -54,14 +54,14 @@ describe("Votes", () => {
     expect(votes.countGone("OK", "a")).toBe(1);
   });
 
-  test("okPossible counts the members that may still answer", () => {
+  test("considers a quorum of successes possible only if enough replicas may still answer", () => {
     const votes = new Votes(4);
     votes.add(0, reply("OK", "a"));
     votes.add(1, reply("OK", "b"));
     expect([votes.okPossible(3, 2), votes.okPossible(3, 1), votes.okPossible(2, 1)]).toEqual([true, false, true]);
   });
 
-  test("forget removes all votes with the given statuses", () => {
+  test("can discard all replies with a given status, such as BUSY, and keeps the others", () => {
     const votes = new Votes(4);
     votes.add(0, reply("BUSY", "a"));
     votes.add(1, reply("OK", "a"));
@@ -70,7 +70,7 @@ describe("Votes", () => {
   });
 });
 
-test("credibleMaximum returns the (f+1)th highest claim, so f liars cannot raise it", () => {
+test("the SDK takes the (f+1)th highest of the numbers that replicas claim, so f liars cannot raise it", () => {
   const { view } = clusterOf(crypto, new FakeCluster({ n: 7, clock: new FakeClock() }).file);
   expect(credibleMaximum(view, [9, 8, 3, 2, 1])).toBe(3);
   expect(credibleMaximum(view, [1, 2, 3, 8, 9])).toBe(3);

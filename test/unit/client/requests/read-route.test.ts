@@ -44,7 +44,7 @@ async function reading(value = "1", fixture?: Fixture): Promise<Fixture> {
   return fixture;
 }
 
-test("the fallback from unordered to ordered reads adapts to a slow cluster, and returns to 100 ms afterwards", async () => {
+test("the SDK waits longer in a slow cluster before it retries a quorum read through consensus, and 100 ms afterwards", async () => {
   const fixture = await reading();
   const { clock, cluster, kv } = fixture;
   for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(400);
@@ -101,7 +101,7 @@ describe("a client that reads often", () => {
   });
 
   test.each([20, 45, 1_000])(
-    "takes at most 1.5 times as long if a replica adds %i ms whenever its reply is needed",
+    "takes at most 1.5 times as long if a malicious replica adds %i ms whenever its reply is needed for the quorum",
     async (delayMs) => {
       const fixture = await reading();
       const { cluster } = fixture;
@@ -120,7 +120,7 @@ describe("a client that reads often", () => {
   );
 });
 
-describe("reading a page at a past revision", () => {
+describe("a client that reads a page of keys at a past revision", () => {
   async function paging() {
     const fixture = await reading("1", await connectedToStore());
     const { clock, cluster, kv } = fixture;
@@ -138,7 +138,7 @@ describe("reading a page at a past revision", () => {
     expect(frames(cluster)).toEqual([0, 0, 1, 1]);
   });
 
-  test("asks a quorum instead of f+1 if it is for the newest revision or bundled with another read", async () => {
+  test("asks a quorum instead of f+1 replicas if the read is for the newest revision or bundled with another read", async () => {
     const { clock, cluster, kv, page } = await paging();
     await awaitResult(clock, page(0));
     await awaitResult(clock, Promise.all([page(), kv.get("a")]));
@@ -148,7 +148,7 @@ describe("reading a page at a past revision", () => {
   test.each([
     ["lies", behaviours.wrongResult],
     ["is silent", behaviours.silent],
-  ])("asks all replicas if one of the f+1 chosen %s", async (_, behaviour) => {
+  ])("asks all replicas if one of the f+1 that it chose %s", async (_, behaviour) => {
     const { clock, cluster, page } = await paging();
     cluster.replica(2).behaviour = behaviour;
     cluster.replica(3).behaviour = behaviours.delayed(1);
@@ -156,7 +156,7 @@ describe("reading a page at a past revision", () => {
     expect(frames(cluster)).toEqual([1, 1, 1, 1]);
   });
 
-  test("succeeds although a liar and a lagging replica both refuse it", async () => {
+  test("succeeds although a liar and a lagging replica both answer that the revision is compacted", async () => {
     const { clock, cluster, page } = await paging();
     const refusal = behaviours.says("OK", encodeResults([encodeStoreResult({ type: "compacted", oldest: 9 })]));
     for (const id of [2, 3])

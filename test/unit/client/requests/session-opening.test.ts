@@ -4,14 +4,14 @@ import { FakeClock } from "../fake-replicas.ts";
 
 const MINUTE_US = 60_000_000;
 
-test("session numbers keep increasing if the clock is set back by 16 minutes", () => {
+test("the SDK's clock-based session numbers keep increasing if the clock is set back by 16 minutes", () => {
   const clock = new FakeClock();
   const numbers = new SessionNumbers();
   const first = numbers.next(clock, 0, 16 * 60_000);
   expect(numbers.next(clock)).toBe(first + 1);
 });
 
-test("after replicas reject a session number as too far ahead, the next one follows the clock", () => {
+test("after replicas reject a clock-based session number as too far ahead, the SDK's next one follows its clock again", () => {
   const clock = new FakeClock();
   const numbers = new SessionNumbers();
   numbers.next(clock, 0, 16 * 60_000);

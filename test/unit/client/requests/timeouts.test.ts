@@ -28,8 +28,8 @@ const burst = (kv: Kv<string>, options: object = {}): Promise<PromiseSettledResu
 const codesOf = (results: readonly PromiseSettledResult<unknown>[]): Set<string> =>
   new Set(results.map((result) => (result.status === "fulfilled" ? "written" : result.reason.code)));
 
-describe("a burst of writes that takes four times the connection's timeout", () => {
-  test("succeeds, because time queued behind earlier calls does not count", async () => {
+describe("a burst of SDK writes that takes four times the default timeout", () => {
+  test("succeeds, because time queued behind earlier calls does not count towards the timeout", async () => {
     const { clock, cluster, kv } = await connected();
     slow(cluster, clock);
     const begun = clock.now;
@@ -37,7 +37,7 @@ describe("a burst of writes that takes four times the connection's timeout", () 
     expect(clock.now - begun).toBeGreaterThan(15_000);
   });
 
-  test("fails on time if the calls have their own timeout", async () => {
+  test("times out on schedule if each call has its own explicit timeout", async () => {
     const { clock, cluster, kv } = await connected();
     slow(cluster, clock);
     const begun = clock.now;
@@ -57,7 +57,7 @@ describe("a burst of writes that takes four times the connection's timeout", () 
   });
 });
 
-describe("a burst of writes succeeds completely", () => {
+describe("a burst of SDK writes succeeds completely", () => {
   test("if the replicas answer its first request with BUSY while they serve later ones", async () => {
     const { clock, cluster, kv } = await connected();
     slow(cluster, clock);

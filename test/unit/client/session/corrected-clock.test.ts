@@ -5,7 +5,7 @@ import { awaitResult, connected, errorOf } from "../fixture.ts";
 
 const MINUTE_MS = 60_000;
 
-it("after SESSION_AHEAD, a client whose clock was set back by 15 minutes succeeds with a lower session number", async () => {
+it("a client refused for a clock that was ahead (SESSION_AHEAD) succeeds in a new session once its clock is set back", async () => {
   const { clock, cluster, kv } = await connected({
     prepare: (fake) => {
       fake.aheadMs = -SESSION_AHEAD_MS_MAX - 10 * MINUTE_MS;

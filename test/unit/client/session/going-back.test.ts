@@ -30,35 +30,35 @@ async function atRevision5(options: Parameters<typeof connectedToStore>[0] = {})
 
 const CALLS: Record<string, (kv: Kv<string>) => Promise<unknown>> = {
   get: (kv) => kv.get("deed"),
-  "ordered get": (kv) => kv.get("deed", { ordered: true }),
+  "get through consensus": (kv) => kv.get("deed", { ordered: true }),
   put: (kv) => kv.put("other", "1"),
   "put with a condition": (kv) => kv.put("deed", "1", { ifAbsent: true }),
   delete: (kv) => kv.delete("deed"),
-  page: (kv) => kv.page(),
+  "page read": (kv) => kv.page(),
   count: (kv) => kv.count(),
-  txn: (kv) => kv.txn().commit(),
-  lease: (kv) => kv.lease(60),
+  transaction: (kv) => kv.txn().commit(),
+  "lease grant": (kv) => kv.lease(60),
 };
 
 describe.each([
-  ["bft", 4],
-  ["cft", 3],
-] as const)("after the cluster is rolled back in mode %s", (mode, n) => {
-  test.each(Object.entries(CALLS))("the first %s fails with CLUSTER_MISMATCH", async (_, call) => {
+  ["Byzantine", "bft", 4],
+  ["crash", "cft", 3],
+] as const)("after a cluster in %s mode is rolled back to an older revision", (_name, mode, n) => {
+  test.each(Object.entries(CALLS))("a connected client's first %s fails with CLUSTER_MISMATCH", async (_, call) => {
     const { clock, kv, goBackTo } = await atRevision5({ mode, n });
     goBackTo(2);
     expect(await errorOf(clock, call(kv), 2_000)).toMatchObject(ROLLED_BACK);
   });
 });
 
-test("a write that brings a rolled-back cluster to the last seen revision fails, and is reported as executed", async () => {
+test("a client detects a rollback even if its write restores the last seen revision, and reports the write as executed", async () => {
   const { clock, kv, goBackTo } = await atRevision5();
   goBackTo(4);
   const error = await errorOf(clock, kv.put("other", "1"), 2_000);
   expect(error).toMatchObject({ ...ROLLED_BACK, detail: { outcome: "executed", seen: 5n, revision: 4n } });
 });
 
-test("an idle client detects a rollback on reconnect, and sends nothing even after the revision has caught up", async () => {
+test("an idle client detects a cluster rollback on reconnect, and sends nothing even after the revision has caught up", async () => {
   const { clock, kv, store, resetTo, goBackTo } = await atRevision5();
   goBackTo(2);
   await clock.advance(2_000);
@@ -68,14 +68,14 @@ test("an idle client detects a rollback on reconnect, and sends nothing even aft
   expect(store.store.revision).toBe(9);
 });
 
-test("a cluster restart without a rollback causes no error", async () => {
+test("a cluster restart without a rollback does not trigger the client's rollback detection", async () => {
   const { clock, kv, restart } = await atRevision5();
   restart();
   expect(await awaitResult(clock, kv.get("deed"), 2_000)).toMatchObject({ value: "5" });
   expect(await awaitResult(clock, kv.put("deed", "6"))).toMatchObject({ revision: 6n });
 });
 
-test("one replica that keeps closing its connection triggers no rollback check", async () => {
+test("one replica that keeps closing its connection does not make the client check for a cluster rollback", async () => {
   const { clock, kv, restart } = await atRevision5();
   const check = vi.spyOn(kv.service.floor, "check");
   for (let round = 0; round < 5; round++) {
@@ -86,7 +86,7 @@ test("one replica that keeps closing its connection triggers no rollback check",
   expect(check).not.toHaveBeenCalled();
 });
 
-test("a local read, which one liar could answer, does not raise the revision used to detect rollbacks", async () => {
+test("a single-replica read, which a liar could answer, does not raise the revision that the client's rollback check uses", async () => {
   const { clock, kv, resetTo } = await atRevision5();
   resetTo(1_000);
   await awaitResult(clock, kv.page({ consistency: "local" }));

@@ -20,8 +20,8 @@ const found = (result: Uint8Array): string => {
 };
 const repliers = (cluster: FakeCluster) => requestsOf(cluster).map(({ envelope }) => envelope.replier === EVERYBODY);
 
-describe("plain and hashed invocations", () => {
-  test("get the full result from all replicas and from one replica respectively, in separate requests", async () => {
+describe("the SDK's raw service calls", () => {
+  test("get the full result from all replicas, or from only one with the hashed variant, where the others send digests", async () => {
     const { clock, cluster, kv } = await connected();
     const { service } = kv;
     await awaitResult(clock, service.invokeOrdered(put("a", LARGE)));
@@ -44,7 +44,7 @@ describe("plain and hashed invocations", () => {
     expect(one.filter(({ result }) => result !== null)).toHaveLength(2);
   });
 
-  test("if replicas withhold the result, only the hashed invocation needs a resend", async () => {
+  test("need a resend if replicas withhold the result only with the hashed variant, where one replica sends it in full", async () => {
     const { clock, cluster, kv } = await connected();
     const { service } = kv;
     await awaitResult(clock, service.invokeOrdered(put("a", LARGE)));
@@ -59,7 +59,7 @@ describe("plain and hashed invocations", () => {
     expect(frames() - before).toBeGreaterThan(8);
   });
 
-  test("never accept a false result from a single replica, ordered or unordered", async () => {
+  test("never accept a false result from a single replica, with or without consensus", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.service.invokeOrdered(put("a")));
     cluster.replica(2).behaviour = behaviours.wrongResult;
@@ -71,7 +71,7 @@ describe("plain and hashed invocations", () => {
   });
 });
 
-test("ordered commands with large results are bundled only up to the size of the replicas' reply cache", async () => {
+test("the SDK bundles commands with large results into one request only up to the size of the replicas' reply cache", async () => {
   const { clock, cluster, kv } = await connected();
   const bytes = 20_000;
   await awaitResult(clock, kv.service.invokeOrdered(noop(bytes)));
@@ -82,7 +82,7 @@ test("ordered commands with large results are bundled only up to the size of the
   expect(Math.max(...sizes)).toBeGreaterThan(1);
 });
 
-describe("the onReply listener", () => {
+describe("the onReply listener of a raw service call", () => {
   test("receives each authenticated reply with its own command's result, and a different digest from a liar", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.plain = true;
@@ -117,7 +117,7 @@ describe("the onReply listener", () => {
   });
 });
 
-describe("the handle of an asynchronous invocation", () => {
+describe("the handle of an asynchronous raw service call", () => {
   test("returns the result and the outcome, and ignores cancel after completion", async () => {
     const { clock, kv } = await connected();
     const write = kv.service.invokeOrderedAsync(put("a"), { hashed: true });
@@ -139,7 +139,7 @@ describe("the handle of an asynchronous invocation", () => {
     expect(ordered(cluster)).toHaveLength(0);
   });
 
-  test("after cancelling a sent request, outcome() returns its result or cancels it permanently", async () => {
+  test("after cancelling a sent request, either reports its result or ensures that it is never executed", async () => {
     const { clock, cluster, kv } = await connected();
     const executed = kv.service.invokeOrderedAsync(put("a"));
     cluster.paused = true;
@@ -160,7 +160,7 @@ describe("the handle of an asynchronous invocation", () => {
     expect(await awaitResult(clock, kv.get("b"))).toBeNull();
   });
 
-  test("also aborts on the caller's signal", async () => {
+  test("fails with ABORTED when the caller's abort signal fires", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const controller = new AbortController();

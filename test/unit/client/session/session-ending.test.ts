@@ -8,7 +8,7 @@ import { behaviours } from "../fake-replicas.ts";
 import { awaitResult, connected, errorOf } from "../fixture.ts";
 import { LARGE, ordered, requestsOf } from "../received.ts";
 
-describe("an ordered request", () => {
+describe("a client request that goes through consensus", () => {
   test("needs a quorum of matching results: it succeeds with one silent replica of four, but not with two", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.replica(0).behaviour = behaviours.silent;
@@ -32,7 +32,7 @@ describe("an ordered request", () => {
     await errorOf(clock, kv.put("a", "2", { timeoutMs: 500 }), 600);
   });
 
-  test("does not count a reply with a wrong MAC, and records a fault of its sender", async () => {
+  test("does not count a reply with a wrong MAC, and marks its sender as faulty", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.plain = true;
     cluster.replica(0).behaviour = behaviours.silent;
@@ -133,7 +133,7 @@ describe("an ordered request", () => {
     expect(error).toMatchObject({ code: "REFUSED", detail: { reason: "CLIENTS_FULL", outcome: "unknown" } });
   });
 
-  test("carries only one command after a bundle was refused, so one command cannot block others", async () => {
+  test("carries only one command after a multi-command request was refused, so one command cannot block others", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.says("REFUSED", utf8("MEMORY_FULL"));
     const error = await errorOf(clock, Promise.all([kv.put("new", "1"), kv.delete("old")]));
@@ -172,25 +172,28 @@ describe("an ordered request", () => {
   test.each([
     ["f+1", 2],
     ["all", 4],
-  ])("is held back for up to 5 s after BUSY from %s replicas, but not after BUSY from f", async (_, busyReplicas) => {
-    const { clock, cluster, kv } = await connected();
-    const busy = (count: number) => {
-      for (const replica of cluster.replicas) replica.behaviour = replica.id < count ? behaviours.says("BUSY") : null;
-    };
-    busy(1);
-    await awaitResult(clock, kv.put("a", "1"));
-    busy(busyReplicas);
-    const first = kv.put("a", "2", { timeoutMs: 60_000 });
-    for (let round = 0; round < 40; round++) await clock.advance(500);
-    const before = requestsOf(cluster).length;
-    const second = kv.put("b", "1", { timeoutMs: 60_000 });
-    await clock.settle();
-    expect(requestsOf(cluster)).toHaveLength(before);
-    busy(0);
-    await awaitResult(clock, Promise.all([first, second]), 5_100);
-  });
+  ])(
+    "is delayed by a backoff of up to 5 s after BUSY from %s replicas, but not after BUSY from only f",
+    async (_, busyReplicas) => {
+      const { clock, cluster, kv } = await connected();
+      const busy = (count: number) => {
+        for (const replica of cluster.replicas) replica.behaviour = replica.id < count ? behaviours.says("BUSY") : null;
+      };
+      busy(1);
+      await awaitResult(clock, kv.put("a", "1"));
+      busy(busyReplicas);
+      const first = kv.put("a", "2", { timeoutMs: 60_000 });
+      for (let round = 0; round < 40; round++) await clock.advance(500);
+      const before = requestsOf(cluster).length;
+      const second = kv.put("b", "1", { timeoutMs: 60_000 });
+      await clock.settle();
+      expect(requestsOf(cluster)).toHaveLength(before);
+      busy(0);
+      await awaitResult(clock, Promise.all([first, second]), 5_100);
+    },
+  );
 
-  test("is resent with a signature after MUST_SIGN from f+1 replicas, and later requests are signed too", async () => {
+  test("is resent signed if f+1 replicas demand a signature (MUST_SIGN), and later requests are signed too", async () => {
     const { clock, cluster, kv } = await connected();
     const mustSign = behaviours.says("MUST_SIGN");
     const signed = new Set<string>();
@@ -210,7 +213,7 @@ describe("an ordered request", () => {
     expect(cluster.executed).toHaveLength(2);
   });
 
-  test("does not add up MUST_SIGN replies from different retries", async () => {
+  test("stays unsigned if f+1 demands for a signature (MUST_SIGN) are spread over different retries", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const put = kv.put("a", "1", { timeoutMs: 60_000 });
@@ -236,8 +239,8 @@ describe("an ordered request", () => {
   });
 });
 
-describe("full results and digests", () => {
-  test("a large result is read without a resend, although only one replica sends it in full", async () => {
+describe("a client that gets the full result from one replica and digests from the others", () => {
+  test("reads a large result without a resend", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", LARGE));
     expect((await awaitResult(clock, kv.get("a")))?.value).toBe(LARGE);
@@ -245,7 +248,7 @@ describe("full results and digests", () => {
     expect(cluster.replica(0).received).toHaveLength(3);
   });
 
-  test("a result that does not match its digest is dropped, and all replicas are asked for it", async () => {
+  test("drops a result that does not match its digest, and asks all replicas for it", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", LARGE));
     cluster.replica(0).behaviour = behaviours.wrongBody;
@@ -255,7 +258,7 @@ describe("full results and digests", () => {
     expect(cluster.replica(1).received.some(({ envelope }) => envelope.replier === EVERYBODY)).toBe(true);
   });
 
-  test("a replica that withholds a large result is asked once, then skipped for a while", async () => {
+  test("asks a replica that withholds a large result at most once, and then skips it for a while", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", LARGE));
     cluster.replica(1).behaviour = behaviours.withholding;
@@ -266,7 +269,7 @@ describe("full results and digests", () => {
     expect(asked.length).toBeLessThanOrEqual(1);
   });
 
-  test("a read whose result was evicted from the reply cache is reissued with a new sequence number", async () => {
+  test("reissues a read whose result was evicted from the replicas' reply cache", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", LARGE));
     const first = new Set<string>();
@@ -281,7 +284,7 @@ describe("full results and digests", () => {
     expect(sequences).toEqual([1, 2, 3]);
   });
 
-  test("a write whose result was evicted from the reply cache is reported as executed with an unknown result", async () => {
+  test("reports a write whose result was evicted from the reply cache as executed, with an unknown result", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.gone;
     const error = await errorOf(clock, kv.put("a", "1"));
@@ -290,7 +293,7 @@ describe("full results and digests", () => {
     expect(cluster.executed).toHaveLength(1);
   });
 
-  test("the client keeps waiting for the full result if only f replicas report it as evicted", async () => {
+  test("keeps waiting for the result if only f replicas report it as evicted from the reply cache", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", LARGE));
     for (const replica of cluster.replicas) {
@@ -303,7 +306,7 @@ describe("full results and digests", () => {
     expect((await awaitResult(clock, read, 6_000))?.value).toBe(LARGE);
   });
 
-  test("a small result is returned although one replica reports it as evicted", async () => {
+  test("returns a small result although one replica reports it as evicted from the reply cache", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.replica(0).behaviour = behaviours.gone;
     expect((await awaitResult(clock, kv.put("a", "1"))).revision).toBe(1n);

@@ -7,8 +7,8 @@ import { behaviours, FakeClock, type FakeCluster } from "../fake-replicas.ts";
 import { awaitResult, connected, errorOf } from "../fixture.ts";
 import { ordered, requestsOf } from "../received.ts";
 
-describe("timeouts and aborts", () => {
-  test("a read times out with TIMEOUT", async () => {
+describe("timeouts and aborts in the SDK", () => {
+  test("a read that no replica answers fails with TIMEOUT, not with an unknown outcome", async () => {
     const { clock, cluster, kv } = await connected({ timeoutMs: 700 });
     for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
     const error = await errorOf(clock, kv.get("a"), 800);
@@ -44,7 +44,7 @@ describe("timeouts and aborts", () => {
     expect(cluster.replica(0).received).toHaveLength(1);
   });
 
-  test("aborting one command does not affect the others in its request", async () => {
+  test("aborting one write does not affect the others bundled in the same request", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const controller = new AbortController();
@@ -62,8 +62,8 @@ describe("timeouts and aborts", () => {
   });
 });
 
-describe("unknown outcomes", () => {
-  test("ackedBelow never decreases, and does not pass a timed-out write until its outcome is resolved", async () => {
+describe("unknown write outcomes in the SDK", () => {
+  test("the acknowledged sequence number never decreases, and stays at a timed-out write until its outcome is resolved", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     cluster.paused = true;
@@ -81,7 +81,7 @@ describe("unknown outcomes", () => {
     expect(acked()).toEqual([...acked()].sort((a, b) => a - b));
   });
 
-  test("outcome() permanently cancels a write that never arrived", async () => {
+  test("kv.outcome() permanently cancels a write that never arrived", async () => {
     const { clock, cluster, kv } = await connected();
     const lost: string[] = [];
     for (const replica of cluster.replicas) {
@@ -97,7 +97,7 @@ describe("unknown outcomes", () => {
     expect(await awaitResult(clock, kv.outcome(error.requestId))).toEqual({ type: "cancelled" });
   });
 
-  test("outcome() uses a quorum of late replies without sending a request", async () => {
+  test("kv.outcome() answers from a quorum of late replies without sending a request", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const error = await errorOf(clock, kv.put("a", "1", { timeoutMs: 100 }), 200);
@@ -134,7 +134,7 @@ describe("unknown outcomes", () => {
     expect(await errorOf(clock, write)).toMatchObject({ code: "REFUSED", detail: { outcome: "not-executed" } });
   });
 
-  test("outcome() cancels a refused write that was not executed", async () => {
+  test("kv.outcome() cancels a refused write that was not executed", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const write = kv.put("a", "1");
@@ -146,7 +146,7 @@ describe("unknown outcomes", () => {
     expect(await awaitResult(clock, kv.outcome(requestId), 5_000)).toEqual({ type: "cancelled" });
   });
 
-  test("outcome() can be retried after it was refused", async () => {
+  test("kv.outcome() can be retried after the replicas refused it", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const error = await errorOf(clock, kv.put("a", "1", { timeoutMs: 100 }), 200);
@@ -159,7 +159,7 @@ describe("unknown outcomes", () => {
     expect(await awaitResult(clock, kv.outcome(error.requestId))).toEqual({ type: "cancelled" });
   });
 
-  test("outcome() can time out or be aborted, and can then be retried", async () => {
+  test("kv.outcome() can time out or be aborted, and can then be retried", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const error = await errorOf(clock, kv.put("a", "1", { timeoutMs: 100 }), 200);
@@ -173,7 +173,7 @@ describe("unknown outcomes", () => {
     expect(await awaitResult(clock, kv.outcome(error.requestId), 6_000)).toMatchObject({ type: "replied" });
   });
 
-  test("the client resolves an unknown outcome on its own before it fills the sequence window", async () => {
+  test("the client resolves a timed-out write on its own before it blocks the session's window of sequence numbers", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     await errorOf(clock, kv.put("lost", "1", { timeoutMs: 100 }), 200);
@@ -187,7 +187,7 @@ describe("unknown outcomes", () => {
   });
 
   // The replicas lie about the session only: the write is executed, which is why its outcome is "unknown" and not "failed".
-  test("after SESSION_EXPIRED, writes are unknown and reads are reissued in a session above the watermark of f+1", async () => {
+  test("after SESSION_EXPIRED, a write is unknown and a read is reissued in a new session whose number a liar cannot inflate", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     const [old] = cluster.replica(0).sessions;
@@ -208,7 +208,7 @@ describe("unknown outcomes", () => {
     expect(now).toBeLessThan(old + 2e9);
   });
 
-  describe("a write in an expired session", () => {
+  describe("a write whose session expired", () => {
     /** The second write of a session waits at the replicas. `say` makes them report on it to the client. */
     async function ending(say: (cluster: FakeCluster, clock: FakeClock) => unknown) {
       const { clock, cluster, kv } = await connected();
@@ -226,25 +226,37 @@ describe("unknown outcomes", () => {
     }
 
     test.each([
-      { reports: [1, 1, 1, 1], outcome: "sent again" },
-      { reports: [null, 1, 9, 0], outcome: "sent again" },
-      { reports: [2, 2, 2, 2], outcome: "unknown" },
-      { reports: [0, 2, 2, 2], outcome: "unknown" },
-      { reports: [null, null, null, null], outcome: "unknown" },
-    ])(
-      "is $outcome if the replicas report $reports as their highest executed sequences",
-      async ({ reports, outcome }) => {
-        const say = (cluster: FakeCluster) => {
-          for (const [id, upTo] of reports.entries()) {
-            if (upTo === null) cluster.advise(cluster.replica(id), "SESSION_EXPIRED");
-            else cluster.expire(cluster.replica(id), upTo);
-          }
-        };
-        expect(await ending(say)).toBe(outcome);
-      },
-    );
+      [
+        "is sent again if all replicas report that they have not executed it",
+        { reports: [1, 1, 1, 1], outcome: "sent again" },
+      ],
+      [
+        "is sent again if f+1 replicas report that they have not executed it",
+        { reports: [null, 1, 9, 0], outcome: "sent again" },
+      ],
+      [
+        "stays unknown if all replicas report that they have executed it",
+        { reports: [2, 2, 2, 2], outcome: "unknown" },
+      ],
+      [
+        "stays unknown if only one replica reports that it has not executed it",
+        { reports: [0, 2, 2, 2], outcome: "unknown" },
+      ],
+      [
+        "stays unknown if no replica reports what it has executed",
+        { reports: [null, null, null, null], outcome: "unknown" },
+      ],
+    ])("%s", async (_, { reports, outcome }) => {
+      const say = (cluster: FakeCluster) => {
+        for (const [id, upTo] of reports.entries()) {
+          if (upTo === null) cluster.advise(cluster.replica(id), "SESSION_EXPIRED");
+          else cluster.expire(cluster.replica(id), upTo);
+        }
+      };
+      expect(await ending(say)).toBe(outcome);
+    });
 
-    test("stays unknown if no reply has arrived, because replies may have been lost", async () => {
+    test("stays unknown if it is the session's first and no reply has arrived, because replies may have been lost", async () => {
       const { clock, cluster, kv } = await connected();
       cluster.paused = true;
       const write = kv.put("a", "1", { timeoutMs: 20_000 });
@@ -255,7 +267,7 @@ describe("unknown outcomes", () => {
       await expect(awaitResult(clock, write, 2_000)).rejects.toBeInstanceOf(UnknownOutcomeError);
     });
 
-    test("stays unknown if the expiry report comes on a connection opened after the write was sent", async () => {
+    test("stays unknown if replicas deny executing it on connections opened after it was sent", async () => {
       const say = async (cluster: FakeCluster, clock: FakeClock) => {
         for (const id of [1, 2, 3]) cluster.disconnect(cluster.replica(id));
         await clock.advance(500);
@@ -265,7 +277,7 @@ describe("unknown outcomes", () => {
     });
   });
 
-  test("two processes with slow clocks choose different session numbers above the same floor", async () => {
+  test("two processes with slow clocks choose different session numbers above the minimum that the replicas demand", async () => {
     const numbers = [new SessionNumbers(), new SessionNumbers()].map((each, index) => {
       const clock = new FakeClock();
       for (let draws = 0; draws < index; draws++) clock.random();
@@ -276,7 +288,7 @@ describe("unknown outcomes", () => {
   });
 
   test.each(["WINDOW_FULL", "ACKED"] as const)(
-    "after %s, a sent write has an unknown outcome and a read is reissued",
+    "if the replicas reject a sequence number with %s, a sent write has an unknown outcome and a read is reissued",
     async (status) => {
       const { clock, cluster, kv } = await connected();
       await awaitResult(clock, kv.put("a", "1"));

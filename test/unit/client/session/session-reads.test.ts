@@ -6,8 +6,8 @@ import { type Answer, behaviours } from "../fake-replicas.ts";
 import { awaitResult, connected } from "../fixture.ts";
 import { ordered } from "../received.ts";
 
-describe("unordered reads", () => {
-  test("complete on a quorum of matching replies, without being ordered", async () => {
+describe("the SDK's quorum reads, which bypass consensus", () => {
+  test("complete on a quorum of matching replies, although one replica lies", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     cluster.replica(0).behaviour = behaviours.wrongResult;
@@ -19,7 +19,7 @@ describe("unordered reads", () => {
   test.each([
     ["differing replies", (id: number) => (honest: Answer) => (id < 2 ? behaviours.wrongResult(honest) : honest)],
     ["NOT_READY replies", (id: number) => (honest: Answer) => (id < 2 ? behaviours.says("NOT_READY")() : honest)],
-  ])("fall back to an ordered read at once if %s make a quorum impossible", async (_, behaviour) => {
+  ])("fall back to consensus at once if %s make a quorum impossible", async (_, behaviour) => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     for (const replica of cluster.replicas) {
@@ -34,7 +34,7 @@ describe("unordered reads", () => {
     ["f+1", 2],
     ["all", 4],
   ])(
-    "are retried unordered after BUSY from %s replicas, and are not delayed by BUSY from f",
+    "are retried without consensus after BUSY from %s replicas, and are not delayed by BUSY from only f",
     async (_, busyReplicas) => {
       const { clock, cluster, kv } = await connected();
       await awaitResult(clock, kv.put("a", "1"));
@@ -56,7 +56,7 @@ describe("unordered reads", () => {
     },
   );
 
-  test("fall back to an ordered read if no quorum replies within 100 ms", async () => {
+  test("fall back to consensus if no quorum replies within 100 ms", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     for (const id of [0, 1]) {
@@ -69,7 +69,7 @@ describe("unordered reads", () => {
     expect(ordered(cluster)).toHaveLength(2);
   });
 
-  test("have their own sequence numbers, so they do not use up the window for writes", async () => {
+  test("have their own sequence numbers, so they do not use up those of writes", async () => {
     const { clock, cluster, kv } = await connected();
     for (let at = 0; at < 1_100; at++) await awaitResult(clock, kv.get("a"));
     await awaitResult(clock, kv.put("a", "1"));
@@ -77,13 +77,13 @@ describe("unordered reads", () => {
     expect(new Set(cluster.replica(0).sessions).size).toBe(1);
   });
 
-  test("are replaced by ordered reads with the option orderedReads", async () => {
+  test("go through consensus instead with the option orderedReads", async () => {
     const { clock, cluster, kv } = await connected({ orderedReads: true });
     await awaitResult(clock, kv.get("a"));
     expect(ordered(cluster)).toHaveLength(1);
   });
 
-  test("fall back to an ordered request if the command is a write", async () => {
+  test("fall back to consensus if the command turns out to be a write", async () => {
     const { clock, kv } = await connected();
     const put = encodeCommand({ type: "put", key: utf8("a"), value: utf8("1"), ifRevision: null });
     await awaitResult(clock, kv.service.invokeUnordered(put));

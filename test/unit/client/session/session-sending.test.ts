@@ -7,7 +7,7 @@ import { awaitResult, connected, errorOf } from "../fixture.ts";
 import { ordered, requestsOf } from "../received.ts";
 
 describe("a client session", () => {
-  test("sends a request to every replica, with authenticators that all of them accept", async () => {
+  test("sends a request to every replica, with MACs that all of them accept", async () => {
     const { clock, cluster, kv } = await connected();
     expect(await awaitResult(clock, kv.put("a", "1"))).toEqual({ revision: 1n, createRevision: 1n, version: 1n });
     for (const { received } of cluster.replicas) expect(received).toHaveLength(1);
@@ -15,7 +15,7 @@ describe("a client session", () => {
     expect(cluster.executed).toHaveLength(1);
   });
 
-  test("bundles the calls of one event loop turn into one request each for writes, reads and ordered reads", async () => {
+  test("bundles the calls of one event loop turn into one request each for writes, quorum reads and consensus reads", async () => {
     const { clock, cluster, kv } = await connected();
     const writes = Array.from({ length: 50 }, (_, at) => kv.put(`k${at}`, "v"));
     const reads = Array.from({ length: 30 }, (_, at) => kv.get(`k${at}`));
@@ -29,7 +29,7 @@ describe("a client session", () => {
     expect(shapes.sort()).toEqual(["ordered 20", "ordered 50", "unordered 30"]);
   });
 
-  test("limits a bundle by command count and by bytes, and bundles only commands with the same deadline", async () => {
+  test("limits the commands bundled in one request by count and bytes, and bundles only those with the same deadline", async () => {
     const { clock, cluster, kv } = await connected();
     const many = Array.from({ length: 2_500 }, (_, at) => kv.put(`k${at}`, ""));
     await awaitResult(clock, Promise.all(many));
@@ -74,7 +74,7 @@ describe("a client session", () => {
     expect(ordered(cluster).at(-1)?.request.commands).toHaveLength(36);
   });
 
-  test("attaches its public keys until a quorum has executed a request, and to every resend", async () => {
+  test("attaches its public keys to requests until a quorum has executed one, and to every resend", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     cluster.paused = true;
@@ -92,7 +92,7 @@ describe("a client session", () => {
     ]);
   });
 
-  test("rotates the replica that sends large results among the connected ones", async () => {
+  test("asks each connected replica in rotation to be the one that sends the full result", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.replica(2).down = true;
     cluster.disconnect(cluster.replica(2));
@@ -166,7 +166,7 @@ describe("client retries", () => {
 });
 
 describe("the client", () => {
-  test("rejects pending calls on close, sent writes with an unknown outcome, and leaves no connection or timer", async () => {
+  test("fails pending calls with CLOSED on close, gives sent writes an unknown outcome, and leaves no connection or timer", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const sent = kv.put("a", "1");

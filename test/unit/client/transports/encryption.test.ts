@@ -95,9 +95,9 @@ function downgradeHello(frame: Uint8Array): Uint8Array {
 }
 
 test.each([
-  ["this release", true],
-  ["the first release", false],
-])("a client writes and reads with replicas of %s (traffic encrypted: %s)", async (_release, encrypts) => {
+  ["over encrypted connections with replicas of this release", true],
+  ["in plain text with replicas of the first release, which cannot encrypt", false],
+])("a client writes and reads %s", async (_, encrypts) => {
   const { clock, cluster, observer, transport } = observed(encrypts);
   const kv = await awaitResult(clock, opened(cluster, clock, { transport }));
   await awaitResult(clock, kv.put("secret key", "secret value"), 500);
@@ -122,25 +122,28 @@ function pretend(frame: Uint8Array): Uint8Array | null {
 }
 
 test.each([
-  ["downgrades the HELLO to an unencrypted release and relays the rest", true, false],
-  ["downgrades the HELLO and impersonates the gateway", true, true],
-  ["impersonates a gateway that can encrypt", false, true],
-])("connect fails, and no request reaches a replica, if a man in the middle %s", async (_what, ages, answers) => {
-  const { clock, cluster, observer, transport } = observed();
-  if (ages) observer.fromReplica = downgradeHello;
-  if (answers) {
-    observer.fromClient = (frame, answer) => {
-      const pretended = pretend(frame);
-      if (pretended) clock.turnEnd(() => answer(pretended));
-      return null;
-    };
-  }
-  const attempt = opened(cluster, clock, { transport, timeoutMs: 2_000 });
-  expect(await errorOf(clock, attempt, 4_000)).toBeInstanceOf(QuorateError);
-  expect(cluster.replicas.flatMap(({ received }) => received)).toEqual([]);
-});
+  ["downgrades the handshake to plain text and relays the rest", true, false],
+  ["downgrades the handshake and impersonates the replica", true, true],
+  ["impersonates a replica without downgrading the handshake", false, true],
+])(
+  "the SDK's connect() fails, and no request reaches a replica, if a man in the middle %s",
+  async (_what, ages, answers) => {
+    const { clock, cluster, observer, transport } = observed();
+    if (ages) observer.fromReplica = downgradeHello;
+    if (answers) {
+      observer.fromClient = (frame, answer) => {
+        const pretended = pretend(frame);
+        if (pretended) clock.turnEnd(() => answer(pretended));
+        return null;
+      };
+    }
+    const attempt = opened(cluster, clock, { transport, timeoutMs: 2_000 });
+    expect(await errorOf(clock, attempt, 4_000)).toBeInstanceOf(QuorateError);
+    expect(cluster.replicas.flatMap(({ received }) => received)).toEqual([]);
+  },
+);
 
-test("a tampered encrypted frame counts as one fault, and the client reconnects", async () => {
+test("a client that receives a tampered encrypted frame counts one fault for that replica and reconnects", async () => {
   const { clock, cluster, observer, transport } = observed();
   const kv = await awaitResult(clock, opened(cluster, clock, { transport }));
   await awaitResult(clock, kv.put("a", "1"), 500);

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { browserTransport } from "../../../../client/transports/transport-browser.ts";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
 
-test("the browser transport closes a channel to an invalid host without dialling, and names the host", async () => {
+test("the SDK's browser transport fails a connection to an invalid host name without dialling, and names the host", async () => {
   const dial = vi.fn();
   vi.stubGlobal("WebSocket", dial);
   onTestFinished(() => void vi.unstubAllGlobals());

@@ -226,7 +226,7 @@ describe("a watch with up to f lying replicas", () => {
     expect(proof.take()).toEqual({ upTo: 6, changes: [] });
   });
 
-  test("would deliver a change that a later read can miss if it accepted a weak quorum instead of a quorum", () => {
+  test("would deliver a change that a later read can miss if it trusted f+1 replicas instead of a quorum", () => {
     const view = viewWith(4, "bft");
     const faults = new Set<string | null>();
     for (let seed = 1; seed <= 100; seed++) {
@@ -238,7 +238,7 @@ describe("a watch with up to f lying replicas", () => {
   });
 });
 
-describe("a watch's buffer of changes", () => {
+describe("a watch's buffer of changes that replicas have yet to confirm", () => {
   const MIB = 1024 * 1024;
   const view = viewWith(4, "bft");
   const large = Array.from({ length: 20 }, (_, at) => changeAt(at + 1, "k", "x".repeat(MIB)));
@@ -258,7 +258,7 @@ describe("a watch's buffer of changes", () => {
     return proof;
   }
 
-  test("drops a member that lags by more than 16 MiB, which must then be asked again", () => {
+  test("stops waiting for a replica that lags by more than 16 MiB, which must then be asked again", () => {
     const few = heard([5, 5, 5, 0]);
     expect(few.take()?.changes).toHaveLength(5);
     expect(few.makeRoom()).toEqual({ room: true, behind: [] });
@@ -268,7 +268,7 @@ describe("a watch's buffer of changes", () => {
     expect(many.makeRoom()).toEqual({ room: true, behind: [] });
   });
 
-  test("is full if the sender is more than 16 MiB ahead of a quorum", () => {
+  test("reports that it is full if the replica that sends the data is more than 16 MiB ahead of a quorum", () => {
     expect(heard([20, 20, 0, 0]).makeRoom()).toEqual({ room: false, behind: [] });
   });
 });

@@ -33,7 +33,7 @@ const served = (store: WatchedStore): string[] =>
     .map(({ command }) => command.ranges.map(({ from }) => latin1(from)).join(" "));
 
 describe("watches of one client", () => {
-  test("share a stream if they start together, and send equal ranges only once", async () => {
+  test("share one stream from the replicas if they start together, and request equal key ranges only once", async () => {
     const { clock, kv, store } = await watched();
     const a = reader(kv.watch({ prefix: "a" }));
     const also = reader(kv.watch({ prefix: "a" }));
@@ -47,7 +47,7 @@ describe("watches of one client", () => {
     expect([a.seen, also.seen, b.seen, deletions.seen]).toEqual([["a1", "a2"], ["a1", "a2"], ["b1"], ["a2"]]);
   });
 
-  test("merge into one stream while they are busy, and deliver each change once", async () => {
+  test("that started separately merge into one stream while changes keep coming, and deliver each change once", async () => {
     const { clock, kv, store } = await watched();
     const readers = [];
     for (const prefix of ["a", "b", "ab"]) {
@@ -72,7 +72,7 @@ describe("watches of one client", () => {
     expect(readers.map(({ seen }) => seen)).toEqual(expected);
   });
 
-  test("keep running if another watch in their stream is not permitted", async () => {
+  test("keep running if another watch on their shared stream is denied access", async () => {
     const { clock, kv, store } = await watched();
     store.secret = "c";
     const open = ["a", "b", "c", "d", "e"].map((prefix) => reader(kv.watch({ prefix, fromRevision: 1n })));
@@ -109,7 +109,7 @@ describe("watches of one client", () => {
   });
 });
 
-describe("a shared watch stream drops the ranges of ended watches", () => {
+describe("a stream shared by a client's watches drops the key ranges of ended watches", () => {
   test("once half of its watches have ended", async () => {
     const { clock, kv, store } = await watched();
     const { signal, abort } = aborter();
@@ -160,7 +160,7 @@ function aborter() {
   return { signal: controller.signal, abort: () => controller.abort() };
 }
 
-test("Routes finds exactly the watches whose range contains a key", () => {
+test("the SDK routes a changed key to exactly the watches whose range contains it", () => {
   const key = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 3 });
   const range = fc.record({ from: key, to: fc.option(key) });
   fc.assert(
@@ -179,7 +179,7 @@ test("Routes finds exactly the watches whose range contains a key", () => {
   );
 });
 
-test("groupsOf groups watches with nearby revisions and equal options, up to a size limit", () => {
+test("the SDK groups watches with nearby revisions and equal options into shared streams, up to a size limit", () => {
   const watch = (after: number, { keysOnly = false, groupMax = 9 } = {}): Watch => ({
     wanted: { ranges: [], puts: true, deletes: true, keysOnly },
     feed: new Feed(() => undefined),

@@ -29,7 +29,7 @@ function restart(cluster: FakeCluster, ids: readonly number[], as: Partial<FakeR
   for (const id of ids) cluster.disconnect(Object.assign(cluster.replica(id), as));
 }
 
-describe("detection of a replaced cluster", () => {
+describe("the SDK's detection that its cluster was replaced by another", () => {
   test("fails watches, calls without a timeout and new calls with CLUSTER_MISMATCH", async () => {
     const { clock, cluster, kv, next } = await waiting();
     cluster.paused = true;
@@ -65,9 +65,9 @@ describe("detection of a replaced cluster", () => {
   });
 
   test.each([
-    ["claims another cluster", OTHER_CLUSTER],
+    ["claims to be of another cluster", OTHER_CLUSTER],
     ["rejects the client", REFUSING],
-  ])("is not triggered by one lying replica that %s, plus a lagging one that rejects the client", async (_, lie) => {
+  ])("is not triggered by a liar that %s together with a lagging replica that rejects the client", async (_, lie) => {
     const { clock, cluster, store, next } = await waiting();
     restart(cluster, [0], lie);
     restart(cluster, [1], REFUSING);
@@ -100,7 +100,7 @@ describe("a watch's onQuorum callback", () => {
     expect(await awaitResult(clock, next, 1_000)).toMatchObject({ value: { key: "a" } });
   });
 
-  test("reports a lost quorum if two connected replicas cannot serve, but not if one cannot", async () => {
+  test("reports a lost quorum if two of four replicas are connected but cannot serve, but not if only one cannot", async () => {
     const { clock, cluster, told } = await waiting();
     cluster.replica(0).serves = false;
     await clock.advance(20_000);
@@ -120,12 +120,12 @@ describe("a watch's onQuorum callback", () => {
   });
 });
 
-describe("a waiting watch is removed from the replicas", () => {
+describe("a watch that waits for changes is cancelled at the replicas", () => {
   type Watch = Awaited<ReturnType<typeof waiting>>["watch"];
   test.each<[string, (watch: Watch) => Promise<unknown>]>([
-    ["return()", (watch) => watch.return()],
-    ["throw()", (watch) => expect(watch.throw(new Error("enough"))).rejects.toThrow("enough")],
-    ["await using", async (watch) => watch[Symbol.asyncDispose]()],
+    ["its iterator's return() is called", (watch) => watch.return()],
+    ["its iterator's throw() is called", (watch) => expect(watch.throw(new Error("enough"))).rejects.toThrow("enough")],
+    ["it is disposed, as by `await using`", async (watch) => watch[Symbol.asyncDispose]()],
     [
       "a Readable that wraps it is destroyed",
       (watch) => new Promise((end) => Readable.from(watch).on("close", end).destroy()),
@@ -160,7 +160,7 @@ test("return() ends a watch, range, history or lease iterator that waits for an 
   }
 });
 
-test("concurrent calls share one abort listener on their signal, which is removed after the last", async () => {
+test("concurrent SDK calls with the same abort signal share one listener, which is removed after the last call", async () => {
   const { clock, kv } = await connectedToStore();
   const { signal } = new AbortController();
   const calls = Promise.all(Array.from({ length: 50 }, (_, key) => kv.put(`${key}`, "", { signal })));

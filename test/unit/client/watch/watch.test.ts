@@ -27,7 +27,7 @@ function reader<T>(changes: AsyncIterable<T>) {
 const told = (change: { type: string; key?: string; value?: string; revision: bigint }): string =>
   `${change.revision} ${change.type} ${change.key ?? ""}${change.value === undefined ? "" : `=${change.value}`}`;
 
-describe("a watch", () => {
+describe("an SDK watch", () => {
   test("delivers every new change in its range once and in order", async () => {
     const { clock, kv, store } = await watched();
     store.write({ "u/old": "0" });
@@ -93,7 +93,7 @@ describe("a watch", () => {
     expect(await read({ puts: false })).toEqual(["delete old 1"]);
   });
 
-  test("reports progress while only other keys change", async () => {
+  test("reports progress on request while only keys outside its range change", async () => {
     const { clock, kv, store } = await watched();
     const { seen } = reader(kv.watch({ key: "a", progress: true }));
     await clock.settle();
@@ -179,7 +179,7 @@ describe("a running watch", () => {
     expect((await awaitResult(clock, changes.next())).value).toMatchObject({ revision: 6n });
   });
 
-  test("fails with COMPACTED even if no quorum reports the oldest revision", async () => {
+  test("fails with COMPACTED for a compacted start revision even if two of four replicas are silent", async () => {
     const { clock, cluster, kv, store } = await watched();
     for (let revision = 1; revision < 9; revision++) store.write({ a: `${revision}` });
     store.compacted = 5;
@@ -188,31 +188,34 @@ describe("a running watch", () => {
   });
 
   describe.each([0, 1, 2, 3])(
-    "with a compacted interval that only two replicas reported, and replica %i faulty",
+    "after revisions that only two replicas confirmed are compacted, with replica %i faulty",
     (down) => {
-      test.each(["is down", "stands still"])("fails with COMPACTED if that replica %s", async (how) => {
-        const { clock, cluster, kv, store } = await watched();
-        const late = (down + 1) % 4;
-        const { ended } = reader(kv.watch({ key: "b" }));
-        await clock.settle();
-        if (how === "is down") store.mute.add(down);
-        else store.executed.set(down, 0);
-        store.mute.add(late);
-        for (let revision = 1; revision < 9; revision++) store.write({ a: `${revision}` });
-        store.tell({ progress: true });
-        store.compacted = 5;
-        store.mute.delete(late);
-        cluster.disconnect(cluster.replica(late));
-        let over: unknown;
-        ended.catch((error) => {
-          over = error;
-        });
-        for (let seconds = 0; seconds < 60; seconds += 10) {
-          await clock.advance(10_000);
+      test.each(["is down", "has stopped executing"])(
+        "fails with COMPACTED instead of hanging if that replica %s",
+        async (how) => {
+          const { clock, cluster, kv, store } = await watched();
+          const late = (down + 1) % 4;
+          const { ended } = reader(kv.watch({ key: "b" }));
+          await clock.settle();
+          if (how === "is down") store.mute.add(down);
+          else store.executed.set(down, 0);
+          store.mute.add(late);
+          for (let revision = 1; revision < 9; revision++) store.write({ a: `${revision}` });
           store.tell({ progress: true });
-        }
-        expect(over).toMatchObject({ code: "COMPACTED" });
-      });
+          store.compacted = 5;
+          store.mute.delete(late);
+          cluster.disconnect(cluster.replica(late));
+          let over: unknown;
+          ended.catch((error) => {
+            over = error;
+          });
+          for (let seconds = 0; seconds < 60; seconds += 10) {
+            await clock.advance(10_000);
+            store.tell({ progress: true });
+          }
+          expect(over).toMatchObject({ code: "COMPACTED" });
+        },
+      );
     },
   );
 
@@ -238,7 +241,7 @@ describe("a running watch", () => {
     expect(await errorOf(clock, ended, 5_000)).toMatchObject({ code: "REFUSED" });
   });
 
-  test("signs its request for a replica that answers MUST_SIGN, while writes stay unsigned", async () => {
+  test("signs its request for a replica that demands a signature (MUST_SIGN), while writes stay unsigned", async () => {
     const { clock, cluster, kv } = await watched();
     cluster.replica(0).behaviour = behaviours.says("MUST_SIGN");
     reader(kv.watch());
@@ -259,7 +262,7 @@ describe("a running watch", () => {
     expect(seen.map(told)).toEqual(["1 put a=1"]);
   });
 
-  test("fails with LEVEL_TOO_LOW below level 2", async () => {
+  test("fails with LEVEL_TOO_LOW below protocol level 2", async () => {
     const { clock, kv } = await connected();
     expect(await errorOf(clock, kv.watch().next(), 2_000)).toMatchObject({ code: "LEVEL_TOO_LOW" });
   });
@@ -312,7 +315,7 @@ describe("a watch with faulty or slow replicas", () => {
     }
   });
 
-  test("delivers all changes if replicas split their reports at different revisions and one lags", async () => {
+  test("delivers all changes if replicas batch their change reports at different revisions and one lags", async () => {
     const { clock, kv, store } = await watched();
     store.cut = ({ id }, after, newest) => Math.min(newest, after + 1 + ((after + id) % 3));
     store.executed.set(3, 0);
@@ -364,7 +367,7 @@ describe("a watch resumes", () => {
     expect(seen.map(told)).toEqual(["1 put a=1"]);
   });
 
-  test("after BUSY, even if its retry timer fires slightly early", async () => {
+  test("after the replicas answer BUSY, even if its retry timer fires slightly early", async () => {
     const { clock, cluster, kv, store } = await watched();
     const after = clock.after.bind(clock);
     clock.after = (delayMs, run) => after(delayMs > 1 ? delayMs - 0.5 : delayMs, run);
