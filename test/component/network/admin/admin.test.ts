@@ -23,7 +23,7 @@ const BAD: Health = {
   ],
 };
 
-describe("admin port", () => {
+describe("a replica's admin HTTP port", () => {
   let admin: Admin;
   let health: Health;
   let metrics: () => Promise<string>;
@@ -49,14 +49,14 @@ describe("admin port", () => {
     return { response, status: response.status, text: await response.text() };
   };
 
-  test("health endpoints return 200 when healthy, and list every check with ?verbose", async () => {
+  test("answers health checks with 200 when healthy, and lists every check with ?verbose", async () => {
     for (const path of ["/livez", "/readyz", "/health"]) {
       expect(await get(path)).toMatchObject({ status: 200, text: "ok\n" });
     }
     expect((await get("/readyz?verbose")).text).toBe("[+]journal ok\n    synced\nreadyz passed\n");
   });
 
-  test("/readyz and /health return 503 with the failed checks while /livez returns 200", async () => {
+  test("answers /readyz and /health with 503 and the failed checks if not ready, but /livez with 200", async () => {
     health = BAD;
     const failed = "[-]quorum failed\n    2 of 4 connected\nreadyz failed\n";
     expect(await get("/readyz")).toMatchObject({ status: 503, text: failed });
@@ -65,7 +65,7 @@ describe("admin port", () => {
     expect((await get("/livez")).status).toBe(200);
   });
 
-  test("HEAD is answered like GET, without the body", async () => {
+  test("answers HEAD like GET, without the body", async () => {
     const head = await get("/livez", "HEAD");
     expect(head).toMatchObject({ status: 200, text: "" });
     expect(head.response.headers.get("content-length")).toBe("3");
@@ -190,7 +190,7 @@ describe("admin port", () => {
       }
     });
 
-    test("requires a known key or the token for remote requests, except health checks", async () => {
+    test("requires a known client key or the bearer token for remote requests, except health checks", async () => {
       await openWith({ token: "0123456789abcdef" }, "10.0.0.9");
       for (const path of ["/livez", "/readyz", "/health"]) expect((await get(path)).status).toBe(200);
       for (const path of ["/status", "/metrics", "/snapshot/offer"]) expect((await get(path)).status).toBe(403);
@@ -204,7 +204,7 @@ describe("admin port", () => {
       expect(await asked("/status", null)).toMatchObject({ status: 403 });
     });
 
-    test("encrypts snapshots, and refuses plaintext on a downgraded request or if encryption is required", async () => {
+    test("encrypts snapshots, and refuses plaintext after a downgrade or if encryption is required", async () => {
       await openWith({ access: "all" }, "10.0.0.9");
       const chunk = await asked("/snapshot/chunk?index=1", client, true);
       expect(chunk.problem === null && chunk.bytes.length).toBe(3_000_000);
@@ -215,7 +215,7 @@ describe("admin port", () => {
       expect(await asked("/snapshot/chunk?index=1", client, true)).toMatchObject({ problem: null });
     });
 
-    test("the client falls back to a signed request marked unsealed if the replica lacks encryption", async () => {
+    test("gets a signed plaintext snapshot request from the client if the replica is too old to encrypt", async () => {
       await admin.close();
       const seen: string[] = [];
       const snapshot: AdminRoutes["snapshot"] = async ({ query, authorization }) => {

@@ -12,7 +12,7 @@ const setting = "peerPort of replica 0";
 const lines: string[] = [];
 const logger = { warn: (_fields: object, message: string) => void lines.push(message) };
 
-test("AddressWait retries until a listen address becomes available, and logs the wait once", async () => {
+test("a server at startup retries listening until its address becomes available, and logs the wait once", async () => {
   lines.length = 0;
   const wait = new AddressWait(logger, { retryMs: 1 });
   let tries = 0;
@@ -25,17 +25,21 @@ test("AddressWait retries until a listen address becomes available, and logs the
   ]);
 });
 
-test.each(["ENOTFOUND", "EAI_AGAIN"])("AddressWait retries a host name whose lookup fails with %s", async (code) => {
-  const wait = new AddressWait(logger, { retryMs: 1 });
-  let tries = 0;
-  const opened = wait.until(async () => {
-    if (++tries === 1) throw listenError({ listen: { host: "replica-0.example", port: 1 }, setting, cause: { code } });
-    return tries;
-  });
-  expect(await opened).toBe(2);
-});
+test.each(["ENOTFOUND", "EAI_AGAIN"])(
+  "a server at startup retries listening if the DNS lookup of its host name fails with %s",
+  async (code) => {
+    const wait = new AddressWait(logger, { retryMs: 1 });
+    let tries = 0;
+    const opened = wait.until(async () => {
+      if (++tries === 1)
+        throw listenError({ listen: { host: "replica-0.example", port: 1 }, setting, cause: { code } });
+      return tries;
+    });
+    expect(await opened).toBe(2);
+  },
+);
 
-test("AddressWait throws a permanent error at once, and a pending wait can be aborted", async () => {
+test("a server's wait for its listen address fails at once if the port is in use, and can be aborted", async () => {
   const wait = new AddressWait(logger);
   const taken = listenError({ listen: NOWHERE, setting, cause: { code: "EADDRINUSE" } });
   await expect(wait.until(() => Promise.reject(taken))).rejects.toBe(taken);

@@ -201,14 +201,19 @@ export function gatewayContract(
     threaded = false,
   }: { encrypted?: boolean; threaded?: boolean; certificate?: MadeCertificate | null } = {},
 ): void {
-  const clientsAre = encrypted ? "encrypting clients" : "unencrypted legacy clients";
+  const setup = [
+    implementation === "uws" ? "uWebSockets.js" : "ws library",
+    ...(certificate ? ["TLS"] : []),
+    ...(threaded ? ["worker thread"] : []),
+    encrypted ? "encrypted clients" : "plaintext clients",
+  ];
   const ca = certificate?.cert ?? null;
   const overTls = certificate ? { tls: () => certificate } : {};
   const failures: Error[] = [];
   const onThread = threaded ? { thread: { failed: (error: Error) => failures.push(error) } } : {};
   /** Room for 4 MiB. Without TLS the kernel takes the first bytes at once; with TLS all are queued until encrypted. */
   const fourFrames = (certificate ? 5 : 4) * 1024 * 1024;
-  describe(`gateway: ${implementation}, ${clientsAre}${certificate ? ", with TLS" : ""}${threaded ? ", on a thread" : ""}`, () => {
+  describe(`the client gateway (${setup.join(", ")})`, () => {
     const replica = newIdentity(nodeCrypto);
     const alice = newIdentity(nodeCrypto);
     const aliceId = clientIdOf(nodeCrypto, alice);
@@ -275,7 +280,7 @@ export function gatewayContract(
       expect(failures.splice(0)).toEqual([]);
     });
 
-    test("HELLO names cluster, replica and view, with a fresh nonce each time", async () => {
+    test("greets each connection with a HELLO that has the cluster, replica, view and a fresh nonce", async () => {
       const [one, two] = [await open().hello(), await open().hello()];
       expect(one).toMatchObject({ cluster: CLUSTER, replica: REPLICA, view: VIEW });
       expect(Buffer.from(one.nonce).equals(two.nonce)).toBe(false);
@@ -292,7 +297,7 @@ export function gatewayContract(
       expect(String(client.frames[2])).toBe("r");
     });
 
-    test("hides payloads from an eavesdropper unless the client cannot encrypt", async () => {
+    test(`${encrypted ? "hides payloads from" : "leaves payloads visible to"} an eavesdropper`, async () => {
       server.echo = true;
       const client = await login(7);
       client.socket.send(request("secret"));
@@ -302,18 +307,18 @@ export function gatewayContract(
 
     const wrongFrames: [string, (frames: Uint8Array[]) => Uint8Array[]][] = [
       ["a replayed frame", ([a = new Uint8Array()]) => [a, a]],
-      ["a skipped frame", ([a = new Uint8Array(), , c = new Uint8Array()]) => [a, c]],
+      ["a frame that follows a gap", ([a = new Uint8Array(), , c = new Uint8Array()]) => [a, c]],
       ["a truncated frame", ([a = new Uint8Array(), b = new Uint8Array()]) => [a, b.subarray(0, -1)]],
       [
         "a modified frame",
         ([a = new Uint8Array(), b = new Uint8Array()]) => [a, b.map((byte, at) => byte ^ +(at === 30))],
       ],
-      ["a reordered frame", ([a = new Uint8Array(), b, c]) => [a, c, b].flatMap((x) => x ?? [])],
+      ["an out-of-order frame", ([a = new Uint8Array(), b, c]) => [a, c, b].flatMap((x) => x ?? [])],
       ["a plaintext frame", ([a = new Uint8Array()]) => [a, request("b")]],
     ];
     if (encrypted)
       test.each(wrongFrames.flatMap(([name, change]) => [1, 2_000].map((bytes) => [name, bytes, change] as const)))(
-        "closes an encrypted connection on %s without delivering it (%i-byte requests)",
+        "discards %s and closes the connection (%i-byte requests)",
         async (_name, bytes, change) => {
           const client = await login(7);
           // With its first answer, the gateway shows that it can open frames with AES-GCM.
@@ -421,12 +426,12 @@ export function gatewayContract(
       await stranger.welcome();
     });
 
-    test("compression is never negotiated", async () => {
+    test("never negotiates WebSocket compression", async () => {
       const client = await login(1);
       expect(client.socket.extensions).toBe("");
     });
 
-    test("delivers requests and their envelopes in order after AUTH, and sends the replies back", async () => {
+    test("delivers an authenticated client's requests and MACs in order, and sends the replies back", async () => {
       server.echo = true;
       const client = await login(7);
       for (let index = 0; index < 200; index++) client.socket.send(request(`r${index}`, `e${index}`));
@@ -442,7 +447,7 @@ export function gatewayContract(
       expect(server.faults).toEqual([]);
     });
 
-    test("carries a 2 MiB request and reply", async () => {
+    test("transfers a 2 MiB request and its reply intact", async () => {
       server.echo = true;
       const client = await login(7);
       const large = Buffer.alloc(2 * 1024 * 1024, 120);
@@ -485,47 +490,52 @@ export function gatewayContract(
 
     test.each<[string, (hello: Greeting) => Uint8Array, number, string]>([
       [
-        "an AUTH with a MAC by the wrong key",
+        "an AUTH whose MAC uses the wrong key",
         (hello) => authFor(alice, newIdentity(nodeCrypto), hello, 1),
         4401,
         "UNAUTHENTICATED",
       ],
       [
-        "an AUTH with a MAC over the wrong nonce",
+        "an AUTH whose MAC covers the wrong nonce",
         (hello) => authFor(alice, replica, { ...hello, nonce: new Uint8Array(32) }, 1),
         4401,
         "UNAUTHENTICATED",
       ],
       [
-        "an AUTH with another client's public keys",
+        "an AUTH that claims another client's public keys",
         (hello) => authFor(newIdentity(nodeCrypto), replica, hello, 1, { keys: publicKeysBytes(alice) }),
         4401,
         "UNAUTHENTICATED",
       ],
       [
-        "an AUTH with a small-order signing key and a valid MAC",
+        "an AUTH with a valid MAC but a weak (small-order) signing key",
         (hello) => authFor({ ...alice, signKey: new Uint8Array(32) }, replica, hello, 1),
         4401,
         "UNAUTHENTICATED",
       ],
       [
-        "an AUTH with a MAC for another session",
+        "an AUTH whose MAC is for another session",
         (hello) => authFor(alice, replica, hello, 1, { session: 2 }),
         4401,
         "UNAUTHENTICATED",
       ],
       [
-        "an AUTH with small-order keys",
+        "an AUTH with weak (small-order) public keys",
         (hello) => authFor(alice, replica, hello, 1, { keys: new Uint8Array(64) }),
         4401,
         "UNAUTHENTICATED",
       ],
-      ["an AUTH for session 0", (hello) => authFor(alice, replica, hello, 0), 4400, "UNEXPECTED_AUTH"],
-      ["a request before AUTH", () => request("x"), 4401, "UNAUTHENTICATED"],
-      ["an unknown frame type", () => Uint8Array.of(99), 4400, "FRAME_TYPE"],
+      [
+        "an AUTH with the invalid session number 0",
+        (hello) => authFor(alice, replica, hello, 0),
+        4400,
+        "UNEXPECTED_AUTH",
+      ],
+      ["a request before authentication", () => request("x"), 4401, "UNAUTHENTICATED"],
+      ["a frame of an unknown type", () => Uint8Array.of(99), 4400, "FRAME_TYPE"],
       ["an empty frame", () => new Uint8Array(0), 4400, "TRUNCATED"],
       ["a truncated AUTH", (hello) => authFor(alice, replica, hello, 1).subarray(0, 50), 4400, "TRUNCATED"],
-    ])("rejects %s with the matching close code and reports a fault", async (_name, frame, code, fault) => {
+    ])("disconnects and reports a client that sends %s", async (_name, frame, code, fault) => {
       const other = await login(77);
       const client = open();
       client.socket.send(frame(await client.hello()));
@@ -539,7 +549,7 @@ export function gatewayContract(
       await until(() => server.requests.length === 1, "other client");
     });
 
-    test("serves view links in limited batches, both before and after AUTH", async () => {
+    test("serves proofs of membership changes in pages, before and after authentication", async () => {
       server.chain = Array.from({ length: LINKS_PER_ANSWER_MAX + 3 }, (_, view) => Uint8Array.of(view));
       const links = (frame: Buffer | undefined) => {
         const decoded = decodeGatewayFrame(frame as Buffer);
@@ -564,7 +574,7 @@ export function gatewayContract(
       expect(server.faults).toEqual([]);
     });
 
-    test("sends the reply collector hint only to clients that ask, and again when it changes", async () => {
+    test("tells only clients that ask which leader aggregates replies, and again when that changes", async () => {
       const hints = ({ frames }: Client) =>
         frames.slice(2).map((frame) => {
           const leader = decodeGatewayFrame(frame);
@@ -584,7 +594,7 @@ export function gatewayContract(
       expect(hints(asksNot), "nothing before it asked").toEqual([server.hint]);
     });
 
-    test("records which clients accept large watch responses", async () => {
+    test("records which clients have announced support for large watch responses", async () => {
       const [accepts, acceptsNot] = [await login(1), await login(2)];
       accepts.socket.send(encodeSignal("CAN_LARGE_ANSWERS"));
       accepts.socket.send(request("first"));
@@ -595,7 +605,7 @@ export function gatewayContract(
       expect(accepts.frames.length, "no answer").toBe(2);
     });
 
-    test("rate-limits a client that floods it with view link requests, without affecting others", async () => {
+    test("rate-limits only the connection that floods it with requests for membership change proofs", async () => {
       server.chain = [Uint8Array.of(1)];
       const greedy = await login(1);
       const other = await login(2);
@@ -610,7 +620,7 @@ export function gatewayContract(
       expect(gateway.connections).toBe(2);
     });
 
-    test("reassembles a request from parts, and closes the connection on too many or nested parts", async () => {
+    test("reassembles a fragmented request, and disconnects on too many or nested fragments", async () => {
       const [good, endless, nested] = [await login(1), await login(2), await login(3)];
       const texts = ["a".repeat(40_000), "b".repeat(2 * PART_BYTES - request("").length)];
       for (const part of texts.flatMap((text) => encodeParts(request(text)))) good.socket.send(part);
@@ -636,7 +646,7 @@ export function gatewayContract(
       expect(server.closed.length).toBe(3);
     });
 
-    test("admits an administrator without a client grant only with a valid signature of the nonce", async () => {
+    test("admits an administrator who has no client rights only if it signs the handshake nonce", async () => {
       const admin = newIdentity(nodeCrypto);
       server.administrator = admin.signKey;
       // Anyone can pair their own box key with an administrator's public signing key.
@@ -659,7 +669,7 @@ export function gatewayContract(
       }
     });
 
-    test("closes the connection of a client without a grant with NOT_A_CLIENT", async () => {
+    test("disconnects an unauthorized client with NOT_A_CLIENT", async () => {
       server.refused = aliceId;
       const client = open();
       client.socket.send(authFor(alice, replica, await client.hello(), 1));
@@ -677,7 +687,7 @@ export function gatewayContract(
       expect(server.requests).toEqual([]);
     });
 
-    test("accepts an upgrade request with 12 KB of cookies", async () => {
+    test("accepts a WebSocket upgrade request with 12 KB of cookies", async () => {
       await openWith({});
       const url = `${ca === null ? "ws" : "wss"}://127.0.0.1:${gateway.port}`;
       const socket = new WebSocket(url, {
@@ -691,17 +701,17 @@ export function gatewayContract(
 
     // uWebSockets.js has a fixed timeout for HTTP requests (limits.md).
     if (implementation === "ws" && ca === null) {
-      test.each(["", "GET / HTTP/1.1\r\n"])(
-        "drops a connection that sends only %j, after handshakeMs",
-        async (text) => {
-          await openWith({ handshakeMs: 100 });
-          const socket = dialTcp(gateway.port, "127.0.0.1").resume();
-          socket.write(text);
-          // By default, Node.js would first check after 30 s.
-          await once(socket, "close", { signal: AbortSignal.timeout(25_000) });
-          expect(socket.bytesRead, "the answer 408").toBeGreaterThan(0);
-        },
-      );
+      test.each([
+        ["nothing", ""],
+        ["an incomplete HTTP request", "GET / HTTP/1.1\r\n"],
+      ])("drops a connection that has sent %s by the handshake timeout", async (_, text) => {
+        await openWith({ handshakeMs: 100 });
+        const socket = dialTcp(gateway.port, "127.0.0.1").resume();
+        socket.write(text);
+        // By default, Node.js would first check after 30 s.
+        await once(socket, "close", { signal: AbortSignal.timeout(25_000) });
+        expect(socket.bytesRead, "the answer 408").toBeGreaterThan(0);
+      });
     }
 
     test("closes a connection that does not authenticate in time, and keeps authenticated ones", async () => {
@@ -717,7 +727,7 @@ export function gatewayContract(
       await until(() => server.requests.length === 1, "request");
     });
 
-    test("at the connection limit, evicts an unauthenticated connection, or else refuses the new one", async () => {
+    test("when full, evicts an unauthenticated connection, or refuses the new one if there is none", async () => {
       await openWith({ connectionsMax: 2 });
       await login(1);
       const stranger = open();
@@ -759,7 +769,7 @@ export function gatewayContract(
       await other.welcome();
     });
 
-    test("when full, evicts a connection of the client with the most to admit a client with fewer", async () => {
+    test("when full, admits a new client by evicting a connection of the client that has the most", async () => {
       await openWith({ connectionsMax: 20, strangersMax: 2 });
       const mine: Client[] = [];
       for (let session = 1; session <= 18; session++) mine.push(await login(session));
@@ -774,7 +784,7 @@ export function gatewayContract(
       expect(await more.closed(), "not for itself").toBe(CLOSE_CODES.TOO_MANY_CONNECTIONS);
     });
 
-    test("closes the slowest reader when all send queues together exceed their limit", async () => {
+    test("disconnects the slowest-reading client when all send queues together exceed their limit", async () => {
       await openWith({ queueBytesMax: 64 * 1024 * 1024, queuesBytesMax: 24 * 1024 * 1024 });
       const [slowest, slow] = [await login(1), await login(2)];
       for (const client of [slowest, slow]) client.socket.pause();
@@ -789,7 +799,7 @@ export function gatewayContract(
       expect(gateway.queuedBytes).toBeLessThanOrEqual(24 * 1024 * 1024);
     });
 
-    test("closes a slow reader with TOO_SLOW without affecting other clients", async () => {
+    test("disconnects a client that stops reading with TOO_SLOW, without affecting others", async () => {
       await openWith({ queueBytesMax: fourFrames });
       const slow = await login(1);
       const good = await login(2);
@@ -811,7 +821,7 @@ export function gatewayContract(
       await until(() => good.frames.length === 3, "frame");
     });
 
-    test("delivers batched frames in order and before frames sent later", async () => {
+    test("sends a batch of frames to a client in order, and before any later frame", async () => {
       const client = await login(1);
       const connection = gateway.connectionOf(aliceId, 1) as ClientConnection;
       const frames = Array.from({ length: 200 }, (_, index) => Buffer.alloc(index % 50 === 49 ? 40_000 : 200, index));
@@ -826,7 +836,7 @@ export function gatewayContract(
       expect(Buffer.from(client.frames.at(-1) as Uint8Array).toString()).toBe("later");
     });
 
-    test("closes a slow reader of batched frames with TOO_SLOW and sends it nothing more", async () => {
+    test("drops a client that stops reading batched frames with TOO_SLOW, and sends it nothing more", async () => {
       await openWith({ queueBytesMax: fourFrames });
       const slow = await login(1);
       slow.socket.pause();
@@ -852,7 +862,7 @@ export function gatewayContract(
       expect(await slow.closed()).toBe(CLOSE_CODES.TOO_SLOW);
     });
 
-    test("allows closing a connection in the middle of a batched send", async () => {
+    test("sends only the earlier frames of a batch if the connection is closed in the middle of it", async () => {
       const client = await login(1);
       const connection = gateway.connectionOf(aliceId, 1) as ClientConnection;
       together(connection, () => {
@@ -864,7 +874,7 @@ export function gatewayContract(
       expect(client.frames.length).toBe(3);
     });
 
-    test("frees a reader's queue allowance each time it catches up", async () => {
+    test("keeps a client that repeatedly fills its send queue but drains it each time", async () => {
       await openWith({ queueBytesMax: fourFrames });
       const client = await login(1);
       const connection = gateway.connectionOf(aliceId, 1);
@@ -894,7 +904,7 @@ export function gatewayContract(
       await login(1);
     });
 
-    test("delivers no further requests from a connection that is closed inside onRequest", async () => {
+    test("delivers no further requests from a connection that the request handler has closed", async () => {
       const client = await login(1);
       const take = server.onRequest.bind(server);
       server.onRequest = (connection, envelope, bytes) => {
@@ -927,7 +937,7 @@ export function gatewayContract(
       await until(() => server.requests.length === 1, "request");
     });
 
-    test("limits idle sockets, keeps serving existing clients, and accepts new ones after others close", async () => {
+    test("refuses sockets beyond its limit until others close, and keeps serving existing clients", async () => {
       await openWith({}, { socketsMax: 4 });
       const client = await login(1);
       const closed = new Set<Socket>();

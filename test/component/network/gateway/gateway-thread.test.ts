@@ -91,7 +91,7 @@ function relayed({ room = Number.POSITIVE_INFINITY } = {}) {
   return { posted, library, receiver, order, ready, events };
 }
 
-describe("the gateway's worker thread", () => {
+describe("the client gateway's worker thread", () => {
   test("posts the next batch of events only after the main thread has handled the previous one", async () => {
     const { posted, receiver, ready } = relayed();
     await nextTurn();
@@ -110,7 +110,7 @@ describe("the gateway's worker thread", () => {
     ]);
   });
 
-  test("processes the main thread's commands in the middle of a long read", () => {
+  test("checks for commands from the main thread during a long burst of incoming frames", () => {
     const { posted, receiver, library } = relayed();
     for (let count = 1; count < WAITING_RECORDS_MAX; count++) receiver.received(new Uint8Array(0), true);
     expect([posted.length, library.ordersTaken]).toEqual([1, 1]);
@@ -133,7 +133,7 @@ describe("the gateway's worker thread", () => {
     ]);
   });
 
-  test("counts bytes as unread until the WebSocket library has flushed them", async () => {
+  test("counts outgoing bytes as queued until the WebSocket library has flushed them", async () => {
     const { posted, library, order } = relayed();
     await nextTurn();
     const unread = posted[0]?.counters[0] as Int32Array;
@@ -154,7 +154,7 @@ describe("the gateway's worker thread", () => {
   });
 });
 
-describe("a gateway on a worker thread", () => {
+describe("a client gateway on a worker thread", () => {
   const cluster = latin1(new Uint8Array(32)) as Digest;
   const replica = newIdentity(nodeCrypto);
 
@@ -231,7 +231,7 @@ describe("a gateway on a worker thread", () => {
     expect(most).toBeLessThanOrEqual(WAITING_RECORDS_MAX);
   });
 
-  test("uses a new certificate for new connections", async () => {
+  test("uses a replaced TLS certificate for new connections", async () => {
     const folder = mkdtempSync(join(tmpdir(), "quorate-tls-"));
     const [first, second] = [madeCertificate(folder, "first"), madeCertificate(folder, "second")];
     rmSync(folder, { recursive: true });
@@ -248,7 +248,7 @@ describe("a gateway on a worker thread", () => {
     expect(await trusts(first.cert)).toBe(false);
   });
 
-  test("reports the death of its thread, and removes its exit listener on close", async () => {
+  test("reports a failure if its thread exits, and removes its process exit listener on close", async () => {
     const listeners = process.listenerCount("exit");
     const started = once(process, "worker");
     const { gateway, failures } = await opened({ implementation: "ws" });

@@ -55,7 +55,7 @@ function hello(url: string, ca = ""): Promise<number | string> {
   });
 }
 
-test("the gateway accepts ws: and wss: on one port, and uses a new certificate for new connections", async () => {
+test("the gateway accepts ws: and wss: on one port, and uses a replaced certificate for new connections", async () => {
   let pem = first;
   const port = await opened(() => pem);
   const [plain, secure] = [`ws://127.0.0.1:${port}/`, `wss://127.0.0.1:${port}/`];
@@ -68,7 +68,7 @@ test("the gateway accepts ws: and wss: on one port, and uses a new certificate f
   expect(await hello(secure, first.cert)).toBe("DEPTH_ZERO_SELF_SIGNED_CERT");
 });
 
-test("the gateway accepts ws: and refuses wss: if it has no usable certificate", async () => {
+test("the client gateway accepts ws: and refuses wss: if it has no usable certificate", async () => {
   const port = await opened(() => null);
   expect(await hello(`ws://127.0.0.1:${port}/`)).toBeGreaterThan(32);
   expect(typeof (await hello(`wss://127.0.0.1:${port}/`))).toBe("string");

@@ -8,6 +8,7 @@ if (noUws === null) {
   gatewayContract("uws");
   gatewayContract("uws", { encrypted: false });
 } else
-  describe.skip(`gateway: uws, which does not run here: ${noUws}`, () => test("passes the contract", () => undefined));
+  describe.skip(`the client gateway (uWebSockets.js, which does not run here: ${noUws})`, () =>
+    test("passes the shared gateway tests", () => undefined));
 gatewayContract("ws");
 if (SOAK) gatewayContract("ws", { encrypted: false });

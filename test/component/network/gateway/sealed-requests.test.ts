@@ -101,13 +101,13 @@ function requestsOf(identity: Identity, clock = systemClock()): MemberRequests {
 }
 
 const carriers: [string, Partial<GatewayOptions>][] = [
-  ["ws", { implementation: "ws" }],
-  ["threaded", { thread: { failed: (error) => expect.unreachable(String(error)) } }],
+  ["the ws library", { implementation: "ws" }],
+  ["a worker thread", { thread: { failed: (error) => expect.unreachable(String(error)) } }],
 ];
-if ((await whyNoUws()) === null) carriers.push(["uws", { implementation: "uws" }]);
+if ((await whyNoUws()) === null) carriers.push(["uWebSockets.js", { implementation: "uws" }]);
 
 test.each(carriers)(
-  "the %s gateway carries sealed requests and responses of the maximum size, many on one connection",
+  "the client gateway on %s carries many encrypted admin requests on one connection, up to the maximum size",
   async (_, carrier) => {
     const { gateway, member, seen, faults } = await started(carrier);
     const requests = requestsOf(client);
@@ -127,8 +127,8 @@ test.each(carriers)(
   },
 );
 
-describe("authorization of sealed requests", () => {
-  test("accepts an invitation from an administrator without a client grant, and refuses an unknown key", async () => {
+describe("authorization of encrypted admin requests on the client port", () => {
+  test("accepts a replica invitation from an administrator without client rights, not from a stranger", async () => {
     const { member, seen } = await started();
     const invitation = { path: "/invitation", body: utf8("come"), ...LIMITS };
     expect(await requestsOf(stranger).ask(member, invitation)).toMatchObject({ cause: "refused" });
@@ -136,7 +136,7 @@ describe("authorization of sealed requests", () => {
     expect(seen.invitations).toEqual(["come"]);
   });
 
-  test("an administrator cannot pose as many clients by changing its box key", async () => {
+  test("refuses an administrator who poses as another client by changing its X25519 key", async () => {
     const { member } = await started();
     const { boxKey, boxSecret } = stranger;
     const ask = (identity: Identity) => requestsOf(identity).ask(member, { path: "/status", ...LIMITS });
@@ -151,7 +151,7 @@ describe("authorization of sealed requests", () => {
     expect(await requestsOf(client, behind).ask(member, { path: "/status", ...LIMITS })).toMatchObject({ status: 200 });
   });
 
-  test("the client refuses to sign a request if the replica's time is more than an hour ahead", async () => {
+  test("fails because the client refuses to sign if the replica's time is more than an hour ahead", async () => {
     const { member } = await started({ aheadMs: 2 * 3_600_000 });
     const answer = await requestsOf(client).ask(member, { path: "/status", ...LIMITS });
     expect(answer).toMatchObject({ problem: expect.stringContaining("more than an hour ahead") });
@@ -182,13 +182,13 @@ describe("authorization of sealed requests", () => {
     expect(await statusOf({ ...signed, body: EMPTY }, signed)).toBe(403);
   });
 
-  test("rejects a sealed request nested in another", async () => {
+  test("rejects an encrypted request nested in another", async () => {
     const to = { cluster, replica: 3, boxKey: replica.boxKey };
     const nested = { path: "/sealed", body: sealRequest(crypto, to, { path: "/livez", authorization: "" }).message };
     expect(await statusOf(nested, nested)).toBe(404);
   });
 
-  test("closes the connection on a sealed request before AUTH", async () => {
+  test("closes a connection that sends such a request before it has authenticated", async () => {
     const { member, faults } = await started();
     const code = await new Promise((resolve) => {
       const channel = wsTransport.open(member, {
@@ -200,16 +200,16 @@ describe("authorization of sealed requests", () => {
   });
 });
 
-describe("failures of sealed requests", () => {
+describe("the client for encrypted admin requests", () => {
   const STATUS = { path: "/status", ...LIMITS };
 
-  test("the client sends no sealed request to a gateway that does not support them", async () => {
+  test("fails as unsupported, without sending the request, if the replica's release is too old", async () => {
     const { member, faults } = await started({ released: true });
     expect(await requestsOf(client).ask(member, STATUS)).toMatchObject({ cause: "unsupported" });
     expect(faults).toEqual([]);
   });
 
-  test("a closed port, a wrong replica, a bad key and an oversized message each have their own error", async () => {
+  test("gives distinct errors for a closed port, a wrong replica, a bad key and an oversized message", async () => {
     const { member } = await started();
     const requests = requestsOf(client);
     const problemAt = async (other: Partial<Member>, more = {}) =>
@@ -222,7 +222,7 @@ describe("failures of sealed requests", () => {
     expect(await problemAt({}, { body: new Uint8Array(SEALED_BODY_BYTES_MAX + 1) })).toMatch(/this large/);
   });
 
-  test("an unanswered request times out without blocking later ones", async () => {
+  test("times out an unanswered request without blocking later ones", async () => {
     const { member, faults } = await started();
     const requests = requestsOf(client);
     await requests.ask(member, STATUS);
@@ -233,7 +233,7 @@ describe("failures of sealed requests", () => {
     expect(faults).toEqual([]);
   });
 
-  test("the client reconnects for the next request after the gateway restarts", async () => {
+  test("reconnects for the next request after the replica's gateway restarts", async () => {
     const first = await started();
     const requests = requestsOf(client);
     await requests.ask(first.member, STATUS);

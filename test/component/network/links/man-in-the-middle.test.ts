@@ -84,12 +84,16 @@ async function betweenLinks(target: number, changes: Changes) {
 
 describe("a man in the middle between two replicas", () => {
   test.each<[string, Changes, boolean]>([
-    ["only forwarding", { dialler: false, listener: false }, false],
-    ["downgrading the dialler's HELLO", { dialler: true, listener: false }, false],
-    ["downgrading the listener's HELLO", { dialler: false, listener: true }, false],
-    ["downgrading both HELLOs", { dialler: true, listener: true }, false],
-    ["downgrading both HELLOs when encryption is required", { dialler: true, listener: true }, true],
-  ])("sees no plaintext by %s", async (_name, changes, required) => {
+    ["only forwards the traffic", { dialler: false, listener: false }, false],
+    ["strips encryption support from the connecting replica's HELLO", { dialler: true, listener: false }, false],
+    ["strips encryption support from the listening replica's HELLO", { dialler: false, listener: true }, false],
+    ["strips encryption support from both HELLOs", { dialler: true, listener: true }, false],
+    [
+      "strips encryption support from both HELLOs while encryption is required",
+      { dialler: true, listener: true },
+      true,
+    ],
+  ])("sees no plaintext if it %s", async (_name, changes, required) => {
     const harness = new TcpHarness([0, 1]);
     onTestFinished(() => harness.stop());
     const [dialler, listener] = [new Recorder(), new Recorder()];
@@ -182,25 +186,25 @@ async function betweenClient(target: number, attack: Attack) {
 
 describe("a man in the middle on a client's first connection to a replica", () => {
   test.each<[string, Attack, boolean]>([
-    ["only forwarding", {}, true],
-    ["downgrading the gateway's HELLO", { fromGateway: downgraded }, false],
+    ["only forwards the traffic", {}, true],
+    ["strips encryption support from the replica's HELLO", { fromGateway: downgraded }, false],
     [
-      "downgrading the HELLO and impersonating the gateway",
+      "strips encryption support from the HELLO and impersonates the replica",
       { fromGateway: downgraded, fromClient: impersonate },
       false,
     ],
-    ["impersonating the gateway", { fromClient: impersonate }, false],
+    ["impersonates the replica", { fromClient: impersonate }, false],
     [
-      "changing the cluster id in the HELLO",
+      "changes the cluster id in the HELLO",
       { fromGateway: (frame) => changedHello(frame, () => ({ cluster: "c".repeat(32) as Hello["cluster"] })) },
       false,
     ],
     [
-      "changing the replica id in the HELLO",
+      "changes the replica id in the HELLO",
       { fromGateway: (frame) => changedHello(frame, ({ replica }) => ({ replica: replica + 1 })) },
       false,
     ],
-  ])("sees no plaintext request by %s", async (_name, attack, succeeds) => {
+  ])("sees no plaintext request if it %s", async (_name, attack, succeeds) => {
     const { cluster, replicas } = new FakeCluster({ clock: new FakeClock() });
     const [replica] = replicas;
     if (!replica) throw new Error("no replica");

@@ -107,14 +107,17 @@ async function stranger() {
 test.each([
   ["lower", LOWER],
   ["higher", HIGHER],
-])("a new member with a %s id sends an outdated replica the view links that it lacks", async (_name, id) => {
-  const members = [harness.member(LOWER), harness.member(OUTDATED), harness.member(HIGHER)];
-  await harness.start(id, new Recorder(), { members, chain: new Chain(4), limits: { silenceMs: 200 } });
-  await until(() => chain.newest() === 4, "links to be followed");
-  expect(chain.offered).toEqual([["link 1", "link 2", "link 3"]]);
-});
+])(
+  "a replica with an outdated view receives the missed membership changes from a new member with a %s id",
+  async (_name, id) => {
+    const members = [harness.member(LOWER), harness.member(OUTDATED), harness.member(HIGHER)];
+    await harness.start(id, new Recorder(), { members, chain: new Chain(4), limits: { silenceMs: 200 } });
+    await until(() => chain.newest() === 4, "links to be followed");
+    expect(chain.offered).toEqual([["link 1", "link 2", "link 3"]]);
+  },
+);
 
-test("view links reach an outdated replica that still listens at a former address", async () => {
+test("a replica with an outdated view receives the missed membership changes even at its former address", async () => {
   const { host, peerPort } = harness.member(OUTDATED);
   const nobody = await freeBasePort();
   const members = [{ ...harness.member(OUTDATED), peerPort: nobody }, harness.member(HIGHER)];
@@ -127,7 +130,7 @@ test("view links reach an outdated replica that still listens at a former addres
   await until(() => chain.newest() === 4, "links to be followed");
 });
 
-test("large view links are sent in several batches until all have arrived", async () => {
+test("a replica with an outdated view receives large proofs of membership changes in several batches", async () => {
   const members = [harness.member(OUTDATED), harness.member(HIGHER)];
   const long = new Chain(9, LINK_BYTES_MAX);
   await harness.start(HIGHER, new Recorder(), { members, chain: long, limits: { silenceMs: 200 } });
@@ -142,7 +145,7 @@ function dialsWithin(ms: number): number {
   return dials.mock.calls.length;
 }
 
-test("a replica does not dial peers to present view links while the cluster is in its first view", async () => {
+test("a replica dials a disconnected peer to announce its view only once the membership has changed", async () => {
   const members = [harness.member(OUTDATED), harness.member(HIGHER)];
   fakeTimers("Interval");
   const theirs = new Chain(0);
@@ -152,7 +155,7 @@ test("a replica does not dial peers to present view links while the cluster is i
   expect(dialsWithin(200)).toBe(1);
 });
 
-test("a replica does not dial a peer that is already connected to present view links", async () => {
+test("a replica opens no extra connection to announce a newer view to a peer that is already connected", async () => {
   const members = [harness.member(OUTDATED), harness.member(GONE)];
   const theirs = { chain: new Chain(0), seen: new Recorder() };
   const limits = { silenceMs: 100 };
@@ -163,7 +166,7 @@ test("a replica does not dial a peer that is already connected to present view l
   expect(dialsWithin(75)).toBe(0);
 });
 
-test("a peer that presents no newer view is disconnected without a fault", async () => {
+test("a replica disconnects a peer that announces a view that it already has, without reporting a fault", async () => {
   const { say, closed, received } = await stranger();
   say(presented({ newest: 1 }));
   await until(closed, "closed");
@@ -171,7 +174,7 @@ test("a peer that presents no newer view is disconnected without a fault", async
   expect(seen.codes()).toEqual([]);
 });
 
-test("an outdated replica replies with its view number and accepts links that extend its chain", async () => {
+test("a replica that is told of a newer view replies with its own, and accepts proofs of the later views", async () => {
   const { say, closed, received } = await stranger();
   say(presented());
   await until(() => received().length === 8, "what it knows");
@@ -185,16 +188,20 @@ test("an outdated replica replies with its view number and accepts links that ex
 const junk = Buffer.from("junk");
 
 test.each<[string, readonly Uint8Array[], string]>([
-  ["links that do not extend the chain", [presented(), linksBody([junk])], "LINK_CHAIN"],
-  ["no links", [presented(), linksBody([])], "LINK_CHAIN"],
-  ["trailing bytes after the links", [presented(), Buffer.concat([linksBody([junk]), junk])], "LINK_HANDSHAKE"],
-  ["more links than the limit", [presented(), linksBody(Array(LINKS_PER_ANSWER_MAX + 1).fill(junk))], "LINK_HANDSHAKE"],
-  ["an oversized body", [presented(), new Uint8Array(5 * LINK_BYTES_MAX)], "LINK_HANDSHAKE"],
-  ["another cluster's id", [presented({ cluster: latin1(new Uint8Array(32)) as Digest })], "LINK_CLUSTER"],
-  ["another wire version", [presented({ version: WIRE_VERSION + 1 })], "LINK_VERSION"],
-  ["a truncated header", [presented().subarray(0, 20)], "LINK_HANDSHAKE"],
-  ["nothing after its header", [presented()], "LINK_TIMEOUT"],
-])("a peer's proof of a newer view with %s is rejected and reported as a fault", async (_name, bodies, code) => {
+  ["does not follow from the known view", [presented(), linksBody([junk])], "LINK_CHAIN"],
+  ["contains no membership change", [presented(), linksBody([])], "LINK_CHAIN"],
+  ["has trailing bytes", [presented(), Buffer.concat([linksBody([junk]), junk])], "LINK_HANDSHAKE"],
+  [
+    "contains too many membership changes",
+    [presented(), linksBody(Array(LINKS_PER_ANSWER_MAX + 1).fill(junk))],
+    "LINK_HANDSHAKE",
+  ],
+  ["exceeds the size limit", [presented(), new Uint8Array(5 * LINK_BYTES_MAX)], "LINK_HANDSHAKE"],
+  ["names another cluster", [presented({ cluster: latin1(new Uint8Array(32)) as Digest })], "LINK_CLUSTER"],
+  ["uses another wire protocol version", [presented({ version: WIRE_VERSION + 1 })], "LINK_VERSION"],
+  ["has a truncated header", [presented().subarray(0, 20)], "LINK_HANDSHAKE"],
+  ["stalls after its header", [presented()], "LINK_TIMEOUT"],
+])("a replica disconnects and reports a peer whose proof of a newer view %s", async (_name, bodies, code) => {
   const { say, closed, received } = await stranger();
   const [first, ...rest] = bodies as [Uint8Array, ...Uint8Array[]];
   say(first);
@@ -214,7 +221,7 @@ test("a peer's proof of a newer view is rejected after an invalid first handshak
   expect(chain.offered).toEqual([]);
 });
 
-test("a replica presents its view links once per connection, even when flooded with requests", async () => {
+test("a replica sends its membership change proofs once per connection, even when flooded with requests", async () => {
   let asked = 0;
   const chain = new Chain(5);
   const counting = {

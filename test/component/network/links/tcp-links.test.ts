@@ -19,7 +19,7 @@ import { fakeTimers } from "../../../support/virtual-time.ts";
 import { linksContract, Recorder } from "../../../unit/network/links/links-contract.ts";
 import { CLUSTER, TcpHarness, until } from "./tcp-harness.ts";
 
-linksContract("tcp", async (ids) => new TcpHarness(ids));
+linksContract("TCP", async (ids) => new TcpHarness(ids));
 
 test("a TCP link reports receive progress on a large frame from a peer that does not fragment messages", async () => {
   const harness = new TcpHarness([0, 1]);
@@ -45,7 +45,7 @@ const HONEST = 0;
 describe.each<[string, () => Uint8Array]>([
   ["the first, unencrypted release", () => nodeCrypto.random(32)],
   ["this release", () => nonceOf(nodeCrypto, VOCABULARY)],
-])("TCP links (section 2) with a peer on %s", (release, nonce) => {
+])("TCP links between replicas (peer on %s)", (release, nonce) => {
   let harness: TcpHarness;
   let victim: Links;
   let honest: Links;
@@ -153,13 +153,13 @@ describe.each<[string, () => Uint8Array]>([
   });
 
   test.each<[string, () => Disguise, string]>([
-    ["a wrong key", () => ({ identity: newIdentity(nodeCrypto) }), "LINK_MAC"],
-    ["another cluster", () => ({ cluster: latin1(new Uint8Array(32).fill(8)) as Digest }), "LINK_CLUSTER"],
-    ["an unknown id", () => ({ from: 9 }), "LINK_IDENTITY"],
-    ["the listener's own id", () => ({ from: VICTIM }), "LINK_IDENTITY"],
-    ["a HELLO addressed to another replica", () => ({ to: HONEST }), "LINK_IDENTITY"],
-    ["another member's id", () => ({ from: HONEST }), "LINK_MAC"],
-  ])("reject a handshake with %s and report a fault", async (_name, disguise, code) => {
+    ["uses the wrong key", () => ({ identity: newIdentity(nodeCrypto) }), "LINK_MAC"],
+    ["names another cluster", () => ({ cluster: latin1(new Uint8Array(32).fill(8)) as Digest }), "LINK_CLUSTER"],
+    ["claims an unknown replica id", () => ({ from: 9 }), "LINK_IDENTITY"],
+    ["claims the listener's own id", () => ({ from: VICTIM }), "LINK_IDENTITY"],
+    ["is addressed to another replica", () => ({ to: HONEST }), "LINK_IDENTITY"],
+    ["claims another member's id", () => ({ from: HONEST }), "LINK_MAC"],
+  ])("reject and report a handshake that %s", async (_name, disguise, code) => {
     const { closed } = await dialAs(disguise());
     await until(closed, "closed");
     await faultsAre(code);
@@ -170,11 +170,21 @@ describe.each<[string, () => Uint8Array]>([
 
   // HELLO and PROOF. Replicas that encrypt also send a Noise message.
   const messages = release === "this release" ? [0, 1, 2] : [0, 1];
+  const ORDINALS = ["first", "second", "third"];
+  const ALTERATIONS = {
+    changed: "has a flipped bit",
+    cut: "is truncated",
+    repeated: "is sent twice",
+    "left out": "is replaced by other data",
+    "after garbage": "is preceded by garbage",
+  };
   test.each(
     messages.flatMap((index) =>
-      (["changed", "cut", "repeated", "left out", "after garbage"] as const).map((how) => ({ index, how })),
+      (["changed", "cut", "repeated", "left out", "after garbage"] as const).map(
+        (how) => [ORDINALS[index], ALTERATIONS[how], index, how] as const,
+      ),
     ),
-  )("close without delivering any data if handshake message $index is altered ($how)", async ({ index, how }) => {
+  )("close without delivering data if the %s handshake message %s", async (_ordinal, _alteration, index, how) => {
     const changed = (message: Uint8Array): Uint8Array[] => {
       const body = message.subarray(4);
       switch (how) {
@@ -200,7 +210,7 @@ describe.each<[string, () => Uint8Array]>([
     await healthy();
   });
 
-  test("reject a connection dialled by the member with the higher id", async () => {
+  test("reject a connection from a member with a higher id, because only the lower id may dial", async () => {
     const four = new TcpHarness([3, 4]);
     const member = four.member(4);
     harness.members.push(member);
@@ -214,7 +224,7 @@ describe.each<[string, () => Uint8Array]>([
     expect(seen.codes()).toEqual(["LINK_IDENTITY"]);
   });
 
-  test("reject another wire version with LINK_VERSION", async () => {
+  test("reject a handshake of another wire protocol version with LINK_VERSION", async () => {
     const { socket, closed } = await raw();
     const { bytes } = Handshake.dial(contextOf({}), VICTIM);
     const changed = Buffer.from(bytes);
@@ -261,7 +271,7 @@ describe.each<[string, () => Uint8Array]>([
 
   const WRONG_FRAMES: [string, (frames: Uint8Array[]) => Uint8Array[], string][] = [
     ["a replayed frame", ([a = new Uint8Array()]) => [a, a], "LINK_COUNTER"],
-    ["a skipped frame", ([a = new Uint8Array(), , c = new Uint8Array()]) => [a, c], "LINK_COUNTER"],
+    ["a frame that follows a gap", ([a = new Uint8Array(), , c = new Uint8Array()]) => [a, c], "LINK_COUNTER"],
     [
       "reordered frames",
       ([a = new Uint8Array(), b = new Uint8Array(), c = new Uint8Array()]) => [a, c, b],
@@ -316,9 +326,9 @@ describe.each<[string, () => Uint8Array]>([
   });
 
   test.each([
-    ["punished", "TRUNCATED"],
-    ["faulty", "LINK_LENGTH"],
-  ])("silently refuse reconnects during the backoff of a peer that was dropped as %s", async (how, code) => {
+    ["an invalid message", "punished", "TRUNCATED"],
+    ["a malformed frame", "faulty", "LINK_LENGTH"],
+  ])("silently refuse a peer's reconnects for a while after dropping it for %s", async (_, how, code) => {
     await victim.close();
     seen = new Recorder();
     victim = await harness.start(VICTIM, seen, { limits: { backoffMsMin: 60_000, backoffMsMax: 60_000 } });
@@ -334,7 +344,7 @@ describe.each<[string, () => Uint8Array]>([
     await healthy();
   });
 
-  test("do not back off from a member because an impostor used its id", async () => {
+  test("accept a member right after rejecting an impostor that used its id", async () => {
     const { closed } = await dialAs({ identity: newIdentity(nodeCrypto) });
     await until(closed, "closed");
     await authenticated();
@@ -397,7 +407,7 @@ describe.each<[string, () => Uint8Array]>([
     await healthy();
   });
 
-  test("hide messages from an eavesdropper exactly when both ends can encrypt", async () => {
+  test(`${release === "this release" ? "hide messages from" : "expose messages to"} an eavesdropper`, async () => {
     const proxy = await startProxy(harness.member(VICTIM).peerPort);
     servers.push(proxy.server);
     const members = harness.members.map((one) => (one.id === VICTIM ? { ...one, peerPort: proxy.port } : one));
@@ -418,7 +428,7 @@ describe.each<[string, () => Uint8Array]>([
   test.each<[string, Buffer]>([
     ["an HTTP request", Buffer.from("GET / HTTP/1.1\r\n\r\n")],
     ["a TLS ClientHello", Buffer.from("16030100a5010000a1", "hex")],
-    ["a too short frame", Buffer.from([0, 0, 0, 1, 0])],
+    ["an undersized frame", Buffer.from([0, 0, 0, 1, 0])],
     ["an empty frame", Buffer.from([0, 0, 0, 0])],
     ["a HELLO-sized frame of zeros", Buffer.concat([Buffer.from([0, 0, 0, 78]), Buffer.alloc(78)])],
   ])("reject %s in place of the handshake", async (_name, bytes) => {
@@ -466,7 +476,7 @@ describe.each<[string, () => Uint8Array]>([
     expect(reports).toEqual([{ peer: VICTIM, address: `127.0.0.1:${port}`, reason: "ECONNREFUSED" }]);
   });
 
-  test("reject a listener that lacks the dialled member's key", async () => {
+  test("reject an impostor that listens at a member's address without that member's key", async () => {
     const impostor = new TcpHarness([HONEST, LIAR, VICTIM]);
     const impostorSeen = new Recorder();
     const members = [harness.member(HONEST), harness.member(LIAR), impostor.member(VICTIM)];
@@ -487,7 +497,7 @@ describe.each<[string, () => Uint8Array]>([
     }
   });
 
-  test("accept only the latest keys of a replica that is invited again", async () => {
+  test("accept only the latest keys of a joining replica that was invited more than once", async () => {
     const meeting = new TcpHarness([HONEST, LIAR, VICTIM]);
     const impostor = new TcpHarness([LIAR]).member(LIAR);
     const hostSeen = new Recorder();
@@ -509,7 +519,7 @@ describe.each<[string, () => Uint8Array]>([
     }
   });
 
-  test("disconnect a dismissed invitee and refuse its reconnects", async () => {
+  test("disconnect a joining replica whose invitation is withdrawn, and refuse its reconnects", async () => {
     const meeting = new TcpHarness([HONEST, LIAR, VICTIM]);
     const hostSeen = new Recorder();
     const host = await meeting.start(VICTIM, hostSeen, { members: [meeting.member(HONEST), meeting.member(VICTIM)] });
@@ -526,7 +536,7 @@ describe.each<[string, () => Uint8Array]>([
     }
   });
 
-  test("fail with PORT_IN_USE and a remedy if the peer port is taken", async () => {
+  test("fail with PORT_IN_USE and suggest a fix if the peer port is taken", async () => {
     const again = harness.start(VICTIM, new Recorder());
     const message = expect.stringMatching(/change peerPort of replica \d+ with kv view set-address$/);
     await expect(again).rejects.toMatchObject({ code: "PORT_IN_USE", message });

@@ -3,7 +3,7 @@ import hooks from "node:perf_hooks";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { Metrics } from "../../../../server/network/admin/metrics.ts";
 
-describe("metrics", () => {
+describe("a replica's Prometheus exporter", () => {
   let metrics: Metrics;
   beforeEach(() => {
     metrics = new Metrics();
@@ -69,7 +69,7 @@ describe("metrics", () => {
     }
   });
 
-  test("publishes histograms of batches and phases, and the event loop lag", async () => {
+  test("publishes histograms of batch sizes and phase durations, and the event loop lag", async () => {
     metrics.observeBatch({ requests: 100, bytes: 20_000 });
     metrics.observePhase("journal", 0.002);
     const text = await lines();
@@ -100,7 +100,7 @@ describe("metrics", () => {
     expect(await maxLag()).toBeCloseTo(0);
   });
 
-  test("bounds the labels that an attacker can vary, and still counts every rejection", async () => {
+  test("caps the label cardinality of the rejected-message counter, and still counts every rejection", async () => {
     for (let index = 0; index < 3_000; index++) {
       metrics.countRejected({ source: "link", from: index, code: "LINK_MAC" });
     }

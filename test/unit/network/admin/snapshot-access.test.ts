@@ -43,7 +43,7 @@ function ask(
 
 const CHUNK = `/snapshot/chunk?instance=5&root=${hex(ROOT)}&index=2`;
 
-test("an authorized client gets snapshot chunks and log segments in the replicas' message format", async () => {
+test("the snapshot endpoint serves checkpoint chunks and log segments to an authorized client", async () => {
   const { status, body } = await ask(access(), CHUNK);
   expect(status).toBe(200);
   expect(decodeMessage(body)).toMatchObject({ type: "CHUNK", instance: 5, root: ROOT, index: 2 });
@@ -72,14 +72,14 @@ test("a snapshot request without a valid signature of an authorized client gets 
   expect(refused.map(({ status }) => status)).toEqual(refused.map(() => 401));
 });
 
-test("the snapshot endpoint answers 404 if it has no offer, and 400 for a malformed query", async () => {
+test("the snapshot endpoint answers 404 if it has no snapshot to offer, and 400 for a malformed query", async () => {
   expect((await ask(access(), "/snapshot/offer")).status).toBe(404);
   for (const query of ["", "?instance=x&root=00&index=1", `?instance=1&root=${hex(ROOT)}&index=-1`]) {
     expect((await ask(access(), `/snapshot/chunk${query}`)).status).toBe(400);
   }
 });
 
-test("a snapshot offer asks for fresh checkpoint roots only with the parameter `fresh`", async () => {
+test("the snapshot endpoint requests a new checkpoint only if the query has the parameter `fresh`", async () => {
   const asked: number[] = [];
   const offers = access({
     offer: async (rootsFrom) => {

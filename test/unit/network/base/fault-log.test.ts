@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { type Fault, FaultLog } from "../../../../server/network/base/fault-log.ts";
 
-describe("the fault log (section 2)", () => {
+describe("the logger for faults of peers and clients", () => {
   let nowMs: number;
   let counted: number;
   let lines: Record<string, unknown>[];
@@ -51,7 +51,7 @@ describe("the fault log (section 2)", () => {
     expect(lines[2]).toMatchObject({ suppressed: 0 });
   });
 
-  test("rate-limits each peer, code and source separately", () => {
+  test("rate-limits its messages separately for each peer, fault code and reporting component", () => {
     log.report(fault());
     log.report(fault({ from: 2 }));
     log.report(fault({ code: "LINK_COUNTER" }));

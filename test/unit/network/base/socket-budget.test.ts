@@ -7,13 +7,13 @@ test.each([
   [20_000, 15_648, 256],
   [1_024, 448, 64],
 ])(
-  "a limit of %i file descriptors allows %i client connections and %i admin connections",
+  "a replica limited to %i file descriptors allows %i client connections and %i admin connections",
   (descriptors, clients, admin) => {
     expect(socketBudget(descriptors)).toEqual({ descriptors, clients, admin });
   },
 );
 
-test("this process's file descriptor limit allows over 100 client and 10 admin connections", () => {
+test("a replica with the test process's file descriptor limit allows over 100 client and 10 admin connections", () => {
   const { clients, admin } = socketBudget();
   expect(clients).toBeGreaterThan(100);
   expect(admin).toBeGreaterThan(10);

@@ -11,15 +11,15 @@ function strangersFrom(addresses: readonly string[]): Strangers<number> {
 const MAPPED = "0000:0000:0000:0000:0000:ffff:c000:020";
 
 test.each([
-  ["192.0.2.1", "192.0.2.2", "192.0.2.2"],
-  ["::ffff:192.0.2.1", "::ffff:192.0.2.2", "::ffff:192.0.2.2"],
-  [`${MAPPED}1`, `${MAPPED}2`, `${MAPPED}2`],
-  ["2001:db8:0:1::1", "2001:db8::1", "2001:0db8:0:0:1:2:3:4"],
-])("handshake eviction spares %s, because %s and %s count as one source with more connections", (...addresses) => {
+  ["IPv4 address", "192.0.2.1", "192.0.2.2", "192.0.2.2"],
+  ["IPv4-mapped IPv6 address", "::ffff:192.0.2.1", "::ffff:192.0.2.2", "::ffff:192.0.2.2"],
+  ["IPv4-mapped IPv6 address in long notation", `${MAPPED}1`, `${MAPPED}2`, `${MAPPED}2`],
+  ["IPv6 /64 network", "2001:db8:0:1::1", "2001:db8::1", "2001:0db8:0:0:1:2:3:4"],
+])("eviction of unauthenticated connections picks the %s with the most connections", (_, ...addresses) => {
   expect(strangersFrom(addresses).nextToEvict()).toBe(1);
 });
 
-test("handshake eviction ignores closed connections, and picks the oldest on a tie", () => {
+test("eviction of unauthenticated connections ignores closed ones, and picks the oldest on a tie", () => {
   const strangers = strangersFrom(["a", "b", "b"]);
   strangers.delete(1);
   strangers.delete(1);

@@ -35,7 +35,7 @@ const POLITE: Sender[] = Array.from({ length: 10 }, (_, at) => ({
 const SMALL: Sender = { name: "flood", frames: 150, bytes: 100, room: 20 };
 const LARGE: Sender = { name: "flood", frames: 2, bytes: 256 * 1024, room: 0 };
 
-describe("the flood guard", () => {
+describe("the client gateway's flood protection", () => {
   let guard: FloodGuard;
   let nowMs: number;
   let cut: { client: string; atMs: number }[];
@@ -70,7 +70,7 @@ describe("the flood guard", () => {
     expect(guard.barred("polite 0", nowMs)).toBe(false);
   });
 
-  test("bans a client for 10 s, doubling with each repeat up to a minute", () => {
+  test("bans a flooding client for 10 s, doubling with each repeat up to a minute", () => {
     run([...POLITE, SMALL], 400_000);
     const away = cut.slice(1).map(({ atMs }, at) => atMs - (cut[at]?.atMs ?? 0));
     const floods = away.map((ms, at) => ms - Math.min(60_000, 10_000 * 2 ** at));
@@ -90,20 +90,20 @@ describe("the flood guard", () => {
     expect(guard.barred("flood", nowMs + 10_100)).toBe(false);
   });
 
-  test("bans a flooding client even if the others have just gone silent", () => {
+  test("bans a flooding client even if all other clients have just gone silent", () => {
     run(POLITE, 500);
     run([LARGE], 1_300);
     expect(cut.map(({ client }) => client)).toEqual(["flood"]);
   });
 
-  test("does not ban a client once all others have been silent for two seconds", () => {
+  test("does not ban a flooding client once all others have been silent for two seconds", () => {
     run(POLITE, 500);
     run([], 2_000);
     run([LARGE], 10_000);
     expect(cut).toEqual([]);
   });
 
-  test("never bans the only client", () => {
+  test("never bans a flooding client that is the only client", () => {
     run([SMALL], 60_000);
     expect(cut).toEqual([]);
   });
@@ -114,7 +114,7 @@ describe("the flood guard", () => {
     expect(cut).toEqual([]);
   });
 
-  test("bans no client if the replica rejects all requests of many equal clients", () => {
+  test("bans no client if the replica rejects all requests of many clients that send at the same rate", () => {
     const starved = Array.from({ length: 8 }, (_, at) => ({ name: `starved ${at}`, frames: 40, bytes: 100, room: 0 }));
     run(starved, 60_000);
     expect(cut).toEqual([]);
@@ -135,7 +135,7 @@ describe("the flood guard", () => {
   });
 });
 
-describe("a gateway", () => {
+describe("the client gateway", () => {
   const [alice, bob] = [newIdentity(nodeCrypto), newIdentity(nodeCrypto)];
   const added = Array.from({ length: 20 }, () => newIdentity(nodeCrypto));
   const addedIds = added.map((identity) => clientIdOf(nodeCrypto, identity));
@@ -193,23 +193,23 @@ describe("a gateway", () => {
     return encodeAuth({ keys: publicKeysBytes(identity), session, mac, signature: null });
   }
 
-  test.each([false, true])(
-    "bans the clients that one parent added as a group, and the parent only if it floods too (%s)",
-    (floods) => {
-      const frame = encodeRequestFrame(new Uint8Array(64), new Uint8Array(64 * 1024));
-      const [polite, parent] = [login(bob, 1), login(alice, 1)];
-      const flood = added.map((identity) => login(identity, 1));
-      for (; closed.length === 0 && nowMs < 10_000; nowMs += 50) {
-        polite.received(encodeRequestFrame(new Uint8Array(64), new Uint8Array(100)), true);
-        for (const connection of [...flood, ...Array(floods ? 10 : 0).fill(parent)]) connection.received(frame, true);
-      }
-      expect(flood.every((connection) => connection.closed)).toBe(true);
-      expect([polite.closed, parent.closed]).toEqual([false, floods]);
-      expect([login(added[0] as Identity, 2).held, login(alice, 2).held]).toEqual([true, floods]);
-    },
-  );
+  test.each([
+    ["but not their well-behaved parent", false],
+    ["and their parent if it floods too", true],
+  ])("bans as one group the flooding clients that one parent client added, %s", (_, floods) => {
+    const frame = encodeRequestFrame(new Uint8Array(64), new Uint8Array(64 * 1024));
+    const [polite, parent] = [login(bob, 1), login(alice, 1)];
+    const flood = added.map((identity) => login(identity, 1));
+    for (; closed.length === 0 && nowMs < 10_000; nowMs += 50) {
+      polite.received(encodeRequestFrame(new Uint8Array(64), new Uint8Array(100)), true);
+      for (const connection of [...flood, ...Array(floods ? 10 : 0).fill(parent)]) connection.received(frame, true);
+    }
+    expect(flood.every((connection) => connection.closed)).toBe(true);
+    expect([polite.closed, parent.closed]).toEqual([false, floods]);
+    expect([login(added[0] as Identity, 2).held, login(alice, 2).held]).toEqual([true, floods]);
+  });
 
-  test("applies one connection limit to all clients that a parent added, but still admits the parent", () => {
+  test("applies one connection limit to all clients that a parent client added, but still admits the parent", () => {
     const [first, second] = added as [Identity, Identity];
     const open = [...added.map((identity) => login(identity, 1)), login(first, 2)];
     expect([login(second, 2).closed, login(bob, 1).closed, login(alice, 1).closed]).toEqual([true, false, false]);
@@ -218,7 +218,7 @@ describe("a gateway", () => {
     expect(login(second, 2).closed).toBe(false);
   });
 
-  test("closes all connections of a flooding client, and does no key agreement with it until its ban ends", () => {
+  test("closes all connections of a flooding client, and performs no key exchange with it until its ban ends", () => {
     const frame = encodeRequestFrame(new Uint8Array(64), new Uint8Array(256 * 1024));
     const polite = login(bob, 1);
     const flood = [login(alice, 1), login(alice, 2)];

@@ -56,7 +56,7 @@ class Sender {
 
 const never = (): Promise<null> => new Promise(() => undefined);
 
-test("a connection may have at most two unanswered sealed requests", async () => {
+test("the gateway's admin request queue allows at most two unanswered requests per connection", async () => {
   const sender = new Sender(new SealedQueue(async () => null, TIME), "a");
   expect([sender.ask(), sender.ask(), sender.ask()]).toEqual([true, true, false]);
   await vi.advanceTimersByTimeAsync(0);
@@ -66,17 +66,20 @@ test("a connection may have at most two unanswered sealed requests", async () =>
 test.each([
   [1, REQUEST_MS],
   [20 * BYTES_PER_MS, REQUEST_MS + 20],
-])("the sealed queue sends answers of %i bytes at a total rate of one per %i ms", async (bytes, costMs) => {
-  let answers = 0;
-  // Without this cap, a queue that does not pace itself would never let fake time advance.
-  const queue = new SealedQueue(async () => (++answers > 1_000 ? await never() : new Uint8Array(bytes)), TIME);
-  for (const client of ["a", "b", "c"]) new Sender(queue, client, true).ask();
-  await vi.advanceTimersByTimeAsync(1_000);
-  queue.close();
-  expect(Math.abs(answers - (1_000 + BURST_MS) / costMs)).toBeLessThanOrEqual(4);
-});
+])(
+  "the gateway's admin request queue limits %i-byte responses to one per %i ms across all clients",
+  async (bytes, costMs) => {
+    let answers = 0;
+    // Without this cap, a queue that does not pace itself would never let fake time advance.
+    const queue = new SealedQueue(async () => (++answers > 1_000 ? await never() : new Uint8Array(bytes)), TIME);
+    for (const client of ["a", "b", "c"]) new Sender(queue, client, true).ask();
+    await vi.advanceTimersByTimeAsync(1_000);
+    queue.close();
+    expect(Math.abs(answers - (1_000 + BURST_MS) / costMs)).toBeLessThanOrEqual(4);
+  },
+);
 
-test("a client with many connections delays another client's sealed request by only one turn", async () => {
+test("the gateway's admin request queue does not let a client with many connections starve another", async () => {
   const queue = new SealedQueue(async (message) => message, TIME);
   for (let count = 0; count < WAITING_MAX; count++) new Sender(queue, "greedy", true).ask();
   await vi.advanceTimersByTimeAsync(500);
@@ -87,7 +90,7 @@ test("a client with many connections delays another client's sealed request by o
   expect(modest.outcomes).toEqual(["answered"]);
 });
 
-test("the sealed queue runs two requests per client, and on overflow rejects the client with the most waiting", () => {
+test("the admin request queue runs two requests per client, and when full rejects the client with the most", () => {
   const begun: number[] = [];
   const queue = new SealedQueue(([first = 0]) => {
     begun.push(first);
@@ -103,7 +106,7 @@ test("the sealed queue runs two requests per client, and on overflow rejects the
   expect([refused[0]?.turnedAwayBytes, modest.outcomes]).toEqual([1, []]);
 });
 
-test("a sealed queue that is full of clients' requests still serves an administrator", async () => {
+test("the gateway's admin request queue still serves an administrator when clients have filled it", async () => {
   const queue = new SealedQueue(async (message) => message, TIME);
   for (let count = 0; count < 2 * WAITING_MAX; count++) new Sender(queue, `client ${count}`, true).ask();
   await vi.advanceTimersByTimeAsync(0);
@@ -115,7 +118,7 @@ test("a sealed queue that is full of clients' requests still serves an administr
   expect([client.outcomes, administrator.outcomes]).toEqual([["busy"], ["answered"]]);
 });
 
-test("a queued sealed request is copied from its buffer, and is dropped if its connection has closed", async () => {
+test("the gateway's admin request queue copies waiting requests, and drops those of closed connections", async () => {
   const begun: number[] = [];
   const queue = new SealedQueue(async ([first = 0]) => {
     begun.push(first);

@@ -45,7 +45,7 @@ function receiver(macKey = key, bytesMax = FRAME_BYTES_MAX) {
 
 const messages = fc.array(fc.uint8Array({ maxLength: 300 }), { minLength: 1, maxLength: 20 });
 
-describe("link frames (section 2)", () => {
+describe("frames between replicas", () => {
   test("decode to the original messages however the byte stream is split", () => {
     fc.assert(
       fc.property(fc.array(messages, { minLength: 1, maxLength: 5 }), fc.infiniteStream(fc.nat(700)), (turns, cuts) => {
@@ -64,9 +64,9 @@ describe("link frames (section 2)", () => {
   });
 
   test.each([
-    ["with AES-GCM for long frames", "yes"],
-    ["for a release without AES-GCM", "no"],
-  ] as const)("keep their length when encrypted, hide their messages and cannot be replayed: %s", (_, gcm) => {
+    ["with AES-GCM", "yes"],
+    ["with AES-CTR", "no"],
+  ] as const)("keep their length, hide their messages and cannot be replayed when encrypted %s", (_, gcm) => {
     const large = Buffer.alloc(70_000, "secret");
     const turns = [
       [Buffer.from("secret")],
@@ -88,7 +88,7 @@ describe("link frames (section 2)", () => {
     expect(got).toEqual(turns.flat());
   });
 
-  test("carry a message of several pieces intact with AES-GCM", () => {
+  test("carry a large message intact when AES-GCM encrypts it in several pieces", () => {
     const messages = [Buffer.from("one"), Buffer.alloc(2 * PIECE_BYTES + 1, "seven b")];
     const stream = Buffer.concat(packMessages(encrypting("yes"), messages));
     const opener = encrypting("yes");
@@ -99,16 +99,16 @@ describe("link frames (section 2)", () => {
   });
 
   test.each([
-    ["with AES-GCM", encrypting("yes"), "a46cf8a0928ab23198b1c5e798cbaecb"],
-    ["without AES-GCM", encrypting("no"), "cccb6221bb95ee3a36507e9edb4ff80e"],
-    ["without encryption", plain(), "80641511de7de110c8e1292692b6da5a"],
-  ])("are byte-identical to those of released versions: %s", (_name, cipher, digest) => {
+    ["encrypted with AES-GCM", encrypting("yes"), "a46cf8a0928ab23198b1c5e798cbaecb"],
+    ["encrypted with AES-CTR", encrypting("no"), "cccb6221bb95ee3a36507e9edb4ff80e"],
+    ["not encrypted", plain(), "80641511de7de110c8e1292692b6da5a"],
+  ])("are byte-identical to those of released versions when %s", (_name, cipher, digest) => {
     const all = [1, 1_023, 1_024, 20_000, 300_000, 5].map((bytes) => new Uint8Array(bytes).fill(7));
     const parts = [...all.map((one) => [one]), all].flatMap((turn) => packMessages(cipher, turn));
     expect(hex(nodeCrypto.sha256(Buffer.concat(parts))).slice(0, 32)).toBe(digest);
   });
 
-  test("decode if they arrive one byte at a time", () => {
+  test("decode correctly if they arrive one byte at a time", () => {
     const stream = Buffer.concat(packMessages(plain(), [Buffer.from("a"), Buffer.from("bc")]));
     const end = receiver();
     for (const byte of stream) expect(end.push(Uint8Array.of(byte))).toBeNull();
@@ -202,7 +202,7 @@ describe("link frames (section 2)", () => {
     expect(end.got.length).toBe(FRAME_MESSAGES_MAX);
   });
 
-  test("are split at the limits for bytes and for messages", () => {
+  test("are split when they would exceed the maximum size or message count", () => {
     const sealer = plain();
     const largest = new Uint8Array(MESSAGE_BYTES_MAX);
     const frames = packMessages(sealer, [largest, Buffer.from("x"), largest]);
@@ -217,7 +217,7 @@ describe("link frames (section 2)", () => {
     expect(packMessages(sealer, [])).toEqual([]);
   });
 
-  test("end after a large message, which is not copied and arrives in order", () => {
+  test("carry large messages without copying them, and keep the message order", () => {
     const messages = [Buffer.from("a"), Buffer.alloc(20_000, "b"), Buffer.from("c"), Buffer.alloc(16_384, "d")];
     const parts = packMessages(plain(), messages);
     expect(parts.length).toBe(4);
@@ -228,7 +228,7 @@ describe("link frames (section 2)", () => {
     expect(end.got.map((message) => Buffer.from(message))).toEqual(messages);
   });
 
-  test("are not copied if they arrive within one chunk", () => {
+  test("are decoded without copying if they arrive in a single socket read", () => {
     const chunk = Buffer.concat(packMessages(plain(), [Buffer.from("abc")]));
     const opener = plain();
     let view: Uint8Array | null = null;

@@ -56,7 +56,7 @@ interface Replica {
 }
 
 export function linksContract(name: string, create: (ids: readonly ReplicaId[]) => Promise<LinksHarness>): void {
-  describe(`links: ${name}`, () => {
+  describe(`the ${name} transport between replicas`, () => {
     const ids = [0, 1, 2];
     let harness: LinksHarness;
     const replicas = new Map<ReplicaId, Replica>();
@@ -137,7 +137,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       await harness.until(() => at(0).links.queuedBytes(2) === 0, "queue empty");
     });
 
-    test("delivers 10,000 small messages of one flush in order", async () => {
+    test("delivers 10,000 small messages in order when they are flushed at once", async () => {
       for (let index = 0; index < 10_000; index++) at(0).links.send(1, text(String(index)));
       at(0).links.flush();
       await harness.until(() => at(1).seen.messages.length === 10_000, "all");
@@ -221,7 +221,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       expect(at(0).seen.count("-2") + at(2).seen.count("-0")).toBe(0);
     });
 
-    test("punish reports the fault and drops the link, which then reconnects", async () => {
+    test("reports a fault and drops the link when told that a peer misbehaved, and then reconnects", async () => {
       for (const [judge, culprit] of [
         [0, 2],
         [2, 1],
@@ -235,7 +235,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       expect(at(0).seen.events.filter((event) => event.endsWith("1"))).toEqual(["+1"]);
     });
 
-    test("delivers no further message on a link that is punished from within onMessage", async () => {
+    test("delivers no further message from a peer that the message handler has just reported as faulty", async () => {
       const { seen, links } = at(2);
       const deliver = seen.onMessage.bind(seen);
       seen.onMessage = (from, payload) => {
@@ -271,7 +271,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       expect(at(0).seen.events).not.toContain("-1");
     });
 
-    test("close disconnects all peers and may be called twice", async () => {
+    test("disconnects all peers on close(), which may be called twice", async () => {
       await at(1).links.close();
       await at(1).links.close();
       expect(at(1).links.connected()).toEqual([]);

@@ -79,8 +79,8 @@ function pair({ pieces } = { pieces: true }) {
   return { a, b, clock, timers, deliver, order };
 }
 
-describe("paced links", () => {
-  it("let a vote overtake large messages, and a proposal overtake a chunk", () => {
+describe("flow-controlled links between replicas", () => {
+  it("let a vote overtake large messages, and a proposal overtake a checkpoint chunk", () => {
     const { order, a, b } = pair();
     expect(order([CHUNK, propose(1, BODY.subarray(0, 20_000)), propose(2), VOTE])).toEqual([3, 1, 0, 2]);
     expect(new Set(b.progress)).toEqual(new Set(["CHUNK", "PROPOSE"]));
@@ -95,7 +95,7 @@ describe("paced links", () => {
     expect(order([propose(1)])).toEqual([0]);
   });
 
-  it("send a message whole on a fast link, and report its unfinished frame as progress", () => {
+  it("send a large message unfragmented on a fast link, and still report progress while it arrives", () => {
     const { order, a, b } = pair();
     order(Array.from({ length: 10 }, (_, instance) => propose(instance)));
     a.links.send(0, CHUNK);
@@ -119,11 +119,11 @@ describe("paced links", () => {
     expect(order([CHUNK])).toEqual([0]);
   });
 
-  it("send messages whole and in order to a peer of an earlier release", () => {
+  it("send messages unfragmented and in order to a peer of an earlier release", () => {
     expect(pair({ pieces: false }).order([CHUNK, VOTE])).toEqual([0, 1]);
   });
 
-  it("drop proposals that have waited for 10 s, but not the last two", () => {
+  it("drop proposals that have been queued for 10 s, except the two newest", () => {
     const { order, clock } = pair();
     const proposals = [1, 2, 3, 4, 5].map((instance) => propose(instance));
     expect(
@@ -151,12 +151,12 @@ describe("paced links", () => {
     return { sentBytes, windowBytes: a.links.traffic(0).windowBytes ?? 0, ...links };
   }
 
-  it("send a whole window at once if no piece has waited in a queue", () => {
+  it("send a full congestion window at once if they have seen no queueing delay", () => {
     const { sentBytes, windowBytes } = afterOneProposal(80);
     expect(sentBytes()).toBeGreaterThanOrEqual(Math.min(windowBytes, BODY.length));
   });
 
-  it("spread a window over time on a saturated link, without waiting for acknowledgements", () => {
+  it("pace a congestion window over time on a saturated link, without waiting for acknowledgements", () => {
     const { sentBytes, windowBytes, clock, timers } = afterOneProposal(150);
     expect(sentBytes()).toBeLessThan(windowBytes / 2);
     for (let timer = timers.shift(); timer; timer = timers.shift()) {
@@ -166,7 +166,7 @@ describe("paced links", () => {
     expect(sentBytes()).toBeGreaterThanOrEqual(windowBytes);
   });
 
-  it("throttle proposals but not checkpoint chunks, until the limit is lifted", () => {
+  it("hold back proposals but not checkpoint chunks while a peer is throttled, and deliver them afterwards", () => {
     const { order, a, b, deliver } = pair();
     a.links.throttle(0, 20_000);
     expect(order([propose(1), CHUNK])).toEqual([1]);
@@ -175,7 +175,7 @@ describe("paced links", () => {
     expect(b.messages).toHaveLength(1);
   });
 
-  it("close the link to a peer that acknowledges nothing", () => {
+  it("disconnect a peer that acknowledges nothing once its send queue is full", () => {
     const { a } = pair();
     for (let at = 0; at * BODY.length <= LINK_QUEUE_BYTES_MAX; at++) a.links.send(0, propose(at));
     expect(a.faults).toEqual(["LINK_QUEUE"]);
@@ -185,27 +185,27 @@ describe("paced links", () => {
   const start = CHUNK.subarray(0, 100);
   it.each([
     ["acknowledges what was not sent", [encodeRecord({ type: "acknowledgement", count: 1 })]],
-    ["announces too large a message", [header(MESSAGE_BYTES_MAX + 1)]],
-    ["sends a truncated record", [header(1).subarray(0, 3)]],
-    ["sends more than it announced", [header(150), start, header(150), start]],
-    ["changes a message's size between pieces", [header(300), start, header(200), start]],
-    ["sends an empty piece", [header(300), start, header(300), new Uint8Array()]],
-    ["sends a vote in pieces", [Uint8Array.of(0xff, 2, 0, 0, 1, 0)]],
-  ])("close the link to a peer that %s", (_, payloads) => {
+    ["announces a message above the size limit", [header(MESSAGE_BYTES_MAX + 1)]],
+    ["sends a truncated fragment header", [header(1).subarray(0, 3)]],
+    ["sends more bytes than the announced message size", [header(150), start, header(150), start]],
+    ["changes a message's size between fragments", [header(300), start, header(200), start]],
+    ["sends an empty fragment", [header(300), start, header(300), new Uint8Array()]],
+    ["fragments a vote, which must be sent whole", [Uint8Array.of(0xff, 2, 0, 0, 1, 0)]],
+  ])("disconnect a peer that %s", (_, payloads) => {
     const { b } = pair();
     for (const payload of payloads) b.links.events.onMessage(0, payload);
     expect(b).toMatchObject({ faults: ["LINK_LENGTH"], messages: [] });
   });
 });
 
-describe("the send window", () => {
+describe("the congestion window between replicas", () => {
   it.each([
     [1, 1],
     [20, 1],
     [20, 200],
     [1_000, 100],
   ])(
-    "fills %d Mbit/s at a round trip of %d ms with a short queue, also after the link was ten times faster",
+    "saturates a link that slows tenfold to %d Mbit/s (%d ms round trip), with little queueing delay",
     (mbit, roundTripMs) => {
       const window = new SendWindow();
       const acknowledgements: number[] = [];

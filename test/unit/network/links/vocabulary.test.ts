@@ -56,7 +56,7 @@ function vocabularyOf(step: HandshakeStep): Vocabulary {
   return step.vocabulary;
 }
 
-describe("negotiating a link's message types (section 2)", () => {
+describe("message type negotiation between two replicas", () => {
   test.each([
     ["this release", "this release", thisRelease, thisRelease, VOCABULARY],
     ["this release", "the first release", thisRelease, firstRelease, FIRST_VOCABULARY],
@@ -101,7 +101,7 @@ describe("negotiating a link's message types (section 2)", () => {
     }
   });
 
-  test("uses fresh nonces, and assumes 22 message types for the first release", () => {
+  test("uses fresh nonces, and assumes a fixed set of 22 message types for a peer on the first release", () => {
     expect(sameBytes(thisRelease(), thisRelease())).toBe(false);
     expect(FIRST_VOCABULARY.size).toBe(22);
   });

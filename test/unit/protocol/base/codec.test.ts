@@ -130,8 +130,8 @@ function plain(value: unknown): unknown {
   return value;
 }
 
-describe("the codec of replica messages", () => {
-  it("decodes every encoded message to the original", () => {
+describe("the wire codec", () => {
+  it("decodes every encoded replica message to the original", () => {
     fc.assert(
       fc.property(messages, (message) => {
         expect(plain(decodeMessage(encodeMessage(message)))).toEqual(plain(message));
@@ -139,7 +139,7 @@ describe("the codec of replica messages", () => {
     );
   });
 
-  it("re-encodes every input that it accepts to the same bytes, even with one byte changed", () => {
+  it("either rejects a replica message with one changed byte or re-encodes it to the same bytes", () => {
     fc.assert(
       fc.property(messages, fc.nat(), fc.nat({ max: 255 }), (message, at, byte) => {
         const input = Uint8Array.from(encodeMessage(message));
@@ -152,10 +152,10 @@ describe("the codec of replica messages", () => {
   });
 
   it.each<[string, (input: Uint8Array) => object, number]>([
-    ["message", decodeMessage, 5_000],
+    ["replica message", decodeMessage, 5_000],
     ["client frame", decodeClientFrame, 2_000],
     ["gateway frame", decodeGatewayFrame, 2_000],
-  ])("returns a Rejection for random bytes that are no %s, and never throws", (_, decoder, runs) => {
+  ])("rejects random bytes that are not a valid %s, without throwing", (_, decoder, runs) => {
     let rejected = 0;
     fc.assert(
       fc.property(bytes(300), (input) => {
@@ -170,7 +170,7 @@ describe("the codec of replica messages", () => {
   });
 });
 
-describe("the codec's fast path for schemas without text", () => {
+describe("the wire codec's fast path for schemas without strings", () => {
   const pair = record({ x: u32, y: list(byteString({ max: 3 }), { max: 30 }) });
   const short = union({
     one: [
@@ -291,8 +291,8 @@ describe("the CBOR decoder", () => {
   });
 });
 
-describe("fixed binary layouts", () => {
-  it("Writer keeps all data when it outgrows its initial buffer", () => {
+describe("the binary wire format", () => {
+  it("keeps all written data when the writer outgrows its initial buffer", () => {
     for (let length = 0; length < 40; length++) {
       const writer = new Writer(1);
       for (let index = 0; index < length; index++)
@@ -316,7 +316,7 @@ describe("fixed binary layouts", () => {
     }
   });
 
-  it("u53 round-trips every safe integer and rejects 2^53", () => {
+  it("round-trips every 53-bit unsigned integer and rejects 2^53", () => {
     fc.assert(
       fc.property(whole, (value) => {
         expect(new Reader(new Writer().u53(value).finish()).u53()).toBe(value);
@@ -342,7 +342,7 @@ describe("fixed binary layouts", () => {
         request.kind === "resolve" || request.kind === "administer" ? request.commands.slice(0, 1) : request.commands,
     }));
 
-  it("requests round-trip, and an accepted request with a changed byte re-encodes to the same bytes", () => {
+  it("round-trips client requests, and rejects one with a changed byte or re-encodes it to the same bytes", () => {
     fc.assert(
       fc.property(requests, fc.nat(), fc.nat({ max: 255 }), (request, at, byte) => {
         const encoded = encodeRequest(request);
@@ -360,7 +360,7 @@ describe("fixed binary layouts", () => {
     );
   });
 
-  it("rejects a request that acknowledges beyond its own sequence number, or has sequence 0", () => {
+  it("rejects a client request with sequence number 0, or one that acknowledges replies to later requests", () => {
     const [request] = fc.sample(requests, { numRuns: 1, seed: 1 });
     if (!request) throw new Error("no sample");
     expect(() => decodeRequest(nodeCrypto, encodeRequest({ ...request, sequence: 4, ackedBelow: 5 }))).toThrow(
@@ -371,7 +371,7 @@ describe("fixed binary layouts", () => {
     );
   });
 
-  it("envelopes round-trip with or without public keys, and with a MAC vector or a signature", () => {
+  it("round-trips a request's authenticator (MAC vector or signature), with or without public keys", () => {
     const mac = fc.uint8Array({ minLength: 16, maxLength: 16 }).map(latin1);
     const envelopes = fc.record({
       view: small,
@@ -392,7 +392,7 @@ describe("fixed binary layouts", () => {
     );
   });
 
-  it("rejects a batch with a duplicate (client, session, sequence), an unordered request or trailing bytes", () => {
+  it("rejects a batch with a duplicate request id, a read that bypasses consensus, or trailing bytes", () => {
     const [request] = fc.sample(requests, { numRuns: 1, seed: 2 });
     if (!request) throw new Error("no sample");
     const ordered = encodeRequest({ ...request, kind: "ordered" });

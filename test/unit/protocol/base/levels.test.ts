@@ -7,8 +7,8 @@ import { batchOf, statement, upgrade } from "../../service/upgrade-fixture.ts";
 
 const NOTHING = new Uint8Array(0);
 
-describe("9.2: the header of an UPGRADE batch", () => {
-  test("an UPGRADE batch exposes its target level; an ordinary batch has none", () => {
+describe("the batch format for protocol level upgrades", () => {
+  test("exposes the target level of an UPGRADE batch, and none for an ordinary batch", () => {
     expect(batchOf(1, [upgrade(7)], true).upgrade).toBe(7);
     expect(batchOf(1, [request()]).upgrade).toBeUndefined();
   });
@@ -16,7 +16,7 @@ describe("9.2: the header of an UPGRADE batch", () => {
   test.each([
     ["no request", []],
     ["a client request", [request()]],
-    ["a different admin statement", [statement("list", NOTHING)]],
+    ["a different administrator command", [statement("list", NOTHING)]],
     ["an UPGRADE plus another request", [upgrade(1), request()]],
     ["an UPGRADE without a level", [statement("upgrade", NOTHING)]],
     ["an UPGRADE with a trailing byte", [statement("upgrade", Uint8Array.of(0, 0, 0, 1, 0))]],
@@ -24,13 +24,13 @@ describe("9.2: the header of an UPGRADE batch", () => {
     expect(() => batchOf(1, requests, true)).toThrow("BATCH_UPGRADE");
   });
 
-  test("an UPGRADE in an unmarked batch sets no level and may share the batch with other requests", () => {
+  test("sets no level for an UPGRADE in a batch not marked as UPGRADE, and allows other requests in that batch", () => {
     const batch = batchOf(1, [upgrade(1), request()]);
     expect(batch.upgrade).toBeUndefined();
     expect(batch.requests).toHaveLength(2);
   });
 
-  test("holdsUpgrade recognises an UPGRADE batch by its first four bytes alone", () => {
+  test("identifies an UPGRADE batch by its first four bytes alone", () => {
     const bytes = (text: string) => Buffer.from(text, "latin1");
     expect(["QBT1", "QBT2", "QBT2 and more", "QBT", ""].map((text) => holdsUpgrade(bytes(text)))).toEqual([
       false,

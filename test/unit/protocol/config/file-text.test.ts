@@ -45,13 +45,13 @@ describe.each(Object.entries(forms))("a text file in %s", (_, encode) => {
   });
 });
 
-test("decodes very short files, and replaces invalid bytes with U+FFFD", () => {
+test("the text file decoder handles very short files, and replaces invalid bytes with U+FFFD", () => {
   for (const short of ["", "a", "\n", "ab\n"]) expect(fileText(utf8(short))).toBe(short);
   expect(fileText(Uint8Array.of(0x63, 0x61, 0x66, 0xe9, 0x0a))).toBe("caf\ufffd\n");
   expect(fileText(Uint8Array.of(0xff, 0xfe, 0x00, 0xd8, 0x0a, 0x00))).toContain("\ufffd");
 });
 
-test("accepts upper-case hex keys in a key file", () => {
+test("the key file reader accepts keys in upper-case hex", () => {
   const identity = newIdentity(nodeCrypto);
   const file = keyFileText("client", identity);
   const capital = file.replace(/[0-9a-f]{64}/g, (key) => key.toUpperCase());
@@ -59,7 +59,7 @@ test("accepts upper-case hex keys in a key file", () => {
   expect(keyFileText(read.role, read.identity)).toBe(file);
 });
 
-test("reports a cluster file or key file that is neither UTF-8 nor UTF-16", () => {
+test("a cluster file or key file that is neither UTF-8 nor UTF-16 is rejected with an error that says so", () => {
   const damaged = utf16("\ufeff{}", "le").subarray(0, -1);
   expect(() => clusterFileFrom(damaged, "cluster.json")).toThrow(
     "cluster.json is not text in UTF-8 or UTF-16; it must",
@@ -67,38 +67,38 @@ test("reports a cluster file or key file that is neither UTF-8 nor UTF-16", () =
   expect(() => keyFileFrom(damaged, "a.key")).toThrow("a.key is not a key file: it is not text in UTF-8 or UTF-16;");
 });
 
-test("lists the valid values when a key file has a wrong role or format", () => {
+test("the error for a key file with a wrong role or format lists the valid values", () => {
   const file = keyFileText("client", newIdentity(nodeCrypto));
   const refusal = (from: string, to: string) => () => keyFileFrom(utf8(file.replace(from, to)), "a.key");
   expect(refusal('"client"', '"Client"')).toThrow('"role" must be "replica", "client" or "admin"');
   expect(refusal('"format"', '"Format"')).toThrow('"format" must be 1');
 });
 
-describe("JSON syntax errors", () => {
+describe("the JSON syntax check of cluster files and key files", () => {
   test.each([
-    ["", "it is empty"],
-    [" \n", "it is empty"],
-    ["```json\n{}\n```", 'line 1: expected a value, not "`"'],
-    ["// keys\n{}", 'line 1: expected a value, not "/"'],
-    ['{\n"a": 1,\n}', 'line 3: expected a name in "…", not "}"'],
-    ["{\n  'a': 1}", 'line 2: expected a name in "…", not "\'"'],
-    ['{"a":\u00a01}', 'line 1: expected a value, not "\\u00a0"'],
-    ["\ufeff\ufeff{}", 'line 1: expected a value, not "\\ufeff"'],
-    ['{"a": NaN}', "line 1: expected a value"],
-    ['{"a" 1}', "line 1: expected a colon"],
-    ['{"a": [1 2]}', "line 1: expected a comma or a closing bracket"],
-    ['{"a": [1}', 'line 1: expected a comma or a closing bracket, not "}"'],
-    ['{"a": 1} x', "line 1: expected the end of the text"],
-    ['{"a": "secret}', "line 1: unterminated string; was the file truncated or rewrapped?"],
-    ['{"a": {\n', 'line 2: expected a name in "…", but the text ends'],
-  ])("rejects %j with the message: %s", (wrong, why) => {
+    ["an empty file", "", "it is empty"],
+    ["a file with only whitespace", " \n", "it is empty"],
+    ["a Markdown code fence", "```json\n{}\n```", 'line 1: expected a value, not "`"'],
+    ["a comment", "// keys\n{}", 'line 1: expected a value, not "/"'],
+    ["a trailing comma", '{\n"a": 1,\n}', 'line 3: expected a name in "…", not "}"'],
+    ["a name in single quotes", "{\n  'a': 1}", 'line 2: expected a name in "…", not "\'"'],
+    ["a no-break space", '{"a":\u00a01}', 'line 1: expected a value, not "\\u00a0"'],
+    ["a second byte-order mark", "\ufeff\ufeff{}", 'line 1: expected a value, not "\\ufeff"'],
+    ["NaN as a value", '{"a": NaN}', "line 1: expected a value"],
+    ["a missing colon", '{"a" 1}', "line 1: expected a colon"],
+    ["a missing comma", '{"a": [1 2]}', "line 1: expected a comma or a closing bracket"],
+    ["a mismatched closing bracket", '{"a": [1}', 'line 1: expected a comma or a closing bracket, not "}"'],
+    ["text after the JSON value", '{"a": 1} x', "line 1: expected the end of the text"],
+    ["an unterminated string", '{"a": "secret}', "line 1: unterminated string; was the file truncated or rewrapped?"],
+    ["a file that ends inside an object", '{"a": {\n', 'line 2: expected a name in "…", but the text ends'],
+  ])("rejects %s and explains the error", (_, wrong, why) => {
     expect(() => JSON.parse(wrong)).toThrow();
     expect(jsonFaults(wrong).syntax).toBe(why);
     expect(() => clusterFileFrom(utf8(wrong), "cluster.json")).toThrow(`cluster.json is not JSON (${why}); it must be`);
     expect(() => keyFileFrom(utf8(wrong), "a.key")).toThrow(why);
   });
 
-  test("are reported for exactly the texts that JSON.parse rejects", () => {
+  test("reports an error for exactly the texts that JSON.parse rejects", () => {
     const isJson = (of: string): boolean => {
       try {
         JSON.parse(of);
@@ -140,7 +140,7 @@ describe("JSON syntax errors", () => {
   });
 });
 
-test("detects duplicate keys within one JSON object, even if one is written with escapes", () => {
+test("the JSON file check detects duplicate keys within one object, even if one is written with escapes", () => {
   expect(jsonFaults('{"a":1,"b":{"a":2},"c":[{"a":1},{"a":1}]}').repeated).toBeNull();
   expect(jsonFaults('{"key":"a","value":"b","k\\u0065y":"c"}').repeated).toBe("key");
   expect(jsonFaults('[{"b":{"a":1,"a":1}}]').repeated).toBe("a");

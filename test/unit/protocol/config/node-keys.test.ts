@@ -15,7 +15,7 @@ const errorOf = (read: () => unknown): unknown => {
 };
 
 describe("the Node.js key file reader", () => {
-  it("returns the same keys as the portable reader", () => {
+  it("returns the same keys as the browser-compatible reader", () => {
     for (const role of ["client", "admin", "replica"] as const) {
       const identity = newIdentity(nodeCrypto);
       const bytes = utf8(keyFileText(role, identity));
@@ -24,7 +24,7 @@ describe("the Node.js key file reader", () => {
     }
   });
 
-  it("rejects a mismatched public key with the same error as the portable reader", () => {
+  it("rejects a mismatched public key with the same error as the browser-compatible reader", () => {
     const [own, other] = [newIdentity(nodeCrypto), newIdentity(nodeCrypto)];
     for (const wrong of [{ signKey: other.signKey }, { boxKey: other.boxKey }]) {
       const bytes = utf8(keyFileText("client", { ...own, ...wrong }));

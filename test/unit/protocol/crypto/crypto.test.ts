@@ -30,8 +30,8 @@ const SODIUM = join(
 
 /** Checks `crypto` against a second implementation of the contract, the oracle. */
 function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
-  describe(`crypto implementation: ${name}`, () => {
-    it("computes the same hashes and MACs as the reference, for short and long messages and keys", () => {
+  describe(`the ${name} crypto backend`, () => {
+    it("computes the same hashes and MACs as another backend, for short and long messages and keys", () => {
       fc.assert(
         fc.property(data, (input) => {
           expect(hex(crypto.sha256(input))).toBe(hex(oracle.sha256(input)));
@@ -58,7 +58,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       expect(crypto.mac(one, new Uint8Array(5))).toBe(first);
     });
 
-    it("signs like the reference, and rejects a changed signature or message", () => {
+    it("produces the same Ed25519 signatures as another backend, and rejects a changed signature or message", () => {
       fc.assert(
         fc.property(seed, data, fc.nat({ max: 63 }), (secret, input, at) => {
           const { signKey } = identityFrom(secret, secret);
@@ -85,7 +85,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       expect(() => crypto.agree(new Uint8Array(31), b.boxKey)).toThrow();
     });
 
-    it("computes the same X25519 keys and secrets as the reference, even for non-canonical public keys", () => {
+    it("computes the same X25519 keys and secrets as another backend, even for non-canonical public keys", () => {
       fc.assert(
         fc.property(seed, seed, fc.boolean(), (secret, other, highBit) => {
           const theirs = oracle.boxKeyOf(other);
@@ -107,7 +107,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
     });
 
     it.each([PIECE_BYTES, PIECE_BYTES + 1, 3 * PIECE_BYTES])(
-      "encrypts and decrypts %i bytes in pieces like the reference",
+      "encrypts and decrypts %i bytes chunk by chunk with AES-GCM, with the same result as another backend",
       (length) => {
         const used = { key: new Uint8Array(32).fill(1), nonce: new Uint8Array(12), covers: new Uint8Array(0) };
         const input = Uint8Array.from({ length }, (_, index) => index % 251);
@@ -124,7 +124,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       },
     );
 
-    it("encrypts with AES-GCM like the reference, and rejects tampered ciphertext or associated data", () => {
+    it("encrypts with AES-GCM like another backend, and rejects tampered ciphertext or associated data", () => {
       fc.assert(
         fc.property(seed, data, data, fc.nat(), (key, covers, input, at) => {
           const used = { key, nonce: key.subarray(0, 12), covers };
@@ -153,7 +153,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       expect(hex(crypto.boxKeyOf(boxSecret))).toBe(hex(boxKey));
     });
 
-    it("derives the same HKDF output as the reference", () => {
+    it("derives the same HKDF output as another backend", () => {
       fc.assert(
         fc.property(data, data, data, (secret, salt, info) => {
           expect(hex(crypto.hkdf(secret, salt, info, 48))).toBe(hex(oracle.hkdf(secret, salt, info, 48)));
@@ -164,10 +164,10 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
   });
 }
 
-cryptoContract("node", nodeCrypto, portableCrypto);
-cryptoContract("server", serverCrypto, portableCrypto);
-cryptoContract("server package", serverCryptoWith(SODIUM), portableCrypto);
-cryptoContract("portable", portableCrypto, nodeCrypto);
+cryptoContract("Node.js", nodeCrypto, portableCrypto);
+cryptoContract("libsodium", serverCrypto, portableCrypto);
+cryptoContract("bundled libsodium", serverCryptoWith(SODIUM), portableCrypto);
+cryptoContract("browser", portableCrypto, nodeCrypto);
 
 it.each([
   ["sodium-native", serverCrypto],
@@ -181,7 +181,7 @@ it.each([
   expect(slower).not.toHaveBeenCalled();
 });
 
-it("imports secret keys on Node.js 26, which rejects a JWK without the matching public key", async () => {
+it("the crypto backend imports secret keys on Node.js 26, which rejects a JWK without its public key", async () => {
   vi.stubGlobal("process", { ...process, versions: { ...process.versions, node: "26.0.0" } });
   vi.doMock("node:crypto", async (load) => {
     const real = await load<typeof import("node:crypto")>();
@@ -229,8 +229,8 @@ describe("Ed25519 verification", () => {
   });
 });
 
-describe("identities", () => {
-  it("both sides derive the same shared MAC key, which depends on purpose and cluster", () => {
+describe("identity key pairs", () => {
+  it("give both ends of a connection the same MAC key, which depends on purpose and cluster", () => {
     const mine = newIdentity(nodeCrypto);
     const theirs = newIdentity(nodeCrypto);
     const cluster = nodeCrypto.sha256(new Uint8Array(1));
@@ -246,7 +246,7 @@ describe("identities", () => {
     expect(mac({ ...base, cluster: nodeCrypto.sha256(new Uint8Array(2)) })).not.toBe(mac(base));
   });
 
-  it("parses a generated key file, and rejects a damaged one with an error that names the file", () => {
+  it("load from a generated key file, while a damaged file gives an error that names it", () => {
     const identity = newIdentity(nodeCrypto);
     const text = keyFileText("client", identity);
     expect(parseKeyFile(text, "x")).toMatchObject({ role: "client" });
@@ -263,8 +263,8 @@ describe("identities", () => {
   });
 });
 
-describe("byte strings", () => {
-  it("latin1 and hex encodings round-trip, and invalid hex is rejected", () => {
+describe("byte string helpers", () => {
+  it("round-trip the latin1 and hex encodings, and reject invalid hex", () => {
     fc.assert(
       fc.property(data, (input) => {
         expect([...bytesOf(latin1(input))]).toEqual([...input]);
@@ -279,7 +279,7 @@ describe("byte strings", () => {
     expect(() => fromHex("zz")).toThrow(RangeError);
   });
 
-  it("the range from a prefix to prefixEnd contains exactly the keys with that prefix", () => {
+  it("compute a prefix's range end so that the range contains exactly the keys with that prefix", () => {
     const word = fc.string({ unit: fc.nat({ max: 255 }).map((code) => String.fromCharCode(code)), maxLength: 4 });
     fc.assert(
       fc.property(word, word, (prefix, key) => {
@@ -291,7 +291,7 @@ describe("byte strings", () => {
     );
   });
 
-  it("equalMacs is true only for identical MACs", () => {
+  it("report two MACs as equal only if they are identical", () => {
     expect(equalMacs("abc", "abc")).toBe(true);
     expect(equalMacs("abc", "abd")).toBe(false);
     expect(equalMacs("abc", "ab")).toBe(false);

@@ -17,15 +17,15 @@ import { neutralSignature, SMALL_ORDER_ENCODINGS, signatureVectors } from "./sig
 
 const vectors = signatureVectors();
 const IMPLEMENTATIONS: readonly (readonly [string, Crypto])[] = [
-  ["node:crypto", nodeCrypto],
-  ["server crypto", serverCrypto],
-  ["browser crypto", portableCrypto],
+  ["the Node.js backend", nodeCrypto],
+  ["the libsodium backend", serverCrypto],
+  ["the browser backend", portableCrypto],
 ];
 
 const onThreadPool = (checks: readonly SignatureCheck[]): Promise<readonly boolean[]> =>
   new Promise((resolve) => threadPoolVerifier(checks, resolve));
 
-describe("isSmallOrder", () => {
+describe("the check for small-order Ed25519 points", () => {
   it("recognises all 14 encodings of small-order points, and none of them with a flipped bit", () => {
     expect(SMALL_ORDER_ENCODINGS).toHaveLength(14);
     for (const encoding of SMALL_ORDER_ENCODINGS) {
@@ -41,19 +41,19 @@ describe("isSmallOrder", () => {
 describe("an Ed25519 signature received directly from its signer", () => {
   const wanted = vectors.map(({ holds, small }) => holds && !small);
 
-  it("the test vectors cover valid and invalid signatures, with and without small-order points", () => {
+  it("is tested with valid and invalid vectors, both with and without small-order points", () => {
     const kinds = new Set(vectors.map(({ holds, small }) => `${holds} ${small}`));
     expect(kinds.size).toBe(4);
   });
 
   for (const [name, crypto] of IMPLEMENTATIONS) {
-    it(`${name}: is accepted only if the equation holds and no point has small order`, () => {
+    it(`is accepted by ${name} only if it verifies and has no small-order point`, () => {
       const verdicts = vectors.map(({ publicKey, message, signature }) => crypto.verify(publicKey, message, signature));
       expect(verdicts).toEqual(wanted);
     });
   }
 
-  it("thread pool verifier: is accepted only if the equation holds and no point has small order", async () => {
+  it("is accepted by the thread pool verifier only if it verifies and has no small-order point", async () => {
     const checks = vectors.map(({ publicKey, message, signature }) => ({ publicKey, statement: message, signature }));
     expect(await onThreadPool(checks)).toEqual(wanted);
   });
@@ -63,13 +63,13 @@ describe("an Ed25519 signature relayed by another replica", () => {
   const wanted = vectors.map(({ holds }) => holds);
 
   for (const [name, crypto] of IMPLEMENTATIONS) {
-    it(`${name}: is accepted if the equation holds, even with small-order points`, () => {
+    it(`is accepted by ${name} if it verifies, even with small-order points`, () => {
       const verdicts = vectors.map((one) => crypto.verifyRelayed(one.publicKey, one.message, one.signature));
       expect(verdicts).toEqual(wanted);
     });
   }
 
-  it("thread pool verifier: is accepted if the equation holds, even with small-order points", async () => {
+  it("is accepted by the thread pool verifier if it verifies, even with small-order points", async () => {
     const checks = vectors.map(({ publicKey, message, signature }) => {
       const check: SignatureCheck = { publicKey, statement: message, signature, relayed: true };
       return check;
@@ -100,7 +100,7 @@ describe("signatures with small-order points that older releases accepted", () =
     expect(await onThreadPool(checks)).toEqual([true, true, true]);
   });
 
-  it("stay valid in a joining member's READY inside a decided view link, but not in a new change", () => {
+  it("stay valid in an already decided join of a replica, but are refused in a new one", () => {
     const change = world.adding(genesis, 4) as Extract<Change, { type: "add" }>;
     const made = changedView(nodeCrypto, genesis, { change, instance: 100 });
     if ("refused" in made) throw new Error(made.refused);
@@ -125,7 +125,7 @@ describe("signatures with small-order points that older releases accepted", () =
   });
 });
 
-it("server crypto has its own signer, which produces the same signatures as node:crypto", () => {
+it("the libsodium crypto backend has its own Ed25519 signer, which produces the same signatures as node:crypto", () => {
   expect(serverCrypto.signer).not.toBe(nodeCrypto.signer);
   const seed = new Uint8Array(32).fill(7);
   for (const data of [new Uint8Array(0), utf8("a statement"), new Uint8Array(100_000)]) {

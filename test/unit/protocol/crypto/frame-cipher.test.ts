@@ -30,22 +30,25 @@ function passed(from: FrameCipher, to: FrameCipher, frames: readonly Uint8Array[
 }
 
 test.each([
-  ["Node", nodeCrypto],
+  ["Node.js", nodeCrypto],
   ["a browser", portableCrypto],
-])("long frames use AES-GCM only after the other end has shown that it supports it: %s", (_name, crypto) => {
-  const { client, gateway } = ends(crypto);
-  expect(passed(client, gateway, [LONG, SHORT])).toEqual([false, false]);
-  expect(passed(gateway, client, [LONG, SHORT])).toEqual([false, false]);
-  gateway.acceptGcm();
-  expect(passed(client, gateway, [LONG])).toEqual([false]);
-  expect(passed(gateway, client, [SHORT, SHORT, LONG, SHORT])).toEqual([true, false, true, false]);
-  expect(passed(client, gateway, [SHORT, LONG, SHORT, LONG])).toEqual([false, true, false, true]);
-});
+])(
+  "a client in %s and its gateway encrypt long frames with AES-GCM only once the other end has shown support for it",
+  (_name, crypto) => {
+    const { client, gateway } = ends(crypto);
+    expect(passed(client, gateway, [LONG, SHORT])).toEqual([false, false]);
+    expect(passed(gateway, client, [LONG, SHORT])).toEqual([false, false]);
+    gateway.acceptGcm();
+    expect(passed(client, gateway, [LONG])).toEqual([false]);
+    expect(passed(gateway, client, [SHORT, SHORT, LONG, SHORT])).toEqual([true, false, true, false]);
+    expect(passed(client, gateway, [SHORT, LONG, SHORT, LONG])).toEqual([false, true, false, true]);
+  },
+);
 
 test.each([
-  [false, "2f2c6774499382d6018b9798ec589df8"],
-  [true, "fec93ff6f327be72b5128ed0ec46d551"],
-])("encrypts frames to the same bytes as released clients and gateways (AES-GCM: %s)", (gcm, digest) => {
+  ["without", false, "2f2c6774499382d6018b9798ec589df8"],
+  ["with", true, "fec93ff6f327be72b5128ed0ec46d551"],
+])("frame encryption %s AES-GCM produces the same bytes as released clients and gateways", (_, gcm, digest) => {
   for (const crypto of [nodeCrypto, portableCrypto]) {
     const { client } = ends(crypto);
     if (gcm) client.acceptGcm();
@@ -54,21 +57,21 @@ test.each([
   }
 });
 
-test("a frame larger than the encryption piece size decrypts intact", () => {
+test("a large frame that AES-GCM encrypts in several chunks decrypts intact", () => {
   const { client, gateway } = ends();
   gateway.acceptGcm();
   const frame = Uint8Array.from({ length: 2 * PIECE_BYTES + 1 }, (_, index) => index % 251);
   expect(passed(gateway, client, [frame, LONG])).toEqual([true, true]);
 });
 
-test("no two AES-GCM frames use the same nonce", () => {
+test("frame encryption never reuses an AES-GCM nonce on a connection", () => {
   const { gateway } = ends();
   gateway.acceptGcm();
   const encrypted = Array.from({ length: 300 }, () => hex(gateway.seal(LONG).subarray(-16)));
   expect(new Set(encrypted).size).toBe(300);
 });
 
-test("rejects an encrypted frame with a changed MAC, cipher marker, counter or payload", () => {
+test("frame decryption rejects a frame with a changed MAC, cipher marker, counter or payload", () => {
   for (const frame of [SHORT, LONG]) {
     for (const at of [0, 15, MARK_AT, 17, 23, 24, 1_000]) {
       const { client, gateway } = ends();

@@ -48,16 +48,16 @@ function vectorOf(name: string): Vector {
 }
 
 describe.each<[string, Crypto]>([
-  ["node", nodeCrypto],
-  ["portable", portableCrypto],
-])("Noise with the %s crypto implementation", (_name, crypto) => {
+  ["Node.js", nodeCrypto],
+  ["browser", portableCrypto],
+])("the Noise handshake on the %s crypto backend", (_name, crypto) => {
   const keysOf = (secret?: string) => {
     const boxSecret = secret ? fromHex(secret) : new Uint8Array(32).fill(1);
     return { boxSecret, boxKey: crypto.boxKeyOf(boxSecret) };
   };
 
   test.skipIf(VECTORS.missing).each([NOISE_KK, NOISE_NK, NN, KN])(
-    `matches the published test vector for $name${VECTORS.skipped}`,
+    `matches the published test vector for pattern $name${VECTORS.skipped}`,
     (pattern) => {
       const vector = vectorOf(pattern.name);
       const prologue = fromHex(vector.init_prologue);
@@ -88,7 +88,7 @@ describe.each<[string, Crypto]>([
   );
 });
 
-describe.each([NOISE_KK, NOISE_NK])("Noise handshake $name", (pattern) => {
+describe.each([NOISE_KK, NOISE_NK])("the Noise handshake with pattern $name", (pattern) => {
   const [alice, bob, eve] = [newIdentity(nodeCrypto), newIdentity(nodeCrypto), newIdentity(nodeCrypto)];
   const { initiator: known } = pattern.knownBefore;
   const start = (prologue = utf8("same"), theirs = bob, own = alice) =>
@@ -138,7 +138,7 @@ describe.each([NOISE_KK, NOISE_NK])("Noise handshake $name", (pattern) => {
     expect(one.read(earlier.write(EMPTY))).toBeNull(); // the answer to an earlier handshake
   });
 
-  test("rejects an initiator with the wrong static key only if the pattern authenticates the initiator", () => {
+  test(`${known ? "rejects an initiator with the wrong" : "accepts an initiator with any"} static key`, () => {
     const payload = answer().read(start(utf8("same"), bob, eve).write(EMPTY));
     expect(payload === null).toBe(known);
   });
@@ -168,7 +168,7 @@ describe.each([NOISE_KK, NOISE_NK])("Noise handshake $name", (pattern) => {
   });
 });
 
-test("the Node.js and portable implementations produce the same key stream for any frame lengths", () => {
+test("the Node.js and browser crypto backends produce the same cipher key stream for any frame lengths", () => {
   const length = fc.oneof({ arbitrary: fc.nat(600), weight: 9 }, { arbitrary: fc.nat(5_000), weight: 1 });
   fc.assert(
     fc.property(fc.array(length, { minLength: 40, maxLength: 80 }), (lengths) => {

@@ -30,7 +30,7 @@ test.each([
     { type: "CAPABILITIES", sealedRequests: false, largeRequests: false, uploadGrants: false },
   ],
 ] as const)(
-  "signal %s is encoded as %s, and an older gateway's empty reply decodes to the default",
+  "the client control frame %s keeps its wire code 0x%s, and an older gateway's empty reply decodes as unsupported",
   (type, number, answer) => {
     expect(hex(encodeSignal(type))).toBe(`13${number}`);
     expect(decodeClientFrame(encodeSignal(type))).toEqual({ type });
@@ -40,29 +40,53 @@ test.each([
 
 const HINT = { view: 1, regency: 2, collects: true, direct: false, full: false };
 
-test.each<[string, Uint8Array, SignalAnswer]>([
-  ["04ffffffff010000000107", encodeAddresses(Uint8Array.of(7)), { type: "ADDRESSES", list: Buffer.of(7) }],
-  ["04fffffffe0100000009000000010000000201", encodeLeader(HINT), { type: "LEADER", hint: HINT }],
-  ["04fffffffa010000000101", encodePong("PING", true), { type: "PONG", serves: true }],
-  ["04fffffff9010000000100", encodePong("BLIND_PING", false), { type: "PONG", serves: false }],
+test.each<[string, string, Uint8Array, SignalAnswer]>([
   [
+    "list of replica addresses",
+    "04ffffffff010000000107",
+    encodeAddresses(Uint8Array.of(7)),
+    { type: "ADDRESSES", list: Buffer.of(7) },
+  ],
+  [
+    "hint about the current leader",
+    "04fffffffe0100000009000000010000000201",
+    encodeLeader(HINT),
+    { type: "LEADER", hint: HINT },
+  ],
+  ["reply to PING", "04fffffffa010000000101", encodePong("PING", true), { type: "PONG", serves: true }],
+  ["reply to BLIND_PING", "04fffffff9010000000100", encodePong("BLIND_PING", false), { type: "PONG", serves: false }],
+  [
+    "list of capabilities",
     "04ffffffef010000000101",
     encodeCapabilities({ sealedRequests: true, largeRequests: false, uploadGrants: false }),
     { type: "CAPABILITIES", sealedRequests: true, largeRequests: false, uploadGrants: false },
   ],
-  ["04fffffff8010000000400004001", encodeNotice(0x4001), { type: "NOTICE", frameBytes: 0x4001 }],
-  ["04fffffff80100000004ffffffff", encodeNotice(0xffff_ffff), { type: "NOTICE", frameBytes: FRAME_BYTES_MAX }],
-])("encodes and decodes the gateway reply frame %s", (bytes, frame, answer) => {
+  [
+    "announcement of a large frame",
+    "04fffffff8010000000400004001",
+    encodeNotice(0x4001),
+    { type: "NOTICE", frameBytes: 0x4001 },
+  ],
+  [
+    "announcement of an oversized frame",
+    "04fffffff80100000004ffffffff",
+    encodeNotice(0xffff_ffff),
+    { type: "NOTICE", frameBytes: FRAME_BYTES_MAX },
+  ],
+])("the client gateway's %s encodes to the released wire bytes and decodes correctly", (_, bytes, frame, answer) => {
   expect(hex(frame)).toBe(bytes);
   expect(decodeGatewayFrame(frame)).toEqual(answer);
 });
 
-test.each([0, 0xffff_fffd])("treats %i as a view number, not a signal, in FETCH_LINKS and LINKS", (fromView) => {
-  expect(decodeClientFrame(encodeFetchLinks(fromView))).toEqual({ type: "FETCH_LINKS", fromView });
-  expect(decodeGatewayFrame(encodeLinks(fromView, []))).toEqual({ type: "LINKS", fromView, links: [] });
-});
+test.each([0, 0xffff_fffd])(
+  "a request for the membership changes since view %i, and its reply, are not mistaken for control frames",
+  (fromView) => {
+    expect(decodeClientFrame(encodeFetchLinks(fromView))).toEqual({ type: "FETCH_LINKS", fromView });
+    expect(decodeGatewayFrame(encodeLinks(fromView, []))).toEqual({ type: "LINKS", fromView, links: [] });
+  },
+);
 
-test("a leader hint round-trips, and decodes to null if its length is wrong", () => {
+test("the gateway's leader hint for clients round-trips, and decodes to null if its length is wrong", () => {
   const hints = fc.record({
     view: fc.nat(),
     regency: fc.nat(),

@@ -44,7 +44,7 @@ function collectedIn(bytes: Uint8Array): CollectedReply {
   return frame;
 }
 
-describe("a reply that the leader collects for a quorum", () => {
+describe("a frame in which the leader aggregates a quorum's replies to a client", () => {
   test("decodes to one reply per replica, of which only the leader's has a body", () => {
     fc.assert(
       fc.property(sent, ({ fields, body, result, mac, others }) => {
@@ -84,7 +84,7 @@ describe("a reply that the leader collects for a quorum", () => {
     );
   });
 
-  test("is rejected when truncated, unless only its trailing result is shortened", () => {
+  test("is rejected when truncated, unless only the result bytes at its end are cut", () => {
     fc.assert(
       fc.property(sent, fc.nat(), ({ fields, body, result, mac, others }, length) => {
         const frame = encodeCollectedReply({ ...fields, body, result }, latin1(mac), others);

@@ -12,17 +12,21 @@ test.each([
   ["UPLOAD", encodeUpload(UPLOAD), decodeClientFrame, UPLOAD],
   ["GRANT", encodeGrant(GRANT), decodeGatewayFrame, GRANT],
   ["PROGRESS", encodeProgress(PROGRESS), decodeGatewayFrame, PROGRESS],
-])("%s round-trips, and is rejected if it is one byte too long or too short", (type, bytes, decode, fields) => {
-  expect(decode(bytes)).toEqual({ type, ...fields });
-  for (const wrong of [bytes.subarray(0, -1), Uint8Array.of(...bytes, 0)]) expect(decode(wrong)).toHaveProperty("code");
-});
+])(
+  "the %s frame for large client requests round-trips, and is rejected if it is one byte too long or too short",
+  (type, bytes, decode, fields) => {
+    expect(decode(bytes)).toEqual({ type, ...fields });
+    for (const wrong of [bytes.subarray(0, -1), Uint8Array.of(...bytes, 0)])
+      expect(decode(wrong)).toHaveProperty("code");
+  },
+);
 
-test("rejects an UPLOAD that announces more than the maximum frame size", () => {
+test("the client frame decoder rejects an UPLOAD that announces more than the maximum frame size", () => {
   const bytes = encodeUpload({ sequence: 1, frameBytes: CLIENT_FRAME_BYTES_MAX + 1 });
   expect(decodeClientFrame(bytes)).toMatchObject({ code: "REQUEST_TOO_LARGE" });
 });
 
-test("PROGRESS encodes an infinite age as the largest 32-bit value", () => {
+test("a PROGRESS frame encodes an infinite time since the last progress as the largest 32-bit value", () => {
   const bytes = encodeProgress({ ...PROGRESS, movedMsAgo: Number.POSITIVE_INFINITY });
   expect(decodeGatewayFrame(bytes)).toMatchObject({ movedMsAgo: 0xffff_ffff });
 });

@@ -52,13 +52,13 @@ const taken = (list: SignedAddressList, known: { chain?: ViewChain; list?: Signe
 const ports = (members: readonly Member[]) => members.map(({ clientPort }) => clientPort);
 const setAddress = (id: number, port: number) => (): Change => ({ type: "setAddress", id, address: addressOf(port) });
 
-test("accepts an address list that enough administrators signed", () => {
+test("a list of new replica addresses is accepted if enough administrators signed it", () => {
   const list = signed();
   expect(taken(list)).toEqual(list);
   expect(ports(reachedMembers({ chain: start, list }))).toEqual([7100, 7110, 7120, 7130]);
 });
 
-test("rejects an address list with too few signatures, an unknown signer, an unknown view or altered bytes", () => {
+test("a replica address list is rejected with too few signatures, an unknown signer or view, or altered bytes", () => {
   const [first] = world.administrators as [Identity];
   expect(taken(signed({}, [first]))).toBe(null);
   expect(taken(signed({}, [first, newIdentity(crypto)]))).toBe(null);
@@ -68,7 +68,7 @@ test("rejects an address list with too few signatures, an unknown signer, an unk
   expect(newestValidList(crypto, { chain: start, list: null }, Buffer.from("no list"))).toBe(null);
 });
 
-test("never replaces an address list with an older one", () => {
+test("a signed list of replica addresses is never replaced by an older one", () => {
   const [older, newer] = [signed({ number: 5 }), signed({ number: 6, addresses: [] })];
   expect(taken(newer, { list: older })).toEqual(newer);
   expect(taken(older, { list: newer })).toBe(newer);
@@ -78,7 +78,7 @@ test("never replaces an address list with an older one", () => {
   expect(taken(signed({ number: 7 }), { chain, list: later })).toBe(later);
 });
 
-test("rejects an address list signed by replaced administrators, but still loads one that was saved earlier", () => {
+test("a replica address list signed by former administrators is rejected, unless it was saved earlier", () => {
   const { signKey } = newIdentity(crypto);
   const chain = chainWith(() => ({ type: "administrators", keys: [signKey], threshold: 1 }));
   const list = signed();
@@ -86,7 +86,7 @@ test("rejects an address list signed by replaced administrators, but still loads
   expect(decodeAddressFile(crypto, genesis, encodeAddressFile(chain, list))).toMatchObject({ list });
 });
 
-test("an address list changes only addresses, and a later setAddress reconfiguration overrides it", () => {
+test("a signed replica address list changes only addresses, and a later reconfiguration overrides it", () => {
   const list = signed();
   for (const member of genesis.members) {
     const { signKey, boxKey, id } = member;
@@ -104,7 +104,7 @@ test("an address list changes only addresses, and a later setAddress reconfigura
   expect(overruled({ chain, list }, genesis)).toEqual([]);
 });
 
-test("an address file carries the view links that prove its list; a truncated or unproven file is rejected", () => {
+test("a saved replica address list loads, unless it is truncated or lacks signatures or membership proofs", () => {
   const chain = chainWith((view) => world.replacing(view, 0, 4));
   const list = signed({ view: 1, viewDigest: chain.newest.digest });
   const file = encodeAddressFile(chain, list);

@@ -35,12 +35,12 @@ function outcome(world: Reconfigured, batch: Uint8Array): string {
   return "refused" in next ? next.refused : "made";
 }
 
-describe("a join with an attached READY", () => {
+describe("a membership change whose readiness proof (READY) is attached after approval", () => {
   it.each([
-    ["add", (world: Reconfigured) => world.adding(world.genesis, 4)],
-    ["replace", (world: Reconfigured) => world.replacing(world.genesis, 1, 4)],
-    ["rotateKey", (world: Reconfigured) => world.rotating(world.genesis, 1)],
-  ])("%s produces the approved view, and a view link that a client can follow", (_, changeOf) => {
+    ["adding a replica", (world: Reconfigured) => world.adding(world.genesis, 4)],
+    ["replacing a replica", (world: Reconfigured) => world.replacing(world.genesis, 1, 4)],
+    ["rotating a replica's keys", (world: Reconfigured) => world.rotating(world.genesis, 1)],
+  ])("yields the approved view, verifiable by clients, when %s", (_, changeOf) => {
     const world = new Reconfigured({ administrators: 4, threshold: 3 });
     const identities = new Map(world.identities);
     const change = changeOf(world);
@@ -67,7 +67,7 @@ describe("a join with an attached READY", () => {
     expect(outcome(world, batchOf(world, commandOf(world, change, null), { attaches: false }))).toBe("FORM");
   });
 
-  it("is refused in a batch that is not marked as having attachments, as older releases do", () => {
+  it("is refused in a batch that is not marked as having attachments", () => {
     const world = new Reconfigured();
     const change = world.adding(world.genesis, 4);
     const command = commandOf(world, withoutReady(change), readyOf(change));
@@ -89,7 +89,7 @@ describe("a join with an attached READY", () => {
     expect(longer).toContain("FORM");
   });
 
-  it("fails to decode with an attachment marker on a removal, or with a truncated attachment", () => {
+  it("fails to decode if the change is a removal, or if the attachment is truncated", () => {
     const world = new Reconfigured();
     const { digest } = world.genesis;
     const removal = encodeReconfiguration({ expected: digest, resulting: digest, change: { type: "remove", id: 1 } });

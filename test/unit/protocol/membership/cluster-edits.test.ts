@@ -25,25 +25,35 @@ const FILE: ClusterFile = {
   maxClients: 10,
 };
 
-test.each<[Partial<ClusterFile>, string]>([
+test.each<[string, Partial<ClusterFile>, string]>([
   [
+    "a replica's changed host and port",
     { members: [member(0), member(1, { host: "b", adminPort: 4 })] },
     "replica 1 has host b instead of a, adminPort 4 instead of 3 (kv view set-address 1 --host b --admin-port 4,",
   ],
-  [{ members: [member(0), member(1, { boxKey: key(5) })] }, "replica 1 has different keys (kv init --rotate-key"],
   [
+    "a replica's changed keys",
+    { members: [member(0), member(1, { boxKey: key(5) })] },
+    "replica 1 has different keys (kv init --rotate-key",
+  ],
+  [
+    "an added and a removed replica",
     { members: [member(0), member(2)] },
     "replica 2 was added (kv init --join, then kv view add); replica 1 was removed (kv view remove 1)",
   ],
-  [{ f: 1 }, "f is 1 instead of 0 (kv view set-f 1)"],
-  [{ maxClients: 20 }, "(kv client limit 20)"],
-  [{ administrators: [key(5)] }, "(kv view set-administrators)"],
-  [{ administratorThreshold: 2 }, "--threshold 2"],
-  [{ clients: [key(6)] }, `(kv client revoke ${key(7)})`],
-  [{ clients: "open" }, 'clients is "open" instead of a list (changing this requires a new cluster'],
-  [{ mode: "cft" }, "mode is cft instead of bft (changing this requires a new cluster"],
-  [{ signedRequests: true }, "signedRequests is true instead of false"],
-])("describes the cluster file edit %j", (edit, text) => {
+  ["a changed f", { f: 1 }, "f is 1 instead of 0 (kv view set-f 1)"],
+  ["a changed client limit", { maxClients: 20 }, "(kv client limit 20)"],
+  ["changed administrators", { administrators: [key(5)] }, "(kv view set-administrators)"],
+  ["a changed administrator threshold", { administratorThreshold: 2 }, "--threshold 2"],
+  ["a removed client", { clients: [key(6)] }, `(kv client revoke ${key(7)})`],
+  [
+    "a switch from listed clients to open access",
+    { clients: "open" },
+    'clients is "open" instead of a list (changing this requires a new cluster',
+  ],
+  ["a switch to crash mode", { mode: "cft" }, "mode is cft instead of bft (changing this requires a new cluster"],
+  ["a switch to signed requests", { signedRequests: true }, "signedRequests is true instead of false"],
+])("the error message for a manually edited cluster file explains %s", (_, edit, text) => {
   expect(editsOf(FILE, { ...FILE, ...edit })).toContain(text);
 });
 

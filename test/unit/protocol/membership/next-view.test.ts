@@ -39,8 +39,8 @@ function shown(member: Member | undefined) {
   return member && { ...member, signKey: hex(member.signKey), boxKey: hex(member.boxKey) };
 }
 
-describe("applying a reconfiguration (section 7)", () => {
-  it("grows from four replicas to seven, raises f in a separate step, and shrinks back", () => {
+describe("applying membership changes (protocol section 7)", () => {
+  it("grows a cluster from four replicas to seven, raises f in a separate step, and shrinks back", () => {
     const world = new Reconfigured();
     let view = world.genesis;
     for (const id of [4, 5, 6]) view = made(world, view, world.adding(view, id));
@@ -68,7 +68,7 @@ describe("applying a reconfiguration (section 7)", () => {
     expect(refusal(world, view, world.adding(view, 7))).toBe("ID_USED");
   });
 
-  it("rotateKey and setAddress change only the keys or the address of the named member", () => {
+  it("changes only the named member's keys or address in a key rotation or an address change", () => {
     const world = new Reconfigured();
     const { genesis } = world;
     const before = memberOf(genesis, 2) as Member;
@@ -129,74 +129,114 @@ const lowOrder = new Uint8Array(32);
 const setF: Change = { type: "setF", f: 0 };
 
 const CASES: readonly Case[] = [
-  ["a valid change", "accepted", () => [setF]],
-  ["ordered at its not-after time", "accepted", () => [setF, { timestampMs: 2_000 }]],
-  ["ordered 1 ms after its not-after time", "EXPIRED", () => [setF, { timestampMs: 2_001 }]],
-  ["signed for a different view", "OTHER_VIEW", () => [setF, { expected: crypto.sha256(new Uint8Array(1)) }]],
+  ["a valid change of f", "accepted", () => [setF]],
+  ["a change that is ordered exactly at its expiry time", "accepted", () => [setF, { timestampMs: 2_000 }]],
+  ["a change that is ordered 1 ms after its expiry time", "EXPIRED", () => [setF, { timestampMs: 2_001 }]],
   [
-    "the resulting view is not the signed one",
+    "a change that was signed for a different view",
+    "OTHER_VIEW",
+    () => [setF, { expected: crypto.sha256(new Uint8Array(1)) }],
+  ],
+  [
+    "a change whose resulting view is not the one that was signed",
     "OTHER_RESULT",
     () => [setF, { resulting: crypto.sha256(new Uint8Array(2)) }],
   ],
-  ["signed by a non-administrator", "ADMINISTRATORS", () => [setF, { administrators: [newIdentity(crypto)] }]],
-  ["a statement of another type", "FORM", () => [setF, { statement: { type: "grant" } }]],
-  ["a malformed body", "FORM", () => [setF, { statement: { body: new Uint8Array(70) } }]],
-  ["add: a previously used id", "ID_USED", (world, view) => [adding(world, view, { id: 3 })]],
-  ["add: the highest allowed id", "accepted", (world, view) => [adding(world, view, { id: REPLICA_ID_MAX })]],
+  ["a change signed by a non-administrator", "ADMINISTRATORS", () => [setF, { administrators: [newIdentity(crypto)] }]],
+  ["an administrator command of another type", "FORM", () => [setF, { statement: { type: "grant" } }]],
+  ["a change with a malformed body", "FORM", () => [setF, { statement: { body: new Uint8Array(70) } }]],
+  ["a new replica with a previously used id", "ID_USED", (world, view) => [adding(world, view, { id: 3 })]],
   [
-    "add: an existing member's signing key",
+    "a new replica with the highest allowed id",
+    "accepted",
+    (world, view) => [adding(world, view, { id: REPLICA_ID_MAX })],
+  ],
+  [
+    "a new replica with an existing member's signing key",
     "KEY_USED",
     (w, v) => [adding(w, v, { signKey: (v.members[1] as Member).signKey })],
   ],
   [
-    "add: an existing member's box key",
+    "a new replica with an existing member's X25519 key",
     "KEY_USED",
     (w, v) => [adding(w, v, { boxKey: (v.members[1] as Member).boxKey })],
   ],
-  ["add: a box key of small order", "KEY_WEAK", (world, view) => [adding(world, view, { boxKey: lowOrder })]],
   [
-    "add: a port that another member uses",
+    "a new replica with a small-order X25519 key",
+    "KEY_WEAK",
+    (world, view) => [adding(world, view, { boxKey: lowOrder })],
+  ],
+  [
+    "a new replica on a host and port that another member uses",
     "ADDRESS_USED",
     (w, v) => [adding(w, v, { peerPort: addressOf(2).adminPort })],
   ],
-  ["add: the same client and peer port", "ADDRESS_USED", (w, v) => [adding(w, v, { clientPort: 99, peerPort: 99 })]],
-  ["add: the same ports on another host", "accepted", (w, v) => [adding(w, v, address(2, { host: "other", id: 4 }))]],
   [
-    "add: READY signed by another key",
+    "a new replica whose client port equals its peer port",
+    "ADDRESS_USED",
+    (w, v) => [adding(w, v, { clientPort: 99, peerPort: 99 })],
+  ],
+  [
+    "a new replica with a member's port numbers on another host",
+    "accepted",
+    (w, v) => [adding(w, v, address(2, { host: "other", id: 4 }))],
+  ],
+  [
+    "a new replica whose readiness proof is signed by another key",
     "READY_SIGNATURE",
     (world, view) => [withBadReady(world, view, { foreign: true })],
   ],
-  ["add: READY for another id", "READY_SIGNATURE", (world, view) => [withBadReady(world, view, { member: { id: 5 } })]],
-  ["add: READY for another port", "READY_SIGNATURE", (w, v) => [withBadReady(w, v, { member: { adminPort: 9 } })]],
-  ["add: READY for another host", "READY_SIGNATURE", (w, v) => [withBadReady(w, v, { member: { host: "x" } })]],
   [
-    "add: READY with another box key",
+    "a new replica whose readiness proof was signed for another id",
+    "READY_SIGNATURE",
+    (world, view) => [withBadReady(world, view, { member: { id: 5 } })],
+  ],
+  [
+    "a new replica whose readiness proof was signed for another port",
+    "READY_SIGNATURE",
+    (w, v) => [withBadReady(w, v, { member: { adminPort: 9 } })],
+  ],
+  [
+    "a new replica whose readiness proof was signed for another host",
+    "READY_SIGNATURE",
+    (w, v) => [withBadReady(w, v, { member: { host: "x" } })],
+  ],
+  [
+    "a new replica whose readiness proof was signed for another X25519 key",
     "READY_SIGNATURE",
     (w, v) => [withBadReady(w, v, { member: { boxKey: lowOrder } })],
   ],
   [
-    "add: READY for a different view",
+    "a new replica whose readiness proof was signed for another view",
     "READY_SIGNATURE",
     (world, view) => [withBadReady(world, view, { view: viewOf(crypto, { ...view, f: 0 }) })],
   ],
-  ["add: READY for another instance", "READY_SIGNATURE", (world, view) => [withBadReady(world, view, { claimed: 51 })]],
-  ["add: READY for a future instance", "READY_AGE", (world, view) => [withBadReady(world, view, { instance: 101 })]],
   [
-    "add: READY at the maximum age",
+    "a new replica whose readiness proof was signed for another consensus instance",
+    "READY_SIGNATURE",
+    (world, view) => [withBadReady(world, view, { claimed: 51 })],
+  ],
+  [
+    "a new replica whose readiness proof names a future consensus instance",
+    "READY_AGE",
+    (world, view) => [withBadReady(world, view, { instance: 101 })],
+  ],
+  [
+    "a new replica whose readiness proof has exactly the maximum age",
     "accepted",
     (world, view) => [withBadReady(world, view, { instance: 7 }), { instance: READY_AGE_INSTANCES_MAX + 7 }],
   ],
   [
-    "add: READY one instance over the maximum age",
+    "a new replica whose readiness proof is one consensus instance too old",
     "READY_AGE",
     (world, view) => [withBadReady(world, view, { instance: 7 }), { instance: READY_AGE_INSTANCES_MAX + 8 }],
   ],
-  ["remove: a non-member", "NOT_A_MEMBER", () => [{ type: "remove", id: 9 }]],
-  ["remove: fewer than 3f+1 members would remain", "SIZES", () => [{ type: "remove", id: 0 }]],
-  ["replace: a non-member", "NOT_A_MEMBER", (world, view) => [world.replacing(view, 9, 4)]],
-  ["replace: with a previously used id", "ID_USED", (world, view) => [world.replacing(view, 0, 0)]],
+  ["the removal of a non-member", "NOT_A_MEMBER", () => [{ type: "remove", id: 9 }]],
+  ["a removal that would leave fewer than 3f+1 members", "SIZES", () => [{ type: "remove", id: 0 }]],
+  ["the replacement of a non-member", "NOT_A_MEMBER", (world, view) => [world.replacing(view, 9, 4)]],
+  ["a replacement replica with a previously used id", "ID_USED", (world, view) => [world.replacing(view, 0, 0)]],
   [
-    "replace: at the address of the replaced member",
+    "a replacement replica at the address of the replaced member",
     "accepted",
     (world, view) => {
       const member = { ...world.newMember(4), ...addressOf(1) };
@@ -204,7 +244,7 @@ const CASES: readonly Case[] = [
     },
   ],
   [
-    "replace: with the keys of the replaced member",
+    "a replacement replica with the keys of the replaced member",
     "KEY_USED",
     (world, view) => {
       const member = { ...(memberOf(view, 1) as Member), ...addressOf(4), id: 4 };
@@ -212,37 +252,45 @@ const CASES: readonly Case[] = [
       return [{ type: "replace", id: 1, member, ready }];
     },
   ],
-  ["set f: to its current value", "NO_CHANGE", () => [{ type: "setF", f: 1 }]],
-  ["set f: too large for the cluster size", "SIZES", () => [{ type: "setF", f: 2 }]],
-  ["set address: a non-member", "NOT_A_MEMBER", () => [{ type: "setAddress", id: 9, address: address(9) }]],
-  ["set address: to the current address", "NO_CHANGE", () => [{ type: "setAddress", id: 1, address: address(1) }]],
+  ["setting f to its current value", "NO_CHANGE", () => [{ type: "setF", f: 1 }]],
+  ["an f that is too large for the cluster size", "SIZES", () => [{ type: "setF", f: 2 }]],
+  ["an address change for a non-member", "NOT_A_MEMBER", () => [{ type: "setAddress", id: 9, address: address(9) }]],
+  ["moving a member to its current address", "NO_CHANGE", () => [{ type: "setAddress", id: 1, address: address(1) }]],
   [
-    "set address: a port that another member uses",
+    "moving a member to a port that another member uses",
     "ADDRESS_USED",
     () => [{ type: "setAddress", id: 1, address: address(1, { clientPort: addressOf(0).clientPort }) }],
   ],
-  ["rotate keys: a non-member", "NOT_A_MEMBER", (w, v) => [{ ...rotation(w, v), id: 9 } as Change]],
+  ["a key rotation for a non-member", "NOT_A_MEMBER", (w, v) => [{ ...rotation(w, v), id: 9 } as Change]],
   [
-    "rotate keys: reusing the old signing key",
+    "a key rotation that reuses the old signing key",
     "KEY_USED",
     (w, v) => [{ ...rotation(w, v), signKey: keysOf(v, 2).signKey }],
   ],
-  ["rotate keys: another member's box key", "KEY_USED", (w, v) => [{ ...rotation(w, v), boxKey: keysOf(v, 3).boxKey }]],
-  ["rotate keys: a box key of small order", "KEY_WEAK", (w, v) => [{ ...rotation(w, v), boxKey: lowOrder }]],
-  ["rotate keys: READY for other keys", "READY_SIGNATURE", (w, v) => [{ ...rotation(w, v), ...freshKeys() }]],
-  ["rotate keys: another member's READY", "READY_SIGNATURE", (w, v) => [{ ...rotation(w, v), id: 1 }]],
   [
-    "administrators: the same keys and threshold",
+    "a key rotation to another member's X25519 key",
+    "KEY_USED",
+    (w, v) => [{ ...rotation(w, v), boxKey: keysOf(v, 3).boxKey }],
+  ],
+  ["a key rotation to a small-order X25519 key", "KEY_WEAK", (w, v) => [{ ...rotation(w, v), boxKey: lowOrder }]],
+  [
+    "a key rotation whose readiness proof was signed for other keys",
+    "READY_SIGNATURE",
+    (w, v) => [{ ...rotation(w, v), ...freshKeys() }],
+  ],
+  ["a key rotation with another member's readiness proof", "READY_SIGNATURE", (w, v) => [{ ...rotation(w, v), id: 1 }]],
+  [
+    "setting the administrators and their threshold to the current values",
     "NO_CHANGE",
     (_, view) => [{ type: "administrators", keys: view.administrators, threshold: 1 }],
   ],
   [
-    "administrators: a threshold of 0",
+    "an administrator signature threshold of 0",
     "THRESHOLD",
     (_, view) => [{ type: "administrators", keys: view.administrators, threshold: 0 }],
   ],
   [
-    "administrators: a threshold above the number of keys",
+    "a signature threshold above the number of administrators",
     "THRESHOLD",
     (_, view) => [{ type: "administrators", keys: view.administrators, threshold: 2 }],
   ],
@@ -261,8 +309,11 @@ function rotation(world: Reconfigured, view: View): Extract<Change, { type: "rot
   return world.rotating(view, 2) as Extract<Change, { type: "rotateKey" }>;
 }
 
-describe("validation of a reconfiguration (section 7)", () => {
-  it.each(CASES)("%s: %s", (_, expected, of) => {
+describe("validation of membership changes", () => {
+  const titleOf = ([what, expected]: Case): string =>
+    expected === "accepted" ? `accepts ${what}` : `refuses ${what} (error ${expected})`;
+
+  it.each(CASES.map((row) => [titleOf(row), row[1], row[2]] as const))("%s", (_, expected, of) => {
     const world = new Reconfigured();
     const [change, flaws] = of(world, world.genesis);
     expect(refusal(world, world.genesis, change, flaws)).toBe(expected);
@@ -290,14 +341,14 @@ describe("validation of a reconfiguration (section 7)", () => {
     expect(nextView(crypto, next.view, batch)).toEqual({ refused: "OTHER_VIEW" });
   });
 
-  it("refuses a statement signed for another cluster with the same administrator", () => {
+  it("refuses a change signed for another cluster with the same administrator", () => {
     const world = new Reconfigured();
     const other = viewOf(crypto, { ...world.genesis, cluster: crypto.sha256(new Uint8Array(8)) });
     const batch = world.batch(world.genesis, setF, { expected: other.digest });
     expect(nextView(crypto, other, batch)).toEqual({ refused: "ADMINISTRATORS" });
   });
 
-  it("refuses a batch that is empty, has more than one request, or is not an administer request", () => {
+  it("refuses a batch that is empty, has more than one request, or holds an ordinary client request", () => {
     const world = new Reconfigured();
     const { genesis } = world;
     const command = world.command(genesis, setF);
@@ -315,7 +366,7 @@ describe("validation of a reconfiguration (section 7)", () => {
     }
   });
 
-  it("refuses a batch too large for a view link, regardless of its content", () => {
+  it("refuses a batch that is too large to fit into the proof of the change, regardless of its content", () => {
     const world = new Reconfigured();
     const fits = (bytes: number) => {
       const command = new Uint8Array(bytes);
@@ -344,7 +395,7 @@ describe("validation of a reconfiguration (section 7)", () => {
   });
 });
 
-describe("reconfiguration batches, results and view digests", () => {
+describe("the membership change protocol", () => {
   it("rejects a batch that contains a RECONFIGURE and any other request", () => {
     const world = new Reconfigured();
     const reconfigure = world.request(world.command(world.genesis, setF));
@@ -361,7 +412,7 @@ describe("reconfiguration batches, results and view digests", () => {
     expect(decodeBatch(crypto, encodeBatch({ ...place, requests: [put] })).requests).toHaveLength(1);
   });
 
-  it("9.9: rejects a RECONFIGURE batch in format QBT3, which older clients cannot read", () => {
+  it("rejects a RECONFIGURE in the newer batch format QBT3, which older clients cannot read", () => {
     const world = new Reconfigured();
     const requests = [world.request(world.command(world.genesis, setF))];
     const batch = encodeBatch({ instance: 100, timestampMs: 1_000, requests, outlined: true });
@@ -375,7 +426,7 @@ describe("reconfiguration batches, results and view digests", () => {
     expect(reconfigurationResult({ refused: "ADMINISTRATORS" })).toMatchObject({ code: "NOT_ADMINISTRATOR" });
   });
 
-  it("the view digest covers which replica ids have been used", () => {
+  it("includes in the view digest which replica ids have been used", () => {
     const { genesis } = new Reconfigured();
     expect(genesis.idsBelow).toBe(4);
     expect(viewOf(crypto, { ...genesis, idsBelow: 5 }).digest).not.toBe(genesis.digest);

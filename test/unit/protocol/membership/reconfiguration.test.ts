@@ -52,8 +52,8 @@ function plain(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, plain(inner)]));
 }
 
-describe("the encoding of a reconfiguration (section 7)", () => {
-  it("round-trips every change and invitation", () => {
+describe("the encoding of a membership change (protocol section 7)", () => {
+  it("round-trips every kind of change, and the invitation of a new replica", () => {
     fc.assert(
       fc.property(reconfiguration, (value) => {
         expect(plain(decodeReconfiguration(encodeReconfiguration(value)))).toEqual(plain(value));
@@ -136,7 +136,7 @@ describe("member address validation", () => {
     expect(isAddress(where)).toBe(expected);
   });
 
-  it("rejects an invitation with an invalid host, port or replica id", () => {
+  it("rejects a new replica's invitation with an invalid host, port or replica id", () => {
     const keyed = { id: 4, signKey: new Uint8Array(32), boxKey: new Uint8Array(32) };
     expect(decodeInvitation(encodeInvitation({ ...keyed, ...good })).member).toMatchObject(good);
     expect(() => decodeInvitation(encodeInvitation({ ...keyed, ...good, host: "a/b" }))).toThrow("MEMBER_ADDRESS");
@@ -145,7 +145,7 @@ describe("member address validation", () => {
   });
 });
 
-it("the signed READY statement changes with the cluster, view, instance, root and each field of the member", () => {
+it("a joining replica's READY signature covers the cluster, view, instance, state digest, id, keys and address", () => {
   const claims = fc.record({ cluster: digest, view: digest, member, instance: fc.maxSafeNat(), root: digest });
   fc.assert(
     fc.property(claims, claims, (one, other) => {

@@ -64,8 +64,8 @@ function longChain() {
   return { world, links, views };
 }
 
-describe("view links (section 7)", () => {
-  it("accepts a link signed by a quorum, and rejects missing, duplicate or forged votes and altered fields", () => {
+describe("verification of a membership change proof", () => {
+  it("accepts a proof signed by a quorum, and rejects missing, duplicate or forged votes and altered fields", () => {
     const world = new Reconfigured();
     const { genesis } = world;
     const batch = world.batchBytes(genesis, setF);
@@ -88,7 +88,7 @@ describe("view links (section 7)", () => {
       expect([what, proves(genesis, forgery)]).toEqual([what, false]);
   });
 
-  it("accepts a link signed by all members, unless one of the signatures is invalid", () => {
+  it("accepts a proof signed by all members, unless one of the signatures is invalid", () => {
     const world = new Reconfigured();
     const batch = world.batchBytes(world.genesis, setF);
     const link = world.link(world.genesis, batch, { voters: [0, 1, 2, 3] });
@@ -104,7 +104,7 @@ describe("view links (section 7)", () => {
     expect(proves(world.genesis, world.link(world.genesis, batch, { voters: [0, 1, 2, 3] }))).toBe(true);
   });
 
-  it("the signed ACCEPT statement differs from the WRITE, and covers view, regency, instance and digest", () => {
+  it("uses ACCEPT signatures that differ from WRITE's and cover view, leader term, instance and digest", () => {
     const vote = { view: 0, regency: 1, instance: 2, digest: crypto.sha256(new Uint8Array(1)) };
     const cluster = crypto.sha256(new Uint8Array(2));
     expect(latin1(acceptStatement(cluster, vote))).not.toBe(latin1(writeStatement(cluster, vote)));
@@ -113,7 +113,7 @@ describe("view links (section 7)", () => {
     }
   });
 
-  it("rejects a link signed for another view or another cluster", () => {
+  it("rejects a proof signed for another view or another cluster", () => {
     const world = new Reconfigured();
     const other = new Reconfigured();
     expect(proves(world.genesis, other.link(other.genesis, other.batchBytes(other.genesis, setF)))).toBe(false);
@@ -134,7 +134,7 @@ describe("view links (section 7)", () => {
     expect(reachedView(ViewChain.of(world.genesis), [link])).toBe("rejected");
   });
 
-  it("rejects a link whose batch contains no RECONFIGURE", () => {
+  it("rejects a proof whose batch contains no RECONFIGURE", () => {
     const world = new Reconfigured();
     const requests = [world.request(new Uint8Array([1]), "ordered")];
     const batch = encodeBatch({ instance: 100, timestampMs: 1_000, requests });
@@ -142,8 +142,8 @@ describe("view links (section 7)", () => {
   });
 });
 
-describe("the chain of views (section 7)", () => {
-  it("follows links from the genesis view to the newest across member, key, f and address changes", () => {
+describe("the chain of membership change proofs", () => {
+  it("leads from the initial view to the newest across member, key, f and address changes", () => {
     const { links, views } = longChain();
     const chain = follow(ViewChain.of(views[0] as View), links) as ViewChain;
     expect(chain.newest.digest).toBe(views[7]?.digest);
@@ -156,7 +156,7 @@ describe("the chain of views (section 7)", () => {
     expect(chain.linksFrom(7)).toEqual([]);
   });
 
-  it("finds the view in force at each instance: a view starts right after its RECONFIGURE", () => {
+  it("maps each consensus instance to its view, which starts right after its RECONFIGURE", () => {
     const { links, views } = longChain();
     const chain = follow(ViewChain.of(views[0] as View), links) as ViewChain;
     const inForce = (instance: number) => chain.at(instance).id;
@@ -173,7 +173,7 @@ describe("the chain of views (section 7)", () => {
     expect(half.of(4)).toBeUndefined();
   });
 
-  it("rejects skipped links, repeated links and forks", () => {
+  it("rejects skipped proofs, repeated proofs and forks", () => {
     const { world, links, views } = longChain();
     const start = ViewChain.of(views[0] as View);
     const [one, two] = links as [Link, Link];
@@ -206,7 +206,7 @@ describe("the chain of views (section 7)", () => {
     expect(reachedView(chain, [world.link(view, batch, { instance: 200 })])).toBe(2);
   });
 
-  it("requires each link to have a higher instance than the previous one", () => {
+  it("requires each change to be decided in a later consensus instance than the previous one", () => {
     const world = new Reconfigured();
     const { link, view } = world.step(world.genesis, (now) => world.adding(now, 4), 100);
     const chain = follow(ViewChain.of(world.genesis), [link]) as ViewChain;
@@ -216,7 +216,7 @@ describe("the chain of views (section 7)", () => {
   });
 });
 
-describe("the encoding of a view link", () => {
+describe("the encoding of a membership change proof", () => {
   const digest = fc.uint8Array({ minLength: 32, maxLength: 32 }).map((bytes) => latin1(bytes) as Digest);
   const votes = fc
     .uniqueArray(fc.nat({ max: 0xffff_ffff }), { minLength: 1, maxLength: REPLICAS_MAX })
@@ -254,7 +254,7 @@ describe("the encoding of a view link", () => {
     fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => isRejection(decodeLink(bytes))));
   });
 
-  it("requires voters in ascending order, and enforces the limits on votes, batch size and link size", () => {
+  it("requires voters in ascending order, and enforces the limits on votes, batch size and total size", () => {
     const vote = (replica: number) => ({ replica, signature: new Uint8Array(64) });
     const base = { instance: 1, regency: 0, previous: crypto.sha256(new Uint8Array(1)) };
     const codeOf = (batch: Uint8Array, ...replicas: number[]) => {
@@ -274,8 +274,8 @@ describe("the encoding of a view link", () => {
   });
 });
 
-describe("an encoded view chain", () => {
-  it("is rejected if it declares more links than its length can hold", () => {
+describe("an encoded chain of membership change proofs", () => {
+  it("is rejected if it declares more proofs than its length can hold", () => {
     const empty = new Writer(8_192).rawLatin1("QVC1").u32(1_000).raw(new Uint8Array(4_000)).finish();
     expect(isRejection(linksOfChain(empty))).toBe(true);
   });

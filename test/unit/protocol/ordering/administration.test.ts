@@ -56,8 +56,8 @@ const anySigned = fc
     return { ...value, signatures: signers.map((key) => ({ key, signature: new Uint8Array(64).fill(key[0] ?? 0) })) };
   });
 
-describe("the encoding of a signed administrator statement", () => {
-  test("round-trips, and its first byte identifies the statement type", () => {
+describe("the encoding of a signed administrator command", () => {
+  test("round-trips, and its first byte identifies the command type", () => {
     fc.assert(
       fc.property(anySigned, (signed) => {
         const bytes = encodeSignedStatement(signed);
@@ -89,7 +89,7 @@ describe("the encoding of a signed administrator statement", () => {
     expect(outcomes).toEqual(new Set(["decoded", "malformed"]));
   });
 
-  test("keeps the order of statement types, which determines their type bytes", () => {
+  test("keeps the order of command types fixed, because it determines their type bytes", () => {
     const first = ["reconfigure", "grant", "revoke", "list", "invite", "upgrade", "limit", "history", "encryption"];
     expect(STATEMENT_TYPES).toEqual([...first, "name", "move", "apply"]);
   });
@@ -107,8 +107,8 @@ describe("the encoding of a signed administrator statement", () => {
   });
 });
 
-describe("statementChecks", () => {
-  test("accepts an administrator's signature only for the exact statement and cluster that were signed", () => {
+describe("the signature check of an administrator command", () => {
+  test("accepts an administrator's signature only for the exact command and cluster that were signed", () => {
     const signed = signStatement(CLUSTER, statement, [ANN]);
     expect(holds(signed)).toBe(true);
     expect(holds(signed, 1, OTHER)).toBe(false);
@@ -135,7 +135,7 @@ function administer(sequence: number): Request {
   return decodeRequest(nodeCrypto, encodeRequest({ ...base, sequence, kind: "administer", commands }));
 }
 
-test("rejects a batch with more than BATCH_STATEMENTS_MAX administrator statements", () => {
+test("the batch decoder rejects a batch with more than the maximum number of administrator commands", () => {
   const batch = (count: number) =>
     encodeBatch({
       instance: 1,
@@ -146,7 +146,7 @@ test("rejects a batch with more than BATCH_STATEMENTS_MAX administrator statemen
   expect(() => decodeBatch(nodeCrypto, batch(BATCH_STATEMENTS_MAX + 1))).toThrow("BATCH_STATEMENTS");
 });
 
-test("rejects an administer request with more than one command", () => {
+test("the request decoder rejects an administrator request with more than one command", () => {
   const base = { cluster: CLUSTER, client: CLUSTER, session: 1, sequence: 1, ackedBelow: 0, deadlineMs: 0 };
   const bytes = encodeRequest({ ...base, kind: "administer", commands: [utf8("a"), utf8("b")] });
   expect(() => decodeRequest(nodeCrypto, bytes)).toThrow("REQUEST_COMMANDS");

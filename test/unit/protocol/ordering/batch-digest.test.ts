@@ -26,15 +26,15 @@ const OUTLINE = new Writer()
   .bytes(SMALL)
   .finish();
 
-describe("1: the digest of a batch", () => {
-  test("is the hash of all its bytes in the formats QBT1 and QBT2", () => {
+describe("the digest of a request batch (protocol section 1)", () => {
+  test("is the hash of all its bytes in the older batch formats QBT1 and QBT2", () => {
     for (const upgrades of [false, true]) {
       const bytes = encodeBatch({ ...PLACE, requests: [LARGE], upgrades });
       expect(digestOf(bytes)).toBe(sha256(bytes));
     }
   });
 
-  test("in format QBT3 is the hash of the batch with each large request replaced by its digest", () => {
+  test("hashes each large request's digest in place of the request in the newer batch format QBT3", () => {
     expect(digestOf(BATCH)).toBe(sha256(OUTLINE));
     expect(digestOf(outlined([SMALL]))).toBe(sha256(outlined([SMALL])));
     expect(hashBatch(nodeCrypto, BATCH)).toEqual({ batch: sha256(OUTLINE), requests: new Map([[1, sha256(LARGE)]]) });

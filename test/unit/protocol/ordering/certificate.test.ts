@@ -23,7 +23,7 @@ function firstOf(count: number): number[] {
   return Array.from({ length: count }, (_, id) => id);
 }
 
-describe("WRITE certificate validation", () => {
+describe("validation of a quorum certificate of WRITE votes", () => {
   for (const n of [4, 5, 6, 7, 10]) {
     const view = coreView(n);
     it(`requires ${view.quorum} signatures in a cluster of ${n}`, () => {
@@ -48,8 +48,8 @@ describe("WRITE certificate validation", () => {
 
   const good = certificate(view, [0, 2, 3]);
   const borrowed: readonly (readonly [string, Certificate])[] = [
-    ["instance", { ...good, instance: 6 }],
-    ["regency", { ...good, regency: 4 }],
+    ["consensus instance", { ...good, instance: 6 }],
+    ["regency (leader term)", { ...good, regency: 4 }],
     ["batch", { ...good, digest: fastCrypto.sha256(utf8("another")) }],
     ["view", { ...good, view: 1 }],
   ];

@@ -9,14 +9,14 @@ const many = <T>(length: number, make: () => T): T[] => Array.from({ length }, m
 const countOf = (...commands: Parameters<typeof encodeStoreCommand>[0][]): number =>
   countCommands(commands.map(encodeStoreCommand));
 
-test("a transaction's command count includes all comparisons and operations of both branches, recursively", () => {
+test("the command count for a request's cost includes comparisons and both branches of nested transactions", () => {
   expect(countOf(put("a", "1"), get("a"))).toBe(2);
   expect(countOf(txn([], []))).toBe(1);
   const inner = txn([compare("a", "version", "=", 1)], [put("a", "1"), put("b", "1")]);
   expect(countOf(txn([compare("a", "version", "=", 1)], [get("a"), inner], [get("b")]), get("a"))).toBe(9);
 });
 
-test("caps the command count of a request with transactions at 10,000", () => {
+test("the command count for a request's cost is capped at 10,000 for large transactions", () => {
   const large = txn(
     [],
     many(1_000, () => put("a", "1")),
@@ -24,7 +24,7 @@ test("caps the command count of a request with transactions at 10,000", () => {
   expect(countOf(...many(20, () => large))).toBe(10_000);
 });
 
-test("counts each unknown, empty or truncated command as one command", () => {
+test("the command count for a request's cost counts each unknown, empty or truncated command as one", () => {
   const cut = encodeStoreCommand(txn([], [get("a"), get("b")])).subarray(0, 6);
   expect(countCommands([utf8("a command of another service"), new Uint8Array(0), cut])).toBe(3);
 });

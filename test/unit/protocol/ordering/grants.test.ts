@@ -36,8 +36,8 @@ function keysUpTo(length: number): string[] {
 }
 const KEYS = keysUpTo(4);
 
-describe("coverage of key ranges by granted prefixes", () => {
-  test("a key is covered if and only if it starts with one of the prefixes", () => {
+describe("the access check against a client's granted key prefixes", () => {
+  test("allows a key if and only if it starts with one of the prefixes", () => {
     fc.assert(
       fc.property(prefixes, key, (list, one) => {
         expect(covers(canonicalPrefixes(list), rangeOfKey(one))).toBe(list.some((prefix) => one.startsWith(prefix)));
@@ -45,7 +45,7 @@ describe("coverage of key ranges by granted prefixes", () => {
     );
   });
 
-  test("every key in a covered range starts with one of the prefixes", () => {
+  test("allows a range only if every key in it starts with one of the prefixes", () => {
     fc.assert(
       fc.property(prefixes, key, fc.option(key), (list, from, to) => {
         const canonical = canonicalPrefixes(list);
@@ -61,7 +61,7 @@ describe("coverage of key ranges by granted prefixes", () => {
     );
   });
 
-  test("a range that is not covered contains a key that starts with none of the prefixes", () => {
+  test("denies a range only if it contains a key that starts with none of the prefixes", () => {
     const bytes = Array.from({ length: 256 }, (_, byte) => String.fromCharCode(byte));
     fc.assert(
       fc.property(prefixes, key, fc.option(key), (list, from, to) => {
@@ -77,7 +77,7 @@ describe("coverage of key ranges by granted prefixes", () => {
     );
   });
 
-  test("handles adjacent prefixes, gaps, open-ended ranges and empty ranges", () => {
+  test("allows empty ranges and those across adjacent prefixes, but not across a gap or past the last prefix", () => {
     expect(covers(["a"], { from: "a", to: "b" })).toBe(true);
     expect(covers(["a"], { from: "a", to: "b\0" })).toBe(false);
     expect(covers(["a"], { from: "a", to: null })).toBe(false);
@@ -94,7 +94,7 @@ describe("coverage of key ranges by granted prefixes", () => {
   });
 });
 
-test("canonicalPrefixes is idempotent and covers the same keys as its input", () => {
+test("normalizing a list of granted key prefixes is idempotent and keeps the same keys covered", () => {
   fc.assert(
     fc.property(prefixes, key, (list, one) => {
       const canonical = canonicalPrefixes(list);
@@ -108,7 +108,7 @@ test("canonicalPrefixes is idempotent and covers the same keys as its input", ()
   expect(areCanonical(["a", "ab"])).toBe(false);
 });
 
-describe("the encoding of grants", () => {
+describe("the encoding of client access grants", () => {
   const anyGrant = fc
     .record({
       keys: fc.uint8Array({ minLength: 64, maxLength: 64 }),

@@ -123,12 +123,12 @@ describe("checkpoint chunks", () => {
   });
 });
 
-describe("checkpoint manifest and root", () => {
+describe("a checkpoint", () => {
   const chunks = chunksOf(someEntries(5_000, 300));
   const header = imageHeader(nodeCrypto, place, summaries(chunks));
   const root = rootOf(nodeCrypto, view, header);
 
-  it("the manifest round-trips, and random bytes or invalid chunk sizes throw only Malformed", () => {
+  it("has a chunk manifest that round-trips, and throws only Malformed for random bytes or invalid sizes", () => {
     expect(decodeManifest(encodeManifest(summaries(chunks)))).toEqual(summaries(chunks));
     expect(decodeManifest(encodeManifest([]))).toEqual([]);
     fc.assert(
@@ -142,7 +142,7 @@ describe("checkpoint manifest and root", () => {
     for (const manifest of [bytesZero, tooLarge]) expect(() => decodeManifest(manifest)).toThrow("MANIFEST");
   });
 
-  it("the root changes if a chunk is modified, reordered, removed or added", () => {
+  it("gets a different root digest if a chunk is modified, reordered, removed or added", () => {
     const tampered = chunks.map((chunk) => Uint8Array.from(chunk));
     const [first] = tampered;
     if (first) first[first.length - 1] = (first[first.length - 1] ?? 0) ^ 1;
@@ -155,7 +155,7 @@ describe("checkpoint manifest and root", () => {
     expect(nodeCrypto.sha256(manifest)).not.toBe(header.manifest);
   });
 
-  it("the root covers every header field, the view and the cluster", () => {
+  it("has a root digest that covers every header field, the view and the cluster", () => {
     const other = nodeCrypto.sha256(utf8("other"));
     const roots = [
       root,

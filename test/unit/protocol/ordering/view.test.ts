@@ -37,7 +37,7 @@ function file(n: number, f: number, mode: "bft" | "cft" = "bft") {
   };
 }
 
-describe("quorums and leaders (section 1)", () => {
+describe("quorums and leaders (protocol section 1)", () => {
   it("a quorum is more than (n+f)/2 replicas in BFT mode, not always 2f+1, and a majority in crash mode", () => {
     const table = [
       [1, 0, 1],
@@ -79,7 +79,7 @@ describe("quorums and leaders (section 1)", () => {
     expect(clusterOf(nodeCrypto, file(3, 1, "cft")).view.weakQuorum).toBe(1);
   });
 
-  it("the leader is a pure function of view, regency and instance", () => {
+  it("the leader is a pure function of the view, the regency (leader term) and the consensus instance", () => {
     const { view } = clusterOf(nodeCrypto, file(4, 1));
     expect([0, 1, 2, 3, 4, 5].map((regency) => leaderOf(view, regency, 9))).toEqual([0, 1, 2, 3, 0, 1]);
     const rotating: View = { ...view, rotation: 10 };
@@ -99,7 +99,7 @@ describe("quorums and leaders (section 1)", () => {
     expect(clusterOf(nodeCrypto, { ...signed, faultModel: "malicious" }).view.rotation).toBe(ROTATION_DEFAULT);
   });
 
-  it("the malicious fault model requires signed requests and BFT mode; rotation requires that model", () => {
+  it("the malicious fault model requires signed requests and BFT mode, and leader rotation requires that model", () => {
     const malicious = { ...file(4, 1), faultModel: "malicious" as const };
     expect(() => clusterOf(nodeCrypto, malicious)).toThrow(/signedRequests: must be true/);
     expect(() => clusterOf(nodeCrypto, { ...file(4, 1), rotation: 5 })).toThrow(/rotation: leaders rotate only/);
@@ -111,8 +111,8 @@ describe("quorums and leaders (section 1)", () => {
   });
 });
 
-describe("cluster file", () => {
-  it("the genesis digest covers the cluster id, members, clients and settings, but not member order", () => {
+describe("the cluster file", () => {
+  it("has a digest that covers the cluster id, members, clients and settings, but not member order", () => {
     const base = file(4, 1);
     const genesis = clusterOf(nodeCrypto, base).genesis;
     expect(clusterOf(nodeCrypto, { ...base, members: [...base.members].reverse() }).genesis).toBe(genesis);
@@ -136,7 +136,7 @@ describe("cluster file", () => {
     expect(clusterOf(nodeCrypto, { ...base, faultModel: "plain" }).genesis).toBe(genesis);
   });
 
-  it("names the problem for invalid JSON, an invalid port, an unknown field or a duplicate id", () => {
+  it("is rejected with a specific error for invalid JSON, an invalid port, an unknown field or a duplicate id", () => {
     const base = file(4, 1);
     expect(() => parseClusterFile("{", "c.json")).toThrow(/c\.json is not JSON/);
     expect(() =>

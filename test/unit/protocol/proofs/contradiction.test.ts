@@ -19,18 +19,18 @@ function named(a: SignedNote, b: SignedNote, trust = notary.trust()) {
   return found && { culprits: found.culprits.map(({ id }) => id), dissenters: found.dissenters.map(({ id }) => id) };
 }
 
-describe("two notes about the store", () => {
+describe("two signed statements about the store's contents", () => {
   it.each<[string, Note, Note]>([
     ["different values for a key", red, blue],
     ["different writers for a key", red, notary.keys({ entries: [put("color", "red", { writer: null })] })],
-    ["a key missing from one of them", red, notary.keys({ entries: [] })],
+    ["a key as present in one and absent in the other", red, notary.keys({ entries: [] })],
     [
-      "a key missing from one of two overlapping ranges",
+      "overlapping ranges that disagree on whether a key exists",
       red,
       notary.keys({ ranges: [EVERY_KEY], entries: [put("a", "v")] }),
     ],
-    ["a change missing from one of them", changes(), changes({ after: 1, revision: 9, entries: [] })],
-    ["different tree roots", head(), head({ root: notary.genesis })],
+    ["change histories of which one omits a change", changes(), changes({ after: 1, revision: 9, entries: [] })],
+    ["different Merkle roots for the same revision", head(), head({ root: notary.genesis })],
     [
       "a higher revision with an earlier time",
       red,
@@ -85,8 +85,8 @@ describe("two notes about the store", () => {
   });
 });
 
-describe("identifying the replicas behind contradictory notes", () => {
-  it("blames exactly the members that signed both quorum-signed notes", () => {
+describe("fault attribution for contradictory signed statements", () => {
+  it("blames exactly the members that signed both statements when each has a quorum", () => {
     const found = named(notary.sign(red, [0, 1, 2]), notary.sign(blue, [1, 2, 3]));
     expect(found).toEqual({ culprits: [1, 2], dissenters: [] });
   });
@@ -102,7 +102,7 @@ describe("identifying the replicas behind contradictory notes", () => {
     expect(named(notary.sign(red), notary.sign(blue, []))).toBeNull();
   });
 
-  it("does not blame a member's new key for a note signed with its old key", () => {
+  it("does not blame a member's new key for a statement signed with its old key", () => {
     const rotated = new Notary();
     rotated.change((view) => rotated.world.rotating(view, 0));
     const forged = rotated.sign(rotated.keys({ view: 0, entries: [], timeMs: TIME_MS + 1 }), [0, 2, 3]);
@@ -110,7 +110,7 @@ describe("identifying the replicas behind contradictory notes", () => {
     expect(named(forged, own, rotated.trust(1))).toEqual({ culprits: [], dissenters: [] });
   });
 
-  it("detects a rollback: a quorum signs a lower revision with a later time", () => {
+  it("detects a rollback, in which a quorum signs a lower revision with a later time", () => {
     const before = notary.sign(notary.keys({ revision: 9 }), [0, 1, 2]);
     const other = { ranges: [rangeOfKey("size")], entries: [] };
     const after = notary.sign(notary.keys({ ...other, revision: 4, timeMs: TIME_MS + 1 }), [1, 2, 3]);
@@ -122,8 +122,8 @@ describe("identifying the replicas behind contradictory notes", () => {
   });
 });
 
-describe("an evidence file made of notes", () => {
-  it("identifies every lying replica using only the cluster file, and omits notes that prove nothing", () => {
+describe("an evidence file of contradictory signed statements", () => {
+  it("identifies every lying replica using only the cluster file, and omits statements that prove nothing", () => {
     const large = new Notary({ n: 7 });
     large.change((view) => large.world.rotating(view, 6));
     const lie = (value: string, id: number) => large.sign(large.keys({ entries: [put("color", value)] }), [id]);
@@ -136,7 +136,7 @@ describe("an evidence file made of notes", () => {
     expect(noteEvidence(large.trust(1), large.sign(large.keys()), useless)).toBeNull();
   });
 
-  it("is rejected if it has no contradiction, only one note, or too many notes", () => {
+  it("is rejected if it has no contradiction, only one statement, or too many statements", () => {
     const of = (count: number): string => evidenceText({ links: [], notes: Array(count).fill(notary.sign(red)) });
     expect(outcomeOf(() => checkEvidence(notary.trust(), of(2)))).toMatch(/^NO_CONTRADICTION/);
     expect(outcomeOf(() => parseEvidence(of(1)))).toMatch(/^FORM/);

@@ -23,14 +23,14 @@ const outcome = (signedNote: SignedNote): string =>
   outcomeOf(() => verifyReceipt(receiptText(signedNote), { cluster: notary.file }));
 
 it.each([
-  ["a name outside ASCII", cosigner("témoin.example/証人🔑")],
+  ["a non-ASCII name", cosigner("témoin.example/証人🔑")],
   ["a name with quotes, a dash and invisible characters", cosigner("\u201c\u2014\u201d\ufeff\x7f=3D")],
   ["a long name", cosigner("é".repeat(100_000))],
-  ["a member's name and another key id", cosigner(signed.signatures[0]?.name ?? "")],
+  ["a member's name but another key id", cosigner(signed.signatures[0]?.name ?? "")],
   ["a signature of one byte", cosigner("a", 1)],
   ["a timestamped signature", cosigner("witness.example", 72)],
-  ["the largest SLH-DSA signature", cosigner("witness.example", 49_856)],
-])("receipt verification ignores a cosigner with %s", (_, other) => {
+  ["a very large post-quantum (SLH-DSA) signature", cosigner("witness.example", 49_856)],
+])("receipt verification ignores a third-party cosigner with %s", (_, other) => {
   const both = cosigned(signed, other);
   expect(receiptText(parseReceipt(receiptText(both)))).toBe(receiptText(both));
   expect(outcome(both)).toBe("accepted");
@@ -39,14 +39,20 @@ it.each([
   expect(judgeFiles(notary.trust(0), [evidence]).verdicts).toMatchObject([{ type: "contradiction" }]);
 });
 
-it.each(["", "a+b", "a b", "a\tb", "a\x01b", "a\u0085b", "a\u2003b", "a\ud800b"])(
-  "rejects a receipt with the cosigner name %j as malformed",
-  (name) => {
-    expect(outcome(cosigned(signed, cosigner(name)))).toMatch(/^FORM/);
-  },
-);
+it.each([
+  ["is empty", ""],
+  ["contains a plus sign", "a+b"],
+  ["contains a space", "a b"],
+  ["contains a tab", "a\tb"],
+  ["contains a control character", "a\x01b"],
+  ["contains a Unicode line break", "a\u0085b"],
+  ["contains a Unicode space", "a\u2003b"],
+  ["contains a lone surrogate", "a\ud800b"],
+])("a receipt is rejected as malformed if a cosigner's name %s", (_, name) => {
+  expect(outcome(cosigned(signed, cosigner(name)))).toMatch(/^FORM/);
+});
 
-it("large cosignatures cannot push evidence over its size limit", () => {
+it("evidence against a lying replica omits third-party cosignatures, which could exceed its size limit", () => {
   const large = cosigner("w".repeat(3_000_000));
   const trust = notary.trust(0);
   const text = noteEvidence(trust, cosigned(signed, large), [cosigned(contrary, large)])?.text ?? "";

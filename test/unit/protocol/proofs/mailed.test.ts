@@ -34,8 +34,8 @@ const DAMAGES: [string, (text: string) => string | Uint8Array][] = [
   ["conversion to CRLF", crlf],
   ["conversion to CR", (text) => text.replaceAll("\n", "\r")],
   ["double conversion to CRLF", (text) => Buffer.from(crlf(crlf(text)))],
-  ["adding a BOM to the string", (text) => `\ufeff${text}`],
-  ["adding a BOM to the bytes", (text) => Buffer.from(`\ufeff${text}`)],
+  ["adding a BOM to the decoded text", (text) => `\ufeff${text}`],
+  ["adding a BOM to the raw bytes", (text) => Buffer.from(`\ufeff${text}`)],
   ["conversion to UTF-16", (text) => Buffer.from(`\ufeff${crlf(text)}`, "utf16le")],
   ["conversion to UTF-16BE without a BOM", (text) => Buffer.from(text, "utf16le").swap16()],
   ["removing the final newline", (text) => text.trimEnd()],
@@ -50,7 +50,7 @@ const DAMAGES: [string, (text: string) => string | Uint8Array][] = [
   ["conversion to Windows-1252", (text) => Buffer.from(dash("\x97")(text), "latin1")],
   ["misreading UTF-8 as Latin-1", (text) => Buffer.from(text).toString("latin1")],
   ...["-", "--", "\u2013", "???", "\u00e2\u20ac\u201d", "&mdash;", ""].map((by): [string, (text: string) => string] => [
-    `replacing the em dash with "${by}"`,
+    by === "" ? "removing the em dash of signature lines" : `replacing the em dash of signature lines with "${by}"`,
     dash(by),
   ]),
   ["quoted-printable encoding", printable],
@@ -69,7 +69,7 @@ describe("a receipt or evidence file altered by email or an editor", () => {
     expect(judgeFiles(notary.trust(1), [damaged(evidence)]).verdicts).toMatchObject([{ type: "contradiction" }]);
   });
 
-  it.each(DAMAGES)("with cosigners still verifies after %s", (_, damaged) => {
+  it.each(DAMAGES)("still verifies with third-party cosignatures after %s", (_, damaged) => {
     const { signatures, ...parts } = parseReceipt(receipt);
     const cosigner = (name: string) => ({ name, keyId: "abcd", signature: new Uint8Array(32).fill(200) });
     const cosigned = receiptText({
@@ -79,21 +79,33 @@ describe("a receipt or evidence file altered by email or an editor", () => {
     expect(verifyReceipt(damaged(cosigned), { cluster: notary.file }).entries).toHaveLength(2);
   });
 
-  it.each<[string, string | Uint8Array]>([
-    ["lines seem to have been wrapped", wrapAnywhere(receipt)],
-    ["other text precedes the first line", `Hello,\nhere it is:\n\n${receipt}`],
-    ["other text follows the last signature", `${receipt}\n-- \nAlice\n`],
-    ["other text follows the last signature", `${receipt}\nbest regards\n`],
-    ["quoted-printable", printable(receipt).replace("revision 5", "revision 6")],
-    ["was it truncated?", receipt.slice(0, 1500)],
-    ["was the receipt truncated", receipt.slice(0, -10)],
-    ["more than two empty lines", receipt + receipt],
-    ["not a receipt", ""],
-    ["not a receipt", Buffer.from(receipt).toString("base64")],
-    ["exceeds the maximum size of a receipt", new Uint8Array(21 * 2 ** 20)],
-    ["too many lines or escape sequences to be a receipt", receipt + "\n".repeat(400_000)],
-    ["too many lines or escape sequences to be a receipt", receipt + "\u00a0".repeat(400_000)],
-  ])("is rejected with the message: %s", (cause, saved) => {
+  it.each<[string, string, string | Uint8Array]>([
+    ["all its lines are wrapped at a fixed column", "lines seem to have been wrapped", wrapAnywhere(receipt)],
+    ["a greeting precedes it", "other text precedes the first line", `Hello,\nhere it is:\n\n${receipt}`],
+    ["an email signature follows it", "other text follows the last signature", `${receipt}\n-- \nAlice\n`],
+    ["a closing line follows it", "other text follows the last signature", `${receipt}\nbest regards\n`],
+    [
+      "it is quoted-printable and its revision was changed",
+      "quoted-printable",
+      printable(receipt).replace("revision 5", "revision 6"),
+    ],
+    ["it is truncated in the middle", "was it truncated?", receipt.slice(0, 1500)],
+    ["its last signature is truncated", "was the receipt truncated", receipt.slice(0, -10)],
+    ["it was pasted twice", "more than two empty lines", receipt + receipt],
+    ["it is empty", "not a receipt", ""],
+    ["it is encoded as base64", "not a receipt", Buffer.from(receipt).toString("base64")],
+    ["it exceeds the maximum size", "exceeds the maximum size of a receipt", new Uint8Array(21 * 2 ** 20)],
+    [
+      "it is padded with 400,000 newlines",
+      "too many lines or escape sequences to be a receipt",
+      receipt + "\n".repeat(400_000),
+    ],
+    [
+      "it is padded with 400,000 no-break spaces",
+      "too many lines or escape sequences to be a receipt",
+      receipt + "\u00a0".repeat(400_000),
+    ],
+  ])("is rejected with an explanation if %s", (_, cause, saved) => {
     expect(outcomeOf(() => verifyReceipt(saved, { cluster: notary.file }))).toContain(cause);
   });
 });

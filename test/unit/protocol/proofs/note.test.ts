@@ -11,7 +11,7 @@ const all = { ranges: [EVERY_KEY] };
 const changes = (more: Partial<ChangesNote>): Note => ({ ...notary.keys(all), kind: "changes", after: 2, ...more });
 const numbered = (count: number): string[] => Array.from({ length: count }, (_, at) => `k${1000 + at}`);
 
-describe("the text format of a note", () => {
+describe("the format of a receipt's signed text", () => {
   it("has one line for each header field, range and entry, and round-trips", () => {
     const gone = { type: "delete", key: "b", modRevision: 4, timeMs: 0, writer: null } as const;
     const note = changes({ ranges: [rangeOfKey("a"), { from: "b", to: null }], entries: [put("a", ""), gone] });
@@ -55,48 +55,74 @@ describe("the text format of a note", () => {
   });
 
   it.each([
-    ["a leading zero", "view 0", "view 00"],
-    ["an unsafe number", "revision 5", "revision 9007199254740993"],
-    ["an unnecessary escape", 'put "color"', 'put "%63olor"'],
-    ["an upper-case escape", "color%00", "color%0A"],
-    ["a lone percent sign", "color%00", "color%"],
-    ["an all-zero writer", hex(WRITER), "0".repeat(64)],
-    ["an upper-case digest", hex(WRITER), hex(WRITER).toUpperCase()],
-    ["a double space", "view 0", "view  0"],
-    ["an unknown kind", "keys", "leases"],
+    ["a number with a leading zero", "view 0", "view 00"],
+    ["a number above 2^53", "revision 5", "revision 9007199254740993"],
+    ["an unnecessary percent escape in a key", 'put "color"', 'put "%63olor"'],
+    ["an upper-case percent escape in a key", "color%00", "color%0A"],
+    ["a lone percent sign in a key", "color%00", "color%"],
+    ["an all-zero writer id", hex(WRITER), "0".repeat(64)],
+    ["a digest in upper-case hex", hex(WRITER), hex(WRITER).toUpperCase()],
+    ["a double space between fields", "view 0", "view  0"],
+    ["an unknown kind of content", "keys", "leases"],
     ["a newer format version", "note/1", "note/2"],
     ["an unknown line", "keys\n", "keys\nremark\n"],
-    ["no final newline", /\n$/, ""],
-  ])("rejects a note with %s", (_, from, to) => {
+    ["a missing final newline", /\n$/, ""],
+  ])("rejects %s as malformed", (_, from, to) => {
     expect(outcomeOf(() => parseNote(noteText(notary.keys()).replace(from, to)))).toMatch(/^FORM/);
   });
 
-  it.each<[string, Note]>([
-    ["1 to 16 ranges", notary.keys({ ranges: [], entries: [] })],
-    ["1 to 16 ranges", notary.keys({ ranges: numbered(17).map(rangeOfKey), entries: [] })],
-    ["a range is empty", notary.keys({ ranges: [{ from: "a", to: "a" }], entries: [] })],
-    ["overlap", notary.keys({ ranges: [{ from: "a", to: "d" }, rangeOfKey("color")] })],
-    ["overlap", notary.keys({ ranges: [EVERY_KEY, rangeOfKey("color")] })],
-    ["a bound of a range is too long", notary.keys({ ranges: [{ from: "a".repeat(4098), to: null }] })],
-    ["outside the ranges", notary.keys({ entries: [put("color\0", "red")] })],
-    ["a key is empty", notary.keys({ ...all, entries: [put("", "v")] })],
-    ["duplicated", notary.keys({ entries: [put("color", "red"), put("color", "blue", { modRevision: 4 })] })],
-    ["or not in ascending order", notary.keys({ ...all, entries: [put("b", "v"), put("a", "v")] })],
-    ["or not in ascending order", changes({ entries: [put("a", "v", { modRevision: 4 }), put("b", "v")] })],
-    ["outside the revisions", notary.keys({ revision: 2 })],
-    ["outside the revisions", changes({ after: 3 })],
-    ["start after its own revision", changes({ after: 6, entries: [] })],
-    ["impossible version", notary.keys({ entries: [put("color", "red", { version: 0 })] })],
+  it.each<[string, string, Note]>([
+    ["a text without any key range", "1 to 16 ranges", notary.keys({ ranges: [], entries: [] })],
+    ["more than 16 key ranges", "1 to 16 ranges", notary.keys({ ranges: numbered(17).map(rangeOfKey), entries: [] })],
+    ["an empty key range", "a range is empty", notary.keys({ ranges: [{ from: "a", to: "a" }], entries: [] })],
+    ["overlapping key ranges", "overlap", notary.keys({ ranges: [{ from: "a", to: "d" }, rangeOfKey("color")] })],
+    ["a key range after an unbounded one", "overlap", notary.keys({ ranges: [EVERY_KEY, rangeOfKey("color")] })],
     [
+      "an over-long range bound",
+      "a bound of a range is too long",
+      notary.keys({ ranges: [{ from: "a".repeat(4098), to: null }] }),
+    ],
+    ["a key outside the stated ranges", "outside the ranges", notary.keys({ entries: [put("color\0", "red")] })],
+    ["an empty key", "a key is empty", notary.keys({ ...all, entries: [put("", "v")] })],
+    [
+      "a duplicate key",
+      "duplicated",
+      notary.keys({ entries: [put("color", "red"), put("color", "blue", { modRevision: 4 })] }),
+    ],
+    [
+      "keys in descending order",
+      "or not in ascending order",
+      notary.keys({ ...all, entries: [put("b", "v"), put("a", "v")] }),
+    ],
+    [
+      "changes in descending revision order",
+      "or not in ascending order",
+      changes({ entries: [put("a", "v", { modRevision: 4 }), put("b", "v")] }),
+    ],
+    ["an entry that is newer than the stated revision", "outside the revisions", notary.keys({ revision: 2 })],
+    ["a change that is older than the stated revision interval", "outside the revisions", changes({ after: 3 })],
+    [
+      "a revision interval that starts after its end",
+      "start after its own revision",
+      changes({ after: 6, entries: [] }),
+    ],
+    ["an entry with version 0", "impossible version", notary.keys({ entries: [put("color", "red", { version: 0 })] })],
+    [
+      "a Merkle root for more than one key range",
       "a signed tree head must have exactly one range",
       { ...notary.header(), kind: "tree", root: WRITER, ranges: ["a", "b"].map(rangeOfKey) },
     ],
-    ["more than 1000 entries", notary.keys({ ...all, entries: numbered(1001).map((key) => put(key, "v")) })],
     [
+      "more than 1,000 entries",
+      "more than 1000 entries",
+      notary.keys({ ...all, entries: numbered(1001).map((key) => put(key, "v")) }),
+    ],
+    [
+      "a text above 256 KiB",
       "more than 262144 bytes",
       notary.keys({ ...all, entries: numbered(70).map((key) => put(key.padEnd(4000, "x"), "")) }),
     ],
-  ])("rejects invalid content with the message: %s", (cause, note) => {
+  ])("rejects %s and names the cause", (_, cause, note) => {
     expect(outcomeOf(() => parseNote(noteText(note)))).toContain(cause);
   });
 });

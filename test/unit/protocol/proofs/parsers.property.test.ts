@@ -63,15 +63,15 @@ function mutated(texts: readonly string[]): fc.Arbitrary<string> {
   );
 }
 
-describe("proof parsers", () => {
+describe("the receipt and evidence parsers", () => {
   it.each<[string, string[], (text: string) => string]>([
-    ["notes", notes.map(noteText), (text) => noteText(parseNote(text))],
+    ["signed statements", notes.map(noteText), (text) => noteText(parseNote(text))],
     [
       "receipts",
       [receipt, notary.receipt(notary.keys(), { proof: utf8("p") })],
       (text) => receiptText(parseReceipt(text)),
     ],
-    ["evidence", [evidence], (text) => evidenceText(parseEvidence(text))],
+    ["evidence files", [evidence], (text) => evidenceText(parseEvidence(text))],
   ])("reject mutated %s or re-serialize them to the same bytes", (_, texts, again) => {
     const seen = new Set<boolean>();
     const property = fc.property(mutated(texts), (text) => {
@@ -81,7 +81,7 @@ describe("proof parsers", () => {
     expect(seen.size).toBe(2);
   });
 
-  it("round-trip every generated note, and email repair leaves an intact receipt unchanged", () => {
+  it("round-trip random signed statements, and do not alter an intact receipt when undoing email damage", () => {
     const key = fc.oneof(
       fc.uint8Array({ minLength: 1 }).map((bytes) => String.fromCharCode(...bytes)),
       fc.constantFrom("=3D", "end", ">", "quorate/0123456789abcdef/1"),
@@ -115,15 +115,23 @@ describe("proof parsers", () => {
   });
 
   // With quadratic time in any of them, the test would run for hours.
-  it.each([" ", ">", "> ", "a", "=", "=3D", "=20", '"', "\u2014 ", `${"A".repeat(63)}\n`])(
-    "reject a receipt padded with 2 MiB of %j without quadratic slowdown",
-    (unit) => {
-      const filler = unit.repeat(2 ** 21 / unit.length);
-      const texts = ["quorate/receipt/1", "link ", "color", "\u2014 "].map((at) =>
-        receipt.replace(at, `${at}${filler}!`),
-      );
-      const { verdicts } = judgeFiles(notary.trust(), [...texts, `${filler}!${receipt}`]);
-      expect(verdicts.map(({ type }) => type)).toEqual(Array(5).fill("refused"));
-    },
-  );
+  it.each([
+    ["spaces", " "],
+    ["email quote marks", ">"],
+    ["email quote marks with spaces", "> "],
+    ["letters", "a"],
+    ["equals signs", "="],
+    ["quoted-printable equals signs", "=3D"],
+    ["quoted-printable spaces", "=20"],
+    ["double quotes", '"'],
+    ["signature line prefixes", "\u2014 "],
+    ["base64 lines", `${"A".repeat(63)}\n`],
+  ])("reject a receipt padded with 2 MiB of %s without quadratic slowdown", (_, unit) => {
+    const filler = unit.repeat(2 ** 21 / unit.length);
+    const texts = ["quorate/receipt/1", "link ", "color", "\u2014 "].map((at) =>
+      receipt.replace(at, `${at}${filler}!`),
+    );
+    const { verdicts } = judgeFiles(notary.trust(), [...texts, `${filler}!${receipt}`]);
+    expect(verdicts.map(({ type }) => type)).toEqual(Array(5).fill("refused"));
+  });
 });

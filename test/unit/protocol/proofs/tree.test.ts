@@ -65,7 +65,7 @@ function truePage(entries: Entries, range: KeyRange, limit: number): ProvenPage 
 }
 
 describe("the Merkle tree", () => {
-  it("matches the reference root and proves correct pages after random writes, deletes and partial rehashing", () => {
+  it("keeps a correct root and correct range proofs after random writes, deletes and partial rehashing", () => {
     const random = seeded(1);
     for (let round = 0; round < 6; round++) {
       const tree = new Tree(nodeCrypto);
@@ -92,7 +92,7 @@ describe("the Merkle tree", () => {
     }
   });
 
-  it("hashes keys whose length takes two varint bytes, and browser crypto verifies their proof", () => {
+  it("correctly hashes long keys (two-byte length prefix), and their proof verifies with browser crypto", () => {
     const entries = entriesOf([127, 128, 129, 300, KEY_BYTES_MAX].map((length) => "k".repeat(length)));
     const tree = treeOf(entries);
     expect(hex(tree.root())).toBe(hex(rootOf(entries)));
@@ -117,7 +117,7 @@ describe("the Merkle tree", () => {
   });
 });
 
-describe("a page of a range proof", () => {
+describe("a page of a Merkle range proof", () => {
   const pageOf = (entries: Entries): ProvenPage => {
     const tree = treeOf(entries);
     return checkProof(nodeCrypto, proofOf(tree, entries, EVERY_KEY, 5000), tree.root(), EVERY_KEY);
@@ -128,7 +128,7 @@ describe("a page of a range proof", () => {
     ["1 MiB of values", entriesOf(numbered(8), new Uint8Array(300_000)), 3],
     ["1 MiB of keys", entriesOf(numbered(300).map((key) => key.padEnd(KEY_BYTES_MAX - 1))), 256],
     ["a single entry of the maximum value size", entriesOf(numbered(2), new Uint8Array(VALUE_BYTES_MAX)), 1],
-  ])("ends after %s", (_, entries, length) => {
+  ])("is limited to %s", (_, entries, length) => {
     const page = pageOf(entries);
     expect([page.entries.length, page.next]).toEqual([length, [...entries.keys()][length]]);
   });
@@ -136,36 +136,33 @@ describe("a page of a range proof", () => {
 
 describe("the Merkle proof checker", () => {
   it.each([
-    [[]],
-    [["a"]],
-    [["a", "a\0"]],
-    [["a", "a\0\0", "b"]],
-    [["\0", "a", "a\x01", "\xff"]],
-    [["a", "b", "c", "q"]],
-    [["a", "ab", "b", "b\0", "\x80"]],
-  ])(
-    "for a tree with keys %j, accepts only the generated proof of each page among all possible prunings",
-    (keys: string[]) => {
-      const entries = new Map(keys.map((key) => [key, entryWith(`value of ${key}`)]));
-      const [tree, root] = [treeOf(entries), rootOf(entries)];
-      const prunings = [Buffer.alloc(0), ...(keys.length > 0 ? pruningsOf(shapeOf(entries), entries) : [])];
-      const bounds = [...new Set(["", "z", ...keys.flatMap((key) => [key, `${key}\0`, `${key}\0\0`])])].sort();
-      for (const [at, from] of bounds.entries()) {
-        for (const to of [...bounds.slice(at + 1), null]) {
-          const range = { from, to };
-          const accepted = new Map<string, ProvenPage>();
-          for (const proof of prunings) {
-            const page = verdict(proof, root, range);
-            if (typeof page !== "string") accepted.set(hex(proof), page);
-          }
-          const written = new Map<string, ProvenPage>();
-          for (let limit = 1; limit <= keys.length + 1; limit++)
-            written.set(hex(proofOf(tree, entries, range, limit)), truePage(entries, range, limit));
-          expect(accepted, JSON.stringify(range)).toEqual(written);
+    ["no keys", []],
+    ["one key", ["a"]],
+    ["two adjacent keys", ["a", "a\0"]],
+    ["keys that differ by trailing zero bytes", ["a", "a\0\0", "b"]],
+    ["keys with the lowest and highest byte", ["\0", "a", "a\x01", "\xff"]],
+    ["four one-letter keys", ["a", "b", "c", "q"]],
+    ["keys that are prefixes of others", ["a", "ab", "b", "b\0", "\x80"]],
+  ])("accepts only the genuine range proofs among all ways to prune a tree with %s", (_: string, keys: string[]) => {
+    const entries = new Map(keys.map((key) => [key, entryWith(`value of ${key}`)]));
+    const [tree, root] = [treeOf(entries), rootOf(entries)];
+    const prunings = [Buffer.alloc(0), ...(keys.length > 0 ? pruningsOf(shapeOf(entries), entries) : [])];
+    const bounds = [...new Set(["", "z", ...keys.flatMap((key) => [key, `${key}\0`, `${key}\0\0`])])].sort();
+    for (const [at, from] of bounds.entries()) {
+      for (const to of [...bounds.slice(at + 1), null]) {
+        const range = { from, to };
+        const accepted = new Map<string, ProvenPage>();
+        for (const proof of prunings) {
+          const page = verdict(proof, root, range);
+          if (typeof page !== "string") accepted.set(hex(proof), page);
         }
+        const written = new Map<string, ProvenPage>();
+        for (let limit = 1; limit <= keys.length + 1; limit++)
+          written.set(hex(proofOf(tree, entries, range, limit)), truePage(entries, range, limit));
+        expect(accepted, JSON.stringify(range)).toEqual(written);
       }
-    },
-  );
+    }
+  });
 
   const [a, b] = [entryWith("1"), entryWith("2")];
   const onlyA = rootOf(new Map([["a", a]]));
@@ -175,15 +172,15 @@ describe("the Merkle proof checker", () => {
     ["an invented entry after the root", [items.entry("a", a), items.entry("b", b)], "more than one root"],
     ["a changed value", [items.entry("a", { ...a, value: b.value })], "does not match its hash"],
     ["a changed key", [items.entry("b", a)], "signed root"],
-    ["no items", [], "signed root"],
-    ["a join that lacks a subtree", [items.entry("a", a), items.join], "a missing subtree"],
-    ["an unknown item", [items.entry("a", a), Buffer.of(5)], "unknown item"],
+    ["no content", [], "signed root"],
+    ["an inner node that lacks a subtree", [items.entry("a", a), items.join], "a missing subtree"],
+    ["an item of an unknown type", [items.entry("a", a), Buffer.of(5)], "unknown item"],
     ["an empty key", [items.entry("", a)], "empty or too long"],
     ["an over-long key", [items.entry("k".repeat(KEY_BYTES_MAX + 1), a)], "empty or too long"],
-    ["a revision of 2^53", [items.entry("a", { ...a, modRevision: 2 ** 53 })], "too large"],
-    ["a value of 4 GiB", [items.entry("a", a).subarray(0, -5), Buffer.alloc(4, 255)], "truncated"],
-    ["more hashes than the maximum depth", Array(DEPTH_MAX + 1).fill(hash), "exceeds the maximum tree depth"],
-    ["more leaves than a page allows", Array(1003).fill(items.neighbour("a", a)), "too many leaves"],
+    ["an out-of-range revision (2^53)", [items.entry("a", { ...a, modRevision: 2 ** 53 })], "too large"],
+    ["a claimed value length of 4 GiB", [items.entry("a", a).subarray(0, -5), Buffer.alloc(4, 255)], "truncated"],
+    ["more hashes than the maximum tree depth", Array(DEPTH_MAX + 1).fill(hash), "exceeds the maximum tree depth"],
+    ["more leaves than one page of results allows", Array(1003).fill(items.neighbour("a", a)), "too many leaves"],
   ])("rejects a proof with %s", (_, parts, cause) => {
     expect(verdict(Buffer.concat(parts), onlyA, EVERY_KEY)).toContain(cause);
   });

@@ -31,22 +31,22 @@ describe("a receipt", () => {
   const text = notary.receipt(notary.keys(), { values });
 
   it.each([
-    ["Node", verifyReceipt],
+    ["Node.js", verifyReceipt],
     ["a browser", inBrowser],
-  ])("proves a value with its writer and time, in %s", (_, verify) => {
+  ])("proves a value with its writer and time when verified in %s", (_, verify) => {
     const receipt = verify(text, { cluster: `\ufeff${clusterFileText(cluster)}` });
     expect(receipt).toMatchObject({ kind: "keys", revision: 5n, timeMs: TIME_MS, signers: [0, 1, 2], current: true });
     expect(receipt.get("color")).toMatchObject({ value: "red", writer: hex(WRITER), timeMs: TIME_MS - 500 });
     expect(outcomeOf(() => verify(text.replace("revision 5", "revision 6"), { cluster }))).toMatch(/^SIGNATURE/);
   });
 
-  it("proves that a key is absent only inside its ranges", () => {
+  it("proves a key's absence only if the key is inside the ranges that it covers", () => {
     const receipt = verifyReceipt(notary.receipt(notary.keys({ ranges: [{ from: "b", to: "d" }] })), { cluster });
     expect([receipt.get("b"), receipt.get("cz")]).toEqual([null, null]);
     for (const key of ["a", "d"]) expect(() => receipt.get(key)).toThrow("says nothing about this key");
   });
 
-  it("for a range of changes returns the last change of a key", () => {
+  it("that covers several revisions returns the last change of a key", () => {
     const gone = { type: "delete", key: "color", modRevision: 4, timeMs: 0, writer: null } as const;
     const note = { ...notary.header(), kind: "changes", after: 2, entries: [put("color", "red"), gone] } as const;
     const receipt = verifyReceipt(notary.receipt(note), { cluster });
@@ -72,7 +72,7 @@ describe("a receipt", () => {
     for (const other of ["ch==", "cg", "c g=="]) expect(outcome(notary, one.replace("cg==", other))).toMatch(/^FORM/);
   });
 
-  it("is rejected with too many links, values or signatures, or an oversized value", () => {
+  it("is rejected with too many membership proofs, values or signatures, or an oversized value", () => {
     const signed = notary.sign(notary.keys());
     const many = <T>(count: number, one: T): T[] => Array.from({ length: count }, () => one);
     for (const more of [
@@ -85,7 +85,7 @@ describe("a receipt", () => {
     }
   });
 
-  it("is not verified if the cluster file, view chain, an option or the argument type is invalid", () => {
+  it("fails to verify if the cluster file, membership history, an option or the argument type is invalid", () => {
     expect(() => verifyReceipt(text, { cluster: ".kv/cluster.json" })).toThrow("not its path");
     expect(() => verifyReceipt(text, { cluster: "{}" })).toThrow("cluster: format");
     expect(() => verifyReceipt(text, { cluster, views: utf8("QVC1") })).toThrow("views: must be");
@@ -94,16 +94,19 @@ describe("a receipt", () => {
   });
 });
 
-describe("receipt signatures", () => {
-  it.each([4, 5, 7])("requires a quorum of %i members; f+1 signatures or one fewer than a quorum are rejected", (n) => {
-    const notary = new Notary({ n });
-    const { quorum, weakQuorum } = notary.chain.newest;
-    const by = (count: number): string => {
-      const signers = Array.from({ length: count }, (_, at) => n - 1 - at);
-      return outcome(notary, notary.receipt(notary.keys(), { signers })).split(":")[0] as string;
-    };
-    expect([weakQuorum, quorum - 1, quorum, n].map(by)).toEqual(["QUORUM", "QUORUM", "accepted", "accepted"]);
-  });
+describe("the signature check of a receipt", () => {
+  it.each([4, 5, 7])(
+    "requires a full quorum in a cluster of %i, and rejects f+1 signatures or one fewer than a quorum",
+    (n) => {
+      const notary = new Notary({ n });
+      const { quorum, weakQuorum } = notary.chain.newest;
+      const by = (count: number): string => {
+        const signers = Array.from({ length: count }, (_, at) => n - 1 - at);
+        return outcome(notary, notary.receipt(notary.keys(), { signers })).split(":")[0] as string;
+      };
+      expect([weakQuorum, quorum - 1, quorum, n].map(by)).toEqual(["QUORUM", "QUORUM", "accepted", "accepted"]);
+    },
+  );
 
   const notary = new Notary();
 
@@ -152,10 +155,10 @@ describe("receipt signatures", () => {
   });
 });
 
-describe("receipts across membership changes", () => {
+describe("receipt verification across membership changes", () => {
   it.each([
     ["kv init", () => new Notary()],
-    ["a charter", () => charteredNotary().notary],
+    ["kv party found", () => charteredNotary().notary],
   ])("follows every kind of membership change, given only the cluster file from %s", (_, notaryOf) => {
     const notary = notaryOf();
     const { world } = notary;
@@ -189,13 +192,13 @@ describe("receipts across membership changes", () => {
   notary.change((view) => notary.world.rotating(view, 0));
   const link = notary.chain.linkFrom(0) as Link;
 
-  it("rejects a receipt from a later view unless view links are included or already known", () => {
+  it("rejects a receipt from a later view unless the membership change proofs are included or known", () => {
     const bare = notary.receipt(notary.keys(), { links: [] });
     expect(outcome(notary, bare)).toMatch(/^UNKNOWN_VIEW/);
     expect(outcome(notary, bare, notary.views)).toBe("accepted");
   });
 
-  it("rejects a view link with fewer votes than a quorum", () => {
+  it("rejects a membership change proof with fewer votes than a quorum", () => {
     const links = [encodeLink({ ...link, votes: link.votes.slice(1) })];
     expect(outcome(notary, notary.receipt(notary.keys(), { links }))).toMatch(/^LINK/);
   });
@@ -211,7 +214,7 @@ describe("receipts across membership changes", () => {
     expect(verifyReceipt(old, options)).toMatchObject({ view: 0, newestView: 1, current: true });
   });
 
-  it("accepts a later view's signatures on a note dated before that view began", () => {
+  it("accepts a later view's signatures on a receipt dated before that view began", () => {
     expect(outcome(notary, notary.receipt(notary.keys({ timeMs: TIME_MS - 100 })))).toBe("accepted");
   });
 });
@@ -232,7 +235,7 @@ describe("forged receipts", () => {
       for (const forged of [later, ofOwnView]) expect(verifyReceipt(forged, { cluster: real.file }).current).toBe(true);
     });
 
-    it("can forge notes dated within that view, but they are not reported as current", () => {
+    it("can forge receipts dated within that view, but they are not reported as current", () => {
       expect(verifyReceipt(within, known)).toMatchObject({ current: false, view: 0, newestView: 2 });
     });
 
@@ -240,7 +243,7 @@ describe("forged receipts", () => {
       expect(outcome(real, later, real.views)).toMatch(/^VIEW_ENDED/);
     });
 
-    it("cannot replace a known view with a forged view link", () => {
+    it("cannot replace a known view with a forged membership change proof", () => {
       expect(outcome(real, ofOwnView, real.views)).toMatch(/^LINK.*contradicts the known membership change/);
     });
   });
@@ -289,7 +292,7 @@ describe("a receipt saved from a mirror's response", () => {
     expect(() => verifyReceipt(notary.receipt(head), { cluster }).get("p/a")).toThrow("says nothing");
   });
 
-  it("is rejected if the proof is altered, is only the root hash, or is attached to a non-tree note", () => {
+  it("is rejected if its Merkle proof is altered, is only the root hash, or has no signed root to match", () => {
     const proof = proofOf(rangeOfKey("p/d"));
     for (const text of [
       notary.receipt(head, { proof: bytesOf(latin1(proof).replace("of p/d", "of p/x")) }),

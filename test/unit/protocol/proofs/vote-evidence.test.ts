@@ -43,7 +43,7 @@ describe("evidence of two conflicting WRITEs in one voting round", () => {
     );
   });
 
-  it("from a later view includes its view links, and reports whether the verifier already knew the key", () => {
+  it("from a later view includes the membership proofs, and reports whether the verifier knew the key", () => {
     expect(checkVoteEvidence(notary.trust(0), inSecondView)).toMatchObject({ view: { id: 1 }, known: false });
     expect(checkVoteEvidence(notary.trust(1), inSecondView)).toMatchObject({ current: true, known: true });
     expect(checkVoteEvidence(notary.trust(0), votesOf(notary, { replica: 1 }))).toMatchObject({ known: true });
@@ -54,36 +54,36 @@ describe("evidence of two conflicting WRITEs in one voting round", () => {
   });
 });
 
-describe("equivocation evidence does not blame a correct replica for", () => {
+describe("the check of equivocation evidence", () => {
   it.each<[string, Partial<WriteStatement>]>([
-    ["another regency", { regency: 2 }],
-    ["another instance", { instance: 8 }],
-    ["another view with the same key", { view: 0 }],
-  ])("a WRITE that it signed in %s", (_, other) => {
+    ["different regencies (leader terms)", { regency: 2 }],
+    ["different consensus instances", { instance: 8 }],
+    ["different views with the same key", { view: 0 }],
+  ])("does not blame a replica for two WRITEs that it signed in %s", (_, other) => {
     expect(verdict(notary.trust(1), votesOf(notary, { replica: 1, first: other }))).toBe("SIGNATURE");
     expect(verdict(notary.trust(1), votesOf(notary, { replica: 1, second: other }))).toBe("SIGNATURE");
   });
 
-  it("a WRITE that it signed in another cluster, or a signed ACCEPT", () => {
+  it("does not blame a replica for a WRITE that it signed in another cluster, or for a signed ACCEPT", () => {
     const elsewhere = (_: Digest, fields: WriteStatement) => writeStatement(A, fields);
     for (const statement of [elsewhere, acceptStatement]) {
       expect(verdict(notary.trust(), votesOf(notary, { secondStatement: statement }))).toBe("SIGNATURE");
     }
   });
 
-  it("the same WRITE included twice", () => {
+  it("does not blame a replica for the same WRITE included twice", () => {
     const twice = votesOf(notary, { first: { digest: A }, second: { digest: A } });
     expect(verdict(notary.trust(), twice)).toBe("NO_CONTRADICTION");
   });
 
-  it("WRITEs signed by another member, or with its own former key", () => {
+  it("does not blame a replica for WRITEs signed by another member, or with its own former key", () => {
     expect(verdict(notary.trust(), inFirstView.replace("replica 2", "replica 1"))).toBe("SIGNATURE");
     expect(verdict(notary.trust(), inFirstView.replace("replica 2", "replica 9"))).toBe("SIGNATURE");
     const former = notary.world.identitiesOf(notary.chain.of(0) as View).get(2) as Identity;
     expect(verdict(notary.trust(), votesOf(notary, { identity: former }))).toBe("SIGNATURE");
   });
 
-  it("WRITEs whose key the cluster file assigns to two members", () => {
+  it("does not blame a replica for WRITEs whose key the cluster file assigns to two members", () => {
     const identity = notary.world.identitiesOf(notary.world.genesis).get(2) as Identity;
     const signKey = hex(identity.signKey);
     const members = notary.file.members.map((member) => (member.id === 3 ? { ...member, signKey } : member));
@@ -91,12 +91,12 @@ describe("equivocation evidence does not blame a correct replica for", () => {
     expect(verdict(twins.trust(), votesOf(twins, { identity }))).toBe("NO_CONTRADICTION");
   });
 
-  it("a file checked against another cluster, or against a cluster in crash mode", () => {
+  it("rejects evidence from another cluster, and any evidence for a cluster in crash mode", () => {
     expect(verdict({ ...notary.trust(), genesis: A }, inFirstView)).toBe("OTHER_CLUSTER");
     expect(verdict(new Notary({ mode: "cft" }).trust(), inFirstView)).toBe("CRASH_MODE");
   });
 
-  it("WRITEs from a forked view that contradicts a known one", () => {
+  it("does not blame a replica for WRITEs from a forked view that contradicts a known one", () => {
     const fork = new Notary({ world: notary.world });
     fork.change((view) => fork.world.rotating(view, 1));
     expect(verdict(notary.trust(1), votesOf(fork, { replica: 1 }))).toBe("LINK");
@@ -134,11 +134,11 @@ describe("the equivocation evidence checker", () => {
   });
 });
 
-describe("equivocation evidence still identifies the signer when copied", () => {
+describe("equivocation evidence", () => {
   const lines = (change: (line: string) => string): string => inSecondView.replace(/^.+$/gm, change);
   const inPieces = (line: string, between: string): string => line.match(/.{1,72}/g)?.join(between) ?? "";
   it.each<[string, string | Uint8Array]>([
-    ["with CRLF", inSecondView.replaceAll("\n", "\r\n")],
+    ["with CRLF line endings", inSecondView.replaceAll("\n", "\r\n")],
     ["with a byte-order mark", utf8(`\ufeff${inSecondView}`)],
     ["in UTF-16", Buffer.from(`\ufeff${inSecondView}`, "utf16le")],
     ["without its final newline", inSecondView.trimEnd()],
@@ -146,7 +146,7 @@ describe("equivocation evidence still identifies the signer when copied", () => 
     ["with lines wrapped at spaces", lines((line) => (line.length > 72 ? line.replace(" ", "\n") : line))],
     ["with lines wrapped at a fixed column", lines((line) => inPieces(line, "\n"))],
     ["as quoted-printable", lines((line) => inPieces(line, "\0").replaceAll("=", "=3D").replaceAll("\0", "=\n"))],
-  ])("%s", (_, copy) => {
+  ])("still identifies the signer when copied %s", (_, copy) => {
     expect(judgeFiles(notary.trust(), [copy]).verdicts).toMatchObject([{ type: "votes", signer: { replica: 2 } }]);
   });
 });
