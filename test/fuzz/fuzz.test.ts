@@ -7,7 +7,7 @@ import { MESSAGE_TYPES } from "./faulty-member.ts";
 
 const seeds = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
 
-test("executors neither throw nor diverge on fuzzed boundary-value inputs", () => {
+test("the replicas' command execution neither throws nor diverges on fuzzed boundary-value inputs", () => {
   let executed = 0;
   for (const seed of seeds(searched(30))) {
     try {

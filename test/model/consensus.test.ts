@@ -49,6 +49,9 @@ const NEEDED = variants<[string, Bounds], [string, Bounds]>(
 const textOf = ({ mode, fault, regencies, instances, crashes }: Bounds): string =>
   `${mode}, fault: ${fault}, regencies: ${regencies}, instances: ${instances}, crashes: ${crashes}`;
 
+const titleOf = ({ mode, fault, regencies, instances, crashes }: Bounds): string =>
+  `in ${mode} mode with a ${fault} (leader terms: ${regencies}, instances: ${instances}, crashes: ${crashes})`;
+
 async function reported(checked: Bounds) {
   const large = SOAK && (!checked.without || checked.regencies * checked.instances > 3);
   const verdict = await check(checked, { large, timeoutMs: SEARCH_MS_MAX });
@@ -61,11 +64,11 @@ async function reported(checked: Bounds) {
 }
 
 describe.skipIf(SPIN_MISSING)(
-  `the model of consensus${SPIN_MISSING ? ` (skipped: ${SPIN_MISSING})` : ""}`,
+  `the Spin model of consensus${SPIN_MISSING ? ` (skipped: ${SPIN_MISSING})` : ""}`,
   { timeout: SEARCH_MS_MAX },
   () => {
-    test.each(SAFE.map((each) => [textOf(each), each] as const))(
-      "keeps agreement, and only a liar equivocates: %s",
+    test.each(SAFE.map((each) => [titleOf(each), each] as const))(
+      "keeps agreement, and no correct replica equivocates, %s",
       async (_, each) => {
         const { states, counterexample } = await reported(each);
         expect(counterexample).toBeNull();
@@ -73,7 +76,7 @@ describe.skipIf(SPIN_MISSING)(
       },
     );
 
-    test.each(NEEDED)("has a counterexample without the rule %s", async (without, each) => {
+    test.each(NEEDED)("finds a safety violation if the protocol rule %s is switched off", async (without, each) => {
       const { counterexample } = await reported({ onlyAgreement: true, without, ...each });
       expect(counterexample?.at(-1)).toMatch(/accepts|writes|proposes/);
     });

@@ -19,7 +19,7 @@ test("npm run bench lists the benchmarks when given no name, and rejects an unkn
   });
 });
 
-test("the `all` benchmark lists only known benchmarks and can select a subset", () => {
+test("npm run bench -- all --list shows only benchmarks that exist, and can be limited to a subset", () => {
   const parts = (...args: string[]): string[] =>
     run(...commandOf("all"), "--list", ...args).stdout.match(/(?<=^npm run bench -- )\S+/gm) ?? [];
   const all = parts();

@@ -20,7 +20,7 @@ test("the benchmarks parse and validate --rtt, --sites and --mbit, and pass on t
   expect(() => sitesIn(["--rtt", "5", "--sites", "x"])).toThrow("either");
 });
 
-test("a round-trip time table may use commas and CRLF, and an invalid one is rejected with the reason", () => {
+test("the benchmarks accept a table of round-trip times with commas and CRLF, and reject an invalid one with the reason", () => {
   expect(Sites.parse("a,1,30\r\nb,30,1\r\n").usualMs).toBe(30);
   expect(() => Sites.parse("# nothing")).toThrow("no site");
   expect(() => Sites.parse("a 1 30\nb 30")).toThrow("the site b has 1 times, but there are 2 sites");
@@ -28,7 +28,7 @@ test("a round-trip time table may use commas and CRLF, and an invalid one is rej
 });
 
 test.skipIf(process.platform !== "linux")(
-  "the delay proxy forwards all bytes in order, followed by the end of the stream",
+  "the benchmarks' latency proxy forwards all bytes in order, followed by the end of the stream",
   async () => {
     const sent = Buffer.from(Array.from({ length: 500_000 }, (_, at) => at).join());
     const back = createServer((socket) => socket.once("data", () => socket.end(sent)));

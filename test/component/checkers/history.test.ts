@@ -23,7 +23,7 @@ function recorder(...times: readonly number[]): HistoryRecorder {
   return new HistoryRecorder(() => left.shift() ?? Number.NaN);
 }
 
-describe("history recorder", () => {
+describe("the linearizability checker's history recorder", () => {
   test("records the times and outcomes of calls, and marks open calls as unknown", () => {
     const history = recorder(1, 2, 3, 4, 5, 6);
     const a = history.begin("a", "k", PUT);
@@ -46,7 +46,7 @@ describe("history recorder", () => {
     expect(checkHistory(history.records).verdict).toBe("ok");
   });
 
-  test("gives a process a new name after a call of unknown outcome", () => {
+  test("treats a client as a new process after a call of unknown outcome", () => {
     const history = recorder(1, 2, 3, 4, 5);
     history.begin("a", "k", PUT).unknown();
     history.begin("a", "k", GET).unknown();
@@ -67,7 +67,7 @@ describe("history recorder", () => {
   });
 });
 
-describe("history files", () => {
+describe("the linearizability checker's history files", () => {
   const records: HistoryRecord[] = generateHistory(seeded(3)).map(({ record }) => record);
 
   test("a history survives encoding and decoding unchanged", () => {

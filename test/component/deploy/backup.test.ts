@@ -34,7 +34,7 @@ const days = (): number[] =>
     .filter((name) => name.endsWith(".qsnap"))
     .map((name) => Number(readFileSync(inFolder(name), "utf8")));
 
-describe.skipIf(process.platform !== "linux")("quorate-backup", () => {
+describe.skipIf(process.platform !== "linux")("the quorate-backup script", () => {
   test("keeps the newest backups and leaves other files alone", () => {
     backUp(11);
     writeFileSync(inFolder("by-hand.qsnap"), "1");
@@ -43,7 +43,10 @@ describe.skipIf(process.platform !== "linux")("quorate-backup", () => {
     expect(readdirSync(inFolder()).filter((name) => name.endsWith(".sha256"))).toHaveLength(2);
   });
 
-  test.each([{ SAVE: "3" }, { VERIFY: "2" }])("changes nothing when kv fails with %j", (failure) => {
+  test.each<[string, Record<string, string>]>([
+    ["save", { SAVE: "3" }],
+    ["verify", { VERIFY: "2" }],
+  ])("leaves the backups unchanged if kv snapshot %s fails", (_, failure) => {
     for (const day of [11, 12]) backUp(day);
     const before = readdirSync(inFolder());
     expect(backUp(13, failure).status).toBe(Number(Object.values(failure)[0]));
@@ -63,7 +66,7 @@ describe.skipIf(process.platform !== "linux")("quorate-backup", () => {
     expect(days()).toEqual([11, 22]);
   });
 
-  test("never evicts a backup because of another cluster's, and reads a UTF-16 cluster file", () => {
+  test("does not count another cluster's backups towards retention, and reads a UTF-16 cluster file", () => {
     backUp(11);
     const text = `\ufeff{\r\n"clusterId": "${"F".repeat(64)}"\r\n}`;
     writeFileSync(join(top, "cluster.json"), Buffer.from(text, "utf16le"));
@@ -79,12 +82,17 @@ describe.skipIf(process.platform !== "linux")("quorate-backup", () => {
   });
 
   test.each([
-    [["my backups", "0"], {}, /KEEP must be/],
-    [["my backups"], {}, /usage/],
-    [["unmounted", "2"], {}, /the directory unmounted does not exist/],
-    [["my backups", "2"], { KV_CLUSTER: "" }, /KV_CLUSTER must name/],
-    [["my backups", "2"], { KV_CLUSTER: "bin/kv" }, /not a valid cluster\.json/],
-  ])("rejects the arguments %j with the environment %j", (args, env, why) => {
+    ["a request to keep 0 backups", ["my backups", "0"], {}, /KEEP must be/],
+    ["a call without the number of backups to keep", ["my backups"], {}, /usage/],
+    ["a backup directory that does not exist", ["unmounted", "2"], {}, /the directory unmounted does not exist/],
+    ["an empty KV_CLUSTER", ["my backups", "2"], { KV_CLUSTER: "" }, /KV_CLUSTER must name/],
+    [
+      "a KV_CLUSTER that is not a cluster file",
+      ["my backups", "2"],
+      { KV_CLUSTER: "bin/kv" },
+      /not a valid cluster\.json/,
+    ],
+  ])("rejects %s with exit code 2", (_, args, env, why) => {
     expect(backUp(11, env, ["sh", SCRIPT, ...args])).toMatchObject({ status: 2, stderr: expect.stringMatching(why) });
     expect(readdirSync(join(top, "my backups"))).toEqual([]);
   });

@@ -29,17 +29,17 @@ function prepare(changes: Record<string, string> = {}) {
 }
 
 describe.skipIf(process.platform !== "linux")("the Helm init script prepare.sh", () => {
-  test("writes the founding marker on a first start", () => {
+  test("writes the marker file that permits a cluster's first start to a new volume", () => {
     expect(prepare()).toMatchObject({ status: 0, stderr: "" });
     expect(readdirSync(home("data"))).toEqual([FOUNDING_MARKER, UPGRADES_FILE]);
   });
 
-  test("gives an empty volume the key but no founding marker after the first-start deadline", () => {
+  test("copies the key but not the first-start marker to an empty volume once FIRST_START_UNTIL has passed", () => {
     expect(prepare({ FIRST_START_UNTIL: "2020-01-01T00:00:00Z" }).status).toBe(0);
     expect([existsSync(home("replica.key")), readdirSync(home("data"))]).toEqual([true, []]);
   });
 
-  test("restores neither the founding marker nor a retired key on a used volume", () => {
+  test("copies neither the first-start marker nor a removed replica's key to a used volume again", () => {
     prepare();
     for (const name of ["replica.key", `data/${FOUNDING_MARKER}`]) rmSync(home(name));
     writeFileSync(home("replica.key.retired"), "");
@@ -54,7 +54,7 @@ describe.skipIf(process.platform !== "linux")("the Helm init script prepare.sh",
     expect([prepare().status, statSync(home("replica.key")).mode & 0o777]).toEqual([0, 0o600]);
   });
 
-  test.each(["replica.key", FOUNDING_MARKER])("reports a missing %s and leaves the volume untouched", (name) => {
+  test.each(["replica.key", FOUNDING_MARKER])("reports a Secret without %s and leaves the volume untouched", (name) => {
     rmSync(join(top, "2", name));
     expect(prepare()).toMatchObject({ status: 2, stderr: expect.stringContaining(`has no ${name}`) });
     expect(existsSync(home())).toBe(false);

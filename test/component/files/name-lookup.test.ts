@@ -53,7 +53,7 @@ test("a DNS lookup returns one or all addresses as requested, and is not cached"
   expect(asked).toEqual(["a", "a"]);
 });
 
-test("DNS lookups that answer promptly do not use the child process", async () => {
+test("DNS lookups that answer promptly run in-process, not in the child process for slow lookups", async () => {
   vi.useFakeTimers();
   const [own, child] = [resolver(), resolver()];
   const lookup = sharedLookup(oneAtATime(own.resolve, child.resolve));
@@ -62,22 +62,25 @@ test("DNS lookups that answer promptly do not use the child process", async () =
   expect([own.asked, child.asked]).toEqual([["a", "b", "c"], []]);
 });
 
-test.each([1, 2, 10])("%i hanging DNS lookups occupy only one thread and do not block a healthy name", async (f) => {
-  vi.useFakeTimers();
-  const [own, child] = [resolver(), resolver()];
-  const lookup = sharedLookup(oneAtATime(own.resolve, child.resolve));
-  const dead = Array.from({ length: f }, (_, index) => `dead-${index}`);
-  for (const host of [...dead, ...dead]) void ask(lookup, host);
-  const healthy = ask(lookup, "a");
-  vi.advanceTimersByTime(TURN_WAIT_MS);
-  expect(await healthy).toEqual([FOUND]);
-  expect([own.asked, child.asked]).toEqual([["dead-0"], [...dead.slice(1), "a"]]);
+test.each([1, 2, 10])(
+  "hanging DNS lookups (%i of them) occupy only one thread, and do not block the lookup of another host",
+  async (f) => {
+    vi.useFakeTimers();
+    const [own, child] = [resolver(), resolver()];
+    const lookup = sharedLookup(oneAtATime(own.resolve, child.resolve));
+    const dead = Array.from({ length: f }, (_, index) => `dead-${index}`);
+    for (const host of [...dead, ...dead]) void ask(lookup, host);
+    const healthy = ask(lookup, "a");
+    vi.advanceTimersByTime(TURN_WAIT_MS);
+    expect(await healthy).toEqual([FOUND]);
+    expect([own.asked, child.asked]).toEqual([["dead-0"], [...dead.slice(1), "a"]]);
 
-  own.fail(new Error("EAI_AGAIN"));
-  await vi.runAllTimersAsync();
-  await ask(lookup, "b");
-  expect(own.asked).toEqual(["dead-0", "b"]);
-});
+    own.fail(new Error("EAI_AGAIN"));
+    await vi.runAllTimersAsync();
+    await ask(lookup, "b");
+    expect(own.asked).toEqual(["dead-0", "b"]);
+  },
+);
 
 describe("the DNS lookup child process", () => {
   const query: NameQuery = { host: "127.0.0.2", family: 0, hints: 0 };

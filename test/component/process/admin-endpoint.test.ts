@@ -27,7 +27,7 @@ async function takenPort(): Promise<{ taken: Server; port: number }> {
 
 beforeEach(() => fakeTimers("Timeout"));
 
-test("the admin endpoint retries a move to a busy port, logs it once, and serves on the old port meanwhile", async () => {
+test("when its new port is busy, the admin HTTP endpoint retries, logs that once, and serves on the old port meanwhile", async () => {
   const { taken, port } = await takenPort();
   const lines: string[] = [];
   const say = (_detail: object, message: string) => lines.push(message);
@@ -52,7 +52,7 @@ test("the admin endpoint retries a move to a busy port, logs it once, and serves
   }
 });
 
-test("the admin endpoint stops retrying a busy port when it is moved again", async () => {
+test("the admin endpoint stops retrying a busy port when it is given another port", async () => {
   const { taken, port } = await takenPort();
   const endpoint = await AdminEndpoint.open({ routes, logger: SILENT }, { host, port: 0 });
   try {

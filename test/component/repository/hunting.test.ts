@@ -14,7 +14,7 @@ function temporaryFolder(): string {
   return folder;
 }
 
-describe("mutation selection", () => {
+describe("the mutation test runner's selection", () => {
   it("--changed selects files that were committed, edited or created since the given commit", () => {
     const cwd = temporaryFolder();
     const settings = ["user.name=test", "user.email=test@localhost", "commit.gpgsign=false"].flatMap((it) => [
@@ -35,14 +35,22 @@ describe("mutation selection", () => {
   });
 });
 
-describe("mutation result classification", () => {
+describe("the mutation test runner", () => {
   it.each([
-    [{ name: "AssertionError", message: "expected 1 to be 2" }, "check"],
-    [{ name: "Error", message: "Property failed", cause: { name: "AssertionError" } }, "check"],
-    [{ name: "Error", message: "Property failed", cause: { name: "TypeError" } }, "crash"],
-    [{ name: "InvariantViolation" }, "check"],
-    [{ name: "Error", message: "Test timed out in 5ms." }, "timeout"],
-  ])("classifies the error %o as %s", (error, how) => {
+    ["a failed assertion", "check", { name: "AssertionError", message: "expected 1 to be 2" }],
+    [
+      "a failed assertion in a property test",
+      "check",
+      { name: "Error", message: "Property failed", cause: { name: "AssertionError" } },
+    ],
+    [
+      "a TypeError in a property test",
+      "crash",
+      { name: "Error", message: "Property failed", cause: { name: "TypeError" } },
+    ],
+    ["an invariant violation", "check", { name: "InvariantViolation" }],
+    ["a test that timed out", "timeout", { name: "Error", message: "Test timed out in 5ms." }],
+  ])("classifies %s as a failure of kind %j", (_, how, error) => {
     expect(howFailed(error)).toBe(how);
   });
 

@@ -85,11 +85,11 @@ test.each<[string, Record<string, string>, number]>([
     heapFor(16_384),
   ],
   ["a fixed minimum on a machine with very little memory", { "proc/meminfo": "MemTotal: 262144 kB\n" }, 128],
-])("the launcher derives the heap size from %s", (_, files, expected) => {
+])("the kv-server launcher derives the heap size from %s", (_, files, expected) => {
   expect(heapOf(files)).toBe(expected);
 });
 
-test("the launcher divides memory among replicas on one machine, and respects an explicit heap size", () => {
+test("the kv-server launcher divides memory among replicas on one machine, and respects an explicit heap size", () => {
   expect(heapOf({}, { QUORATE_REPLICAS_HERE: "4" })).toBe(heapFor(4_096));
   folder.remove();
   folder = temporaryFolder();
@@ -100,16 +100,26 @@ test("the launcher divides memory among replicas on one machine, and respects an
 });
 
 test.each([
-  [{ QUORATE_REPLICAS_HERE: "4" }, 4_096, heapFor(4_096)],
-  [{ QUORATE_MEMORY_MIB: "1024" }, 1_024, heapFor(1_024)],
-  [{ QUORATE_MEMORY_MIB: "99999" }, 16_384, heapFor(16_384)],
-  [{ QUORATE_REPLICAS_HERE: "4", QUORATE_HEAP_MIB: "8000" }, 16_384, 8_000],
-])("with the environment %j the launcher gives the process %i MiB", (env, memory, heap) => {
+  [
+    "a quarter of the machine's memory with QUORATE_REPLICAS_HERE=4",
+    { QUORATE_REPLICAS_HERE: "4" },
+    4_096,
+    heapFor(4_096),
+  ],
+  ["1024 MiB with QUORATE_MEMORY_MIB=1024", { QUORATE_MEMORY_MIB: "1024" }, 1_024, heapFor(1_024)],
+  ["the machine's memory if QUORATE_MEMORY_MIB exceeds it", { QUORATE_MEMORY_MIB: "99999" }, 16_384, heapFor(16_384)],
+  [
+    "the machine's whole memory if QUORATE_HEAP_MIB is set, despite QUORATE_REPLICAS_HERE",
+    { QUORATE_REPLICAS_HERE: "4", QUORATE_HEAP_MIB: "8000" },
+    16_384,
+    8_000,
+  ],
+])("the kv-server launcher sets a replica's memory budget to %s", (_, env, memory, heap) => {
   expect(heapOf({}, env)).toBe(heap);
   expect(readFileSync(folder.in("bin/node.memory"), "utf8")).toBe(`${memory}\n`);
 });
 
-test("the launcher execs node, preserving the process id, arguments and exit code", () => {
+test("the kv-server launcher execs node, preserving the process id, arguments and exit code", () => {
   const { pid, status, stdout, stderr } = launched({});
   expect(stdout).toBe(
     `${pid} 2 --max-old-space-size=${heapFor(16_384)} --initial-old-space-size=48 kv-server --config a b\n`,
@@ -122,7 +132,7 @@ test.each([
   { QUORATE_HEAP_MIB: "0" },
   { QUORATE_REPLICAS_HERE: "four" },
   { QUORATE_REPLICAS_HERE: "0" },
-])("the launcher rejects %j, which is not a positive number", (env) => {
+])("the kv-server launcher rejects the environment %j, whose value is not a positive number", (env) => {
   const { status, stderr } = launched({}, env);
   expect(status).toBe(2);
   expect(stderr).toMatch(/^kv-server: QUORATE_\w+: .* \[CONFIG_INVALID\]\n$/);

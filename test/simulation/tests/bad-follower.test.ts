@@ -40,15 +40,15 @@ async function write(world: FaultFreeWorld, seconds: number): Promise<void> {
 
 /** Each begins a fault of this follower, and returns the function that ends it. */
 const FAULTS: Record<string, (world: FaultFreeWorld, id: number) => () => void> = {
-  "hears no member": (world, id) => world.network.block(into(world, id), LINK_TIMEOUT_US),
-  "hears no member on links that stay open": (world, id) => world.network.block(into(world, id), NEVER_US),
+  "receives no messages": (world, id) => world.network.block(into(world, id), LINK_TIMEOUT_US),
+  "receives no messages on links that stay open": (world, id) => world.network.block(into(world, id), NEVER_US),
   "is cut off from all members": (world, id) =>
     world.network.block([...into(world, id), ...outOf(world, id)], NEVER_US),
 };
 
-test.each(SIZES.flatMap((sizes) => Object.keys(FAULTS).map((fault) => ({ fault, ...sizes }))))(
-  "crash mode: $n replicas keep their leader while a follower $fault, and after it reconnects",
-  ({ fault, n, f }) =>
+test.each(SIZES.flatMap((sizes) => Object.keys(FAULTS).map((fault) => [sizes.n, fault, sizes.f] as const)))(
+  "in crash mode, %i replicas keep their leader while a follower %s, and after it reconnects",
+  (n, fault, f) =>
     simulate({ n, f }, async (world) => {
       let suspects = 0;
       world.effectWatchers.push((_, effect) => {
@@ -78,16 +78,16 @@ test("crash mode: two followers that lose incoming messages at different times d
 
 const FAILURES: Record<string, (world: FaultFreeWorld) => void> = {
   "is frozen": (world) => machineOf(world, 0).pause(),
-  "reaches no member": (world) => void world.network.block(outOf(world, 0), NEVER_US),
-  "hears no member": (world) => void world.network.block(into(world, 0), NEVER_US),
+  "can receive but not send messages": (world) => void world.network.block(outOf(world, 0), NEVER_US),
+  "can send but not receive messages": (world) => void world.network.block(into(world, 0), NEVER_US),
   "has a disk that hangs": (world) => {
     machineOf(world, 0).diskUs = { min: NEVER_US, max: NEVER_US };
   },
 };
 
-test.each(SIZES.flatMap((sizes) => Object.keys(FAILURES).map((failure) => ({ failure, ...sizes }))))(
-  "crash mode: $n replicas replace a leader that $failure",
-  ({ failure, n, f }) =>
+test.each(SIZES.flatMap((sizes) => Object.keys(FAILURES).map((failure) => [sizes.n, failure, sizes.f] as const)))(
+  "in crash mode, %i replicas replace a leader that %s",
+  (n, failure, f) =>
     simulate({ n, f }, async (world, kv) => {
       FAILURES[failure]?.(world);
       for (let puts = 0; puts < 3; puts++) await kv.put("k", "v", { timeoutMs: 5_000 });

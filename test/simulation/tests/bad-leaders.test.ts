@@ -52,55 +52,58 @@ function later(propose: MessageOf<"PROPOSE">): Partial<Outgoing> {
 }
 
 const LEADERS: readonly (readonly [what: string, boundT: number, twist: Twist])[] = [
-  ["silent", 2.5, () => null],
-  ["equivocating", 2.5, (propose, to) => (to === 1 ? {} : later(propose))],
-  ["censoring a client", 2.5, (propose, _, victim) => without(propose, victim)],
-  ["late by 0.9 request timeouts", 9, () => ({ delayUs: 0.9 * REQUEST_TIMEOUT_US })],
-  ["late by 0.3 request timeouts", 5, () => ({ delayUs: 0.3 * REQUEST_TIMEOUT_US })],
-  ["proposing malformed batches", 0.5, (propose) => ({ message: { ...propose, batch: propose.batch.slice(3) } })],
+  ["sends no proposals", 2.5, () => null],
+  ["equivocates", 2.5, (propose, to) => (to === 1 ? {} : later(propose))],
+  ["censors a client", 2.5, (propose, _, victim) => without(propose, victim)],
+  ["delays its proposals by 0.9 request timeouts", 9, () => ({ delayUs: 0.9 * REQUEST_TIMEOUT_US })],
+  ["delays its proposals by 0.3 request timeouts", 5, () => ({ delayUs: 0.3 * REQUEST_TIMEOUT_US })],
+  ["proposes malformed batches", 0.5, (propose) => ({ message: { ...propose, batch: propose.batch.slice(3) } })],
 ];
 
-describe("a leader that is", () => {
-  it.each(LEADERS)("%s is replaced within %s request timeouts, and every client finishes", async (_, boundT, twist) => {
-    const drawn = drawOddPlan(1);
-    const firstUs = new Map<Digest, number>();
-    const world = new World({
-      seed: 1,
-      n: 4,
-      f: 1,
-      clients: CLIENTS,
-      workload: { ...drawn.workload, commands: 150, callers: 2, thinkUs: 20_000, readShare: 0.1, timeoutMs: 20_000 },
-      consensus: { ...drawn.consensus, requestTimeoutMs: REQUEST_TIMEOUT_US / 1000 },
-      checkpointPeriod: 1_000,
-      signedRequests: false,
-      observers: ({ crypto, cluster, ...made }) => [
-        new Checkers({
-          crypto,
-          cluster: cluster.id,
-          genesis: cluster.genesis,
-          maxClients: cluster.maxClients,
-          view: cluster.view,
-          memoryLimits: {},
-          livenessUs: 60 * REQUEST_TIMEOUT_US,
-        }),
-        {
-          issued: ({ client, request }) => {
-            if (request.kind === "ordered" && !firstUs.has(client)) firstUs.set(client, made.scheduler.nowUs);
+describe("leader replacement", () => {
+  it.each(LEADERS)(
+    "a leader that %s is replaced within %s request timeouts, and every client finishes",
+    async (_, boundT, twist) => {
+      const drawn = drawOddPlan(1);
+      const firstUs = new Map<Digest, number>();
+      const world = new World({
+        seed: 1,
+        n: 4,
+        f: 1,
+        clients: CLIENTS,
+        workload: { ...drawn.workload, commands: 150, callers: 2, thinkUs: 20_000, readShare: 0.1, timeoutMs: 20_000 },
+        consensus: { ...drawn.consensus, requestTimeoutMs: REQUEST_TIMEOUT_US / 1000 },
+        checkpointPeriod: 1_000,
+        signedRequests: false,
+        observers: ({ crypto, cluster, ...made }) => [
+          new Checkers({
+            crypto,
+            cluster: cluster.id,
+            genesis: cluster.genesis,
+            maxClients: cluster.maxClients,
+            view: cluster.view,
+            memoryLimits: {},
+            livenessUs: 60 * REQUEST_TIMEOUT_US,
+          }),
+          {
+            issued: ({ client, request }) => {
+              if (request.kind === "ordered" && !firstUs.has(client)) firstUs.set(client, made.scheduler.nowUs);
+            },
           },
-        },
-      ],
-    });
-    const victim = (): Digest => world.clients[0]?.id ?? "";
-    world.corrupt(0, () => attacker(twist, victim));
-    world.start();
-    await world.run({ untilUs: 60 * REQUEST_TIMEOUT_US, done: () => world.highestRegency > 0 });
-    expect(world.highestRegency).toBe(1);
-    const sinceUs = firstUs.get(victim()) ?? Number.NaN;
-    expect((world.nowUs - sinceUs) / REQUEST_TIMEOUT_US).toBeLessThanOrEqual(boundT);
-    for (const client of world.clients) client.finish();
-    const finished = (): boolean => world.clients.every((client) => client.finished);
-    await world.run({ untilUs: 120 * REQUEST_TIMEOUT_US, done: finished });
-    expect(finished()).toBe(true);
-    expect(assertLinearizable(world.calls)).toBe("ok");
-  });
+        ],
+      });
+      const victim = (): Digest => world.clients[0]?.id ?? "";
+      world.corrupt(0, () => attacker(twist, victim));
+      world.start();
+      await world.run({ untilUs: 60 * REQUEST_TIMEOUT_US, done: () => world.highestRegency > 0 });
+      expect(world.highestRegency).toBe(1);
+      const sinceUs = firstUs.get(victim()) ?? Number.NaN;
+      expect((world.nowUs - sinceUs) / REQUEST_TIMEOUT_US).toBeLessThanOrEqual(boundT);
+      for (const client of world.clients) client.finish();
+      const finished = (): boolean => world.clients.every((client) => client.finished);
+      await world.run({ untilUs: 120 * REQUEST_TIMEOUT_US, done: finished });
+      expect(finished()).toBe(true);
+      expect(assertLinearizable(world.calls)).toBe("ok");
+    },
+  );
 });

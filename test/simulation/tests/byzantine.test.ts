@@ -161,7 +161,7 @@ describe("the simulator's Byzantine replicas", () => {
     { type: "ROOT", view: 0, regency: 0, instance: 5, root: digest, signature },
   ];
 
-  it("alter, drop, delay or inject at least one message with every tactic", () => {
+  it("alter, drop, delay or inject at least one message under each of their attack tactics", () => {
     for (const name of Object.keys(TACTICS) as TacticName[]) {
       let marks = 0;
       for (let seed = 1; seed <= 20; seed++) {

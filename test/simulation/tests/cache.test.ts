@@ -19,7 +19,7 @@ function cutOff(world: FaultFreeWorld, client: number) {
 }
 
 test.each([1, 2, 3, 4])(
-  "a cache equals the store at every revision, despite outages, compaction, a lying replica and bad values (seed %i)",
+  "the SDK's cache equals the store at every revision, despite outages, compaction, a lying replica and undecodable values (seed %i)",
   async (seed) => {
     const world = new FaultFreeWorld({ seed });
     const random = seeded(seed);

@@ -19,7 +19,7 @@ function afterCalls(count: number): { checker: CallsOnceChecker; execute(instanc
 
 describe("the simulator's at-most-once checker", () => {
   it.each([1, 2])(
-    "allows %i execution(s) for as many identical calls, and reports one more as a violation",
+    "allows as many executions as there were identical calls (%i), and reports one more as a violation",
     (count) => {
       const { execute } = afterCalls(count);
       for (let instance = 1; instance <= count; instance++) execute(instance);

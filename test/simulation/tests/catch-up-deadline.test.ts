@@ -8,10 +8,10 @@ const STARVED = 3;
 const BATCHES = new Set<Message["type"]>(["PROPOSE", "BATCH", "HISTORY"]);
 
 test.each([
-  ["an idle leader", null],
-  ["a leader that orders empty batches", 20],
+  ["on an otherwise idle cluster", null],
+  ["while empty batches are being ordered", 20],
 ])(
-  "puts succeed although %s replies to no client and sends one follower only invalid batches",
+  "puts succeed %s, although the leader replies to no client and sends one follower only invalid batches",
   async (_, wakeAfterMs) => {
     const world = new FaultFreeWorld({});
     let junk = 0;

@@ -7,7 +7,7 @@ import { type FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 const SLOW = { mbit: 5, rttMs: 10, valueBytes: 700_000, bystanderTimeoutMs: 20_000 };
 const RELIABLE = { leaderChanges: 0, errors: {}, bystander: { failed: 0 } };
 
-describe("a correct leader is not replaced", () => {
+describe("a correct leader on a congested network", () => {
   it.each<[string, Congestion, number]>([
     ["one writer of large values", { mbit: 20, valueBytes: 700_000, seconds: 6 }, 0.8],
     [
@@ -18,7 +18,7 @@ describe("a correct leader is not replaced", () => {
     ["many writers", { mbit: 10, valueBytes: 100_000, writers: 20, seconds: 5 }, 0.8],
     ["rotating leaders", { ...SLOW, rotation: 4, writers: 2 }, 0.6],
     ["an active lease and instances that take several seconds", { ...SLOW, writers: 2, lease: true }, 0.7],
-  ])("and uses most of its link's bandwidth with %s", async (_, load, share) => {
+  ])("is not replaced, and uses most of its link's bandwidth, with %s", async (_, load, share) => {
     const outcome = await congested(load);
     expect(outcome).toMatchObject(RELIABLE);
     expect(outcome.suspicions).toEqual({});
@@ -52,14 +52,14 @@ describe("a correct leader is not replaced", () => {
         bystanderTimeoutMs: 60_000,
       },
     ],
-  ])("with %s", async (_, load) => {
+  ])("is not replaced despite %s", async (_, load) => {
     const outcome = await congested(load);
     expect(outcome).toMatchObject(RELIABLE);
     expect(outcome.suspicions).toEqual({});
   });
 });
 
-describe("a leader that is sending a large proposal", () => {
+describe("a leader failure in the middle of sending a large proposal", () => {
   const cutOff = (world: FaultFreeWorld) =>
     world.network.block(
       [1, 2, 3].map((other) => [0, other] as const),
@@ -69,7 +69,7 @@ describe("a leader that is sending a large proposal", () => {
     ["crashes", 2.3, (world) => (world.machines[0] as Machine).crash({ keep: "all", linger: false })],
     ["is cut off", 2.3, cutOff],
     ["slows to a trickle", 15, (world) => world.network.bandwidth.limit(0, 0.4, 5)],
-  ])("and %s is replaced within %d s, by a single leader change", async (_, seconds, fault) => {
+  ])("a leader that %s is replaced within %d s, by a single leader change", async (_, seconds, fault) => {
     let regency = 0;
     const onLoad = async (world: FaultFreeWorld): Promise<void> => {
       await world.scheduler.sleep(1.5 * SECOND_US);

@@ -17,7 +17,7 @@ function run(seed: number): ReturnType<typeof runCoreSchedule> {
   }
 }
 
-describe("random fault schedules on consensus cores", () => {
+describe("random fault schedules, simulated on the consensus state machines alone", () => {
   it(`preserve safety, and liveness once at most f replicas are faulty, for ${FIXED} fixed seeds`, {
     timeout: SEARCH_MS_MAX,
   }, () => {

@@ -66,7 +66,7 @@ test.each([
   }),
 );
 
-test("with rotating leaders, a killed member's turns are skipped immediately, and it leads again after a restart", () =>
+test("with rotating leaders, a killed member is skipped as leader immediately, and it leads again after a restart", () =>
   simulate({ rotation: 5 }, async (world, put) => {
     machineOf(world, 2).crash(KILLED);
     for (let puts = 0; puts < 60; puts++) expect(await put()).toBeLessThan(AT_ONCE_US / 2);
@@ -90,10 +90,10 @@ test.each([BFT, CFT])(
 test.each(
   [BFT, CFT].flatMap((sizes) => [
     { port: "accepts connections", rejects: false, ...sizes },
-    { port: "is behind a rejecting firewall", rejects: true, ...sizes },
+    { port: "is blocked by a firewall", rejects: true, ...sizes },
   ]),
 )(
-  "in mode $mode, a leader whose peer links break is not replaced if its client port $port",
+  "in mode $mode, a live leader whose peer links are reset is not taken for crashed if its client port $port",
   ({ rejects, n, f, mode }) =>
     simulate(
       { n, f, mode },
@@ -121,7 +121,7 @@ test.each([BFT, CFT])("in mode $mode, a clean stop of the leader causes one lead
 );
 
 test.each([BFT, CFT].flatMap((sizes) => SEEDS.map((seed) => ({ seed, ...sizes }))))(
-  "in mode $mode, a leader with a slow disk is not replaced when it reopens its ports for a new view (seed $seed)",
+  "in mode $mode, a leader with a slow disk is not replaced when it reopens its ports after a membership change (seed $seed)",
   (options) =>
     simulate(options, async (world, put) => {
       const administrator = new Administrator(world);

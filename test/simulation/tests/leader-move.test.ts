@@ -62,7 +62,7 @@ test.each([
     }),
 );
 
-test("a leader that executes a MOVE does not start the leader change on its own, and each replica sends one STOP", () =>
+test("in a leadership transfer, the old leader does not start the leader change early, and each replica sends one STOP", () =>
   simulate({}, async (world, admin) => {
     const stops: number[] = [];
     const wantedAtMove: (number | undefined)[] = [];
@@ -86,7 +86,7 @@ test("a leadership transfer to a member that is down times out, and a transfer t
     expect(await admin.moveLeader(3)).toEqual({ previous: 0, leader: 3 });
   }));
 
-test("a leader chosen by MOVE that crashes is replaced, and does not regain leadership after its restart", () =>
+test("a leader chosen by a leadership transfer that crashes is replaced, and does not regain leadership after its restart", () =>
   simulate({}, async (world, admin) => {
     const kv = await world.connect("writer", 1);
     const down = machineOf(world, 3);
@@ -102,7 +102,7 @@ test("a leader chosen by MOVE that crashes is replaced, and does not regain lead
     expect(world.trace.counts.get("moves: followed")).toBe(6);
   }));
 
-test("a replayed MOVE statement does not change the leader", () =>
+test("replaying an administrator's signed leadership transfer (MOVE) does not change the leader", () =>
   simulate({}, async (world, admin) => {
     const nowMs = Math.floor(world.clock.wallMs());
     const order = { type: "move", number: nowMs * 1_000, notAfterMs: nowMs + 3_600_000, body: encodeMove(2) } as const;

@@ -42,17 +42,27 @@ const proposals =
     sent.message.type === "PROPOSE" ? twist(sent.message, sent) : null;
 
 const LEADERS: readonly (readonly [what: string, boundT: number, twist: Twist, rotation: number])[] = [
-  ["silent", 2.7, proposals(() => []), ROTATION],
-  ["late by 0.9 request timeouts", 1.1, proposals(() => [{ delayUs: 0.9 * REQUEST_TIMEOUT_US }]), ROTATION],
-  ["late by 0.1 request timeouts", 1.2, proposals(() => [{ delayUs: 0.1 * REQUEST_TIMEOUT_US }]), ROTATION],
+  ["sends no proposals", 2.7, proposals(() => []), ROTATION],
   [
-    "late by 0.2 request timeouts with every second proposal",
+    "delays its proposals by 0.9 request timeouts",
+    1.1,
+    proposals(() => [{ delayUs: 0.9 * REQUEST_TIMEOUT_US }]),
+    ROTATION,
+  ],
+  [
+    "delays its proposals by 0.1 request timeouts",
+    1.2,
+    proposals(() => [{ delayUs: 0.1 * REQUEST_TIMEOUT_US }]),
+    ROTATION,
+  ],
+  [
+    "delays every second proposal by 0.2 request timeouts",
     1.4,
     proposals(({ instance }) => [{ delayUs: instance % 2 === 0 ? 0.2 * REQUEST_TIMEOUT_US : 0 }]),
     ROTATION,
   ],
   [
-    "late to one follower only and withholding its own WRITE",
+    "delays its proposals to one follower and withholds its WRITE vote",
     1.6,
     ({ message, to }) => {
       if (message.type === "WRITE") return [];
@@ -61,13 +71,13 @@ const LEADERS: readonly (readonly [what: string, boundT: number, twist: Twist, r
     ROTATION,
   ],
   [
-    "censoring one client",
+    "censors one client",
     1.1,
     proposals((propose, { clients }) => [selecting(propose, (client) => client !== clients[0])]),
     ROTATION,
   ],
   [
-    "serving one client only",
+    "serves only one client",
     1.1,
     proposals((propose, { clients }) => [selecting(propose, (client) => client === clients[0])]),
     // A turn of 100 such batches ends before the inclusion deadline.
@@ -152,9 +162,9 @@ async function finish(world: World): Promise<void> {
   expect(assertLinearizable(world.calls)).toBe("ok");
 }
 
-describe("a rotating leader that is", () => {
+describe("leader rotation", () => {
   it.each(LEADERS)(
-    "%s is replaced within %s request timeouts, and every client finishes",
+    "a leader that %s is replaced within %s request timeouts, and every client finishes",
     async (_, boundT, twist, rotation) => {
       const { world, beganUs } = worldWith(twist, { rotation });
       await world.run({ untilUs: 60 * REQUEST_TIMEOUT_US, done: () => world.highestRegency > 0 });
@@ -167,7 +177,7 @@ describe("a rotating leader that is", () => {
 });
 
 describe("with rotating leaders", () => {
-  it("correct leaders hand over without a regency change, for any turn length", async () => {
+  it("correct leaders hand over without the leader-change protocol, however many instances each one leads", async () => {
     for (const rotation of [1, 2, 5, ROTATION]) {
       const { world } = worldWith(null, { rotation, commands: 60 });
       await complete(world);

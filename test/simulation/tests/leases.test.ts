@@ -29,9 +29,13 @@ test("a client limited to one prefix cannot reuse another client's lease id, or 
   });
 });
 
-test.each([1, 2, 3, 4, 5, 6].flatMap((lie) => [0, 5].map((rotation) => ({ lie, rotation }))))(
-  "a dead holder's lock is released near its TTL although the leader lies about time: %j",
-  async ({ lie, rotation }) => {
+test.each(
+  [1, 2, 3, 4, 5, 6].flatMap((lie) =>
+    [0, 5].map((rotation) => [rotation ? "rotating" : "fixed", lie, rotation] as const),
+  ),
+)(
+  "a dead holder's lock is released near its TTL although a %s leader lies about the time (seed %i)",
+  async (_, lie, rotation) => {
     const world = new FaultFreeWorld({ rotation });
     const liar = timeLiar(world.machines[0] as Machine, seeded(lie));
     let lies = false;

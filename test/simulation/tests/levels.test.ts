@@ -69,7 +69,7 @@ function expectNoRepairsOrRejections({ world }: At): void {
   expect([...counts.keys()].filter((name) => name === "repaired" || name.startsWith("rejected"))).toEqual([]);
 }
 
-describe.each(MODES)("a level upgrade in $mode mode", (sizes) => {
+describe.each(MODES)("a protocol level upgrade in $mode mode", (sizes) => {
   it("takes effect on every replica, and the cluster keeps deciding", async () => {
     const at = worldOf(sizes);
     at.world.start();
@@ -106,7 +106,7 @@ describe.each(MODES)("a level upgrade in $mode mode", (sizes) => {
     await until(at, () => sleeper.executor?.level === 1 && at.world.converged(at.world.machines));
   });
 
-  it("to level 3 refuses links to a replica that cannot encrypt, until that replica runs the new release", async () => {
+  it("cuts off a replica that cannot encrypt its links from level 3 on, until that replica runs the new release", async () => {
     const at = worldOf(sizes);
     const old = machineOf(at, 2);
     old.levelNewest = 2;
@@ -164,7 +164,7 @@ describe.each(MODES)("a level upgrade in $mode mode", (sizes) => {
     expectNoRepairsOrRejections(at);
   });
 
-  it("and a concurrent reconfiguration both take effect, in either order", async () => {
+  it("takes effect together with a concurrent membership change, in either order", async () => {
     for (const first of ["upgrade", "reconfigure"]) {
       const at = worldOf(sizes);
       const { administrator, world } = at;
@@ -211,7 +211,7 @@ describe.each(MODES)("a level upgrade in $mode mode", (sizes) => {
     await until(at, () => late.executor?.level === 1 && at.world.converged(at.world.machines), 60);
   });
 
-  it("9.7: at a new cluster's first start completes before any replica answers reads", async () => {
+  it("completes before any replica answers reads, when it is part of a new cluster's first start", async () => {
     const at = worldOf(sizes);
     const { crypto, cluster, machines } = at.world;
     const text = foundingUpgradesText(crypto, { cluster, administrator: administratorIn(0), from: 0, to: 1 });

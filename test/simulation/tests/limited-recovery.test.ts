@@ -7,11 +7,11 @@ import { rateUnderLoss } from "../tcp-loss.ts";
 
 test.each(
   sampled<[string, LimitedRecovery]>(3, [
-    ["by checkpoint, with large values", { mbit: 4, valueBytes: 1_400_000, megabytes: 8 }],
-    ["by the log", { keepsDisk: true }],
+    ["from a checkpoint with large values", { mbit: 4, valueBytes: 1_400_000, megabytes: 8 }],
+    ["from the others' logs", { keepsDisk: true }],
     ["in crash mode", { mode: "cft", replicas: 3, megabytes: 5 }],
   ]),
-)("a replica recovers at the speed of its link: %s", async (_, options) => {
+)("a replica recovers %s at the full speed of its link", async (_, options) => {
   const { seconds, linkSeconds, amplification, leaderChanges, estimateErrors } = await limitedRecovery(options);
   expect(seconds).toBeLessThan(1.1 * linkSeconds + 3);
   expect(amplification).toBeLessThan(1.1);
@@ -19,9 +19,9 @@ test.each(
   expect(Math.abs(estimateErrors[estimateErrors.length >> 1] ?? Number.NaN)).toBeLessThan(3);
 });
 
-test.each(variants([true], [false]))(
-  "concurrent writes slow a recovery only by their share of the link's bandwidth (disk kept: %s)",
-  async (keepsDisk) => {
+test.each(variants([["downtime", true]], [["a lost disk", false]]))(
+  "concurrent writes slow a replica's recovery from %s only by their share of the link's bandwidth",
+  async (_, keepsDisk) => {
     const outcome = await limitedRecovery({
       keepsDisk,
       mbit: 100,
@@ -34,9 +34,9 @@ test.each(variants([true], [false]))(
   },
 );
 
-test.each(variants([false], [true]))(
-  "recovery with 2 percent packet loss at 300 ms nearly matches the throughput of one TCP connection (disk kept: %s)",
-  async (keepsDisk) => {
+test.each(variants([["a lost disk", false]], [["downtime", true]]))(
+  "a replica recovers from %s nearly as fast as one TCP connection allows at 2 percent packet loss and 300 ms round-trip time",
+  async (_, keepsDisk) => {
     const path = { lossRate: 0.02, roundTripUs: 300_000 };
     const outcome = await limitedRecovery({ keepsDisk, mbit: 20, rttMs: 300, lossRate: path.lossRate, megabytes: 3 });
     expect(outcome.seconds).toBeLessThan((1.3 * 3) / rateUnderLoss(path));
@@ -46,12 +46,12 @@ test.each(variants([false], [true]))(
 
 test.each(
   sampled<[string, LimitedRecovery, number]>(3, [
-    ["by the log", { keepsDisk: true }, 1.5],
-    ["by checkpoint", { megabytes: 3 }, 1.5],
+    ["from the others' logs", { keepsDisk: true }, 1.5],
+    ["from a checkpoint", { megabytes: 3 }, 1.5],
     // Large batches that follow many small ones are requested from two members.
-    ["by an old checkpoint and its log, in crash mode", { mode: "cft", replicas: 3 }, 2.5],
+    ["from an old checkpoint and its log in crash mode", { mode: "cft", replicas: 3 }, 2.5],
   ]),
-)("a replica recovers over a link with a tenth of the minimum supported bandwidth: %s", async (_, options, times) => {
+)("a replica recovers %s over a link with a tenth of the minimum supported bandwidth", async (_, options, times) => {
   const siteMbit = { [(options.replicas ?? 4) - 1]: 0.4 };
   const { seconds, linkSeconds } = await limitedRecovery({ mbit: 100, siteMbit, megabytes: 2, ...options });
   expect(seconds).toBeLessThan(times * linkSeconds);

@@ -81,7 +81,7 @@ describe("simulated network streams", () => {
     expect([...seen].sort()).toEqual(["0 closed", "1 closed"]);
   });
 
-  it("deliver the last packets before a close only with linger", async () => {
+  it("deliver packets in flight at a close only if the linger option is set", async () => {
     for (const linger of [true, false]) {
       const { stream, seen, run } = wires();
       stream.send(0, 1);

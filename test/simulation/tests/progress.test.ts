@@ -22,7 +22,7 @@ function expectAtLeast(occurred: Occurred, least: Partial<Occurred>): void {
 }
 
 it.each(["bft", "cft"] as const)(
-  "random load and fault plans meet the liveness checks in mode %s",
+  "simulations with random load and faults pass the liveness checks in %s mode",
   async (mode) => {
     for (let seed = SEED; seed < SEED + searched(50, 8); seed++) {
       const plan = drawPlan(seed, mode);
@@ -32,10 +32,10 @@ it.each(["bft", "cft"] as const)(
   SEARCH_MS_MAX,
 );
 
-describe("a leader that ignores a small put is replaced within the maximum wait", () => {
+describe("a leader that ignores a small put", () => {
   it.each<[string, Partial<Policy>, number, Partial<Occurred>]>([
     [
-      "while it sends its own large puts at the minimum rate",
+      "while it proposes its own large puts at the slowest tolerated rate",
       {
         pace: { peers: ALL_PEERS, mbit: 1.4 },
         load: { clients: 4, callers: 1, valueBytes: 1_400_000, pauseMs: 100, signed: true },
@@ -49,7 +49,7 @@ describe("a leader that ignores a small put is replaced within the maximum wait"
       6,
       { emptyBatches: 4 },
     ],
-  ])("%s", async (_, policy, leastS, least) => {
+  ])("is replaced within the guaranteed time, even %s", async (_, policy, leastS, least) => {
     const { failure, leaderChanges, longestUs, occurred } = await judge(faultyLeader({ ignores: "all", ...policy }));
     expect({ failure, leaderChanges }).toEqual({ failure: null, leaderChanges: 1 });
     expect(longestUs / 1e6, "the leader did use its excuses").toBeGreaterThan(leastS);
@@ -66,7 +66,7 @@ it("a follower keeps up in crash mode although the leader sends it no batches", 
   expectAtLeast(occurred, { loadPuts: 100, alteredMessages: 100, fetches: 10 });
 });
 
-describe("a correct leader is not replaced", () => {
+describe("a correct leader", () => {
   type Row = [string, Partial<HealthyPlan>];
   it.each(
     variants<Row, Row>(
@@ -105,7 +105,7 @@ describe("a correct leader is not replaced", () => {
         ],
       ],
     ),
-  )("%s", async (_, changes) => {
+  )("is not replaced %s", async (_, changes) => {
     const distant = { rttMs: 400, lossRate: 0, mbit: null };
     const plan: HealthyPlan = { type: "healthy", ...FOUR, links: distant, load: SMALL_PUTS, ...changes };
     const { links, load } = plan;

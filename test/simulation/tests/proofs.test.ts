@@ -10,14 +10,14 @@ import { runSeed } from "../run.ts";
 import { Totals } from "../totals.ts";
 import type { AttackerParts } from "../world.ts";
 
-test("most random BFT simulation plans include clients that request receipts, and the regression seeds' plans do not", () => {
+test("the simulator includes clients that request receipts in most random BFT runs, but not in the runs of regression seeds", () => {
   const seeds = Array.from({ length: 1_000 }, (_, seed) => seed);
   const plans = seeds.map((seed) => drawPlan(seed)).filter(({ mode }) => mode === "bft");
   expect(plans.filter(({ proofs }) => proofs).length / plans.length).toBeGreaterThan(0.55);
   expect(seeds.map(drawOddPlan).filter(({ proofs }) => proofs)).toEqual([]);
 });
 
-test("the simulator's checkers accept the writer and time stamps of a revision written before the upgrade to level 6", {
+test("the simulator's checkers accept the recorded writer and time of a revision written before the upgrade to protocol level 6", {
   timeout: 120_000,
 }, async () => {
   expect((await runSeed({ seed: 801_723 })).failure).toBeNull();
@@ -39,7 +39,7 @@ function doubleVoter({ self, cluster, identity, crypto, random }: AttackerParts)
   });
 }
 
-test("clients get receipts and signed heads despite a lying replica, whose own notes and votes identify it", {
+test("clients get receipts and signed hash tree roots despite a lying replica, which is exposed by its own signatures", {
   timeout: 120_000,
 }, async () => {
   const plan: Plan = {

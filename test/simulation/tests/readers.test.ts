@@ -68,7 +68,7 @@ test("the error for an undecodable value names the key, its writer and the onInv
   });
 });
 
-test("onInvalid handles any error from a custom codec, and rejects an unknown mode", async () => {
+test("the SDK's onInvalid option handles any error from a custom codec, and rejects an unknown mode", async () => {
   const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const { kv } = await withGarbage(world);
@@ -79,7 +79,7 @@ test("onInvalid handles any error from a custom codec, and rejects an unknown mo
   });
 });
 
-test("watchRevisions delivers each transaction as one event, without waiting for a later revision", async () => {
+test("the SDK's watchRevisions delivers each transaction as one event, without waiting for a later revision", async () => {
   const world = new FaultFreeWorld({});
   await world.play(5, async () => {
     const kv = await world.connect("writer", 0);
@@ -107,7 +107,7 @@ async function traced(world: FaultFreeWorld) {
   return { traces, kv: await open<string>({ ...ends, trace, timeoutMs: 60_000 }) };
 }
 
-test("list returns the same keys and folders as a full scan, for any prefix, delimiter and limit", async () => {
+test("the SDK's list returns the same keys and folders as a full scan, for any prefix, delimiter and limit", async () => {
   const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const kv = (await world.connect("writer", 0)).namespace("n/");
@@ -133,7 +133,7 @@ test("list returns the same keys and folders as a full scan, for any prefix, del
   });
 });
 
-test("list skips each large folder with one request, and lists 500 keys in at most six requests", async () => {
+test("the SDK's list skips each large folder with one request, and lists 500 keys in at most six requests", async () => {
   const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const { kv, traces } = await traced(world);

@@ -44,8 +44,8 @@ async function restart(world: FaultFreeWorld, machine: Machine): Promise<Map<num
   return entered;
 }
 
-describe("7: after a view change, a replica", () => {
-  it("that lost its disk replays the old view, and still treats its votes as lost in the new one", async () => {
+describe("recovery after a membership (view) change", () => {
+  it("a replica that lost its disk replays the old view, and still knows in the new one that its earlier votes are lost", async () => {
     const { world, machine } = await afterViewChange();
     machine.crash({ keep: "all", linger: false });
     machine.disk.lose();
@@ -54,13 +54,13 @@ describe("7: after a view change, a replica", () => {
     expect(entered.get(1)).toEqual({ until: null, regency: 0 });
   });
 
-  it("that restarts with an abstention bound from the old view discards the bound", async () => {
+  it("a restarted replica with lost votes discards the old view's limit on how long it must abstain from voting", async () => {
     const { world, machine, end } = await afterViewChange();
     await crashAfterJournaling(world, machine, { type: "forgotten", until: end + 1, regency: 0 });
     expect([...(await restart(world, machine))]).toEqual([[1, { until: null, regency: 0 }]]);
   });
 
-  it("that lost its state store does not run in the old view until it has the view link that its journal implies", async () => {
+  it("a replica that lost its state store, but whose journal is in the new view, waits for that view's proof and does not run in the old one", async () => {
     const { world, machine } = await afterViewChange();
     await crashAfterJournaling(world, machine, { type: "regency", view: 1, regency: 1 });
     machine.disk.loseState();

@@ -71,8 +71,8 @@ function newestIn(message: Message): number {
   }
 }
 
-describe("7: a removed member", () => {
-  it("gets the log up to its last instance, and nothing newer, whatever it requests", async () => {
+describe("a member that was removed from the cluster", () => {
+  it("gets the log up to its removal, and nothing newer, whatever it requests", async () => {
     const { pass, member, last } = await afterRemoval({ checkpointPeriod: 1_000, seconds: 3 });
     const got: Message[] = [];
     member.parts.links.attach({
@@ -113,19 +113,24 @@ describe("7: a removed member", () => {
     expect(got.filter(({ type }) => type === "HISTORY").map(newestIn)).toContain(last);
   });
 
-  it.each([
-    { name: "the log is still available", checkpointPeriod: 1_000, seconds: 3 },
-    { name: "more view changes followed", checkpointPeriod: 1_000, seconds: 3, furtherViews: 2 },
-    { name: "the log was truncated", checkpointPeriod: 16, seconds: 15 },
-  ])("that was down during its removal retires without executing newer instances: $name", async (options) => {
-    const { pass, removed, last } = await afterRemoval(options);
-    let executed = 0;
-    removed.start();
-    await pass(30, () => {
-      executed = Math.max(executed, removed.executor?.applied.instance ?? 0);
-      return removed.retired;
-    });
-    expect(removed.retired).toBe(true);
-    expect(executed).toBeLessThanOrEqual(last);
-  });
+  it.each(
+    [
+      { name: "the log is still available", checkpointPeriod: 1_000, seconds: 3 },
+      { name: "more view changes followed", checkpointPeriod: 1_000, seconds: 3, furtherViews: 2 },
+      { name: "the log was truncated", checkpointPeriod: 16, seconds: 15 },
+    ].map((each) => [each.name, each] as const),
+  )(
+    "retires on restart without executing anything after its removal, if it was down then and %s",
+    async (_, options) => {
+      const { pass, removed, last } = await afterRemoval(options);
+      let executed = 0;
+      removed.start();
+      await pass(30, () => {
+        executed = Math.max(executed, removed.executor?.applied.instance ?? 0);
+        return removed.retired;
+      });
+      expect(removed.retired).toBe(true);
+      expect(executed).toBeLessThanOrEqual(last);
+    },
+  );
 });

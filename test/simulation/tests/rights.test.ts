@@ -17,7 +17,7 @@ test("no command is executed without the rights to its keys, under random faults
   expect(counts["mallory: NOT_PERMITTED"]).toBeGreaterThan(searched(5, 0));
 }, 240_000);
 
-test("from level 2 on, a client with limited rights can neither read nor change other clients' data", async () => {
+test("from protocol level 2 on, a client with limited rights can neither read nor change other clients' data", async () => {
   const counts: Record<string, number> = {};
   for (let seed = 1; seed <= searched(6, 1); seed++) {
     const plan = { ...drawPlan(seed), mallory: true, rights: true, storeUs: 0 };

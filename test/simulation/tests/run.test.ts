@@ -14,8 +14,8 @@ function explained(report: Report): string {
   return report.failure ? `${report.failure.message}; ${replayOf(report)}` : "clean";
 }
 
-describe("simulator seeds", () => {
-  it("use production settings in over 80% of plans, and most of those include a Byzantine replica", () => {
+describe("seeded simulator runs", () => {
+  it("use production settings for over 80% of the seeds, and most of those include a Byzantine replica", () => {
     const plans = Array.from({ length: 2_000 }, (_, seed) => drawPlan(seed));
     const released = plans.filter((plan) => plan.released && plan.sessionsMax === null);
     expect(released.length / plans.length).toBeGreaterThan(0.8);
@@ -24,7 +24,9 @@ describe("simulator seeds", () => {
     expect(plans.filter(({ upgradeUs }) => upgradeUs !== null).length).toBeGreaterThan(20);
   });
 
-  it(`1 to ${FIXED_SEEDS} pass all checks, and give different traces`, { timeout: SEARCH_MS_MAX }, async () => {
+  it(`pass all checks for seeds 1 to ${FIXED_SEEDS}, and give different traces`, {
+    timeout: SEARCH_MS_MAX,
+  }, async () => {
     const totals = new Totals();
     const happened = new Set<string>();
     const digests = new Set<string>();
@@ -41,7 +43,7 @@ describe("simulator seeds", () => {
     expect(totals.lines(1).join("\n")).toMatch(/[1-9]\d* instances decided, [1-9]\d* regency changes/);
   });
 
-  it("include one that saturates the links, and it passes all checks", async () => {
+  it("pass all checks for a seed that saturates the network links", async () => {
     const report = await runSeed({ seed: 59 });
     expect(explained(report)).toBe("clean");
     expect(report.counts).toHaveProperty(["seeds by bandwidth: saturated, without faults"]);
@@ -62,7 +64,7 @@ describe("simulator seeds", () => {
     for (const seed of variants([1], [2, 3])) expect(explained(await runSeed({ seed, distant: true }))).toBe("clean");
   }, 120_000);
 
-  it("without faults complete every call with no leader change", async () => {
+  it("complete every call with no leader change if there are no faults", async () => {
     const drawn = drawPlan(5);
     const faultFree = {
       ...drawn,

@@ -26,9 +26,9 @@ function inWorld(program: (world: FaultFreeWorld, kv: Kv<string>) => Promise<voi
 }
 
 it.each([
-  { rotation: 0, copies: 1 },
-  { rotation: 8, copies: 4 },
-])("a client on a slow link uploads each put $copies time(s), including its first put", ({ rotation, copies }) =>
+  ["once with a fixed leader", { rotation: 0, copies: 1 }],
+  ["once per replica with rotating leaders", { rotation: 8, copies: 4 }],
+])("a client on a slow link uploads each put, including its first, %s", (_, { rotation, copies }) =>
   inWorld(async (world, kv) => {
     world.network.bandwidth.limit(world.endpointOf(0), 2);
     for (const key of ["a", "b"]) expect((await cost(world, () => kv.put(key, VALUE))).up).toBeCloseTo(copies, 1);

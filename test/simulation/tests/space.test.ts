@@ -10,11 +10,11 @@ async function setLow(world: FaultFreeWorld, low: readonly number[]) {
 }
 
 test.each([
-  ["bft", {}],
-  ["cft", { mode: "cft", n: 3 }],
-  ["rotating leaders", { rotation: 4 }],
+  ["in BFT mode", {}],
+  ["in crash mode", { mode: "cft", n: 3 }],
+  ["with rotating leaders", { rotation: 4 }],
 ] as const)(
-  "%s: puts succeed with f members low on disk, and are rejected with f+1 until one has space again",
+  "%s, puts succeed with f members low on disk, and are rejected with f+1 until one has space again",
   async (_, options) => {
     const world = new FaultFreeWorld(options);
     await world.play(30, async () => {
@@ -39,20 +39,23 @@ test.each([
 test.each([
   ["the leader", 0],
   ["a follower", 3],
-])("with f+1 members low on disk, a put is not stored even if %s admits it", async (_, liar) => {
-  const world = new FaultFreeWorld({});
-  await world.play(30, async () => {
-    const withheld = (frame: Uint8Array, to: number) =>
-      to !== liar && (decodeClientFrame(frame) as { type?: string }).type === "REQUEST";
-    const transport = altered(world.transport(0), (frame, { id }) => (withheld(frame, id) ? [] : [frame]));
-    const [writer, reader] = await Promise.all([world.connect("writer", 0, transport), world.connect("reader", 1)]);
-    await setLow(world, [1, 2]);
-    Object.assign(world.machines[liar]?.executor as object, { refusal: () => null });
-    await expect(writer.put("new", "v", { timeoutMs: 5_000 })).rejects.toThrow();
-    expect(await reader.count({ prefix: "" })).toBe(0);
-  });
-  expect(world.highestRegency).toBe(0);
-});
+])(
+  "with f+1 members low on disk, a put is not stored even if %s wrongly accepts it from the client",
+  async (_, liar) => {
+    const world = new FaultFreeWorld({});
+    await world.play(30, async () => {
+      const withheld = (frame: Uint8Array, to: number) =>
+        to !== liar && (decodeClientFrame(frame) as { type?: string }).type === "REQUEST";
+      const transport = altered(world.transport(0), (frame, { id }) => (withheld(frame, id) ? [] : [frame]));
+      const [writer, reader] = await Promise.all([world.connect("writer", 0, transport), world.connect("reader", 1)]);
+      await setLow(world, [1, 2]);
+      Object.assign(world.machines[liar]?.executor as object, { refusal: () => null });
+      await expect(writer.put("new", "v", { timeoutMs: 5_000 })).rejects.toThrow();
+      expect(await reader.count({ prefix: "" })).toBe(0);
+    });
+    expect(world.highestRegency).toBe(0);
+  },
+);
 
 test("a leader that ignores low-disk reports is replaced", async () => {
   const world = new FaultFreeWorld({});

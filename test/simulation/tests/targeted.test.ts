@@ -8,9 +8,32 @@ import { Stage } from "../targeted/stage.ts";
 /** In the soak, enough seeds to cover every variant of every attack. */
 const SEEDS = searched(42, 6);
 
-describe("targeted attacks on the protocol", () => {
+const SITUATIONS: Readonly<Record<string, string>> = {
+  "clocks jump both ways": "replicas' clocks jump forwards and backwards",
+  "clocks set back": "all clocks run ahead and are then set back",
+  "crash mode": "replicas in crash mode crash while a proposal is partly accepted",
+  equivocation: "the leader proposes two different batches for one instance",
+  "false history": "lying replicas serve a forged log to a lagging replica",
+  "false synchronization": "a new leader lies during the leader change to overturn a decided batch",
+  forgetting: "a restarted replica is urged to vote differently than before its restart",
+  "late verification": "an older quorum certificate is verified after a newer one",
+  "leader pushes time": "the leader advances the timestamp in every batch",
+  "lost regencies": "each leader in turn is deposed before anybody receives its batch",
+  "lying proposer": "the leader proposes an invalid batch that all lying replicas vote for",
+  "old regencies": "votes and certificates of an earlier leader term appear in a later one",
+  reads: "lying replicas answer reads while a write reaches the others one by one",
+  "regency claims": "lying replicas demand leader changes and claim to be in later leader terms",
+  repairs: "messages are lost with a link, or a replica restarts in an idle cluster",
+  "replayed requests": "leaders order requests again that were already executed",
+  rights: "a malicious client tries every key while its rights change",
+  "slow network": "the leader is dead and every message takes almost a full timeout",
+  "unservable record": "lying replicas report a certified batch in a leader change but never serve it",
+  "votes before the journal": "a replica crashes before its slow disk has stored a decision",
+};
+
+describe("scripted attacks on the protocol", () => {
   for (const [name, attack] of Object.entries(ATTACKS)) {
-    it(`violate no invariant: ${name}`, { timeout: SEARCH_MS_MAX }, () => {
+    it(`violate no invariant when ${SITUATIONS[name] ?? name}`, { timeout: SEARCH_MS_MAX }, () => {
       for (let seed = 1; seed <= SEEDS; seed++) attack(seed);
     });
   }

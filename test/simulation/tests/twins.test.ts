@@ -29,7 +29,7 @@ it("random Twins scenarios, in which two replicas share one identity, preserve s
   expect(pipelined).toBeGreaterThan(searched(200) / 2);
 });
 
-it("random Twins scenarios preserve safety and liveness with rotating leaders", () => {
+it("random Twins scenarios (two replicas share one identity) preserve safety and liveness with rotating leaders", () => {
   const random = seeded(3);
   let early = 0;
   for (let drawn = 0; drawn < searched(100); drawn++) {
@@ -48,7 +48,7 @@ it("random Twins scenarios preserve safety and liveness with rotating leaders", 
   expect(early).toBeGreaterThan(searched(100));
 });
 
-it("a Twins scenario is deterministic, and can be reconstructed from its name", () => {
+it("a simulated Twins scenario (two replicas share one identity) is deterministic, and can be reconstructed from its name", () => {
   const scenario = { twin: 1, partitions: [3, 5, 12, 1] };
   expect(scenarioOf(scenarioName(scenario))).toEqual(scenario);
   expect(scenarioOf("1:3.5.12.1/2")).toEqual({ ...scenario, rotation: 2 });
@@ -58,7 +58,7 @@ it("a Twins scenario is deterministic, and can be reconstructed from its name", 
   expect(runScenario(scenario).digest).toBe(runScenario(scenario).digest);
 });
 
-it("the Twins enumeration keeps only one of two scenarios that differ by swapping the twins", () => {
+it("the simulator's Twins scenario generator keeps only one of two scenarios that differ by swapping the duplicated replicas", () => {
   for (const twin of ROLES) {
     for (let partition = 0; partition < PARTITIONS; partition++) {
       expect(mirrored(twin, mirrored(twin, partition))).toBe(partition);

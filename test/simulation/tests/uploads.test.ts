@@ -85,15 +85,15 @@ function reporting(
 describe("uploads of large values", () => {
   it.each<[string, Crowd]>([
     [
-      "that all start before a client gives up on the leader",
+      "if all start before any client stops waiting for the leader",
       { ...THIN, clients: 15, valueBytes: 100_000, seconds: 16 },
     ],
     [
-      "that queue for longer than a client waits for the leader",
+      "if they queue for longer than a client waits for the leader",
       { ...THIN, clients: 30, valueBytes: 300_000, seconds: 40 },
     ],
     ["in crash mode", { ...THIN, mode: "cft", replicas: 3, clients: 20, valueBytes: 700_000, seconds: 40 }],
-  ])("%s are served fairly, and use most of the leader's bandwidth", async (_, crowd) => {
+  ])("are served fairly and use most of the leader's bandwidth %s", async (_, crowd) => {
     const { puts, ...outcome } = await crowded(crowd);
     const most = (crowd.seconds * crowd.mbit * 125_000) / ((crowd.replicas ?? 4) - 1) / crowd.valueBytes;
     expect(outcome).toMatchObject({ leaderChanges: 0, failed: 0 });
@@ -105,7 +105,7 @@ describe("uploads of large values", () => {
     { accounts: 1, secondsMax: 0.5 },
     { accounts: 3, secondsMax: 8 },
   ])(
-    "are delayed at most $secondsMax s by $accounts client(s) that take upload grants and send nothing",
+    "are delayed at most $secondsMax s by clients that get the leader's permission to upload and send nothing ($accounts of them)",
     ({ accounts, secondsMax }) => {
       const world = new FaultFreeWorld({});
       return world.play(60, async () => {
@@ -121,7 +121,7 @@ describe("uploads of large values", () => {
     },
   );
 
-  it("need no extra round trip for an upload grant on a fast, high-latency link", () => {
+  it("need no extra round trip for the leader's permission to upload on a fast, high-latency link", () => {
     const world = new FaultFreeWorld({});
     world.network.distanceUs = () => 50_000;
     return world.play(60, async () => {
@@ -156,27 +156,24 @@ describe("a small put with the default timeout", () => {
   });
 
   it.each([
-    { liars: [0], decidedMsAgo: 0, seconds: 5 },
-    { liars: [0, 1], decidedMsAgo: 1e9, seconds: 30 },
-  ])(
-    "times out after $seconds s if replicas $liars keep reporting progress on a batch that is never decided",
-    ({ liars, decidedMsAgo, seconds }) => {
-      const world = new FaultFreeWorld({});
-      return world.play(60, async () => {
-        let lost = false;
-        const lossy = altered(world.transport(0), (frame) => (lost && frame.length > 200 ? [] : [frame]));
-        const kv = await connectPlainly(
-          world,
-          "waiting",
-          reporting(lossy, liars, { place: "held", movedMsAgo: 0, decidedMsAgo }),
-        );
-        lost = true;
-        const sinceUs = world.nowUs;
-        await expect(kv.put("a", "v".repeat(200))).rejects.toMatchObject({ code: "UNKNOWN_OUTCOME" });
-        expect((world.nowUs - sinceUs) / SECOND_US).toBeCloseTo(seconds, 0);
-      });
-    },
-  );
+    ["after 5 s if one replica keeps", { liars: [0], decidedMsAgo: 0, seconds: 5 }],
+    ["after 30 s if f+1 replicas keep", { liars: [0, 1], decidedMsAgo: 1e9, seconds: 30 }],
+  ])("times out %s reporting progress on a batch that is never decided", (_, { liars, decidedMsAgo, seconds }) => {
+    const world = new FaultFreeWorld({});
+    return world.play(60, async () => {
+      let lost = false;
+      const lossy = altered(world.transport(0), (frame) => (lost && frame.length > 200 ? [] : [frame]));
+      const kv = await connectPlainly(
+        world,
+        "waiting",
+        reporting(lossy, liars, { place: "held", movedMsAgo: 0, decidedMsAgo }),
+      );
+      lost = true;
+      const sinceUs = world.nowUs;
+      await expect(kv.put("a", "v".repeat(200))).rejects.toMatchObject({ code: "UNKNOWN_OUTCOME" });
+      expect((world.nowUs - sinceUs) / SECOND_US).toBeCloseTo(seconds, 0);
+    });
+  });
 
   it("completes within a second although the leader ignores it and falsely reports it as queued", () => {
     const world = new FaultFreeWorld({});
@@ -201,7 +198,7 @@ describe("a small put with the default timeout", () => {
   });
 });
 
-describe("a flood of large puts", () => {
+describe("a client that floods the cluster with large puts", () => {
   it("is disconnected by every replica within 1.3 s and its backlog is dropped, even if the other client is mostly idle", () => {
     const world = new FaultFreeWorld({});
     return world.play(30, async () => {

@@ -135,7 +135,7 @@ async function progresses({ world }: ReturnType<typeof worldOf>, seconds = 5): P
   expect(world.decided).toBeGreaterThanOrEqual(before + 5);
 }
 
-describe("7: recovery from a lost disk uses the current view", () => {
+describe("a replica that loses its disk after the cluster has grown", () => {
   async function grown(options: Sizes & { readonly joining: number }): Promise<ReturnType<typeof worldOf>> {
     const at = worldOf({ n: 1, ...options });
     at.world.start();
@@ -171,7 +171,7 @@ describe("7: recovery from a lost disk uses the current view", () => {
   );
 
   it.each(CASES)(
-    "after growth from one member to four, the wiped replica votes again: %o",
+    "votes again after growth from one member to four (replica $id, $mode mode, checkpoint period $checkpointPeriod)",
     async ({ id, ...sizes }) => {
       const at = await grown({ ...sizes, joining: 3 });
       const machine = await loseDiskAndRestart(at, id);
@@ -183,14 +183,14 @@ describe("7: recovery from a lost disk uses the current view", () => {
   );
 
   it.each(CASES)(
-    "after growth from one member to two, the wiped replica abstains wherever it may have voted: %o",
+    "does not vote where it may have voted before, after growth from one member to two (replica $id, $mode mode, checkpoint period $checkpointPeriod)",
     async ({ id, ...sizes }) => {
       await loseDiskAndRestart(await grown({ ...sizes, joining: 1 }), id);
     },
   );
 });
 
-describe("7: membership changes under load", () => {
+describe("membership (view) changes under load", () => {
   it("all members install the view with a changed address, and the cluster keeps deciding", async () => {
     const at = worldOf();
     at.world.start();
@@ -351,7 +351,7 @@ describe("7: membership changes under load", () => {
    * 2, 3 and 7, and makes progress. Replicas 5 and 6 were cut off earlier, and 4 after its ACCEPT, so they remain in the old view.
    * If 4 also answered reads, these three and the liars would be a quorum, and a read would miss the next view's writes.
    */
-  it("3: a replica that has sent ACCEPT for a reconfiguration answers no more reads in the old view", async () => {
+  it("a replica that has sent ACCEPT for a reconfiguration answers no more reads in the old view", async () => {
     const at = worldOf({ n: 7, joining: 1 });
     const { world, administrator } = at;
     const HOUR_US = 3_600 * SECOND_US;
@@ -415,7 +415,7 @@ describe("7: membership changes under load", () => {
     expect(core.state.heard, "the end of the view has released the journal").toBe(true);
   });
 
-  it("a replica that lost its state store replays the view change, and abstains where it may already have voted", async () => {
+  it("a replica that lost its state store replays the view change, and does not vote where it may already have voted", async () => {
     const at = worldOf({ commands: 3 });
     const { world } = at;
     world.start();

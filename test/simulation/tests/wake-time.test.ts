@@ -42,11 +42,11 @@ async function pass(world: World, seconds: number): Promise<number> {
 const overdue = ({ trace }: World): number => trace.counts.get("suspected: BATCH_OVERDUE") ?? 0;
 
 for (const [name, sizes] of [
-  ["one leader", { n: 4, mode: "bft" }],
-  ["rotating leaders", { n: 4, mode: "bft", rotation: 5 }],
-  ["crash mode", { n: 3, mode: "cft" }],
+  ["with a fixed leader", { n: 4, mode: "bft" }],
+  ["with rotating leaders", { n: 4, mode: "bft", rotation: 5 }],
+  ["in crash mode", { n: 3, mode: "cft" }],
 ] as const) {
-  test(`${name}: a service timer triggers a batch each second without clients, also after restarts, view and leader changes`, async () => {
+  test(`${name}, a service's timer makes an idle cluster order a batch each second, also after restarts, view and leader changes`, async () => {
     const world = idleWorld(sizes);
     await pass(world, 3);
     const passed = await pass(world, 20);

@@ -30,7 +30,7 @@ function worldOf(options: { twins?: readonly ReplicaId[]; observer?: RunObserver
 const MUTE: Attacker = { rewrite: () => [], observe: () => undefined, idle: () => [] };
 
 describe("a simulated Byzantine replica", () => {
-  it("that drops all its outgoing messages does not stop the others from completing every call", async () => {
+  it("does not stop the others from completing every call by dropping all its outgoing messages", async () => {
     let made = 0;
     const attackers = [
       () => {
@@ -44,7 +44,7 @@ describe("a simulated Byzantine replica", () => {
     expect(report.counts["calls: unknown"] ?? 0).toBe(0);
   });
 
-  it("that is a silent leader is replaced", async () => {
+  it("is replaced as leader if it stays silent", async () => {
     const world = worldOf();
     world.corrupt(0, () => MUTE);
     world.start();
@@ -76,7 +76,7 @@ describe("a simulated Byzantine replica", () => {
   });
 });
 
-describe("simulated twins", () => {
+describe("simulated twins (a duplicated replica)", () => {
   it("are two machines with one member's identity, each talking to the peers that can reach it", async () => {
     const world = worldOf({ twins: [1] });
     expect(world.machines.map((machine) => machine.self)).toEqual([0, 1, 2, 3, 1]);
@@ -129,7 +129,7 @@ describe("a simulated replica", () => {
     expect(machine.replica?.core.lastDecided).toBeGreaterThanOrEqual(missed);
   });
 
-  it("whose fetched state is not confirmed yet serves no reads and takes no checkpoint until it is, also after a restart", async () => {
+  it("serves no reads and takes no checkpoint until its peers confirm the state that it fetched, also after a restart", async () => {
     const world = worldOf();
     world.start();
     await world.run({ untilUs: 1_150_000 });
@@ -157,7 +157,7 @@ describe("a simulated replica", () => {
     expect(Math.min(...seen.map(({ roots }) => roots))).toBeGreaterThanOrEqual(settled);
   });
 
-  it("restarted from an older copy of its disk raises ROLLED_BACK, and keeps the alarm after recovering", async () => {
+  it("raises ROLLED_BACK if restarted from an older copy of its disk, and keeps the alarm after recovering", async () => {
     const world = worldOf();
     world.start();
     const machine = world.machines[2] as Machine;
@@ -172,7 +172,7 @@ describe("a simulated replica", () => {
     expect(machine.host?.alarms.map(({ code }) => code)).toEqual(["ROLLED_BACK"]);
   });
 
-  it("whose peers were rolled back raises OTHER_HISTORY, keeps its own history as evidence, and adopts theirs", async () => {
+  it("raises OTHER_HISTORY if its peers were rolled back, keeps its own history as evidence, and adopts theirs", async () => {
     const world = worldOf();
     world.start();
     const others = world.machines.slice(0, 3);
@@ -203,7 +203,7 @@ describe("a simulated replica", () => {
     expect(codes()).toEqual([]);
   });
 
-  it("that is ahead of its rolled-back peers raises OTHER_HISTORY before they overtake it", async () => {
+  it("raises OTHER_HISTORY while it is still ahead of its rolled-back peers", async () => {
     const world = worldOf({ commands: 2_000 });
     world.start();
     const others = world.machines.slice(0, 3);
@@ -227,7 +227,7 @@ describe("a simulated replica", () => {
     expect(Math.max(...others.map(executed))).toBeLessThan(most);
   });
 
-  it("that retires while it is being stopped still shuts down", async () => {
+  it("still shuts down if it retires (leaves the cluster) while it is being stopped", async () => {
     const world = worldOf();
     world.start();
     await world.run({ untilUs: 3 * SECOND_US });

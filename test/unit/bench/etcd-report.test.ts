@@ -18,14 +18,14 @@ Latency distribution:
   99.9% in 0.0181 secs.
 `;
 
-test("parses throughput and latency from an etcd benchmark report", () => {
+test("the benchmark tool parses throughput and latency from an etcd benchmark report", () => {
   const { opsPerSecond, p50Ms, p99Ms } = figuresOf(REPORT);
   expect(opsPerSecond).toBe(765.25);
   expect(p50Ms).toBeCloseTo(1.1);
   expect(p99Ms).toBeCloseTo(7);
 });
 
-test("rejects an etcd benchmark report with failed operations or a missing percentile", () => {
+test("the benchmark tool rejects an etcd benchmark report with failed operations or a missing percentile", () => {
   const failed = "\nError distribution:\n  [3]\tetcdserver: mvcc: database space exceeded\n";
   expect(() => figuresOf(REPORT + failed)).toThrow("database space exceeded");
   expect(() => figuresOf(REPORT.replace("99% in", "98% in"))).toThrow("reports");

@@ -52,13 +52,13 @@ describe("the benchmark's SVG plot", () => {
   });
 });
 
-test("plot ticks are round numbers within the axis range", () => {
+test("the benchmark plot's axis ticks are round numbers within the axis range", () => {
   expect(ticks(112, 13)).toEqual([0, 10, 20, 30, 40, 50, 60, 70, 80, 90, 100, 110]);
   expect(ticks(2_300, 6)).toEqual([0, 500, 1_000, 1_500, 2_000]);
   expect(ticks(1, 6)).toHaveLength(6);
 });
 
-test("the plot renders to a PNG in which its text is drawn", () => {
+test("the benchmark plot renders to a PNG in which its text is drawn", () => {
   const svg = plotSvg(PLOT);
   const image = pngOf(svg);
   expect([...image.subarray(0, 4)]).toEqual([0x89, 0x50, 0x4e, 0x47]);

@@ -11,7 +11,7 @@ import {
   timelineCsv,
 } from "../../bench/timeline/timeline-figures.ts";
 
-describe("throughput buckets", () => {
+describe("a benchmark's per-interval throughput buckets", () => {
   test("hold operations per second, including empty buckets but not a final partial one", () => {
     const answeredMs = [0, 10, 499.9, 500, 1_700, 2_100];
     expect(bucketsOf(answeredMs, { bucketMs: 500, toMs: 2_300 })).toEqual([6, 2, 0, 2]);
@@ -54,7 +54,7 @@ describe("the throughput of a benchmark period", () => {
   });
 });
 
-test("the longest gap is measured between responses, and clipped to the time window", () => {
+test("a benchmark's longest service gap is measured between responses, and clipped to the time window", () => {
   const answeredMs = [100, 200, 900, 1_000, 3_000];
   expect(longestGapMs(answeredMs, { fromMs: 0, toMs: 1_100 })).toBe(700);
   expect(longestGapMs(answeredMs, { fromMs: 300, toMs: 850 })).toBe(550);
@@ -62,7 +62,7 @@ test("the longest gap is measured between responses, and clipped to the time win
   expect(longestGapMs(answeredMs, { fromMs: 3_500, toMs: 4_000 })).toBe(500);
 });
 
-describe("the timeline CSV format", () => {
+describe("the benchmarks' timeline CSV format", () => {
   const timeline: EventTimeline = {
     load: "100 clients, 2,000 operations/s",
     bucketMs: 500,

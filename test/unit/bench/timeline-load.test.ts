@@ -67,7 +67,7 @@ test("the load checker reports a lost acknowledged write to a shared key as not 
   expect(await load.violation()).toContain("not linearizable");
 });
 
-test("the load generator skips slots missed during a slow operation, without shifting its schedule", () => {
+test("the benchmark's fixed-rate load generator skips the requests that it missed during a slow operation, without shifting its schedule", () => {
   expect(nextDueMs(1_000, { periodMs: 50, nowMs: 1_004 })).toBe(1_050);
   expect(nextDueMs(1_000, { periodMs: 50, nowMs: 1_050 })).toBe(1_050);
   expect(nextDueMs(1_000, { periodMs: 50, nowMs: 3_026 })).toBe(3_050);

@@ -31,7 +31,7 @@ function resultsIn(log: readonly LogEntry[], wanted: Request): Uint8Array[] {
   return only(found);
 }
 
-describe("log replay for the checkers", () => {
+describe("the simulator checkers' replay of the decided log", () => {
   test("replays each instance once and in order, despite duplicate and out-of-order reports", () => {
     const log = logOf([[request({ sequence: 1 })], [request({ sequence: 2 })], [request({ sequence: 3 })]]);
     const replay = new Replay(OPTIONS);
@@ -42,7 +42,7 @@ describe("log replay for the checkers", () => {
     expect(replay.service.revision).toBe(3);
   });
 
-  test("keeps its state across 200 instances, which span several write groups", () => {
+  test("keeps its state across 200 instances, which span several writes to its store", () => {
     const batches = Array.from({ length: 200 }, (_, at) => [request({ sequence: at + 1, ackedBelow: at })]);
     const last = request({ sequence: 201, commands: [get("key")] });
     const result = only(resultsIn(logOf([...batches, [last]]), last));
@@ -78,13 +78,13 @@ describe("exactly-once checker", () => {
     expect(judge([[one], [request({ sequence: 1, commands: [put("c")] })]])).toBeNull();
   });
 
-  test("detects a request that is executed twice after the client table is lost", () => {
+  test("detects a request that is executed twice after the table that deduplicates requests is lost", () => {
     // The second executor starts with an empty client table.
     expect(judge([[one]], [[one]])).toBe("exactly-once");
     expect(judge([[one]], [[request({ sequence: 2 })]])).toBeNull();
   });
 
-  test("detects a cancelled request that is executed, and a RESOLVE that misreports an executed one", () => {
+  test("detects a cancelled request that is executed, and an outcome query (RESOLVE) that misreports an executed one", () => {
     const late = request({ sequence: 7 });
     expect(judge([[resolve({ sequence: 7 })], [late]])).toBeNull();
     expect(judge([[late], [resolve({ sequence: 7 })], [resolve({ sequence: 9 })]])).toBeNull();
@@ -176,7 +176,7 @@ describe("durability checker", () => {
   });
 });
 
-describe("combined checkers", () => {
+describe("the simulator's combined invariant checkers", () => {
   const write = request({ sequence: 1, commands: [put("a", "1")] });
   const log = logOf([[write]]);
   const entry = entryAt(log, 1);

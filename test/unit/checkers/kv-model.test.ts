@@ -39,12 +39,12 @@ function verdict(...records: readonly HistoryRecord[]): string {
 
 const first = call([0, 1], put("a"), written(1));
 
-describe("key-value model on sequential histories", () => {
+describe("the linearizability checker on sequential key-value histories", () => {
   test.each<[string, string, readonly HistoryRecord[]]>([
     ["a get returns the value of the last put", "ok", [first, call([2, 3], GET, found("a", 1))]],
-    ["a get returns a different value", "illegal", [first, call([2, 3], GET, found("b", 1))]],
-    ["a get returns a different revision", "illegal", [first, call([2, 3], GET, found("a", 2))]],
-    ["a get misses a written key", "illegal", [first, call([2, 3], GET, absent)]],
+    ["a get returns a different value than the last put wrote", "illegal", [first, call([2, 3], GET, found("b", 1))]],
+    ["a get returns a different revision than the last put", "illegal", [first, call([2, 3], GET, found("a", 2))]],
+    ["a get reports a written key as absent", "illegal", [first, call([2, 3], GET, absent)]],
     ["a get finds a key that was never written", "illegal", [call([2, 3], GET, found("a", 1))]],
     ["a put-if-absent succeeds on an absent key", "ok", [call([0, 1], put("a", 0), written(1))]],
     ["a put-if-absent succeeds on an existing key", "illegal", [first, call([2, 3], put("b", 0), written(2))]],
@@ -66,7 +66,11 @@ describe("key-value model on sequential histories", () => {
       [first, call([2, 3], cas("b", 7), conflict(1)), call([4, 5], GET, found("a", 1))],
     ],
     ["a put does not increase the revision", "illegal", [first, call([2, 3], put("b"), written(1))]],
-    ["a get misses a deleted key", "ok", [first, call([2, 3], DELETE, deleted(2)), call([4, 5], GET, absent)]],
+    [
+      "a get reports a deleted key as absent",
+      "ok",
+      [first, call([2, 3], DELETE, deleted(2)), call([4, 5], GET, absent)],
+    ],
     ["a delete reports an absent key as absent", "ok", [call([2, 3], DELETE, absent)]],
     ["a delete reports an existing key as absent", "illegal", [first, call([2, 3], DELETE, absent)]],
     ["a delete claims to have deleted an absent key", "illegal", [call([2, 3], DELETE, deleted(1))]],
@@ -90,8 +94,8 @@ describe("key-value model on sequential histories", () => {
       "ok",
       [first, call([2, 3], DELETE, deleted(2)), call([4, 5], put("b", 0), written(3))],
     ],
-    ["a get returns the result of a put", "illegal", [call([0, 1], GET, written(1))]],
-    ["a put returns the result of a get", "illegal", [call([0, 1], put("a"), found("a", 1))]],
+    ["a get is answered with a put's response type", "illegal", [call([0, 1], GET, written(1))]],
+    ["a put is answered with a get's response type", "illegal", [call([0, 1], put("a"), found("a", 1))]],
     [
       "a get reports a lower store revision than an earlier get",
       "illegal",
@@ -123,12 +127,12 @@ describe("key-value model on sequential histories", () => {
     ],
     ["a delete does not increase the revision", "illegal", [first, call([2, 3], DELETE, deleted(1))]],
     ["a put does not affect another key", "ok", [first, call([2, 3], GET, absent, "other")]],
-  ])("a history in which %s is %s", (_, expected, records) => {
+  ])("if %s, the verdict is %j", (_, expected, records) => {
     expect(verdict(...records)).toBe(expected);
   });
 });
 
-describe("key-value model on concurrent histories", () => {
+describe("the linearizability checker on concurrent key-value histories", () => {
   const second = call([2, 3], put("b"), written(2));
 
   test("detects a stale read", () => {
@@ -161,7 +165,7 @@ describe("key-value model on concurrent histories", () => {
   });
 });
 
-describe("key-value model with operations of unknown outcome", () => {
+describe("the linearizability checker on key-value operations of unknown outcome", () => {
   test("allows an indeterminate write to be visible or not, but not to disappear once read", () => {
     expect(verdict(first, lost(2, put("b")), call([4, 5], GET, found("a", 1)))).toBe("ok");
     expect(verdict(first, lost(2, put("b")), call([4, 5], GET, found("b", 7)))).toBe("ok");
@@ -218,7 +222,7 @@ describe("key-value model with operations of unknown outcome", () => {
   });
 });
 
-describe("key-value model on generated histories", () => {
+describe("the linearizability checker on generated key-value histories", () => {
   test("accepts linearizable histories", () => {
     for (let seed = 1; seed <= 200; seed++) {
       const history = generateHistory(seeded(seed)).map(({ record }) => record);
@@ -257,7 +261,7 @@ describe("key-value model on generated histories", () => {
   });
 });
 
-describe("history validation in the key-value model", () => {
+describe("the linearizability checker's validation of key-value histories", () => {
   test("rejects an unknown outcome with a return time, and a known outcome without one", () => {
     expect(() => checkHistory([{ ...first, returnUs: null }])).toThrow(HistoryError);
     expect(() => checkHistory([{ ...lost(0, GET), returnUs: 1 }])).toThrow(HistoryError);

@@ -115,7 +115,7 @@ describe("linearizability search", () => {
     expect(verdict(...long, read(60_000, 60_001, 29_999))).toBe("ok");
   });
 
-  test("distinguishes memo entries with equal hashes by their operation set and state", () => {
+  test("distinguishes memoized search states with equal hashes by their operation set and state", () => {
     const memo = new Memo<string>(2);
     const same = (a: string, b: string): boolean => a === b;
     const add = (bits: readonly number[], state: string): boolean => memo.add(7, Uint32Array.from(bits), state, same);

@@ -277,7 +277,7 @@ describe("multi-key checker on generated runs", () => {
   });
 });
 
-describe("checking recorded client calls", () => {
+describe("the linearizability check of recorded client calls", () => {
   const call = { client: 1, callUs: 1, returnUs: 2, outcome: "ok" } as const;
 
   test("maps ok, refused, failed and unknown calls to history records, and omits ranges", () => {
@@ -311,7 +311,7 @@ describe("checking recorded client calls", () => {
     expect(assertLinearizable([...writes, stale], { stepsMax: 3 })).toBe("unknown");
   });
 
-  test("accepts the same instance reported by two replicas", () => {
+  test("accepts a log in which two replicas report the same consensus instance", () => {
     const checker = new MultiKeyChecker(OPTIONS);
     for (const replica of [0, 1]) checker.decided({ ...entryAt(log, 1), replica } as LogEntry);
     checker.acknowledged(at(putA, 0, 1));

@@ -87,7 +87,7 @@ describe("validity checker", () => {
   });
 });
 
-describe("state root checker", () => {
+describe("state root (state hash) checker", () => {
   test("detects different roots for one instance, across replicas or on re-execution", () => {
     const checker = new StateRootsChecker();
     for (const replica of [0, 1, 0]) checker.executed({ replica, instance: 1, root: digestOf(1) });
@@ -97,15 +97,15 @@ describe("state root checker", () => {
   });
 });
 
-describe("memory checker", () => {
-  test("accepts a count at its limit and detects one above it", () => {
+describe("the simulator's memory bounds checker", () => {
+  test("accepts a collection size at its limit and detects one above it", () => {
     const checker = new MemoryChecker({ pending: 4 });
     checker.memory({ replica: 0, counts: { pending: 4, other: 1_000 } });
     expect(checker.peaks.get("other")).toBe(1_000);
     expect(ruleBroken(() => checker.memory({ replica: 0, counts: { pending: 5 } }))).toBe("memory");
   });
 
-  test("throws a setup error if a limited count is never sampled", () => {
+  test("throws a setup error if a size that has a limit is never sampled", () => {
     const checker = new MemoryChecker({ pending: 4, futures: 4 });
     checker.memory({ replica: 0, counts: { pending: 1 } });
     expect(() => checker.ended()).toThrow("futures");

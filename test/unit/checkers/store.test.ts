@@ -93,7 +93,7 @@ describe("lease checker", () => {
     });
   }
 
-  test("requires keys to expire exactly at the TTL, counting at most one second per batch", () => {
+  test("requires keys to expire exactly at the TTL, counting at most one second of elapsed time per batch", () => {
     expect(broken([1], [2], [3], [4], [5, gone])).toBeNull();
     expect(broken([1], [2], [3], [4], [5]), "too late").toBe("leases");
     expect(broken([1], [2], [3], [4, gone]), "too early").toBe("leases");

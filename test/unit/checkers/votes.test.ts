@@ -53,7 +53,7 @@ function broken(...messages: readonly Message[]): string | null {
   return null;
 }
 
-describe("vote checker: equivocating votes", () => {
+describe("the simulator's equivocation checker for votes", () => {
   test.each([
     ["WRITE", write],
     ["ACCEPT", accept],
@@ -82,7 +82,7 @@ describe("vote checker: equivocating votes", () => {
   });
 });
 
-describe("vote checker: equivocating proposals", () => {
+describe("the simulator's equivocation checker for proposals", () => {
   test("detects two different PROPOSEs for one regency and instance", () => {
     expect(broken(propose(1), propose(1))).toBeNull();
     expect(broken(propose(1), propose(2))).toBe("votes");
@@ -111,7 +111,7 @@ describe("vote checker: equivocating proposals", () => {
   });
 });
 
-describe("vote checker: fencing by STOPDATA", () => {
+describe("the checker that forbids votes in an old regency (leader term) after STOPDATA", () => {
   test.each([
     ["WRITE", write(A, { regency: 1 }), write(A, { regency: 2 })],
     ["ACCEPT", accept(A, { regency: 1 }), accept(A, { regency: 2 })],
@@ -123,7 +123,7 @@ describe("vote checker: fencing by STOPDATA", () => {
     expect(broken(stopData(2, null, 1), late)).toBeNull();
   });
 
-  test("keeps the fence when a lower STOPDATA follows a higher one", () => {
+  test("still applies the higher regency when a STOPDATA for a lower one follows", () => {
     expect(broken(stopData(3), stopData(2), write(A, { regency: 2 }))).toBe("votes");
   });
 
@@ -134,10 +134,10 @@ describe("vote checker: fencing by STOPDATA", () => {
   });
 });
 
-describe("vote checker: a STOPDATA must report the last ACCEPT", () => {
+describe("the checker that requires a leader-change STOPDATA to report the sender's last ACCEPT", () => {
   const record = { regency: 0, instance: 5, digest: A };
 
-  test("detects a STOPDATA without an accept record after an ACCEPT", () => {
+  test("detects a STOPDATA that reports no accepted value after an ACCEPT", () => {
     expect(broken(accept(A), stopData(1))).toBe("votes");
     expect(broken(write(A), stopData(1))).toBeNull();
   });
@@ -148,7 +148,7 @@ describe("vote checker: a STOPDATA must report the last ACCEPT", () => {
     expect(broken(accept(A), stopData(3, { ...record, regency: 2, digest: B }))).toBeNull();
   });
 
-  test("detects a STOPDATA with an older record, or another value for the same regency and instance", () => {
+  test("detects a STOPDATA with an older accepted value, or another value for the same regency and instance", () => {
     expect(broken(accept(A), stopData(1, { ...record, instance: 4 }))).toBe("votes");
     expect(broken(accept(A), stopData(1, { ...record, digest: B }))).toBe("votes");
     expect(broken(accept(A), accept(B, { instance: 6 }), stopData(1, record))).toBe("votes");

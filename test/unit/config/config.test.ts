@@ -127,41 +127,53 @@ describe("loading a replica's configuration", () => {
   });
 });
 
-describe("node.yaml", () => {
+describe("the node.yaml loader", () => {
   test.each([
-    ["replica: [1", /node\.yaml: not YAML: .*line/],
-    ["a: 1\na: 2\n", /not YAML: .*unique/],
-    ["a: &x [1]\nb: *x\n", /node\.yaml/],
-    ["", /must contain settings/],
-    ["- 1\n", /must contain settings/],
-    ["just text", /must contain settings/],
-    ["format: 1\n", /replica: is missing/],
-    ["format:\u00a01\nreplica: 0\n", /line 1 has a non-breaking space/],
-    ["# a\u00a0b\nlisten:\n\u00a0\u00a0host: a\n", /line 3 has a non-breaking space/],
-    ["format: 1\ndataDir: data\u00a0\n", /line 2 has a non-breaking space/],
-    ["format: 1\nreplica: 0\u200b\n", /replica: must be of type number, not "0\\u200b"/],
-    ["format: '1'\n", /format: must be 1, not "1"/],
-  ])("rejects the content %j", (text, reason) => {
+    ["a YAML syntax error", "replica: [1", /node\.yaml: not YAML: .*line/],
+    ["a duplicate key", "a: 1\na: 2\n", /not YAML: .*unique/],
+    ["a YAML alias", "a: &x [1]\nb: *x\n", /node\.yaml/],
+    ["an empty file", "", /must contain settings/],
+    ["a list instead of settings", "- 1\n", /must contain settings/],
+    ["plain text instead of settings", "just text", /must contain settings/],
+    ["a file without a replica id", "format: 1\n", /replica: is missing/],
+    ["a non-breaking space after a colon", "format:\u00a01\nreplica: 0\n", /line 1 has a non-breaking space/],
+    [
+      "non-breaking spaces as indentation",
+      "# a\u00a0b\nlisten:\n\u00a0\u00a0host: a\n",
+      /line 3 has a non-breaking space/,
+    ],
+    ["a non-breaking space after a value", "format: 1\ndataDir: data\u00a0\n", /line 2 has a non-breaking space/],
+    [
+      "a zero-width space after a number",
+      "format: 1\nreplica: 0\u200b\n",
+      /replica: must be of type number, not "0\\u200b"/,
+    ],
+    ["a quoted format number", "format: '1'\n", /format: must be 1, not "1"/],
+  ])("rejects %s", (_, text, reason) => {
     writeFileSync(file, text);
     refuses(load, "CONFIG_INVALID", reason);
   });
 
   test.each([
-    [{ color: "red" }, /there is no setting "color"/],
-    [{ listen: { hots: "x" } }, /hots/],
-    [{ format: 2 }, /format/],
-    [{ replica: -1 }, /replica/],
-    [{ replica: "1" }, /replica/],
-    [{ listen: { host: "10.0.0.1:7000" } }, /listen\.host: .*specify only 10\.0\.0\.1/],
-    [{ listen: { adminHost: "10.0.0.1 " } }, /listen\.adminHost: .*it contains a space/],
-    [{ dataDir: "" }, /dataDir/],
-    [{ logLevel: "loud" }, /logLevel: must be "trace" or .*, not "loud"/],
-    [{ workers: -1 }, /workers/],
-    [{ workers: 65 }, /workers/],
-    [{ requestTimeoutMs: 1 }, /requestTimeoutMs/],
-    [{ checkpointPeriod: 127 }, /checkpointPeriod: .*128/],
-    [{ batch: { requestsMax: 0 } }, /batch\.requestsMax/],
-  ])("rejects %j and names the setting", (settings, reason) => {
+    ["an unknown setting", { color: "red" }, /there is no setting "color"/],
+    ["a misspelled nested setting", { listen: { hots: "x" } }, /hots/],
+    ["an unknown format number", { format: 2 }, /format/],
+    ["a negative replica id", { replica: -1 }, /replica/],
+    ["a replica id that is a string", { replica: "1" }, /replica/],
+    ["a listen host with a port", { listen: { host: "10.0.0.1:7000" } }, /listen\.host: .*specify only 10\.0\.0\.1/],
+    [
+      "an admin host with a trailing space",
+      { listen: { adminHost: "10.0.0.1 " } },
+      /listen\.adminHost: .*it contains a space/,
+    ],
+    ["an empty dataDir", { dataDir: "" }, /dataDir/],
+    ["an unknown log level", { logLevel: "loud" }, /logLevel: must be "trace" or .*, not "loud"/],
+    ["a negative number of workers", { workers: -1 }, /workers/],
+    ["more than 64 workers", { workers: 65 }, /workers/],
+    ["a request timeout of only 1 ms", { requestTimeoutMs: 1 }, /requestTimeoutMs/],
+    ["a checkpoint period below 128", { checkpointPeriod: 127 }, /checkpointPeriod: .*128/],
+    ["a batch limit of 0 requests", { batch: { requestsMax: 0 } }, /batch\.requestsMax/],
+  ])("rejects %s, and names the setting", (_, settings, reason) => {
     change(settings);
     refuses(load, "CONFIG_INVALID", reason);
   });
@@ -241,9 +253,9 @@ test("a replica refuses to start with an address list that its administrators di
 describe("key files", () => {
   const key = (): string => join(folder, "replica-1", "replica.key");
 
-  test.each([0o644, 0o640, 0o604, 0o660])(
-    "are rejected with permissions %o, and the error gives the chmod command",
-    (mode) => {
+  test.each([0o644, 0o640, 0o604, 0o660].map((mode) => [mode.toString(8), mode] as const))(
+    "are rejected with mode %s, which gives others access, and the error gives the chmod command",
+    (_, mode) => {
       chmodSync(key(), mode);
       refuses(load, "KEY_FILE_PERMISSIONS", new RegExp(`run: chmod 600 ${key()}$`));
       chmodSync(key(), 0o600);
@@ -251,9 +263,9 @@ describe("key files", () => {
     },
   );
 
-  test.each([0o600, 0o400, 0o700])(
-    "are accepted with permissions %o, whatever the permissions of their directory",
-    (mode) => {
+  test.each([0o600, 0o400, 0o700].map((mode) => [mode.toString(8), mode] as const))(
+    "are accepted with mode %s, whatever the permissions of their directory",
+    (_, mode) => {
       chmodSync(key(), mode);
       for (const folderMode of [0o755, 0o777, 0o1777]) {
         chmodSync(dirname(key()), folderMode);
@@ -290,7 +302,7 @@ describe("key files", () => {
     refuses(load, "KEY_FILE_UNREADABLE", /is not a file/);
   });
 
-  test("that were erased on a replica's removal give REPLICA_RETIRED until keys are put back", () => {
+  test("fail to load with REPLICA_RETIRED if they were erased on the replica's removal, until keys are put back", () => {
     const text = readFileSync(key(), "utf8");
     eraseKeys(key());
     expect([existsSync(key()), statSync(`${key()}.retired`).mode & 0o777]).toEqual([false, 0o600]);

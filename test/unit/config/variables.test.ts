@@ -103,19 +103,19 @@ describe("server environment variables", () => {
   });
 
   test.each([
-    ["QUORATE_WORKERS", "many", /must be of type number, not "many"/],
-    ["QUORATE_WORKERS", "2\r", /ends with a carriage return/],
-    ["QUORATE_WORKERS", "1.5", /int/],
-    ["QUORATE_WORKERS", "65", /64/],
-    ["QUORATE_WORKERS", "", /is empty/],
-    ["QUORATE_FORMAT", "2", /must be 1/],
-    ["QUORATE_ADMIN_ACCESS", "none", /"none" is not one of local, all/],
-    ["QUORATE_LISTEN_HOST", "10.0.0.1:7000", /specify only 10\.0\.0\.1/],
-    ["QUORATE_REPLICA", "9", /9 is not a member/],
-    ["QUORATE_CLUSTER", join(top, "none"), /does not exist/],
-    ["QUORATE_KEY_FILE", join(top, "none"), /does not exist/],
-    ["QUORATE_ADMIN_TOKEN_FILE", join(top, "none"), /does not exist/],
-  ])("%s=%j is rejected with an error that names the variable", (variable, text, why) => {
+    ["QUORATE_WORKERS", "is not a number", "many", /must be of type number, not "many"/],
+    ["QUORATE_WORKERS", "ends with a carriage return", "2\r", /ends with a carriage return/],
+    ["QUORATE_WORKERS", "is not an integer", "1.5", /int/],
+    ["QUORATE_WORKERS", "exceeds 64", "65", /64/],
+    ["QUORATE_WORKERS", "is empty", "", /is empty/],
+    ["QUORATE_FORMAT", "is an unknown format number", "2", /must be 1/],
+    ["QUORATE_ADMIN_ACCESS", "is neither local nor all", "none", /"none" is not one of local, all/],
+    ["QUORATE_LISTEN_HOST", "includes a port", "10.0.0.1:7000", /specify only 10\.0\.0\.1/],
+    ["QUORATE_REPLICA", "is not the id of a member", "9", /9 is not a member/],
+    ["QUORATE_CLUSTER", "names a missing file", join(top, "none"), /does not exist/],
+    ["QUORATE_KEY_FILE", "names a missing file", join(top, "none"), /does not exist/],
+    ["QUORATE_ADMIN_TOKEN_FILE", "names a missing file", join(top, "none"), /does not exist/],
+  ])("%s is rejected if it %s, and the error names the variable", (variable, _, text, why) => {
     const load = () => loadServerConfig(file, { env: { [variable]: text } });
     expect(load).toThrow(new RegExp(`^${variable}\\b.*${why.source}`));
   });

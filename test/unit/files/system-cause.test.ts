@@ -24,7 +24,7 @@ test("the server and kv explain file errors such as a symlink loop, a directory 
   }
 });
 
-test("systemCause keeps the message of an unknown error", () => {
+test("the explanation of a system error (systemCause) keeps the original message if the error is unknown", () => {
   expect(systemCause(new Error("run again with --allow-read"))).toContain("run again with --allow-read");
 });
 
@@ -33,7 +33,7 @@ test.each([
   ["EACCES", 7_000, "security policy"],
   ["EAFNOSUPPORT", 7_000, "RestrictAddressFamilies"],
   ["EMFILE", 7_000, "too many open files"],
-])("explains the likely cause of %s when listening on port %d", (code, port, cause) => {
+])("the server's error explains the likely cause of %s when it cannot listen on port %d", (code, port, cause) => {
   const { message } = listenError({ listen: { host: "::1", port }, setting: "clientPort", cause: { code } });
   expect(message).toContain(`[::1]:${port}`);
   expect(message).toContain(cause);

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { ConnectionAlarm } from "../../../server/health/connection-alarm.ts";
 
-test("CONNECTIONS_FULL is logged once while connections are refused, and clears a minute after the last", () => {
+test("the CONNECTIONS_FULL alarm is logged once while connections are refused, and clears a minute after the last refusal", () => {
   const lines: string[] = [];
   const quiet = () => undefined;
   const logger = { info: quiet, warn: (_: object, message: string) => lines.push(message), error: quiet };

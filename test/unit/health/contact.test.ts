@@ -22,7 +22,7 @@ function watched(rotation = 0) {
   return { contact, at, lines, pass };
 }
 
-test("a replica that hears no peer raises CUT_OFF after 5 s, until it hears them again", () => {
+test("a replica that hears no peer raises the CUT_OFF alarm after 5 s, until it hears them again", () => {
   const { pass, lines } = watched();
   expect(pass(4, { hears: [] })).toBeNull();
   expect(pass(1, { hears: [] })).toContain("has lost contact with replicas 0, 1, 2");
@@ -31,7 +31,7 @@ test("a replica that hears no peer raises CUT_OFF after 5 s, until it hears them
   expect(lines).toHaveLength(2);
 });
 
-test("a flapping link raises CUT_OFF at its second outage, until it has been stable for 15 s", () => {
+test("a flapping link raises the CUT_OFF alarm at its second outage, until it has been stable for 15 s", () => {
   const { pass, lines } = watched();
   expect([pass(3, { hears: [] }), pass(2)]).toEqual([null, null]);
   for (let flap = 0; flap < 10; flap++) {
@@ -42,7 +42,7 @@ test("a flapping link raises CUT_OFF at its second outage, until it has been sta
   expect(lines).toHaveLength(2);
 });
 
-test("short link outages that are far apart do not raise CUT_OFF", () => {
+test("short link outages that are far apart do not raise the CUT_OFF alarm", () => {
   const { pass, lines } = watched();
   for (let outage = 0; outage < 5; outage++) {
     pass(3, { hears: [] });
@@ -51,14 +51,14 @@ test("short link outages that are far apart do not raise CUT_OFF", () => {
   expect(lines).toEqual([]);
 });
 
-test("a replica that does not hear the leader raises CUT_OFF only while the others keep deciding", () => {
+test("a replica that does not hear the leader raises the CUT_OFF alarm only while the others keep deciding", () => {
   const { pass } = watched();
   expect(pass(60, { hears: [1, 2] })).toBeNull();
   expect(pass(4, { hears: [1, 2], connected: [1, 2], deciding: true })).toContain("the leader, replica 0");
   expect(pass(16, { hears: [1, 2] })).toBeNull();
 });
 
-test("a silent follower, a replaced leader or a silent rotating leader does not raise CUT_OFF", () => {
+test("a silent follower, a replaced leader or a silent rotating leader does not raise the CUT_OFF alarm", () => {
   expect(watched().pass(60, { hears: [0, 1], deciding: true })).toBeNull();
   expect(watched(100).pass(60, { hears: [1, 2], deciding: true })).toBeNull();
   const { pass, at, lines } = watched();
@@ -68,11 +68,11 @@ test("a silent follower, a replaced leader or a silent rotating leader does not 
   expect(lines).toEqual([]);
 });
 
-test("stopped members do not raise CUT_OFF, even if the rest are fewer than a quorum", () => {
+test("a replica does not raise the CUT_OFF alarm because its peers are stopped, even if no quorum is left", () => {
   expect(watched().pass(60, { hears: [], connected: [] })).toBeNull();
 });
 
-test("CUT_OFF clears when the replica is no longer expected to vote", () => {
+test("the CUT_OFF alarm clears when the replica is no longer expected to vote", () => {
   const { contact, pass } = watched();
   pass(10, { hears: [] });
   contact.look(null, 0);

@@ -24,7 +24,7 @@ test.each<["journal" | "state", string, number, (store: BareStore) => Promise<un
   ["state", "checkpoint", 30, firstChunk],
   ["state", "stat", 30, (store) => store.present()],
 ])(
-  "%s store: a hanging %s raises a disk alarm after %i s, until it completes",
+  "in a replica's %s store, a hanging %s operation raises a disk alarm after %i s, until it completes",
   async (name, operation, seconds, use) => {
     const { disk, logger } = watched();
     const hang = taking(60_000);

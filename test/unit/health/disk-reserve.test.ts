@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { DiskReserve } from "../../../server/health/disk-reserve.ts";
 
-test("low disk space clears immediately well above the reserve, but only after 5 s just above it", async () => {
+test("the low-disk state ends at once if free space is well above the reserve, but only after 5 s if it is just above", async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const found = { bavail: 0, blocks: 10_000, bsize: 1 };

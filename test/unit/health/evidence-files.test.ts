@@ -14,7 +14,7 @@ function started() {
   return { folder, lines, start, files: start() };
 }
 
-test("without evidence, no CONTRADICTION alarm is raised and no evidence folder is created", async () => {
+test("without evidence against a lying replica, no CONTRADICTION alarm is raised and no evidence folder is created", async () => {
   const { folder, files } = started();
   await files.look();
   expect([files.alarm, files.accused, existsSync(folder.in("evidence"))]).toEqual([null, [], false]);
@@ -51,7 +51,7 @@ test("the first evidence file against a member in a view is never overwritten", 
   expect(readFileSync(folder.in("evidence/0-2"), "utf8")).toBe("first");
 });
 
-test("evidence that cannot be written still raises the alarm, and the write is retried", async () => {
+test("evidence against a lying replica that cannot be written to disk still raises the alarm, and the write is retried", async () => {
   const { folder, files, lines } = started();
   writeFileSync(folder.in("evidence"), "in the way");
   files.add({ view: 0, replica: 3 }, "the proof");
@@ -66,7 +66,7 @@ test("evidence that cannot be written still raises the alarm, and the write is r
   expect(files.alarm?.detail).not.toMatch(/able to write/);
 });
 
-test("the CONTRADICTION alarm stays short with 200 evidence files", async () => {
+test("the text of the CONTRADICTION alarm stays short with 200 evidence files", async () => {
   const { folder, files } = started();
   mkdirSync(folder.in("evidence"));
   for (let number = 0; number < 200; number++) writeFileSync(folder.in(`evidence/${number}-${number}`), "");

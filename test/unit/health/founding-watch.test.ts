@@ -13,7 +13,7 @@ const at = (nowMs: number, decided: readonly (number | undefined)[], core: Parti
 const ignored = (): void => undefined;
 const LOST = expect.objectContaining({ code: "STORAGE_UNFOUNDED" });
 
-test("fails with STORAGE_UNFOUNDED when reachable peers show no sign of a journal for 5 s", () => {
+test("a replica without a journal fails with STORAGE_UNFOUNDED if its reachable peers show no sign of one either for 5 s", () => {
   const watch = new FoundingWatch(0, ignored);
   expect(watch.look(at(0, [0, undefined, undefined, undefined]))).toBe("unknown");
   expect(watch.look(at(20_000, [0, 0, 0, undefined]))).toBe("unknown");
@@ -24,7 +24,7 @@ test("fails with STORAGE_UNFOUNDED when reachable peers show no sign of a journa
   });
 });
 
-test("one peer with a journal does not prevent STORAGE_UNFOUNDED, but two do", () => {
+test("a replica without a journal fails with STORAGE_UNFOUNDED if only one of three peers has one, but not if two do", () => {
   const watch = new FoundingWatch(0, ignored);
   watch.onOffer(1);
   watch.look(at(0, [0, 0, 0, 0]));
@@ -34,7 +34,7 @@ test("one peer with a journal does not prevent STORAGE_UNFOUNDED, but two do", (
   expect(watch.look(at(9_000, [0, 0, 0, 0], { heard: true }))).toBe("begun");
 });
 
-test("the cluster counts as started if any peer has decided an instance, or this replica has its journal", () => {
+test("the check for missing data directories regards the cluster as started if any peer has decided an instance, or this replica has its journal", () => {
   expect(new FoundingWatch(0, ignored).look(at(0, [0, undefined, 7, undefined]))).toBe("begun");
   expect(new FoundingWatch(0, ignored).look(at(0, [0], { forgotten: false }))).toBe("begun");
 });

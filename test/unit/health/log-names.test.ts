@@ -26,13 +26,38 @@ function logging() {
 }
 
 test.each([
-  [{ peer: 2, up: true }, "peer connected", "replica 2 is carol (a2a2a2a2)"],
-  [{ donor: null, sources: [0, 3, 1] }, "catching up", "replica 0 is alice (a0a0a0a0), replica 1 is bob (a1a1a1a1)"],
-  [{ reason: "replicas 3, 1 have another state" }, "repairing", "replica 1 is bob (a1a1a1a1)"],
-  [{ from: 1 }, "refused: link LINK_MAC replica 1", "replica 1 is bob (a1a1a1a1)"],
-  [{ leader: 3, regency: 1 }, "another leader", undefined],
-  [{ peer: 9 }, "run kv recover --replica 1", undefined],
-])("adds the known names of mentioned replicas to the log entry %j %s", (detail, msg, names) => {
+  [
+    "adds the name of the replica in an entry's peer field",
+    { peer: 2, up: true },
+    "peer connected",
+    "replica 2 is carol (a2a2a2a2)",
+  ],
+  [
+    "adds the known names of the replicas in an entry's list of sources",
+    { donor: null, sources: [0, 3, 1] },
+    "catching up",
+    "replica 0 is alice (a0a0a0a0), replica 1 is bob (a1a1a1a1)",
+  ],
+  [
+    "adds the known names of the replicas mentioned in an entry's reason",
+    { reason: "replicas 3, 1 have another state" },
+    "repairing",
+    "replica 1 is bob (a1a1a1a1)",
+  ],
+  [
+    "adds a replica's name once if both a field and the message mention it",
+    { from: 1 },
+    "refused: link LINK_MAC replica 1",
+    "replica 1 is bob (a1a1a1a1)",
+  ],
+  ["adds no name for a replica that has none", { leader: 3, regency: 1 }, "another leader", undefined],
+  [
+    "adds no name for an unknown replica id, or for an id in a suggested command",
+    { peer: 9 },
+    "run kv recover --replica 1",
+    undefined,
+  ],
+])("the server's logger %s", (_, detail, msg, names) => {
   const { lines, logNames, logger } = logging();
   logger.info(detail, msg);
   logNames.use(STATE, { chain });
@@ -51,7 +76,7 @@ test("the log entry for an authenticated client's fault includes the client's na
   expect(lines).toMatchObject([{ client: "cc".repeat(32), names: "the client is bob/app (cccccccc)" }]);
 });
 
-test("appends replica names to an alarm, unless that would exceed the length that kv accepts", () => {
+test("the server appends replica names to an alarm's text, unless that would exceed the length that kv accepts", () => {
   const { logNames } = logging();
   logNames.use(STATE, { chain });
   const detailOf = (detail: string) => logNames.alarm({ code: "ROOT_MISMATCH", detail, sinceMs: 1 }).detail;

@@ -46,7 +46,7 @@ function monitored() {
   };
 }
 
-it("the monitor checks the disk at startup, disk and heap twice a second, and nothing after it is closed", async () => {
+it("the health monitor checks the disk at startup, disk and heap twice a second, and nothing after it is closed", async () => {
   const { seen, founding, monitor } = monitored();
   await monitor.start();
   await founding.started;
@@ -58,7 +58,7 @@ it("the monitor checks the disk at startup, disk and heap twice a second, and no
   expect([seen.disk, seen.heap]).toEqual([9, 8]);
 });
 
-it("the monitor checks the stores every second, but never while a check is still running", async () => {
+it("the health monitor checks the stores every second, but never while a check is still running", async () => {
   const { seen, monitor } = monitored();
   await monitor.start();
   await vi.advanceTimersByTimeAsync(3_500);
@@ -69,7 +69,7 @@ it("the monitor checks the stores every second, but never while a check is still
   monitor.close();
 });
 
-it("the monitor reads the evidence folder at startup, and every second while there is evidence", async () => {
+it("the health monitor reads the folder of evidence against lying replicas at startup, and every second while there is evidence", async () => {
   const { evidence, monitor } = monitored();
   await monitor.start();
   await vi.advanceTimersByTimeAsync(3_000);

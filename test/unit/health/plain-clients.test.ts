@@ -17,7 +17,7 @@ function memory() {
   return { clock, clients: new PlainClients(() => clock.nowMs) };
 }
 
-test("an unencrypted client is listed while it is connected, and for 7 days afterwards", () => {
+test("a replica lists a client as unencrypted while it is connected, and for 7 days afterwards", () => {
   const { clock, clients } = memory();
   const startMs = clock.nowMs;
   for (const client of [1, 2, 1]) clients.connected(idOf(client));
@@ -43,7 +43,7 @@ test("an unencrypted client is listed while it is connected, and for 7 days afte
   expect(clock.nowMs).toBeGreaterThan(startMs);
 });
 
-test("refused unencrypted clients are listed too, newest first, up to a fixed limit", () => {
+test("a replica also lists the unencrypted clients that it refused, newest first, up to a fixed limit", () => {
   const { clock, clients } = memory();
   clients.connected(idOf(0));
   for (let client = 1; client <= 1_500; client++) {

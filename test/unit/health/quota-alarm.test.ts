@@ -11,7 +11,7 @@ function detailOf(quotas: readonly (number | null)[], diskMib: number, heapMib: 
   return quotaAlarm(executor, { diskBytes: diskMib * MIB, heapBytes: heapMib * MIB, sinceMs: 1 })?.detail;
 }
 
-it("raises the quota alarm if the quotas could exhaust the disk (with history) or the heap", () => {
+it("a replica raises the quota alarm if the parties' quotas could exhaust the disk (with history) or the heap", () => {
   expect(detailOf([400, 400, 0], 1_000, 100)).toBeUndefined();
   expect(detailOf([400, 400, 0], 999, 100)).toContain("1000 MiB of this replica's disk, which has 999 MiB");
   expect(detailOf([400, 400, null], 1_000, 99)).toContain("100 MiB of this replica's heap, which has 99 MiB");

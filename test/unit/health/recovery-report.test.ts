@@ -7,7 +7,7 @@ const LEARNED = { from: 100, instance: 350, to: 1_100, bytes: 5_000_000 };
 const PROGRESS = { sources: [0, 2], ...LEARNED, sinceUs: 2_000_000, secondsLeft: 6 };
 const NOW = { nowUs: 4_000_000, wallMs: 1_700_000_002_000 };
 
-describe("progress of catching up from the log", () => {
+describe("the progress report of a replica that catches up from its peers' logs", () => {
   it("includes the rate, and extrapolates the total bytes from those received", () => {
     expect(byLog(PROGRESS, NOW)).toEqual({
       phase: "log",

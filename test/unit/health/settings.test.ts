@@ -19,7 +19,7 @@ function reported(change: Partial<ServerConfig & Surroundings & Circumstances>) 
   return settings.status;
 }
 
-test("the status reports the settings that are in effect, not the configured ones", () => {
+test("a replica's status reports the settings that are in effect, not the configured ones", () => {
   expect(reported({ tls: { certFile: "c", keyFile: "k" }, noUws: "tls is set" })).toMatchObject({
     batch: { bytesMax: 4 * MIB - 1024 },
     adminAccess: "all",
@@ -29,14 +29,22 @@ test("the status reports the settings that are in effect, not the configured one
 });
 
 test.each<[string, Parameters<typeof reported>[0]]>([
-  ["although QUORATE_HEAP_MIB", { env: { QUORATE_HEAP_MIB: "64" } }],
-  ["too large for this replica's 1024 MiB", { heapBytes: 4096 * MIB }],
-  ["needs free cores", { workers: 8 }],
-  ["uWebSockets.js is not available", { noUws: "it is not installed" }],
-  ["mirrored has no effect", { mirrored: ["a"], level: 5 }],
-  ["always reported as low", { diskBytes: 200 * MIB }],
-  ["does not report its free space", { diskBytes: Number.POSITIVE_INFINITY }],
-  ["that a compaction may need", { diskReserveBytes: MIB }],
-])("a problematic setting produces exactly one warning: %s", (text, change) => {
+  ["its heap size differs from QUORATE_HEAP_MIB", "although QUORATE_HEAP_MIB", { env: { QUORATE_HEAP_MIB: "64" } }],
+  ["its heap is too large for its memory", "too large for this replica's 1024 MiB", { heapBytes: 4096 * MIB }],
+  ["it has more worker threads than free cores", "needs free cores", { workers: 8 }],
+  ["uWebSockets.js is not installed", "uWebSockets.js is not available", { noUws: "it is not installed" }],
+  [
+    "mirrored prefixes are set at a protocol level without mirrors",
+    "mirrored has no effect",
+    { mirrored: ["a"], level: 5 },
+  ],
+  ["its disk is smaller than the disk reserve", "always reported as low", { diskBytes: 200 * MIB }],
+  [
+    "its file system does not report free space",
+    "does not report its free space",
+    { diskBytes: Number.POSITIVE_INFINITY },
+  ],
+  ["its disk reserve is too small for a compaction", "that a compaction may need", { diskReserveBytes: MIB }],
+])("a replica reports exactly one settings warning if %s", (_, text, change) => {
   expect(reported(change).warnings).toEqual([expect.stringContaining(text)]);
 });

@@ -48,7 +48,7 @@ function watched() {
   return { voters, contact, links, state, replica, sent, pass, hear, voting };
 }
 
-test("a replica counts as voting once it has announced that, and announces when its disk is full", () => {
+test("a replica is ready once it has told its peers that it votes, and tells them when its disk is full", () => {
   const { state, replica, sent, pass } = watched();
   expect(pass(0)).not.toBeNull();
   expect(pass(0.5)).toBeNull();
@@ -65,7 +65,7 @@ test("a replica counts as voting once it has announced that, and announces when 
   expect(pass(0)).toContain("lost its journal");
 });
 
-test("a peer counts as voting while it reports so and is not silent; an older release while connected", () => {
+test("the readiness check counts a peer as voting while it keeps reporting so, and a peer of an older release while it is connected", () => {
   const { voters, pass, hear, voting } = watched();
   expect(voting()).toEqual([OLD]);
   hear(1, true);
@@ -79,7 +79,7 @@ test("a peer counts as voting while it reports so and is not silent; an older re
   expect(voting()).toEqual([OLD]);
 });
 
-test("a TIMING probe is echoed immediately, and its echo yields a round-trip time", () => {
+test("a replica echoes a peer's latency probe (TIMING) immediately, and the echo of its own probe yields a round-trip time", () => {
   const { voters, sent, pass } = watched();
   pass(0.5);
   const [, { nonce }] = sent[1] as [number, { nonce: number }];
@@ -91,7 +91,7 @@ test("a TIMING probe is echoed immediately, and its echo yields a round-trip tim
   expect([1, 2].map((peer) => voters.roundTrips.milliseconds(peer))).toEqual([expect.any(Number), null]);
 });
 
-test("readiness survives a short leader change or a waiting request, but not leaders that decide nothing", () => {
+test("a replica stays ready during a short leader change or while a request waits, but not if successive leaders decide nothing", () => {
   const { state, pass } = watched();
   state.synchronized = false;
   expect(pass(5)).toBeNull();
@@ -118,7 +118,7 @@ test("peers with a different cluster file do not count as voting, and f+1 of the
   expect(voters.alarm).toBeNull();
 });
 
-test("health changes and probes are flushed immediately, but an unchanged HEALTH is not", () => {
+test("a replica flushes its peer links at once for a changed HEALTH message or a latency probe, but not for an unchanged HEALTH", () => {
   const { voters, links, replica, pass } = watched();
   const probe = vi.spyOn(voters.roundTrips, "probe").mockReturnValue(null);
   pass(3);

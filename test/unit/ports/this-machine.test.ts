@@ -3,17 +3,21 @@ import { expect, test } from "vitest";
 import { bindableHost, isThisMachine } from "../../../files/this-machine.ts";
 
 test.each([
-  ["192.0.2.1", true],
-  ["::ffff:192.0.2.1", true],
-  ["0000:0000:0000:0000:0000:ffff:c000:0201", true],
-  ["0000:0000:0000:0000:0000:ffff:7f00:0001", true],
-  ["0000:0000:0000:0000:0000:0000:0000:0001", true],
-  ["2001:0DB8:0000:0000:0000:0000:0000:0001", true],
-  ["fe80::1%eth0", true],
-  ["2001:db8::2", false],
-  ["::c000:201", false],
-  ["", false],
-])("isThisMachine(%j) is %s", (address, expected) => {
+  ["accepts an interface's IPv4 address", "192.0.2.1", true],
+  ["accepts an interface's IPv4 address mapped to IPv6", "::ffff:192.0.2.1", true],
+  ["accepts an interface's IPv4-mapped address written in full", "0000:0000:0000:0000:0000:ffff:c000:0201", true],
+  ["accepts the IPv4-mapped loopback address written in full", "0000:0000:0000:0000:0000:ffff:7f00:0001", true],
+  ["accepts the IPv6 loopback address written in full", "0000:0000:0000:0000:0000:0000:0000:0001", true],
+  [
+    "accepts an interface's IPv6 address written in full and in upper case",
+    "2001:0DB8:0000:0000:0000:0000:0000:0001",
+    true,
+  ],
+  ["accepts an interface's link-local address with a zone", "fe80::1%eth0", true],
+  ["rejects an IPv6 address that no interface has", "2001:db8::2", false],
+  ["rejects an IPv6 address that only ends in an interface's IPv4 address", "::c000:201", false],
+  ["rejects an empty address", "", false],
+])("the check for addresses of this machine %s", (_, address, expected) => {
   const own = ["192.0.2.1", "2001:db8::1", "fe80::1"].map((each) => ({
     address: each,
     family: each.includes(":") ? "IPv6" : "IPv4",
@@ -34,7 +38,7 @@ test.each([
   ["::", ["IPv6"], "::"],
   ["::", ["IPv4"], "0.0.0.0"],
   ["::1", ["IPv4"], "::1"],
-])("listen host %s on a machine with %j is bound as %s", (host, families, expected) => {
+])("a server told to listen on %j, on a machine with the address families %j, binds %j", (host, families, expected) => {
   const own = families.map((family) => ({ family })) as NetworkInterfaceInfo[];
   expect(bindableHost(host, () => ({ lo: own }))).toBe(expected);
 });

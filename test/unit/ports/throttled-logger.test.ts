@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { ThrottledLogger } from "../../../server/ports/throttled-logger.ts";
 
-test("logs a repeated message ten times a minute, then its last occurrence with the suppressed count", () => {
+test("the throttled logger logs a repeated message ten times a minute, then its last occurrence with the suppressed count", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const info = vi.fn();

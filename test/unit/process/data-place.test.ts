@@ -20,7 +20,7 @@ function refusalOf(...at: Parameters<typeof refuseUnusable>): unknown {
   }
 }
 
-test("rejects a data directory that is a file, and treats a dangling symlink as an unmounted disk", () => {
+test("the server rejects a data directory that is a file, and treats a dangling symlink as an unmounted disk", () => {
   writeFileSync(folder.in("file"), "");
   expect(refusalOf(folder.in("file"))).toMatchObject({
     code: "CONFIG_INVALID",
@@ -42,12 +42,15 @@ test.each([
   ],
   ["EROFS", 2, /mounted read-only$/],
   ["EIO", 1, /the disk reported an I\/O error$/],
-])("explains a store file that cannot be written because of %s", (code, exitCode, message) => {
-  mkdirSync(folder.in("data/journal"), { recursive: true });
-  writeFileSync(folder.in("data/journal/LOCK"), "");
-  const refused = refusalOf(folder.in("data"), (path) => {
-    if (path.endsWith("LOCK")) throw Object.assign(new Error(code), { code });
-  });
-  expect(refused).toMatchObject({ code: "STORAGE_FAILED", message: expect.stringMatching(message) });
-  expect(exitCodeOf(refused)).toBe(exitCode);
-});
+])(
+  "the server's error explains the cause if a file in its data directory cannot be written because of %s",
+  (code, exitCode, message) => {
+    mkdirSync(folder.in("data/journal"), { recursive: true });
+    writeFileSync(folder.in("data/journal/LOCK"), "");
+    const refused = refusalOf(folder.in("data"), (path) => {
+      if (path.endsWith("LOCK")) throw Object.assign(new Error(code), { code });
+    });
+    expect(refused).toMatchObject({ code: "STORAGE_FAILED", message: expect.stringMatching(message) });
+    expect(exitCodeOf(refused)).toBe(exitCode);
+  },
+);

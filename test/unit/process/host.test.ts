@@ -163,7 +163,7 @@ beforeEach(async () => {
 });
 afterEach(() => world.stop());
 
-it("stopping the host while the gateway is opening also halts the replica", async () => {
+it("stopping the server while its client port is still opening also halts the replica", async () => {
   let open = (): void => undefined;
   world.gatewayGate = new Promise((resolve) => {
     open = resolve;
@@ -183,7 +183,7 @@ async function damage(store: "journal" | "state", why: string): Promise<void> {
   await world.clock.run();
 }
 
-describe("store corruption at run time", () => {
+describe("a server that finds a corrupt store at run time", () => {
   it("resets the store, and reports the cause and the location of the old files once", async () => {
     await world.start();
     await damage("state", "a bit has turned");
@@ -222,8 +222,8 @@ describe("store corruption at run time", () => {
   });
 });
 
-describe("a full disk", () => {
-  it("at startup raises DISK_FULL, and the replica starts automatically once space is freed", async () => {
+describe("a server with a full disk", () => {
+  it("raises DISK_FULL at startup, and starts its replica automatically once space is freed", async () => {
     world.disk.fill();
     await world.start();
     expect(world.host.stage.type).toBe("full");
@@ -239,7 +239,7 @@ describe("a full disk", () => {
     expect([world.alarms, world.host.diskLow, world.fatal]).toEqual([[], false, []]);
   });
 
-  it("during the reset of a damaged store does not prevent the repair from being reported, once", async () => {
+  it("still reports the repair, once, if the disk fills up during the reset of a damaged store", async () => {
     await world.start();
     await world.stop();
     // The first record of an empty state store is its applied position.
@@ -258,7 +258,7 @@ describe("a full disk", () => {
     expect([world.alarms, world.repairs]).toEqual([[repaired], 1]);
   });
 
-  it("that still reports free space is retried once a second", async () => {
+  it("retries once a second if the disk still reports free space", async () => {
     world.full = () => false;
     world.disk.fill();
     await world.start();
@@ -268,7 +268,7 @@ describe("a full disk", () => {
     expect(world.host.stage.type).toBe("full");
   });
 
-  it("at run time leaves the reported disk usage at its last known value", async () => {
+  it("keeps reporting the last known disk usage", async () => {
     await world.start();
     const use = await world.host.diskUse();
     expect(use.journalBytes).toBeGreaterThan(0);
@@ -279,7 +279,7 @@ describe("a full disk", () => {
     expect(await world.host.diskUse()).toEqual(use);
   });
 
-  it("is preceded by DISK_LOW, which keeps its start time and clears when there is space again", async () => {
+  it("first raises DISK_LOW, which keeps its start time and clears when there is space again", async () => {
     await world.start();
     const sinceMs = world.clock.wallMs();
     world.host.diskLow = true;
@@ -292,7 +292,7 @@ describe("a full disk", () => {
     expect([world.host.alarms, world.host.diskLow]).toEqual([[], false]);
   });
 
-  it("does not lose an unrecorded journal rollback: the restarted replica still treats its votes as lost", async () => {
+  it("still treats its votes as lost once space is freed, if it could not record that its journal was rolled back", async () => {
     await world.start();
     const core = world.host.replica?.core;
     if (!core) throw new Error("no replica runs");
@@ -310,7 +310,7 @@ describe("a full disk", () => {
     expect(world.host.replica?.core.forgotten).toEqual({ until: null, regency: 0 });
   });
 
-  it("does not revive a journal rollback that the replica has already recovered from", async () => {
+  it("does not treat its votes as lost once space is freed, if it had already recovered from a journal rollback", async () => {
     await world.start();
     const core = world.host.replica?.core;
     if (!core) throw new Error("no replica runs");
@@ -328,7 +328,7 @@ describe("a full disk", () => {
     expect(world.host.replica?.core.forgotten).toBeNull();
   });
 
-  it("does not block shutdown", async () => {
+  it("can still shut down", async () => {
     world.disk.fill();
     await world.start();
     await world.stop();
@@ -336,8 +336,8 @@ describe("a full disk", () => {
   });
 });
 
-describe("stopping the host while it reopens its storage", () => {
-  it.each(["replica", "transfer"] as const)("shuts down instead of starting the %s stage", async (next) => {
+describe("a server that is stopped while it reopens its storage", () => {
+  it.each(["replica", "transfer"] as const)("shuts down instead of starting its next phase (%s)", async (next) => {
     await world.start();
     if (next === "transfer") world.founding = "gone";
     let opens: () => void = () => undefined;
@@ -356,13 +356,13 @@ describe("stopping the host while it reopens its storage", () => {
 describe("an unrecoverable storage error", () => {
   const LOCKED = new QuorateError("STORAGE_LOCKED", "another server has it");
 
-  it("during startup rejects start() without calling the fatal handler", async () => {
+  it("makes the server's start() reject during startup, without calling the fatal error handler", async () => {
     world.refusal = LOCKED;
     await expect(world.start()).rejects.toBe(LOCKED);
     expect([world.host.stage.type, world.fatal]).toEqual(["ended", []]);
   });
 
-  it("after startup ends the process through the fatal handler", async () => {
+  it("ends a running server through the fatal error handler", async () => {
     world.disk.fill();
     await world.start();
     world.disk.repair();
@@ -398,7 +398,7 @@ describe("a founding member without the cluster's initial state", () => {
   });
 });
 
-describe("the link to an invited replica", () => {
+describe("the peer link to a replica that was invited to join", () => {
   it("is closed only when its newest invitation expires", async () => {
     await world.start();
     const invite = (number: number): boolean => {

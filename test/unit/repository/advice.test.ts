@@ -46,7 +46,7 @@ test("messages in the source code suggest only kv commands and options that exis
   expect(advised).toBeGreaterThan(100);
 });
 
-test("commands suggested to parties get --propose wherever they need it", () => {
+test("in a multi-party cluster, the kv commands that messages suggest include --propose wherever it is needed", () => {
   const differing = buildProgram(testIo(), () => undefined).commands.flatMap((group) =>
     group.commands.flatMap((command) => {
       const words = `kv ${group.name()} ${command.name()}`;

@@ -2,8 +2,8 @@ import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
 import { withConstants, withPlainMembers } from "../../../build/faster-code.ts";
 
-describe("build-time optimisations", () => {
-  it("replace private members, but not strings or comments that look like them", () => {
+describe("the build's JavaScript optimisations", () => {
+  it("replace #private members with plain properties, but not strings or comments that look like them", () => {
     const source = `class A { #a = "#a"; /* #a */ #b() { return \`#b \${this.#a}\`; } c() { return this.#b() + /#c/.source; } } new A().c()`;
     const changed = withPlainMembers(source);
     expect(changed.match(/#\w/g)).toEqual(["#a", "#a", "#b", "#c"]);
@@ -62,7 +62,7 @@ describe("build-time optimisations", () => {
     "({ a } = b)",
     "for (a of b);",
     "for (a in b);",
-  ])("do not make a variable constant if a function contains %s", (change) => {
+  ])("do not turn `var a` into a constant if a function reassigns it with `%s`", (change) => {
     expect(withConstants(`var a = 1; function f(b) { ${change} }`)).toMatch(/^var a = 1;/);
   });
 });

@@ -141,20 +141,23 @@ function importedFiles(file: string, text: string): string[] {
     .map((specifier) => normalize(join(dirname(file), specifier)));
 }
 
-describe("layering", () => {
-  it.each(Object.entries(subFolders))("the subfolders of %s import only from lower ones", (top, order) => {
-    const folderOf = (file: string): string => dirname(relative(top, file)).split("/")[0] as string;
-    const own = [...files].filter(([file]) => file.startsWith(`${top}/`));
-    expect(new Set(own.map(([file]) => folderOf(file)).filter((folder) => folder !== "."))).toEqual(new Set(order));
-    const upwards = own.flatMap(([file, text]) =>
-      importedFiles(file, text)
-        .filter(
-          (target) => target.startsWith(`${top}/`) && order.indexOf(folderOf(target)) < order.indexOf(folderOf(file)),
-        )
-        .map((target) => `${file} imports ${target}`),
-    );
-    expect(upwards).toEqual([]);
-  });
+describe("source code layering", () => {
+  it.each(Object.entries(subFolders))(
+    "each subfolder of %s/ imports only from subfolders in lower layers",
+    (top, order) => {
+      const folderOf = (file: string): string => dirname(relative(top, file)).split("/")[0] as string;
+      const own = [...files].filter(([file]) => file.startsWith(`${top}/`));
+      expect(new Set(own.map(([file]) => folderOf(file)).filter((folder) => folder !== "."))).toEqual(new Set(order));
+      const upwards = own.flatMap(([file, text]) =>
+        importedFiles(file, text)
+          .filter(
+            (target) => target.startsWith(`${top}/`) && order.indexOf(folderOf(target)) < order.indexOf(folderOf(file)),
+          )
+          .map((target) => `${file} imports ${target}`),
+      );
+      expect(upwards).toEqual([]);
+    },
+  );
 
   it("the checker finds every form of import, and flags sample violations", () => {
     const text =

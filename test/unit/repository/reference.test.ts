@@ -21,7 +21,7 @@ it("the tables and test vectors of the client protocol match the encoders", () =
   expect(page, "run `npm run docs`, and commit what it writes").toBe(withBlocks(page));
 });
 
-it("a documented layout that differs from the encoded bytes fails the generation", () => {
+it("the docs generator fails if a documented message layout differs from the encoded bytes", () => {
   expect(layout([u8(19), u32(7, "view id")], encodeFetchLinks(7))).toContain("| u32 | view id |");
   expect(() => layout([u8(19), u53(7, "view id")], encodeFetchLinks(7))).toThrow(/but the code produces/);
 });

@@ -23,18 +23,73 @@ const SMALL = {
 };
 
 test.each([
-  ["docs/b.md", "[a](a.md#the-kv-tool-again) [a](a.md#twice-1) [a](../server/) [a](https://x) `[a](b)`", []],
-  ["docs/b.md", "[a](c.md) [a](a.md#comment) [a](#twice) ![a](a.png)", ["c.md", "a.md#comment", "#twice", "a.png"]],
-  ["docs/b.md", "`server/ports/` `ports/clock.ts` `clock.ts` `test/**/*.ts` `users/alice`", []],
-  ["docs/b.md", "`server/clock.ts` `watch.ts` `cli/`", ["server/clock.ts", "watch.ts", "cli/"]],
-  ["cli/b.ts", '// docs/a.md, "Twice". docs/c.md; docs/a.md, "Once"', ["docs/c.md", 'docs/a.md, "Once"']],
-  ["cli/b.ts", "// Decision 002, decisions 001 and 003", ["decision 002", "decision 003"]],
-  ["cli/b.ts", '/** protocol section 4.1, "Timer" and "Agreed\n * time" */', []],
-  ["cli/b.ts", "// protocol sections 4.2 and 5", ["protocol section 4.2", "protocol section 5"]],
-  ["cli/b.ts", '// protocol\n// section 4, "Pings"', ['protocol section 4, "Pings"']],
-  ["docs/b.md", "npm run test:long, npm run bench -- reads, npm run bench -- NAME, npm run bench -- --clients 1", []],
-  ["docs/b.md", "npm run bench:reads, npm run bench -- writes", ["npm run bench:reads", "npm run bench -- writes"]],
-])("in %s, %j has these broken references: %j", (file, text, broken) => {
+  [
+    "accepts valid Markdown links and anchors, and ignores URLs and code spans",
+    "docs/b.md",
+    "[a](a.md#the-kv-tool-again) [a](a.md#twice-1) [a](../server/) [a](https://x) `[a](b)`",
+    [],
+  ],
+  [
+    "reports Markdown links to missing files, anchors and images",
+    "docs/b.md",
+    "[a](c.md) [a](a.md#comment) [a](#twice) ![a](a.png)",
+    ["c.md", "a.md#comment", "#twice", "a.png"],
+  ],
+  [
+    "accepts existing paths in code spans, and ignores globs and key names",
+    "docs/b.md",
+    "`server/ports/` `ports/clock.ts` `clock.ts` `test/**/*.ts` `users/alice`",
+    [],
+  ],
+  [
+    "reports missing paths in code spans",
+    "docs/b.md",
+    "`server/clock.ts` `watch.ts` `cli/`",
+    ["server/clock.ts", "watch.ts", "cli/"],
+  ],
+  [
+    "reports a comment that cites a missing page or heading",
+    "cli/b.ts",
+    '// docs/a.md, "Twice". docs/c.md; docs/a.md, "Once"',
+    ["docs/c.md", 'docs/a.md, "Once"'],
+  ],
+  [
+    "reports a comment that cites missing decision records",
+    "cli/b.ts",
+    "// Decision 002, decisions 001 and 003",
+    ["decision 002", "decision 003"],
+  ],
+  [
+    "accepts a comment that cites existing protocol headings across a line break",
+    "cli/b.ts",
+    '/** protocol section 4.1, "Timer" and "Agreed\n * time" */',
+    [],
+  ],
+  [
+    "reports a comment that cites missing protocol sections",
+    "cli/b.ts",
+    "// protocol sections 4.2 and 5",
+    ["protocol section 4.2", "protocol section 5"],
+  ],
+  [
+    "reports a comment that cites a missing protocol heading across a line break",
+    "cli/b.ts",
+    '// protocol\n// section 4, "Pings"',
+    ['protocol section 4, "Pings"'],
+  ],
+  [
+    "accepts existing npm scripts and benchmark names",
+    "docs/b.md",
+    "npm run test:long, npm run bench -- reads, npm run bench -- NAME, npm run bench -- --clients 1",
+    [],
+  ],
+  [
+    "reports unknown npm scripts and benchmark names",
+    "docs/b.md",
+    "npm run bench:reads, npm run bench -- writes",
+    ["npm run bench:reads", "npm run bench -- writes"],
+  ],
+])("the documentation's reference checker %s", (_, file, text, broken) => {
   const files = new Map(Object.entries({ ...SMALL, [file]: text }));
   expect(brokenReferences(files)).toEqual(broken.map((reference) => `${file}: ${reference}`));
 });

@@ -14,7 +14,7 @@ const matches = (file: string) => (pattern: string) => file.startsWith(pattern.s
 const groupsOf = (file: string) =>
   GROUPS.filter(({ include, exclude }) => include.some(matches(file)) && !exclude.some(matches(file)));
 
-test("every test file is in exactly one group, and every listed file exists", () => {
+test("every test file is in exactly one of the test runner's groups, and every listed file exists", () => {
   expect(FILES.filter((file) => groupsOf(file).length !== 1)).toEqual([]);
   expect([...SLOW_UNITS, ...EXTERNAL].filter((pattern) => !FILES.some((file) => matches(file)(pattern)))).toEqual([]);
 });
@@ -27,12 +27,12 @@ test("every test that imports the support for old releases or a browser is in th
   expect(needing.filter((file) => groupsOf(file)[0]?.name !== "external")).toEqual([]);
 });
 
-test("the CI workflow runs every group", () => {
+test("the CI workflow runs every test group", () => {
   const listed = /group: \[(.*)\]/.exec(readFileSync(join(root, ".github/workflows/ci.yml"), "utf8"))?.[1];
   expect(listed?.split(/,? /).sort()).toEqual(GROUPS.map(({ name }) => name).sort());
 });
 
-test("the reporter prints progress at most every 5 s, and then the slowest files", () => {
+test("the test reporter prints progress at most every 5 s, and then the slowest files", () => {
   const lines: string[] = [];
   let nowMs = 0;
   const reporter = progressReporter({
