@@ -1,6 +1,6 @@
 /**
  * Every scenario does what its transcript says. `npm run scenario -- --update` records anew; the change is then reviewed as a
- * diff. How scenarios are written: script.ts.
+ * diff. How scenarios are written: script.ts. A transcript's first line, a comment, is the test's title.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,11 +10,13 @@ import { transcriptOf } from "./transcript.ts";
 
 const files = readdirSync(import.meta.dirname).filter((file) => file.endsWith(".txt"));
 
-describe("a scripted consensus scenario matches its recorded transcript", () => {
+describe("consensus scenario", () => {
   for (const file of files) {
-    it(file.replace(/\.txt$/, "").replaceAll("-", " "), async () => {
-      const path = join(import.meta.dirname, file);
-      const transcript = transcriptOf(readFileSync(path, "utf8"));
+    const path = join(import.meta.dirname, file);
+    const script = readFileSync(path, "utf8");
+    const behaviour = /^# (.+)\.\n/.exec(script)?.[1] ?? "matches its recorded transcript";
+    it(`${behaviour} (${file})`, async () => {
+      const transcript = transcriptOf(script);
       expect(transcript).not.toContain("VIOLATION");
       await expect(transcript).toMatchFileSnapshot(path);
       // Level 0 differs only in that it has no early proposals.
@@ -24,7 +26,7 @@ describe("a scripted consensus scenario matches its recorded transcript", () => 
   }
 });
 
-describe("scenario transcripts", () => {
+describe("the transcripts of scripted consensus scenarios", () => {
   const recorded = transcriptOf("# One request.\n> cluster n=4\n> request a\n> deliver all\n> state\n");
 
   it("are reproduced exactly on replay, including comments and commands", () => {
@@ -41,7 +43,7 @@ describe("scenario transcripts", () => {
     expect(transcriptOf(otherwise)).toBe(recorded);
   });
 
-  it("reject an unknown command, and forging a correct replica's message or vote", () => {
+  it("fail on an unknown command, and on a command that forges a correct replica's message or vote", () => {
     expect(() => transcriptOf("> cluster n=4\n> explode 3\n")).toThrow("line 2: no command explode");
     expect(() => transcriptOf("> cluster n=4\n> forge 1>2 WRITE r0 i1 [a]\n")).toThrow("replica 1 is correct");
     expect(() => transcriptOf("> cluster n=4 byzantine=3\n> certificate c of r0 i1 [a] by 0,1,3\n")).toThrow(

@@ -32,7 +32,7 @@ function hear(cluster: CoreCluster, at: number, from: number, message: Message):
   cluster.receive(replica(cluster, at), from, message);
 }
 
-describe("section 5: false suspicion of the leader", () => {
+describe("false suspicion of a correct leader", () => {
   it("a request held by only one correct and one Byzantine replica causes no leader change", () => {
     const lies = new Set<Digest>();
     const cluster = new CoreCluster({
@@ -58,7 +58,7 @@ describe("section 5: false suspicion of the leader", () => {
     expect(replica(cluster, 2).core.queue.pending, "requests that no leader can order are dropped").toBeLessThan(3);
   });
 
-  it("a replica echoes FORWARDs of a request that it has executed, but only three times", () => {
+  it("a replica answers repeated FORWARDs of an executed request with its own FORWARD, at most three times", () => {
     const cluster = new CoreCluster({ n: 4, seed: 2 });
     const request = cluster.request();
     cluster.settle(3);
@@ -69,7 +69,7 @@ describe("section 5: false suspicion of the leader", () => {
     expect(answers.length).toBe(3);
   });
 
-  it("a replica that is still catching up after the SYNC does not suspect the new leader", () => {
+  it("a replica that is still catching up after a leader change does not suspect the new leader", () => {
     let answeredUs = 0;
     const cluster: CoreCluster = new CoreCluster({
       n: 4,
@@ -102,7 +102,7 @@ describe("section 5: false suspicion of the leader", () => {
   });
 });
 
-describe("section 8: resource limits against a Byzantine member", () => {
+describe("a replica's resource limits against a Byzantine member", () => {
   it("invalid proposals are not kept in memory", () => {
     const cluster = new CoreCluster({ n: 4, seed: 3 });
     cluster.settle(1);
@@ -118,7 +118,7 @@ describe("section 8: resource limits against a Byzantine member", () => {
     expect(cluster.suspicions.filter(({ at }) => at === 1).length).toBe(1);
   });
 
-  it("the envelopes of buffered future proposals count toward the buffer's size limit", () => {
+  it("the MACs and signatures in buffered proposals for future instances count toward the buffer's size limit", () => {
     const future = new FutureMessages();
     const envelope = new Uint8Array(2_000);
     for (let instance = 10; instance < 30; instance++) {
@@ -129,7 +129,7 @@ describe("section 8: resource limits against a Byzantine member", () => {
     expect(future.size).toBeGreaterThan(0);
   });
 
-  it("forged STOPDATAs from one member are verified one at a time", () => {
+  it("forged leader change reports (STOPDATA) from one member are verified one at a time", () => {
     const cluster = new CoreCluster({ n: 4, seed: 4 });
     cluster.settle(1);
     const synchronizer = replica(cluster, 1);

@@ -65,9 +65,9 @@ function watched(n: number): { readonly cluster: CoreCluster; readonly sent: [nu
   return { cluster, sent };
 }
 
-describe("section 1: quorum sizes in crash mode", () => {
+describe("quorum sizes in crash mode", () => {
   it.each(SIZES)(
-    "n = $n: a quorum is a majority, a weak quorum is one member, and checkpoints need no witnesses",
+    "with $n replicas, a quorum is $quorum, and one member's word suffices for a claim or a checkpoint",
     ({ n, quorum }) => {
       const view = coreView(n, undefined, "cft");
       expect(view).toMatchObject({ f: (n - 1) / 2, quorum, weakQuorum: 1, witnesses: 1, rootWitnesses: 0 });
@@ -92,25 +92,28 @@ describe("section 1: quorum sizes in crash mode", () => {
     }
   });
 
-  it("the digest of a view covers its mode", () => {
+  it("the same members have different view digests in crash mode and in Byzantine mode", () => {
     expect(coreView(4, 1, "cft").digest).not.toBe(coreView(4, 1, "bft").digest);
   });
 });
 
-describe("section 4: crash mode", () => {
-  it.each(SIZES)("n = $n: decides batches with PROPOSE and ACCEPT only, without a WRITE phase", ({ n, quorum }) => {
-    const { cluster, sent } = watched(n);
-    run(cluster, 5);
-    expect(new Set(cluster.heights())).toEqual(new Set([5]));
-    expect(sent.some(([, { type }]) => type === "WRITE")).toBe(false);
-    const accepts = sent.filter(([from, { type }]) => from === 1 && type === "ACCEPT");
-    expect(accepts.length).toBe(5 * (n - 1));
-    const record = replica(cluster, 1).disk.instances.get(5);
-    expect(record?.certificate).toMatchObject({ instance: 5, regency: 0, votes: [] });
-    expect(quorum).toBeLessThan(n);
-  });
+describe("consensus in crash mode", () => {
+  it.each(SIZES)(
+    "with $n replicas, decides batches with PROPOSE and ACCEPT only, without a WRITE phase",
+    ({ n, quorum }) => {
+      const { cluster, sent } = watched(n);
+      run(cluster, 5);
+      expect(new Set(cluster.heights())).toEqual(new Set([5]));
+      expect(sent.some(([, { type }]) => type === "WRITE")).toBe(false);
+      const accepts = sent.filter(([from, { type }]) => from === 1 && type === "ACCEPT");
+      expect(accepts.length).toBe(5 * (n - 1));
+      const record = replica(cluster, 1).disk.instances.get(5);
+      expect(record?.certificate).toMatchObject({ instance: 5, regency: 0, votes: [] });
+      expect(quorum).toBeLessThan(n);
+    },
+  );
 
-  it.each(SIZES)("n = $n: decides a batch on a quorum of ACCEPTs, and not on fewer", ({ n, quorum }) => {
+  it.each(SIZES)("with $n replicas, decides a batch on $quorum ACCEPTs, and not on fewer", ({ n, quorum }) => {
     const cluster = started(n);
     const reached = cluster.replicas.slice(0, quorum - 1).map(({ id }) => id);
     for (const { id } of cluster.replicas) if (!reached.includes(id)) for (const to of reached) cluster.cut(id, to);
@@ -123,7 +126,7 @@ describe("section 4: crash mode", () => {
     expect(replica(cluster, 0).core.lastDecided).toBe(1);
   });
 
-  it("4.3: sends ACCEPT only after the accept record is on disk", () => {
+  it("a follower sends ACCEPT only after the accepted batch is on disk", () => {
     const { cluster, sent } = watched(3);
     cluster.request();
     cluster.tick(20_000);
@@ -135,7 +138,7 @@ describe("section 4: crash mode", () => {
     expect(accepts()).toBe(2);
   });
 
-  it("4.2: followers vote for a request that only the leader could authenticate", () => {
+  it("followers vote for a request that only the leader could authenticate", () => {
     const asked: number[] = [];
     const cluster = started(3, {
       authentic: (id) => id === 0,
@@ -150,7 +153,7 @@ describe("section 4: crash mode", () => {
     expect(asked, "no follower asks the others to vouch").toEqual([]);
   });
 
-  it("4.2: a follower withholds its vote for a skewed timestamp until another follower accepts the proposal", () => {
+  it("a follower withholds its vote for a skewed timestamp until another follower accepts the proposal", () => {
     // As among members of the first release, which do not tell each other their clocks.
     const cluster = started(3, { liar: (_from, _to, message) => (message.type === "CLOCK" ? [] : [message]) });
     replica(cluster, 1).skewMs = -60_000;
@@ -174,8 +177,8 @@ describe("section 4: crash mode", () => {
   });
 });
 
-describe("section 4: restarts in crash mode", () => {
-  it("recovery distinguishes an accepted batch from a decided one, although neither record has votes", () => {
+describe("restarts in crash mode", () => {
+  it("journal recovery tells a merely accepted batch from a decided one, although neither has signed votes", () => {
     const cluster = started(3);
     for (const id of [0, 1, 2]) cluster.cut(id, (id + 1) % 3);
     cluster.request({ to: [0] });
@@ -243,22 +246,25 @@ describe("section 4: restarts in crash mode", () => {
     expect(replica(cluster, 0).core.lastDecided).toBe(3);
   });
 
-  it.each(SIZES)("n = $n: a starting replica waits for n-f-1 other members to report its earlier votes", ({ n }) => {
-    const cluster = new CoreCluster({ n, mode: "cft", seed: 1, recoversVotes: true });
-    for (const { id: a } of cluster.replicas) for (const { id: b } of cluster.replicas) if (a < b) cluster.cut(a, b);
-    cluster.settle(6);
-    expect(cluster.replicas.some(({ core }) => core.state.heard)).toBe(false);
-    const { consulted } = cluster.view;
-    for (let at = 1; at < consulted; at++) cluster.reconnect(0, at);
-    cluster.settle(6);
-    expect(replica(cluster, 0).core.state.heard).toBe(false);
-    cluster.reconnect(0, consulted);
-    cluster.settle(6);
-    expect(replica(cluster, 0).core.state.heard).toBe(true);
-  });
+  it.each(SIZES)(
+    "n = $n: a starting replica is ready only once n-f-1 other members have told it how it voted before",
+    ({ n }) => {
+      const cluster = new CoreCluster({ n, mode: "cft", seed: 1, recoversVotes: true });
+      for (const { id: a } of cluster.replicas) for (const { id: b } of cluster.replicas) if (a < b) cluster.cut(a, b);
+      cluster.settle(6);
+      expect(cluster.replicas.some(({ core }) => core.state.heard)).toBe(false);
+      const { consulted } = cluster.view;
+      for (let at = 1; at < consulted; at++) cluster.reconnect(0, at);
+      cluster.settle(6);
+      expect(replica(cluster, 0).core.state.heard).toBe(false);
+      cluster.reconnect(0, consulted);
+      cluster.settle(6);
+      expect(replica(cluster, 0).core.state.heard).toBe(true);
+    },
+  );
 
   it.each(SIZES)(
-    "n = $n: a replica with a lost journal waits for enough peers and skips instances it may have voted in",
+    "n = $n: a replica with a lost journal waits for enough peers, and does not vote where it may have voted before",
     ({ n }) => {
       const { cluster, sent } = watched(n);
       run(cluster, 4);
@@ -286,7 +292,7 @@ describe("section 4: restarts in crash mode", () => {
   );
 
   it.each([1, 3])(
-    "a disk rolled back by %i instances is detected from the ACCEPTs that peers received",
+    "a replica detects from its peers' copies of its ACCEPTs that its disk was rolled back by %i instance(s)",
     (instances) => {
       const cluster = started(3);
       run(cluster, 2);
@@ -304,7 +310,7 @@ describe("section 4: restarts in crash mode", () => {
     },
   );
 
-  it("a replica with a lost journal abstains below the highest regency that any peer has requested", () => {
+  it("a replica with a lost journal does not vote below the highest leader term that any peer has requested", () => {
     const view = coreView(5, undefined, "cft");
     const context = new CoreContext({
       view,
@@ -354,8 +360,8 @@ describe("section 4: restarts in crash mode", () => {
   });
 });
 
-describe("section 5: leader change in crash mode", () => {
-  it("a replica joins a single STOP, and installs the new regency on a quorum of STOPs", () => {
+describe("leader change in crash mode", () => {
+  it("a replica joins a single STOP (leader change vote), and enters the new term on a quorum of STOPs", () => {
     const cluster = started(5);
     const stop: MessageOf<"STOP"> = { type: "STOP", view: 0, regency: 1, named: [] };
     cluster.receive(replica(cluster, 1), 4, stop);
@@ -364,7 +370,7 @@ describe("section 5: leader change in crash mode", () => {
     expect(replica(cluster, 1).core.state).toMatchObject({ wantedRegency: 1, regency: 1 });
   });
 
-  it("selects the newest accept record in the STOPDATAs, which needs no votes", () => {
+  it("the new leader picks the newest accepted batch in the STOPDATA reports, without needing signed votes", () => {
     const view = coreView(3, undefined, "cft");
     const record = (regency: number) => ({ view: 0, regency, instance: 7, digest: GENESIS, votes: [] });
     const data = (replicaId: number, regency: number | null) => ({
@@ -398,7 +404,7 @@ describe("section 5: leader change in crash mode", () => {
     for (let id = 1; id < n; id++) expect(replica(cluster, id).disk.instances.get(1)?.digest).toBe(digest);
   });
 
-  it("an accept record without votes is valid in crash mode, but rejected in Byzantine mode", () => {
+  it("a STOPDATA that reports an accepted batch without signed votes is valid, unlike in Byzantine mode", () => {
     const place = { view: 0, regency: 0 };
     const candidate = { digest: GENESIS, batchDigest: GENESIS, bytes: new Uint8Array(), batch: { instance: 1 } };
     const made = acceptRecord(place, candidate as never, []);

@@ -26,7 +26,7 @@ function withLiar(says: (to: number, message: Message) => boolean): CoreCluster 
   return cluster;
 }
 
-it("4.7: a reconnect resends the votes of the last decided instance, which a peer may still need", () => {
+it("after a reconnect, a replica resends its votes for the last decided instance, so that a lagging peer can decide it", () => {
   const cluster = withLiar((to, { type }) => type === "WRITE" || (type === "ACCEPT" && to === 0));
   for (const other of [0, 1, LIAR]) cluster.cut(2, other);
   cluster.request();
@@ -37,7 +37,7 @@ it("4.7: a reconnect resends the votes of the last decided instance, which a pee
   expect(cluster.heights().slice(0, 3)).toEqual([1, 1, 1]);
 });
 
-it("4.4: a member that decides without voting sends a STATUS at once, which counts as its ACCEPT", () => {
+it("a replica that decides a batch without voting sends a STATUS heartbeat at once, which peers count as its ACCEPT", () => {
   const cluster = withLiar((to, message) => {
     if (message.type !== "WRITE" && message.type !== "ACCEPT") return false;
     return message.instance === 1 || (message.type === "ACCEPT") === (to === 2);
@@ -49,7 +49,7 @@ it("4.4: a member that decides without voting sends a STATUS at once, which coun
   expect(cluster.heights().slice(0, 3)).toEqual([2, 2, 2]);
 });
 
-it("4.4: STATUS messages from only f members do not decide an instance", () => {
+it("a replica does not decide an instance on the STATUS heartbeats of only f members", () => {
   const cluster: CoreCluster = withLiar((_, { type }) => type === "STATUS" || type === "WRITE");
   cluster.block(2, 0);
   cluster.block(1, 0);
@@ -60,12 +60,12 @@ it("4.4: STATUS messages from only f members do not decide an instance", () => {
   expect(cluster.heights()[0]).toBe(0);
 });
 
-it.each([
-  { level: LEVEL_5, abstainingUntil: 1 },
-  { level: LEVEL_6, abstainingUntil: 0 },
-])(
-  "at level $level, an idle member's STATUS has abstainingUntil = $abstainingUntil, for compatibility with older leaders",
-  (expected) => {
+const IDLE_STATUSES = [
+  { level: LEVEL_5, abstainingUntil: 1, says: "claims to abstain from voting, for compatibility with older leaders" },
+  { level: LEVEL_6, abstainingUntil: 0, says: "does not claim to abstain from voting" },
+];
+for (const expected of IDLE_STATUSES) {
+  it(`at protocol level ${expected.level}, an idle replica's STATUS heartbeat ${expected.says}`, () => {
     let status: Message | undefined;
     const sent = (_from: number, _to: number, message: Message) => {
       if (message.type === "STATUS") status = message;
@@ -74,9 +74,9 @@ it.each([
     cluster.request();
     cluster.settle();
     expect(status).toMatchObject({ decided: 1, abstainingUntil: expected.abstainingUntil });
-  },
-);
+  });
+}
 
-it("no message type reuses number 27 of the removed PASSIVE message", () => {
+it("no replica message type reuses the wire number 27 of the removed PASSIVE message", () => {
   expect(Object.values(MESSAGE_NUMBERS)).not.toContain(27);
 });

@@ -32,7 +32,7 @@ function worldOfInvitations() {
   return { world, view, invitations, member, invitation, take };
 }
 
-test("accepts an invitation signed by the administrators, until it expires", () => {
+test("a replica honours an invitation for a new member that the administrators signed, until it expires", () => {
   const { view, invitations, member, invitation, take } = worldOfInvitations();
   const guest = member(4);
   expect(take(invitation(guest))).toEqual(guest);
@@ -40,7 +40,7 @@ test("accepts an invitation signed by the administrators, until it expires", () 
   expect(invitations.at(NOW_MS + 2, view)).toEqual([]);
 });
 
-test("rejects an invitation that is signed by a non-administrator, expired, for a member's id, or malformed", () => {
+test("a replica rejects an invitation to join that is signed by a non-administrator, expired, for a member's id, or malformed", () => {
   const { view, invitations, member, invitation, take } = worldOfInvitations();
   expect(take(invitation(member(4), { signers: [newIdentity(crypto)] }))).toBe(null);
   expect(take(invitation(member(4), { notAfterMs: NOW_MS - 1 }))).toBe(null);
@@ -49,7 +49,7 @@ test("rejects an invitation that is signed by a non-administrator, expired, for 
   expect(invitations.at(NOW_MS, view)).toEqual([]);
 });
 
-test("a newer invitation for the same id replaces the older one, which cannot be replayed", () => {
+test("a newer invitation to join the cluster replaces an older one for the same replica id, which cannot be replayed", () => {
   const { view, invitations, member, invitation, take } = worldOfInvitations();
   const [first, second] = [member(4), member(4)];
   const earlier = invitation(first, { number: 1 });
@@ -59,7 +59,7 @@ test("a newer invitation for the same id replaces the older one, which cannot be
   expect(invitations.at(NOW_MS, view)).toEqual([second]);
 });
 
-test("an invitation is revoked when the administrators who signed it are replaced", () => {
+test("an invitation to join the cluster is revoked when the administrators who signed it are replaced", () => {
   const { world, view, invitations, member, invitation, take } = worldOfInvitations();
   const guest = member(4);
   expect(take(invitation(guest))).toEqual(guest);
@@ -69,14 +69,14 @@ test("an invitation is revoked when the administrators who signed it are replace
   expect(invitations.at(NOW_MS, view)).toEqual([]);
 });
 
-test("an invitation is revoked once a view has used its replica id", () => {
+test("an invitation to join the cluster is revoked once a view has used its replica id", () => {
   const { view, invitations, member, invitation, take } = worldOfInvitations();
   const [passedOver, later] = [member(view.idsBelow), member(view.idsBelow + 2)];
   for (const guest of [passedOver, later]) expect(take(invitation(guest))).toEqual(guest);
   expect(invitations.at(NOW_MS, { ...view, idsBelow: view.idsBelow + 2 })).toEqual([later]);
 });
 
-test("a proposal's invitation is revoked, and cannot be replayed, when another view change voids the proposal", () => {
+test("an invitation to join that is tied to an administrators' proposal is revoked for good when a view change voids the proposal", () => {
   const { world, view, invitations, member, invitation, take } = worldOfInvitations();
   const guest = member(4);
   const approved = invitation(guest, { only: view.digest, notAfterMs: NOW_MS + PROPOSAL_VALID_MS_MAX });
@@ -87,7 +87,7 @@ test("a proposal's invitation is revoked, and cannot be replayed, when another v
   expect(invitations.take(approved, next, NOW_MS)).toBe(null);
 });
 
-test("at most 16 replicas are invited at a time, and one of them can still be invited again", () => {
+test("at most 16 replicas can be invited to join at a time, but an existing invitation can still be renewed at that limit", () => {
   const { view, invitations, member, invitation, take } = worldOfInvitations();
   const taken = Array.from({ length: 17 }, (_, index) => take(invitation(member(4 + index))));
   expect([invitations.at(NOW_MS, view).length, taken.at(-1)]).toEqual([16, null]);

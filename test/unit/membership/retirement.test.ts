@@ -18,7 +18,7 @@ function chainOf(world: Reconfigured, changes: readonly ((view: View) => Change)
 
 const idsOf = (chain: ViewChain): number[] => formerMembers(chain, chain.newest).map(({ id }) => id);
 
-test("lists no former members in the first view, and later the removed members, most recent first", () => {
+test("the list of former members is empty in the first view, and later has the removed members, most recent first", () => {
   const world = new Reconfigured();
   expect(idsOf(chainOf(world, []))).toEqual([]);
   const chain = chainOf(world, [
@@ -29,7 +29,7 @@ test("lists no former members in the first view, and later the removed members, 
   expect(idsOf(chain)).toEqual([2, 0]);
 });
 
-test("lists at most 16 former members, and none whose address a current member uses", () => {
+test("the list of former members has at most 16 entries, and none whose address a current member uses", () => {
   const world = new Reconfigured();
   const place = { host: "127.0.0.1", clientPort: 7000, peerPort: 7001, adminPort: 7002 };
   const moved = chainOf(world, [

@@ -8,7 +8,7 @@ import { crypto, Reconfigured } from "../protocol/view-fixture.ts";
 
 const SECOND_US = 1_000_000;
 
-it("7: a replica that is one view behind starts a state transfer if it cannot fetch its view's log within 10 s", async () => {
+it("a replica that is one view behind starts a state transfer if it cannot fetch its view's log within 10 s", async () => {
   const world = new Reconfigured();
   const { genesis } = world;
   const { link } = world.step(genesis, (view) => world.replacing(view, 0, 4), 100);

@@ -13,14 +13,14 @@ function worldOfLinks() {
   return { views, links: [first.link, second.link] as const };
 }
 
-test("verifies view links that extend the newest view, without applying them yet", () => {
+test("a replica verifies a peer's proofs of membership changes that extend its newest view, without applying them yet", () => {
   const { views, links } = worldOfLinks();
   const both = links.map(encodeLink);
   expect(views.leadingOn(both)).toEqual({ proven: both, all: true });
   expect(views.chain.newest.id).toBe(0);
 });
 
-test("stops verifying at the first view link that is forged, out of order, duplicated or malformed", () => {
+test("a replica stops verifying membership change proofs at the first that is forged, out of order, duplicated or malformed", () => {
   const { views, links } = worldOfLinks();
   const [first, second] = links.map(encodeLink) as [Uint8Array, Uint8Array];
   const forged = { ...links[0], votes: links[0].votes.map((vote) => ({ ...vote, signature: new Uint8Array(64) })) };
@@ -30,7 +30,7 @@ test("stops verifying at the first view link that is forged, out of order, dupli
   expect(views.leadingOn([first, first])).toEqual({ proven: [first], all: false });
 });
 
-test("tolerates view links that another peer has already delivered", () => {
+test("a replica skips, without an error, membership change proofs that another peer has already delivered", () => {
   const { views, links } = worldOfLinks();
   const [first, second] = links.map(encodeLink) as [Uint8Array, Uint8Array];
   views.receive(1, { type: "LINKS", view: 1, regency: 0, links: [first] }, 0);
@@ -39,7 +39,7 @@ test("tolerates view links that another peer has already delivered", () => {
   expect(views.leadingOn([first, second])).toEqual({ proven: [second], all: true });
 });
 
-test("recognizes only the newest view's administrators, not the replaced ones", () => {
+test("a replica recognizes only the newest view's administrators, not the replaced ones", () => {
   const world = new Reconfigured();
   const before = world.administrators[0] as Identity;
   const after = newIdentity(crypto);

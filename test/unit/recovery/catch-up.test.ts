@@ -127,7 +127,7 @@ function emptyAmong(
   return done[0] ?? { does: "waits", atUs: untilUs };
 }
 
-describe("section 6: a replica with an empty state", () => {
+describe("a replica that catches up from an empty state", () => {
   it("waits for a second peer and then fetches a checkpoint, instead of the first peer's whole log", () => {
     expect(emptyAmong([10_000, 10_000])).toEqual({ does: "checkpoint", atUs: 100_000 });
   });
@@ -146,7 +146,7 @@ describe("section 6: a replica with an empty state", () => {
   });
 });
 
-describe("section 6: the estimate of the remaining catch-up time", () => {
+describe("the estimate of the remaining catch-up time", () => {
   const SECOND_US = 1_000_000;
 
   /** 10,000 instances are missing; `learned` and `decided` a second: is each estimate right within a factor of two? */
@@ -178,8 +178,8 @@ describe("section 6: the estimate of the remaining catch-up time", () => {
   });
 });
 
-describe("section 6: catching up from the log", () => {
-  it("reports progress while the replica is far behind, and none before or after", () => {
+describe("a replica that catches up from its peers' logs", () => {
+  it("reports progress while it is far behind, and none before or after", () => {
     const cluster = new CoreCluster({ n: 4, seed: 1 });
     const progress = () => cluster.replicas[3]?.core.catchUpProgress ?? null;
     for (const id of [0, 1, 2]) cluster.cut(3, id);
@@ -206,7 +206,7 @@ describe("section 6: catching up from the log", () => {
   });
 });
 
-describe("section 6: when no peer's log has the next batch", () => {
+describe("a lagging replica whose next batch is in no peer's log", () => {
   it("requests a checkpoint as soon as all peers have answered that they lack it", () => {
     const soonUs = givesUpAfter(0, 5_000_000);
     expect(soonUs).not.toBeNull();
@@ -220,7 +220,7 @@ describe("section 6: when no peer's log has the next batch", () => {
   });
 });
 
-describe("section 6: detection of a diverged history", () => {
+describe("a replica's check for a diverged history", () => {
   const OTHER = "\u0001".repeat(32) as Digest;
   const VIEWS = { bft: viewOfSize(4), seven: viewOfSize(7) } as const;
 
@@ -323,7 +323,7 @@ describe("section 6: detection of a diverged history", () => {
     expect(found("bft", [OTHER, OTHER])).toEqual({ prevails: [], evidence: [1, 2], transfers: 0 });
   });
 
-  it("reports once that another history prevails if a quorum has a different digest", () => {
+  it("reports once that the cluster has another history if a quorum has a different digest", () => {
     expect(found("bft", [OTHER, OTHER, OTHER])).toMatchObject({ prevails: [5, 1, 2, 3], evidence: [1, 2, 3] });
     expect(found("seven", [OTHER, OTHER, OTHER, OTHER])).toMatchObject({ prevails: [] });
   });

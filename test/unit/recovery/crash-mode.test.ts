@@ -11,8 +11,8 @@ import { Run } from "./run.ts";
 
 const VIEW = viewOfSize(3, 1, "cft");
 
-describe("6: state transfer in crash mode", () => {
-  it("trusts a single donor without comparing roots", () => {
+describe("state transfer in crash mode", () => {
+  it("trusts a single peer's checkpoint without comparing state hashes", () => {
     const history = new History(VIEW, 300);
     const peers = [
       new Peer({ id: 0, history, checkpoints: [120] }),
@@ -30,7 +30,7 @@ describe("6: state transfer in crash mode", () => {
     expect(new Run({ history, self: 2, peers }).until(20).right).toBe(true);
   });
 
-  it("falls back to the log after a delay if the only member with a checkpoint crashes", () => {
+  it("falls back to replaying the log after a delay if the only member with a checkpoint crashes", () => {
     const history = new History(VIEW, 300);
     const dies = new Peer({ id: 0, history, checkpoints: [120], lie: lying("MANIFEST", () => null) });
     const peers = [dies, new Peer({ id: 1, history, checkpoints: [], height: 0, neverTakes: true })];
@@ -57,7 +57,7 @@ describe("6: state transfer in crash mode", () => {
     expect(run.right).toBe(true);
   });
 
-  it("does not adopt another member's accept record, whose batch is missing locally", () => {
+  it("does not adopt another member's record of an accepted batch, since that batch is missing locally", () => {
     const history = new History(VIEW, 300);
     const peers = [0, 1].map((id) => new Peer({ id, history, checkpoints: [120 + id] }));
     const run = new Run({ history, self: 2, peers }).until(20);
@@ -65,8 +65,8 @@ describe("6: state transfer in crash mode", () => {
   });
 });
 
-describe("6: snapshot files in crash mode", () => {
-  it("yield no verified batches from their log, because accept records carry no signatures", () => {
+describe("backup snapshots in crash mode", () => {
+  it("treat no batch in a peer's log as verified, because crash mode votes carry no signatures", () => {
     const answer = (view: typeof VIEW): MessageOf<"HISTORY"> => {
       const peer = new Peer({ id: 0, history: new History(view, 20) });
       return peer.answer({ type: "FETCH_HISTORY", view: 0, regency: 0, from: 1, to: 10 }) as MessageOf<"HISTORY">;
@@ -76,7 +76,7 @@ describe("6: snapshot files in crash mode", () => {
     expect(provenBatches(crypto, ViewChain.of(bft), answer(bft))).toHaveLength(10);
   });
 
-  it("need only one donor's checkpoint and its own signed root", () => {
+  it("need only one replica's checkpoint and that replica's signed state hash", () => {
     const history = new History(VIEW, 40);
     const offers = [0, 1].map((replica) => {
       const { header, root } = history.image(20 + replica);

@@ -24,7 +24,7 @@ interface Case {
 }
 
 const cases: readonly Case[] = [
-  { name: "chooses no donor without offers", offers: {}, expected: null },
+  { name: "chooses no donor if no peer offers a checkpoint", offers: {}, expected: null },
   {
     name: "chooses no donor from a single offer, whose size cannot be cross-checked",
     offers: { 0: offer(50) },
@@ -33,25 +33,25 @@ const cases: readonly Case[] = [
   { name: "prefers the newest checkpoint", offers: { 0: offer(50), 1: offer(60), 2: offer(55) }, expected: [1, 60] },
   { name: "breaks ties by the lowest replica id", offers: { 2: offer(60), 1: offer(60) }, expected: [1, 60] },
   {
-    name: "prefers a checkpoint that f other members' roots can confirm to a newer one",
+    name: "prefers a checkpoint that f other members' state hashes can confirm to a newer one",
     offers: { 0: offer(50), 1: offer(60), 2: offer(55) },
     roots: { 2: [55] },
     expected: [0, 50],
   },
   {
-    name: "counts another member's root at exactly the checkpoint's instance",
+    name: "counts another member's state hash at exactly the checkpoint's instance as confirmation",
     offers: { 0: offer(60), 1: offer(55) },
     roots: { 1: [60] },
     expected: [0, 60],
   },
   {
-    name: "does not count the donor's own root as confirmation",
+    name: "does not count the donor's own state hash as confirmation",
     offers: { 0: offer(60), 1: offer(55) },
     roots: { 0: [60], 2: [55] },
     expected: [1, 55],
   },
   {
-    name: "does not count a root beyond the last decided instance",
+    name: "does not count a state hash beyond the last decided instance as confirmation",
     offers: { 0: offer(60), 1: offer(55) },
     roots: { 1: [5000], 2: [55] },
     expected: [1, 55],
@@ -113,35 +113,52 @@ const cases: readonly Case[] = [
   },
 ];
 
-describe("6: choosing a checkpoint donor", () => {
-  it.each(cases)("$name", ({ offers, roots, position = 0, lackLog, excluded, tried, expected }) => {
-    const choice = chooseDonor({
-      view,
-      self: 3,
-      offers: new Map(Object.entries(offers).map(([id, value]) => [Number(id), value])),
-      rootsOf: (member) => new Map((roots?.[member] ?? []).map((instance) => [instance, "r"])),
-      position,
-      target: 1000,
-      servesLog: (member) => !lackLog?.includes(member),
-      excluded: (member) => excluded?.includes(member) ?? false,
-      tried: new Set(tried),
+describe("choosing the peer (donor) to fetch a checkpoint from", () => {
+  for (const { name, offers, roots, position = 0, lackLog, excluded, tried, expected } of cases) {
+    it(name, () => {
+      const choice = chooseDonor({
+        view,
+        self: 3,
+        offers: new Map(Object.entries(offers).map(([id, value]) => [Number(id), value])),
+        rootsOf: (member) => new Map((roots?.[member] ?? []).map((instance) => [instance, "r"])),
+        position,
+        target: 1000,
+        servesLog: (member) => !lackLog?.includes(member),
+        excluded: (member) => excluded?.includes(member) ?? false,
+        tried: new Set(tried),
+      });
+      expect(choice && [choice.donor, choice.header.instance]).toEqual(expected);
     });
-    expect(choice && [choice.donor, choice.header.instance]).toEqual(expected);
-  });
+  }
 
   it.each([
-    [1, [100 * MIB, 110 * MIB, 120 * MIB], 137.5 * MIB],
-    [1, [100 * MIB, 110 * MIB, 1e12], 137.5 * MIB],
-    [2, [100 * MIB, 110 * MIB, 1e12, 1e12, 120 * MIB], 150 * MIB],
-    [1, [100, 110, 120], 8 * MIB],
-    [1, [100, 110, 1e12], 8 * MIB],
-    [2, [100, 110], null],
-  ])("with f = %i and claimed sizes %j, limits a checkpoint to %s bytes", (f, claims, expected) => {
+    [
+      "limits the size to 25% above the second largest claim if f = 1",
+      1,
+      [100 * MIB, 110 * MIB, 120 * MIB],
+      137.5 * MIB,
+    ],
+    ["does not raise the size limit for one inflated claim if f = 1", 1, [100 * MIB, 110 * MIB, 1e12], 137.5 * MIB],
+    [
+      "does not raise the size limit for two inflated claims if f = 2",
+      2,
+      [100 * MIB, 110 * MIB, 1e12, 1e12, 120 * MIB],
+      150 * MIB,
+    ],
+    ["sets a size limit of 8 MiB if all claimed sizes are tiny", 1, [100, 110, 120], 8 * MIB],
+    [
+      "keeps the size limit at 8 MiB if all claimed sizes but one inflated claim are tiny",
+      1,
+      [100, 110, 1e12],
+      8 * MIB,
+    ],
+    ["cannot set a size limit from the claims of only f peers", 2, [100, 110], null],
+  ])("%s", (_, f, claims, expected) => {
     expect(sizeBound(viewOfSize(3 * f + 1, f), claims)).toBe(expected);
   });
 });
 
-describe("an offered checkpoint", () => {
+describe("a checkpoint that a peer offers for state transfer", () => {
   const header = { instance: 100, digest: "", timestampMs: 0, chunks: 1, bytes: 20 * MIB, manifest: "" };
   const offer = { logFirst: 1, logBytes: 200 * MIB, decided: 200 };
 
@@ -150,7 +167,13 @@ describe("an offered checkpoint", () => {
     ["is not stale if little log follows it", { ...header, instance: 190 }, offer, 200, false],
     ["is not stale if it is much larger than the log after it", { ...header, bytes: 300 * MIB }, offer, 200, false],
     ["is not stale if no log follows it", header, offer, 100, false],
-    ["is not stale if its donor has no log to estimate from", header, { ...offer, logFirst: 0 }, 200, false],
+    [
+      "is not stale if that peer has no log from which to estimate the replay work",
+      header,
+      { ...offer, logFirst: 0 },
+      200,
+      false,
+    ],
   ])("%s", (_name, at, of, target, stale) => {
     expect(isStale(at, of, target)).toBe(stale);
   });

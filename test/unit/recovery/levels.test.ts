@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { cluster } from "./cluster.ts";
 
-it("9.5: skips a donor whose state is at an unsupported level, without reporting it as faulty", () => {
+it("state transfer skips a peer whose state is at an unsupported protocol level, without reporting it as faulty", () => {
   const first = cluster(1, []).run.until(20).donors;
   expect(first).toHaveLength(1);
   const { run } = cluster(1, [], { beyond: new Set(first) });
@@ -13,7 +13,7 @@ it("9.5: skips a donor whose state is at an unsupported level, without reporting
   expect(run.of("levelUnknown")).toEqual([]);
 });
 
-it("9.5: aborts the state transfer, reporting no donor as faulty, if f+1 donors are at an unsupported level", () => {
+it("state transfer aborts, reporting no peer as faulty, if f+1 peers' states are at an unsupported protocol level", () => {
   const { run } = cluster(1, [], { beyond: new Set([0, 1, 2]) });
   run.until(40);
   expect(run.of("levelUnknown")).toHaveLength(1);

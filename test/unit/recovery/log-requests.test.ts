@@ -75,7 +75,7 @@ function fetchLog({ batches, batchBytes, bytesPerS, faulty = 0, provenFrom = 1, 
 }
 
 it.each([0, 20, 100_000, 1_000_000])(
-  "a faulty log source that sends %i bytes a second delays small batches by about a second",
+  "a faulty peer that sends %i bytes a second without ever finishing delays log catch-up by only about a second",
   (rate) => {
     for (const batches of [1, 5, 200]) {
       const bytesPerS = (member: number): number => (member === 0 ? rate : 10_000_000);
@@ -85,19 +85,19 @@ it.each([0, 20, 100_000, 1_000_000])(
 );
 
 it.each([0, 20, 100_000])(
-  "two faulty log sources that send %i bytes a second delay small batches by about two seconds",
+  "two faulty peers that send %i bytes a second without ever finishing delay log catch-up by only about two seconds",
   (rate) => {
     const bytesPerS = (member: number): number => (member < 2 ? rate : 10_000_000);
     expect(fetchLog({ batches: 5, batchBytes: 300, faulty: 2, bytesPerS }).seconds).toBeLessThan(2.5);
   },
 );
 
-it("reassigns more batches from a very slow log source if the first ones cannot be verified alone", () => {
+it("log catch-up moves more batches away from a very slow peer if the first ones cannot be verified on their own", () => {
   const bytesPerS = (member: number): number => (member === 0 ? 20 : 10_000_000);
   expect(fetchLog({ batches: 5, batchBytes: 300, faulty: 1, provenFrom: 5, bytesPerS }).seconds).toBeLessThan(5);
 });
 
-it("moves large batches from a slow log source to one that is much faster", () => {
+it("log catch-up switches from a slow peer to a much faster one for large batches", () => {
   const bytesPerS = (member: number): number => (member === 0 ? 300_000 : 10_000_000);
   expect(fetchLog({ batches: 8, batchBytes: 500_000, bytesPerS }).seconds).toBeLessThan(2);
 });
@@ -105,11 +105,11 @@ it("moves large batches from a slow log source to one that is much faster", () =
 it.each([
   ["far below the minimum bandwidth", () => 10_000],
   ["that pauses for 3 s", (_: number, seconds: number) => (seconds % 20 < 17 ? 20_000 : 0)],
-])("on a link %s, the log is fetched about once", (_, bytesPerS) => {
+])("on a link %s, log catch-up downloads each batch only about once", (_, bytesPerS) => {
   expect(fetchLog({ batches: 40, batchBytes: 100_000, bytesPerS }).amplification).toBeLessThan(1.1);
 });
 
-it("shrinks log requests until the answers complete on connections that keep resetting", () => {
+it("log catch-up shrinks its requests until the answers complete on connections that keep resetting", () => {
   const { seconds } = fetchLog({ batches: 200, batchBytes: 10_000, bytesPerS: () => 20_000, resetUs: 20_000_000 });
   expect(seconds).toBeLessThan(200);
 });

@@ -23,8 +23,8 @@ function oneApart(options: { older?: Setup; newer?: Setup; third?: Setup } = {})
   );
 }
 
-describe("6: state transfer from stalled peers that are one instance apart", () => {
-  it("n = 4, one down: confirms the older peer's state by executing the newer peer's batch on trial", () => {
+describe("state transfer from stalled peers, one of them an instance ahead", () => {
+  it("n = 4, one down: confirms the older state by tentatively executing the newer batch on it", () => {
     const { run } = oneApart();
     run.until(30);
     expect(run.right).toBe(true);
@@ -33,7 +33,7 @@ describe("6: state transfer from stalled peers that are one instance apart", () 
     expect(run.blamed).toEqual([]);
   });
 
-  it("also succeeds from an earlier checkpoint plus the log up to the older peer's instance", () => {
+  it("succeeds from an earlier checkpoint plus the log up to the older peer's instance", () => {
     const { run } = oneApart({ older: { checkpoints: [200] } });
     run.until(60);
     expect(run.right).toBe(true);
@@ -51,7 +51,7 @@ describe("6: state transfer from stalled peers that are one instance apart", () 
     expect(run.accepted?.settledFrom).toBe(AT + 1);
   });
 
-  it("executes no batch on trial if the newer instance can be proven", () => {
+  it("executes no batch tentatively if enough peers can prove the newer instance", () => {
     const { run } = oneApart({ third: { height: AT + 1, neverTakes: true } });
     run.until(30);
     expect(run.right).toBe(true);
@@ -59,7 +59,7 @@ describe("6: state transfer from stalled peers that are one instance apart", () 
     expect(run.accepted).toMatchObject({ place: { instance: AT + 1 }, settledFrom: 0 });
   });
 
-  it("does not wait for a log proof from a member that went silent after its offer", () => {
+  it("does not wait for proof of the newer instance from a peer that has gone silent", () => {
     let answers = 0;
     const gone: Setup = { height: AT + 1, neverTakes: true, lie: (message) => (answers++ === 0 ? message : null) };
     const { run, peers } = oneApart({ newer: { checkpoints: [], roots: [AT + 1] }, third: gone });
@@ -69,7 +69,7 @@ describe("6: state transfer from stalled peers that are one instance apart", () 
     expect(run.accepted).toMatchObject({ place: { instance: AT }, settledFrom: AT + 1 });
   });
 
-  it("succeeds if the older peer decides the newer instance during the trial", () => {
+  it("succeeds if the older peer decides the newer batch while it is tentatively executed", () => {
     const { run, peers } = oneApart();
     // A trial ends between two ticks, so its result is held back until the older peer has reported the instance.
     let ticks = 0;
@@ -88,7 +88,7 @@ describe("6: state transfer from stalled peers that are one instance apart", () 
     expect(run.accepted).toMatchObject({ place: { instance: AT }, settledFrom: AT + 1 });
   });
 
-  it("does not accept a forged state from the older peer, and drops no donor on a single mismatch", () => {
+  it("does not accept a forged state from the older peer, and drops no peer on a single mismatch", () => {
     const { run } = oneApart({ older: { extra: { evil: "1" } } });
     run.until(30);
     expect(run.accepted).toBeNull();
@@ -96,7 +96,7 @@ describe("6: state transfer from stalled peers that are one instance apart", () 
     expect(run.dropped).toEqual([]);
   });
 
-  it("may accept a forged value that the next batch overwrites, so the state is correct after that batch", () => {
+  it("accepts a forged value that the next batch overwrites, and is correct after that batch", () => {
     // Instance 301 writes z1: only the state before that is false.
     const { run, history } = oneApart({ older: { extra: { z1: "evil" } } });
     run.until(30);
@@ -106,7 +106,7 @@ describe("6: state transfer from stalled peers that are one instance apart", () 
   });
 
   it.each<[string, Setup]>([
-    ["a forged root", { rootExtra: { evil: "1" } }],
+    ["a forged state hash", { rootExtra: { evil: "1" } }],
     ["a modified batch", { lie: lying("HISTORY", (m) => ({ ...m, batches: m.batches.map(flipped) })) }],
     ["a malformed batch", { lie: lying("HISTORY", (m) => ({ ...m, batches: [new Uint8Array(3)] })) }],
     ["a batch from another history", { lie: lying("HISTORY", (m) => ({ ...m, previous: "x".repeat(32) })) }],

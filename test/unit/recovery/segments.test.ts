@@ -20,14 +20,14 @@ function proof(certificateAt: number, linksFrom = certificateAt + 1): HistoryPro
   return { links, certificate: history.certificate(certificateAt) };
 }
 
-describe("verifying a log segment", () => {
+describe("verifying a fetched log segment against a quorum certificate", () => {
   it.each([
-    ["a certificate just after the segment proves all its batches", 10, 20, proof(21, 21), 11],
+    ["a certificate for the instance just after the segment proves all its batches", 10, 20, proof(21, 21), 11],
     ["a later certificate with a chain of digests proves all batches", 10, 20, proof(25, 21), 11],
-    ["a certificate for the last instance proves all batches but the last", 10, 20, proof(20), 10],
+    ["a certificate for the segment's last instance proves all batches but the last", 10, 20, proof(20), 10],
     ["a certificate in the middle proves the batches before it", 10, 20, proof(15), 5],
-    ["a certificate for the first instance proves nothing", 10, 20, proof(10), 0],
-    ["a certificate before the segment proves nothing", 10, 20, proof(5), 0],
+    ["a certificate for the segment's first instance proves no batch", 10, 20, proof(10), 0],
+    ["a certificate for an instance before the segment proves no batch", 10, 20, proof(5), 0],
     ["rejects a proof with a gap in its chain of digests", 10, 20, proof(25, 22), "false"],
     [
       "rejects a proof with the digest of a different batch",
@@ -68,7 +68,7 @@ describe("the buffer of verified log segments", () => {
     expect(log.take(30, 1).map((batch) => batch.instance)).toEqual([16]);
   });
 
-  it("tracks the digest at its base, also from an empty segment, and forgets it when the base moves back", () => {
+  it("learns the history digest at its start, even from an empty segment, and forgets it if the start moves back", () => {
     const log = new ProvenLog(1_000_000);
     log.rebase(9);
     expect(log.add(prefix(segment(10, 12), 0))).toBe(true);
@@ -80,7 +80,7 @@ describe("the buffer of verified log segments", () => {
     expect(log.baseDigest).toBe(null);
   });
 
-  it("reports the next range that is neither buffered nor requested", () => {
+  it("reports the next range of instances that is neither buffered nor requested", () => {
     const log = new ProvenLog(1_000_000);
     log.rebase(9);
     log.add(segment(20, 25));

@@ -8,22 +8,26 @@ import type { Run } from "./run.ts";
 
 const TICK_US = 100_000;
 
-it.each([
+const SENDERS = [
   { sends: "nothing", type: "CHUNK", bytes: 0, seconds: 5 },
-  { sends: "proposals", type: "PROPOSE", bytes: 10_000, seconds: 5 },
-  { sends: "an endless answer", type: "CHUNK", bytes: 10_000, seconds: 15 },
-  { sends: "endless frames", type: null, bytes: 10_000, seconds: 15 },
-  { sends: "single bytes", type: "CHUNK", bytes: 1, seconds: null },
-  { sends: "an earlier answer", type: "HISTORY", bytes: 10_000, seconds: null },
-] as const)("a member that sends $sends counts as silent after $seconds s", ({ type, bytes, seconds }) => {
-  let nowUs = 0;
-  const timeout = new AnswerTimeout({ nowUs: () => nowUs }, { type: "CHUNK", bytesMax: 1_000_000 });
-  while (timeout.silentUs < SILENCE_US && nowUs < 60_000_000) {
-    nowUs += TICK_US;
-    timeout.onProgress({ type, bytes });
-  }
-  expect(nowUs / 1_000_000).toBe(seconds ?? 60);
-});
+  { sends: "only unrelated proposals", type: "PROPOSE", bytes: 10_000, seconds: 5 },
+  { sends: "an answer that never ends", type: "CHUNK", bytes: 10_000, seconds: 15 },
+  { sends: "endless data of unknown type", type: null, bytes: 10_000, seconds: 15 },
+  { sends: "the chunk byte by byte", type: "CHUNK", bytes: 1, seconds: null },
+  { sends: "a long answer to an earlier request", type: "HISTORY", bytes: 10_000, seconds: null },
+] as const;
+for (const { sends, type, bytes, seconds } of SENDERS) {
+  const verdict = seconds === null ? "does not time out within a minute" : `times out after ${seconds} s`;
+  it(`a request for a checkpoint chunk ${verdict} if the peer sends ${sends}`, () => {
+    let nowUs = 0;
+    const timeout = new AnswerTimeout({ nowUs: () => nowUs }, { type: "CHUNK", bytesMax: 1_000_000 });
+    while (timeout.silentUs < SILENCE_US && nowUs < 60_000_000) {
+      nowUs += TICK_US;
+      timeout.onProgress({ type, bytes });
+    }
+    expect(nowUs / 1_000_000).toBe(seconds ?? 60);
+  });
+}
 
 /** Limits the peer's chunks to `bytesPerS`, which may depend on the time. Returns what `Run.until` must call to deliver them. */
 function throttle(peer: Peer, bytesPerS = (_seconds: number) => 100_000): (run: Run) => void {
@@ -46,10 +50,10 @@ function throttle(peer: Peer, bytesPerS = (_seconds: number) => 100_000): (run: 
   };
 }
 
-describe("a slow checkpoint donor", () => {
+describe("state transfer from a slow peer", () => {
   const same = { checkpoints: [400] };
 
-  it("is supplemented by a faster member that has the same chunks", () => {
+  it("also fetches checkpoint chunks from a faster member that has the same ones", () => {
     const { run, peers } = cluster(1, [same, same, same]);
     expect(run.until(6, throttle(peers[0] as Peer)).right).toBe(true);
     expect(run.donors).toEqual([0]);
@@ -59,7 +63,7 @@ describe("a slow checkpoint donor", () => {
   it.each([
     ["silent", lying("CHUNK", () => null), []],
     ["lying", lying("CHUNK", (m) => ({ ...m, chunk: flipped(m.chunk) })), ["1 CHUNK_DIGEST"]],
-  ])("is asked once for each chunk, also for those of a %s secondary source", (_, lie, blamed) => {
+  ])("asks that peer exactly once for each checkpoint chunk if the second source is %s", (_, lie, blamed) => {
     const { run, peers, history } = cluster(1, [same, { ...same, lie }, { down: true }]);
     expect(run.until(45, throttle(peers[0] as Peer)).right).toBe(true);
     expect(peers[0]?.count("FETCH_CHUNK")).toBe(history.image(400).chunks.length);
@@ -67,14 +71,14 @@ describe("a slow checkpoint donor", () => {
   });
 });
 
-describe("a donor that sends extremely slowly", () => {
+describe("state transfer from an extremely slow peer", () => {
   const same = { checkpoints: [400] };
   const unlike = { ...same, extra: Object.fromEntries(Array.from({ length: 12 }, (_, at) => [`k${at}.`, "x"])) };
 
   it.each([
     ["chunks that the others have too", same],
     ["chunks that no other member has", unlike],
-  ])("delays the transfer by only seconds with %s", (_, donor) => {
+  ])("is delayed by only seconds if the peer's checkpoint has %s", (_, donor) => {
     const { run, peers } = cluster(1, [donor, same, same]);
     expect(
       run.until(
@@ -85,9 +89,9 @@ describe("a donor that sends extremely slowly", () => {
   });
 
   it.each([
-    ["its manifest", "MANIFEST", 1],
+    ["its list of chunks (manifest)", "MANIFEST", 1],
     ["a chunk that never ends", "CHUNK", 10_000],
-  ] as const)("is replaced while it sends %s", (_, type, bytes) => {
+  ] as const)("switches to another peer while the slow one sends %s", (_, type, bytes) => {
     const { run } = cluster(1, [{ ...unlike, lie: lying(type, () => null) }, same, same]);
     run.until(21, () => run.input({ type: "progress", from: 0, progress: { type, bytes } }));
     expect([run.right, run.dropped]).toEqual([true, ["0 SLOW"]]);
@@ -105,7 +109,7 @@ describe("state transfer when all members are equally slow", () => {
     return { run, chunks: history.image(400).chunks.length };
   };
 
-  it("keeps the first donor, and requests at most one chunk twice", () => {
+  it("keeps fetching from the first peer, and requests at most one chunk twice", () => {
     const { run, chunks } = transfer(() => 4_000);
     expect(run.dropped).toEqual([]);
     expect(run.sent("FETCH_CHUNK").length).toBeLessThanOrEqual(chunks + 1);

@@ -17,16 +17,19 @@ const IDLE_PORT: TransferPort = {
   blame: () => undefined,
 };
 
-describe("6: state transfer", () => {
-  it.each([1, 2, 3])("f = %i: fetches the correct state from one donor when all peers are correct", (f) => {
-    const { run, history } = cluster(f, []);
-    run.until(20);
-    expect(run.right).toBe(true);
-    expect(run.accepted?.place.instance).toBeGreaterThanOrEqual(history.length - 100);
-    expect(run.accepted?.certificate?.instance).toBeGreaterThanOrEqual(run.accepted?.place.instance ?? 0);
-    expect(run.donors).toHaveLength(1);
-    expect(run.blamed).toEqual([]);
-  });
+describe("state transfer", () => {
+  it.each([1, 2, 3])(
+    "f = %i: fetches the correct state from a single peer's checkpoint when all peers are correct",
+    (f) => {
+      const { run, history } = cluster(f, []);
+      run.until(20);
+      expect(run.right).toBe(true);
+      expect(run.accepted?.place.instance).toBeGreaterThanOrEqual(history.length - 100);
+      expect(run.accepted?.certificate?.instance).toBeGreaterThanOrEqual(run.accepted?.place.instance ?? 0);
+      expect(run.donors).toHaveLength(1);
+      expect(run.blamed).toEqual([]);
+    },
+  );
 
   it.each([1, 2, 3])("f = %i: fetches the correct state with f peers down", (f) => {
     const down = Array.from({ length: f }, () => ({ down: true }));
@@ -34,7 +37,7 @@ describe("6: state transfer", () => {
     expect(run.until(30).right).toBe(true);
   });
 
-  it("f = 0: accepts a checkpoint that matches the proven history, without comparing roots", () => {
+  it("f = 0: accepts a checkpoint that matches the certified log, without comparing state hashes", () => {
     const history = new History(viewOfSize(2, 0), 50);
     const peers = [new Peer({ id: 0, history, checkpoints: [20] })];
     const run = new Run({ history, self: 1, peers }).until(10);
@@ -48,7 +51,7 @@ describe("6: state transfer", () => {
     expect(run.sent("FETCH_OFFER").some(({ message }) => message.rootsFrom === 1)).toBe(true);
   });
 
-  it("falls back to the log, where possible, if no peer has a newer checkpoint", () => {
+  it("falls back to replaying the log, where possible, if no peer has a checkpoint newer than the local state", () => {
     const { run, history } = cluster(1, [], { position: 400, optional: true });
     run.until(5);
     expect(history.length).toBe(400);
@@ -56,21 +59,21 @@ describe("6: state transfer", () => {
     expect(cluster(1, [], { position: 400 }).run.until(5).of("needless")).toEqual([]);
   });
 
-  it("waits longer before falling back to the log if no peer has answered", () => {
+  it("waits longer before falling back to replaying the log if no peer has answered", () => {
     const silent = { down: true };
     const { run } = cluster(1, [silent, silent, silent], { optional: true });
     expect(run.until(15).of("needless")).toEqual([]);
     expect(run.until(10).of("needless")).toHaveLength(1);
   });
 
-  it("falls back to the log after a delay if no peer offers a checkpoint", () => {
+  it("falls back to replaying the log after a delay if no peer offers a checkpoint", () => {
     const silent = lying("OFFER", (m) => ({ ...m, checkpoints: [], roots: [] }));
     const { run } = cluster(1, [{ lie: silent }, { lie: silent }, { lie: silent }], { optional: true });
     expect(run.until(18).of("needless")).toEqual([]);
     expect(run.until(4).of("needless")).toHaveLength(1);
   });
 
-  it("falls back to the log, where possible, if no other peer has a root to confirm the donor's checkpoint", () => {
+  it("falls back to replaying the log, where possible, if no second peer's state hash can confirm the checkpoint", () => {
     const rootless = { checkpoints: [60], height: 100, neverTakes: true };
     const setups = [{ checkpoints: [150] }, rootless, rootless];
     const { run } = cluster(1, setups, { optional: true, position: 100 });
@@ -82,7 +85,7 @@ describe("6: state transfer", () => {
     expect(empty.accepted).toBeNull();
   });
 
-  it("treats a certificate as proof of the previous instance's decision only", () => {
+  it("treats a vote certificate for an instance as proof only that the previous instance was decided", () => {
     const { run } = cluster(1, [{ height: 300 }, { height: 300 }, { height: 300 }]);
     const newest = run.transfer.state.target;
     expect(newest).toBe(0);
@@ -94,7 +97,7 @@ describe("6: state transfer", () => {
     expect(offers.target).toBe((certificate as Certificate).instance - 1);
   });
 
-  it("prefers to keep a certificate within the fetched history, since the next instance's batch is missing", () => {
+  it("prefers to keep a vote certificate for a batch that it has fetched over one for the next, missing batch", () => {
     const { run } = cluster(1, [{ height: 390, logFirst: 1_000 }]);
     expect(run.until(20).accepted).toMatchObject({ place: { instance: 399 }, certificate: { instance: 390 } });
     const { run: all } = cluster(1, []);
@@ -104,7 +107,7 @@ describe("6: state transfer", () => {
     );
   });
 
-  it("reaches an idle cluster's last instance through matching roots, without STATUS messages", () => {
+  it("reaches an idle cluster's last instance through matching state hashes, without STATUS heartbeats", () => {
     const { run, history } = cluster(1, [{ checkpoints: [150] }, { checkpoints: [] }, { down: true }], {
       withoutStatus: true,
     });
@@ -113,14 +116,14 @@ describe("6: state transfer", () => {
     expect(run.accepted?.place.instance).toBe(history.length);
   });
 
-  it("accepts f+1 signed STATUS messages as proof of an idle cluster's last instance", () => {
+  it("accepts f+1 signed STATUS heartbeats as proof of an idle cluster's last instance", () => {
     const { run, history } = cluster(1, [{ roots: [400] }, { roots: [400] }, { roots: [400] }]);
     run.until(20);
     expect(run.right).toBe(true);
     expect(run.accepted?.place.instance).toBe(history.length);
   });
 
-  it("completes while the cluster keeps deciding and the peers' roots keep changing", () => {
+  it("completes while the cluster keeps deciding and the peers' state hashes keep changing", () => {
     const { run, history, peers } = cluster(1, [
       { checkpoints: [300] },
       { checkpoints: [280], neverTakes: true },
@@ -144,8 +147,8 @@ describe("6: state transfer", () => {
   });
 });
 
-describe("6: fetching the log during state transfer", () => {
-  it("fetches from several peers in parallel, and not from the checkpoint donor", () => {
+describe("fetching the log during state transfer", () => {
+  it("uses several peers in parallel, but not the one that sends the checkpoint", () => {
     const { run } = cluster(2, [], { length: 3000 });
     run.until(20);
     const [donor] = run.donors;
@@ -156,7 +159,7 @@ describe("6: fetching the log during state transfer", () => {
     expect(new Set(first.map(({ message }) => message.from)).size).toBe(4);
   });
 
-  it("fetches from the checkpoint donor if no other peer has the log", () => {
+  it("uses the peer that sends the checkpoint if no other peer has the log", () => {
     const { run } = cluster(1, [{ logFirst: 390 }, {}, { logFirst: 390 }]);
     run.until(40);
     expect(run.right).toBe(true);
@@ -223,21 +226,24 @@ describe("6: fetching the log during state transfer", () => {
   });
 });
 
-describe("6: state transfer with Byzantine peers", () => {
+describe("state transfer with Byzantine peers", () => {
   const witnesses = { roots: [300] };
 
   it.each([
     ["chunk", lying("CHUNK", (m) => ({ ...m, chunk: flipped(m.chunk) })), "CHUNK_DIGEST"],
     ["manifest", lying("MANIFEST", (m) => ({ ...m, manifest: flipped(m.manifest) })), "MANIFEST_DIGEST"],
-  ] as const)("reports a donor that sends a corrupt %s, and switches to the next donor", (_name, lie, code) => {
-    const { run } = cluster(1, [{ lie }, witnesses, witnesses]);
-    run.until(20);
-    expect(run.right).toBe(true);
-    expect(run.donors).toEqual([0, 1]);
-    expect(run.blamed).toEqual([`0 ${code}`]);
-  });
+  ] as const)(
+    "reports a peer that sends a corrupt checkpoint %s, and switches to the next peer",
+    (_name, lie, code) => {
+      const { run } = cluster(1, [{ lie }, witnesses, witnesses]);
+      run.until(20);
+      expect(run.right).toBe(true);
+      expect(run.donors).toEqual([0, 1]);
+      expect(run.blamed).toEqual([`0 ${code}`]);
+    },
+  );
 
-  it("keeps the verified chunks of a donor that sends a corrupt one, and fetches only the rest from the next donor", () => {
+  it("keeps the verified chunks from a peer that sends a corrupt one, and fetches only the rest elsewhere", () => {
     const lie = lying("CHUNK", (m) => (m.index < 2 ? m : { ...m, chunk: flipped(m.chunk) }));
     const same = { checkpoints: [180] };
     const { run, peers, history } = cluster(1, [{ ...same, lie }, same, same]);
@@ -249,7 +255,7 @@ describe("6: state transfer with Byzantine peers", () => {
     expect(fetched).toEqual([...history.image(180).chunks.keys()].slice(2));
   });
 
-  it("drops a donor whose forged state contradicts the roots of f+1 other peers", () => {
+  it("drops a peer whose forged checkpoint contradicts the state hashes of f+1 other peers", () => {
     const { run } = cluster(1, [{ extra: { evil: "1" } }, witnesses, witnesses]);
     run.until(20);
     expect(run.right).toBe(true);
@@ -257,14 +263,14 @@ describe("6: state transfer with Byzantine peers", () => {
     expect(run.of("dropped")).toHaveLength(1);
   });
 
-  it("drops a donor whose claimed checkpoint instance contradicts the proven history", () => {
+  it("drops a peer whose claimed checkpoint instance contradicts the certified log", () => {
     const { run } = cluster(1, [{ heightLie: 50 }, witnesses, witnesses]);
     run.until(20);
     expect(run.right).toBe(true);
     expect(run.dropped).toEqual(["0 CHECKPOINT_HISTORY"]);
   });
 
-  it("drops a donor whose checkpoint timestamp is later than the batches after it", () => {
+  it("drops a peer whose checkpoint timestamp is later than the batches after it", () => {
     const lie = lying("OFFER", (m) => ({
       ...m,
       checkpoints: m.checkpoints.map((header) => ({ ...header, timestampMs: 9_000_000 })),
@@ -286,7 +292,7 @@ describe("6: state transfer with Byzantine peers", () => {
     expect(peers[0]?.count("FETCH_MANIFEST")).toBe(0);
   });
 
-  it("f = 2: rejects a forged state that the donor and a colluding peer both sign", () => {
+  it("f = 2: rejects a forged state that its sender and a colluding peer both sign", () => {
     const evil = { extra: { evil: "1" } };
     const { run } = cluster(2, [
       { ...evil, checkpoints: [250] },
@@ -300,7 +306,7 @@ describe("6: state transfer with Byzantine peers", () => {
     expect(run.blamed).toContain("0 CHECKPOINT_ROOT");
   });
 
-  it("reports a peer whose root contradicts a correct donor, and keeps the donor", () => {
+  it("reports a peer whose state hash contradicts a correct checkpoint, and keeps the checkpoint", () => {
     const { run } = cluster(1, [{}, { roots: [300], rootExtra: { evil: "1" } }, { roots: [350] }]);
     run.until(20);
     expect(run.right).toBe(true);
@@ -308,7 +314,7 @@ describe("6: state transfer with Byzantine peers", () => {
     expect(run.blamed).toEqual(["1 ROOT_CONTRADICTS"]);
   });
 
-  it("ignores roots with bad signatures and reports their sender", () => {
+  it("ignores state hashes with bad signatures and reports their sender", () => {
     const lie = lying("OFFER", (m) => ({
       ...m,
       roots: m.roots.map((root) => ({ ...root, signature: flipped(root.signature) })),
@@ -319,7 +325,7 @@ describe("6: state transfer with Byzantine peers", () => {
     expect(run.blamed).toEqual(["1 ROOT_SIGNATURE"]);
   });
 
-  it("does not take its target instance from a forged certificate", () => {
+  it("does not try to catch up to an instance that a forged certificate claims", () => {
     const lie = lying("OFFER", (m) => {
       if (!m.newest) return m;
       return { ...m, decided: 10_000_000, newest: { ...m.newest, instance: 10_000_000 } };
@@ -331,7 +337,7 @@ describe("6: state transfer with Byzantine peers", () => {
     expect(run.transfer.state.target).toBeLessThan(1000);
   });
 
-  it("does not wait for a root far beyond the last decided instance", () => {
+  it("does not wait to compare a state hash claimed for an instance far beyond the last decided one", () => {
     const { run, peers } = cluster(1, [{ checkpoints: [180] }, { checkpoints: [160] }, { down: true }]);
     const far = peers[1] as Peer;
     run.until(30, (current) => {
@@ -347,8 +353,8 @@ describe("6: state transfer with Byzantine peers", () => {
   });
 });
 
-describe("6: state transfer with unresponsive donors", () => {
-  it("switches from a stalled donor to the next, without fetching the same chunks again", () => {
+describe("state transfer with unresponsive checkpoint sources", () => {
+  it("switches from a stalled peer to the next, without fetching the same chunks again", () => {
     let chunks = 0;
     const lie = lying("CHUNK", (m) => (++chunks > 1 ? null : m));
     const { run, peers, history } = cluster(1, [{ lie }, { roots: [300] }, { roots: [300] }]);
@@ -359,7 +365,7 @@ describe("6: state transfer with unresponsive donors", () => {
     expect(peers[1]?.count("FETCH_CHUNK")).toBe(all - 1);
   });
 
-  it("switches to the next donor, without reporting a fault, if a checkpoint is no longer available", () => {
+  it("switches to the next peer, without reporting a fault, if a checkpoint is no longer available", () => {
     const { run, peers } = cluster(1, [{}, { roots: [300] }, { roots: [300] }]);
     run.until(20, (current) => {
       const [donor] = peers;
@@ -372,7 +378,7 @@ describe("6: state transfer with unresponsive donors", () => {
     expect(run.blamed).toEqual([]);
   });
 
-  it("fetches the same checkpoint from another member if the first donor no longer has it", () => {
+  it("fetches the same checkpoint from another peer if the first one no longer has it", () => {
     const idle = { checkpoints: [400], neverTakes: true };
     const lie = lying("MANIFEST", (m) => ({ ...m, manifest: new Uint8Array(0) }));
     const { run, history } = cluster(1, [{ ...idle, lie }, idle, idle]);
@@ -382,7 +388,7 @@ describe("6: state transfer with unresponsive donors", () => {
     expect(run.accepted?.place.instance).toBe(history.length);
   });
 
-  it("retries a donor that offers a previously unavailable checkpoint again", () => {
+  it("retries a peer that offers a previously unavailable checkpoint again", () => {
     const idle = { checkpoints: [400], neverTakes: true };
     const silent = lying("MANIFEST", () => null);
     const { run, peers } = cluster(1, [idle, { ...idle, lie: silent }, { ...idle, lie: silent }]);
@@ -396,7 +402,7 @@ describe("6: state transfer with unresponsive donors", () => {
     expect(run.dropped[0]).toBe("0 CHECKPOINT_GONE");
   });
 
-  it("resends outstanding requests at once when the donor reconnects", () => {
+  it("resends outstanding requests at once when the source reconnects", () => {
     let lost = true;
     const lie = lying("CHUNK", (m) => (lost ? null : m));
     const { run } = cluster(1, [{ lie }, { roots: [300] }, { roots: [300] }]);
@@ -410,8 +416,8 @@ describe("6: state transfer with unresponsive donors", () => {
   });
 });
 
-describe("6: resuming a state transfer after a restart", () => {
-  it("does not fetch staged chunks again", () => {
+describe("resuming a state transfer after a restart", () => {
+  it("does not fetch checkpoint chunks again that are already on disk", () => {
     const first = cluster(1, []);
     const chunks = first.history.image(first.peers[1]?.checkpoints[0] ?? 0).chunks;
     expect(chunks.length).toBeGreaterThan(2);
@@ -422,7 +428,7 @@ describe("6: resuming a state transfer after a restart", () => {
     expect(peers[1]?.count("FETCH_CHUNK")).toBe(chunks.length - 2);
   });
 
-  it("fetches no chunks if all are staged, and discards chunks of other checkpoints", () => {
+  it("fetches no chunks if all are already on disk, and ignores those of other checkpoints", () => {
     const first = cluster(1, []);
     const held = heldChunks(first.history.image(first.peers[1]?.checkpoints[0] ?? 0).chunks);
     for (const [digest, chunk] of heldChunks(first.history.image(7, { other: "1" }).chunks)) held.set(digest, chunk);

@@ -24,7 +24,7 @@ function trickle(peer: Peer): (run: Run) => void {
 
 it.each([
   ["another member", 1],
-  ["only the donor", 990],
+  ["only the checkpoint's source", 990],
 ])("state transfer is not delayed by a member that sends the log very slowly if %s has it too", (_, logFirst) => {
   const { run, peers } = cluster(1, [FAULTY, { checkpoints: [200] }, { checkpoints: [990], logFirst }], {
     length: 1_000,
@@ -42,7 +42,7 @@ it("state transfer is not delayed by a member that keeps reconnecting instead of
   expect(run.right).toBe(true);
 });
 
-it("state transfer drops a donor that very slowly sends a log that no other member has", () => {
+it("state transfer switches to another checkpoint if the only peer with the log after the first one sends it very slowly", () => {
   const { run, peers } = cluster(1, [
     { checkpoints: [100] },
     { checkpoints: [390], logFirst: 380 },
@@ -52,7 +52,7 @@ it("state transfer drops a donor that very slowly sends a log that no other memb
   expect(run.dropped).toEqual(["0 SLOW"]);
 });
 
-it("state transfer drops a very slow donor even if all other donors have already failed once", () => {
+it("state transfer drops a very slow checkpoint source even if all other sources have already failed once", () => {
   let failing = true;
   const lie = lying("MANIFEST", (message) => (failing ? null : message));
   const correct = { checkpoints: [390], logFirst: 380, lie };

@@ -16,22 +16,22 @@ function witnesses(roots: Readonly<Record<number, Readonly<Record<number, string
   return { all, named };
 }
 
-describe("6: checking a transferred state against peers' roots (f = 2)", () => {
-  it("counts several roots from one member once", () => {
+describe("checking a transferred state against peers' state hashes (f = 2)", () => {
+  it("counts several matching hashes from one member once", () => {
     const { all } = witnesses({ 1: { 10: "a", 20: "b" } });
     all.add(10, "a");
     all.add(20, "b");
     expect(all.believed).toBe(false);
   });
 
-  it("counts neither the donor's roots nor the replica's own earlier roots", () => {
+  it("counts neither the hashes of the state's sender nor the replica's own earlier ones", () => {
     const { all } = witnesses({ 0: { 10: "a" }, 6: { 10: "a" }, 1: { 10: "a" } });
     all.add(10, "a");
     expect(all.believed).toBe(false);
     expect(all.next(0, 100)).toBe(null);
   });
 
-  it("accepts the state when f other members have matching roots, even at different instances", () => {
+  it("accepts the state when f other members have matching hashes, even at different instances", () => {
     const { all } = witnesses({ 1: { 10: "a" }, 2: { 20: "b" } });
     expect(all.next(5, 100)).toBe(10);
     all.add(10, "a");
@@ -40,7 +40,7 @@ describe("6: checking a transferred state against peers' roots (f = 2)", () => {
     expect(all.believed).toBe(true);
   });
 
-  it("rejects the state when f+1 members have different roots, but not when f do", () => {
+  it("rejects the state when f+1 members have different hashes, but not when f do", () => {
     const { all } = witnesses({ 1: { 10: "x" }, 2: { 10: "x" }, 3: { 20: "x" } });
     all.add(10, "a");
     expect(all.refuted).toBe(false);
@@ -48,7 +48,7 @@ describe("6: checking a transferred state against peers' roots (f = 2)", () => {
     expect(all.refuted).toBe(true);
   });
 
-  it("reports and ignores a member whose root matches at first and differs later", () => {
+  it("reports and ignores a member whose hash matches at first and differs later", () => {
     const { all, named } = witnesses({ 1: { 10: "a", 20: "x" }, 2: { 20: "b" } });
     all.add(10, "a");
     all.add(20, "b");
@@ -57,7 +57,7 @@ describe("6: checking a transferred state against peers' roots (f = 2)", () => {
     expect(all.contradicting).toEqual([]);
   });
 
-  it("neither counts nor reports a member whose root differs at first and matches later", () => {
+  it("neither counts nor reports a member whose hash differs at first and matches later", () => {
     const { all, named } = witnesses({ 1: { 10: "x", 20: "b" }, 2: { 20: "b" } });
     all.add(10, "a");
     all.add(20, "b");
@@ -65,7 +65,7 @@ describe("6: checking a transferred state against peers' roots (f = 2)", () => {
     expect(all.believed).toBe(false);
   });
 
-  it("still compares a root that its member replaces while the local root is being computed", () => {
+  it("still compares a hash that its member replaces while the local hash is being computed", () => {
     const roots: Record<number, Record<number, string>> = { 1: { 10: "x" } };
     const { all } = witnesses(roots);
     expect(all.next(10, 100)).toBe(10);
@@ -76,7 +76,7 @@ describe("6: checking a transferred state against peers' roots (f = 2)", () => {
     expect(all.next(10, 100)).toBe(null);
   });
 
-  it("computes no more roots for a member already compared, and ignores roots of undecided instances", () => {
+  it("computes no more hashes for a member already compared, and ignores undecided instances", () => {
     const { all } = witnesses({ 1: { 10: "a", 30: "c", 40: "d" }, 2: { 9000: "x" } });
     all.add(10, "a");
     expect(all.next(10, 100)).toBe(null);

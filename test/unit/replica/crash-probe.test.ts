@@ -41,7 +41,7 @@ function probing() {
   return { probe, addresses, crashed, answer, status };
 }
 
-it("reports a member as crashed if an address that accepted connections before refuses one", () => {
+it("the crash probe reports a member as crashed if an address that accepted connections before refuses one", () => {
   const { probe, addresses, crashed, answer, status } = probing();
   status();
   status();
@@ -52,7 +52,7 @@ it("reports a member as crashed if an address that accepted connections before r
   expect([addresses, crashed]).toEqual([[null, ACCEPTED.address], [0]]);
 });
 
-it("retries the crash probe a limited number of times if a dying process still accepts or resets connections", () => {
+it("the crash probe retries a limited number of times if a dying process still accepts or resets connections", () => {
   const { probe, addresses, crashed, answer, status } = probing();
   status();
   answer(ACCEPTED);
@@ -64,15 +64,18 @@ it("retries the crash probe a limited number of times if a dying process still a
   expect(crashed).toEqual([0]);
 });
 
-it.each([REFUSED, FAILED])("does not probe a port whose first connection was $type", (first) => {
-  const { probe, addresses, answer, status } = probing();
-  status();
-  answer(first);
-  probe.check(0);
-  expect(addresses).toEqual([null]);
-});
+for (const first of [REFUSED, FAILED]) {
+  const outcome = first === REFUSED ? "was refused" : "failed";
+  it(`the crash probe does not check a member if the very first connection to its port ${outcome}`, () => {
+    const { probe, addresses, answer, status } = probing();
+    status();
+    answer(first);
+    probe.check(0);
+    expect(addresses).toEqual([null]);
+  });
+}
 
-it("does not probe a member in another view, or a non-member", () => {
+it("the crash probe does not connect to a member in another view, or to a non-member", () => {
   const { probe, addresses, answer, status } = probing();
   status(1);
   status(0, 9);
@@ -81,7 +84,7 @@ it("does not probe a member in another view, or a non-member", () => {
   expect(addresses).toEqual([]);
 });
 
-it("forgets a member's address and pending crash probe when the member reconnects", () => {
+it("the crash probe forgets a member's address and cancels its pending check when the member reconnects", () => {
   const { probe, addresses, crashed, answer, status } = probing();
   status();
   answer(ACCEPTED);

@@ -38,7 +38,7 @@ function guarded(heap: Heap, heldBytes: number): { memoryLow: boolean; ended: un
   return { ...seen, memoryLow: replica.space.memoryLow };
 }
 
-test("uncollected garbage does not count as heap usage", () => {
+test("a replica's low-memory check does not count uncollected garbage as heap usage", () => {
   const fake = new Fake();
   const heap = new Heap(fake);
   fake.live = 300;
@@ -51,7 +51,7 @@ test("uncollected garbage does not count as heap usage", () => {
   expect(heap.look(700 * MIB)).toMatchObject({ heapBytes: 750 * MIB, low: true });
 });
 
-test("data added or removed since the last garbage collection counts toward heap usage at once", () => {
+test("a replica's heap estimate reflects at once the data added or removed since the last garbage collection", () => {
   const fake = new Fake();
   const heap = new Heap(fake);
   fake.live = 600;
@@ -76,7 +76,7 @@ test("a replica that is low on memory forces a garbage collection to notice free
   expect(guarded(heap, 200 * MIB).memoryLow).toBe(false);
 });
 
-test("the low-memory state ends within seconds after live data becomes garbage", () => {
+test("a replica leaves its low-memory state within seconds after live data becomes garbage", () => {
   const fake = new Fake();
   const heap = new Heap(fake);
   fake.live = 800;
@@ -136,7 +136,7 @@ test("a replica halts with MEMORY_FULL when its heap stays nearly full, before V
   expect(() => heap.require()).toThrow(expect.objectContaining({ code: "MEMORY_FULL" }));
 });
 
-test("the service's own memory estimate alone neither halts the replica nor raises the low-memory state", () => {
+test("a high memory estimate from the key-value service neither halts a replica nor marks it low on memory if the heap has room", () => {
   const fake = new Fake();
   const heap = new Heap(fake);
   fake.live = 600;
@@ -153,7 +153,7 @@ function inProcess() {
   return { fake, outside, heap: new Heap(fake, process) };
 }
 
-test("sustained off-heap memory use triggers the low-memory state, but a burst does not", () => {
+test("sustained off-heap memory use puts a replica into its low-memory state, but a burst does not", () => {
   const { fake, outside, heap } = inProcess();
   fake.live = 400;
   fake.collect();
@@ -167,7 +167,7 @@ test("sustained off-heap memory use triggers the low-memory state, but a burst d
   expect(lowAfter(100)).toBe(false);
 });
 
-test("near its memory limit, the process collects garbage and reduces the bytes in flight", () => {
+test("near the process's memory limit, a replica collects garbage and lowers its limit on bytes in flight", () => {
   const { fake, heap } = inProcess();
   fake.garbage = 300;
   heap.passed(2 * MIB);

@@ -62,7 +62,7 @@ function run(instance: number, timestampMs: number): void {
   recorder.executed(instance);
 }
 
-test("an instance's timings are relative to its PROPOSE, and include late votes and votes for another batch", () => {
+test("the consensus timings in /status are relative to the PROPOSE, and include late votes and votes for another batch", () => {
   recorder.received(0, message("PROPOSE", 11));
   nowUs += 100;
   recorder.received(2, message("WRITE", 11, { digest: WRONG }));
@@ -89,14 +89,14 @@ test("an instance's timings are relative to its PROPOSE, and include late votes 
   ]);
 });
 
-test("keeps the timings of only the first instance of each second, for the last four seconds", () => {
+test("the consensus timings in /status cover only the first instance of each second, for the last four seconds", () => {
   let instance = 10;
   for (const timestampMs of [1_000, 1_400, 1_999, 2_000, 3_100, 3_200, 4_000, 5_000, 6_000])
     run(++instance, timestampMs);
   expect(recorder.kept.map(({ timestampMs }) => timestampMs)).toEqual([3_100, 4_000, 5_000, 6_000]);
 });
 
-test("records no timings for a batch learned from the log, or for messages of other instances or regencies", () => {
+test("the consensus timings in /status omit batches learned by catch-up, and messages of other instances or leader terms", () => {
   decide(11, 1_000);
   recorder.received(2, message("WRITE", 5));
   recorder.received(2, message("WRITE", 2 ** 50));
@@ -105,7 +105,7 @@ test("records no timings for a batch learned from the log, or for messages of ot
   expect(recorder.kept).toEqual([]);
 });
 
-test("restarts an instance's timings in a new regency", () => {
+test("the consensus timings in /status restart for an instance that is proposed again in a new leader term", () => {
   recorder.received(0, message("PROPOSE", 11));
   regency = 1;
   nowUs += 2_000_000;
@@ -115,7 +115,7 @@ test("restarts an instance's timings in a new regency", () => {
   expect(recorder.kept).toMatchObject([{ leader: 1, decidedUs: 700 }]);
 });
 
-test("instance timings ignore a PROPOSE from a non-leader, and an instance with votes only for another batch", () => {
+test("the consensus timings in /status ignore a PROPOSE from a non-leader, and an instance with votes only for another batch", () => {
   recorder.received(2, message("PROPOSE", 11));
   run(11, 5_000);
   expect(recorder.kept).toMatchObject([{ instance: 11, leader: 0, decidedUs: 450 }]);

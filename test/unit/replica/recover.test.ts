@@ -13,7 +13,7 @@ async function keysOf(state: StateStore): Promise<string[]> {
   return Object.keys(await stateOf(state)).sort();
 }
 
-describe("a deleted client table entry that reappears on disk", () => {
+describe("a deleted entry of the request deduplication table that reappears on disk", () => {
   it("is deleted again at startup, for both an acknowledged request and a removed session", async () => {
     const storage = await new SimulatedDisk().open({
       founding: { cluster: cluster.id, replica: 0, genesis: cluster.genesis },

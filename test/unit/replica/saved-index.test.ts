@@ -227,7 +227,7 @@ function commandFrom(below: (count: number) => number, revision: number): StoreC
   return commands[below(commands.length)] as StoreCommand;
 }
 
-describe("startup from a saved key index", () => {
+describe("a replica's startup from the key index saved on disk", () => {
   it("gives the same results and state as a replica that never stopped, wherever index writes are interrupted", async () => {
     const uses = { used: 0, none: 0, unusable: 0 };
     for (let seed = 1; seed <= searched(25); seed++) {
@@ -258,7 +258,7 @@ describe("startup from a saved key index", () => {
     expect(uses.unusable).toBeGreaterThan(0);
   });
 
-  it("restores an index that spans several parts, whose updates keep the parts of older changes", async () => {
+  it("restores an index of several parts, of which later updates left the older ones in place", async () => {
     const world = await World.at();
     const round = async (keys: number): Promise<void> => {
       for (let from = 0; from < keys; from += 500) {
@@ -331,7 +331,7 @@ describe("startup from a saved key index", () => {
     expect(await world.start()).toBe("used");
   });
 
-  it("detects a missing entry at startup if it is newer than the index, and on the first read if it is older", async () => {
+  it("detects a missing store entry at once if it is newer than the index, and on first read if it is older", async () => {
     const later = await saved();
     await later.batch([put("k3", "1"), put("k3", "2")]);
     await later.damage(changeName(7, 0), null);
@@ -342,7 +342,7 @@ describe("startup from a saved key index", () => {
     expect(() => earlier.execute([getAt("k1")])).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
   });
 
-  it("rebuilds the Merkle trees from the store, and produces no tree head until they have all keys", async () => {
+  it("rebuilds the Merkle trees from the store, and serves no tree root until they have all keys", async () => {
     const world = await saved();
     await world.batch([put("k3", "1"), put("k4", "1"), put("l", "1")]);
     expect(await world.start()).toBe("used");
@@ -371,8 +371,8 @@ describe("startup from a saved key index", () => {
   });
 });
 
-describe("the saved key index", () => {
-  it("is committed only once the stored state has reached its instance", async () => {
+describe("the key index that is saved for fast startup", () => {
+  it("takes effect only once the state on disk has caught up with it", async () => {
     const world = await saved();
     world.execute(puts("k2", 5));
     await world.save();
@@ -407,7 +407,7 @@ describe("the saved key index", () => {
     expect(await world.parts()).toEqual([]);
   });
 
-  it("is not saved if there are no old versions, if space is low, or below level 6", async () => {
+  it("is not saved if keys have no old versions, if space is low, or below protocol level 6", async () => {
     const [fresh, scarce, old] = [await World.at(), await World.at(), await World.at(5)];
     scarce.space.shortage = 1;
     await fresh.batch(Array.from({ length: 10 }, (_, at) => put(`k${at}`, "")));

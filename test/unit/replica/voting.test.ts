@@ -21,14 +21,14 @@ function follower() {
   return { core, instance, receive, propose };
 }
 
-test("a follower sets its timer when it votes on a PROPOSE, because the driver skips ticks during voting", () => {
+test("a follower schedules its own wake-up when it votes on a PROPOSE, because timer ticks are skipped during voting", () => {
   const { core, propose } = follower();
   expect(core.voting).toBe(false);
   expect(propose()).toMatchObject([{ type: "wake" }, { type: "broadcast", message: { type: "WRITE" } }]);
   expect(core.voting).toBe(true);
 });
 
-test("a follower leaves the voting state on a decision, so that the driver ticks it again", () => {
+test("a follower leaves its voting state when the batch is decided, so that it gets timer ticks again", () => {
   const { core, instance, receive, propose } = follower();
   const [write] = propose().flatMap((effect) => (effect.type === "broadcast" ? [effect.message] : []));
   if (write?.type !== "WRITE") throw new Error("the replica has not voted");

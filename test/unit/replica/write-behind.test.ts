@@ -44,7 +44,7 @@ class World {
   }
 }
 
-describe("a snapshot request (`cut`) to the write-behind buffer", () => {
+describe("a snapshot request to the state's write-behind buffer", () => {
   it("flushes at once regardless of the write interval, and yields a snapshot of exactly that instance", async () => {
     const world = new World();
     world.execute();
@@ -92,7 +92,7 @@ describe("a snapshot request (`cut`) to the write-behind buffer", () => {
     expect(world.errors).toEqual([]);
   });
 
-  it("is exact for an empty instance too, and needs no write if the state is already on disk", async () => {
+  it("yields the exact instance even after an empty batch, and needs no write if the state is on disk", async () => {
     const world = new World();
     world.execute();
     world.execute(1, false);
@@ -113,7 +113,7 @@ describe("a snapshot request (`cut`) to the write-behind buffer", () => {
     expect(world.snapshots).toEqual([2, 2, 3]);
   });
 
-  it("counts toward `full` until its write starts, and is refused if four are already queued", async () => {
+  it("counts toward the buffer's size limit until its write starts, and is refused if four are queued", async () => {
     const world = new World();
     world.state.held = true;
     world.execute();
@@ -132,7 +132,7 @@ describe("a snapshot request (`cut`) to the write-behind buffer", () => {
     expect(world.cut()).toBe(true);
   });
 
-  it("is completed by `finish`, which also writes the remaining changes", async () => {
+  it("is still served when the buffer shuts down, which also writes the remaining changes", async () => {
     const world = new World();
     world.state.held = true;
     world.execute();
@@ -167,7 +167,7 @@ describe("a snapshot request (`cut`) to the write-behind buffer", () => {
     expect(world.snapshots).toEqual([]);
   });
 
-  it("is not involved in an ordinary write, which waits for the write interval", () => {
+  it("is needed for an immediate flush: without one, a write waits for the write interval", () => {
     const world = new World();
     world.execute();
     world.behind.write();

@@ -4,7 +4,7 @@ import { clientIdOf, publicKeysFrom } from "../../../protocol/crypto/identity.ts
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { ClientKeyring } from "../../../server/requests/client-keyring.ts";
 
-test("the keyring keeps a connected client's keys, and evicts a disconnected client's after 20,000 others", () => {
+test("a replica's key cache keeps a connected client's keys, and evicts a disconnected client's after 20,000 other clients", () => {
   const crypto: Crypto = { ...nodeCrypto, agree: () => new Uint8Array(32).fill(1) };
   const keyring = new ClientKeyring({
     crypto,

@@ -88,14 +88,14 @@ beforeEach(() => {
   replicas = [0, 1, 2, 3].map((id) => new Replying(id, client));
 });
 
-describe("a follower replying to clients", () => {
-  test("gives the leader a MAC for leader-only requests, and answers all others directly", () => {
+describe("a follower's reply to a client that asked for replies through the leader", () => {
+  test("goes to the leader as a MAC, while the batch's other requests are answered directly", () => {
     const batch = [COLLECTOR, EVERYBODY, 3, COLLECTOR].map((replier) => ({ sent: client.send({ replier }) }));
     expect(placesIn(at(1).execute(batch))).toEqual([0, 3]);
     expect(at(1).sent).toEqual([2, 3]);
   });
 
-  test("sends the leader no MACs if the batch has no leader-only request", () => {
+  test("is the only kind that involves the leader: a batch without such requests sends it no MACs", () => {
     expect(at(1).execute([{ sent: client.send() }])).toBeNull();
     expect(at(1).sent).toEqual([1]);
   });
@@ -103,17 +103,17 @@ describe("a follower replying to clients", () => {
   const EARLY = 0;
   test.each<[string, (queue: RequestQueue, request: Request, envelope: Uint8Array) => void, boolean]>([
     [
-      "gives the leader a MAC for a request that another replica forwarded",
+      "goes to the leader as a MAC if the follower only has a forwarded copy of the request",
       (queue, request, envelope) => queue.add(request, envelope, COLLECTOR, EARLY, "replica"),
       true,
     ],
     [
-      "answers directly if the client also sent it the request",
+      "is sent directly if the client also sent the request to this follower",
       (queue, request, envelope) => queue.add(request, envelope, EVERYBODY, EARLY),
       false,
     ],
     [
-      "answers directly if the client's request arrives after a forwarded copy",
+      "is sent directly if the client's own request arrives after a forwarded copy",
       (queue, request, envelope) => {
         queue.add(request, envelope, COLLECTOR, EARLY, "replica");
         queue.askedAgain(request.key);
@@ -122,7 +122,7 @@ describe("a follower replying to clients", () => {
       false,
     ],
     [
-      "answers directly if the client's request arrives between decision and execution",
+      "is sent directly if the client's own request arrives between decision and execution",
       (queue, request) => {
         queue.decided([request], EARLY);
         queue.askedAgain(request.key);
@@ -137,7 +137,7 @@ describe("a follower replying to clients", () => {
   });
 
   test.each(["DEADLINE", "CANCELLED", "SESSION_EXPIRED", "WINDOW_FULL", "ACKED", "SEQUENCE_CONFLICT"] as const)(
-    "sends %s directly instead of through the leader",
+    "is sent directly anyway if its status is %s",
     (status) => {
       const alone = { sent: client.send({ replier: COLLECTOR }) };
       expect(placesIn(at(1).execute([{ ...alone, status }, alone]))).toEqual([1]);
@@ -145,39 +145,42 @@ describe("a follower replying to clients", () => {
     },
   );
 
-  test("sends a result directly if it is too large for the reply cache", () => {
+  test("is sent directly anyway if the result is too large for the reply cache", () => {
     const result = new Uint8Array(CACHED_REPLY_BYTES_MAX + 1);
     expect(at(1).execute([COLLECTOR, 0].map((replier) => ({ sent: client.send({ replier }), result })))).toBeNull();
     expect(at(1).frames).toMatchObject([{ body: "full" }, { body: "full" }]);
   });
 
-  test.each([
+  const EXPIRIES = [
     { executed: 0, status: "SESSION_EXPIRED" },
     { executed: 2, status: "ACKED" },
-  ])("reports $executed as the highest executed sequence before it answers SESSION_EXPIRED", (expected) => {
-    const batch = Array.from({ length: expected.executed }, () => ({ sent: client.send({ replier: COLLECTOR }) }));
-    at(1).execute(batch);
-    at(1).execute([{ sent: client.send(), status: "SESSION_EXPIRED" }]);
-    const [report, answer] = at(1).frames as [Reply, Reply];
-    expect(report).toMatchObject({ status: expected.status, position: expected.executed });
-    expect([isExpiryReport(report), isExpiryReport(answer), answer.status]).toEqual([true, false, "SESSION_EXPIRED"]);
-    expect(client.credentials.verify(1, report)).toBe(true);
-  });
+  ];
+  for (const expected of EXPIRIES) {
+    test(`is preceded, if it is SESSION_EXPIRED, by a report that the session executed ${expected.executed} requests`, () => {
+      const batch = Array.from({ length: expected.executed }, () => ({ sent: client.send({ replier: COLLECTOR }) }));
+      at(1).execute(batch);
+      at(1).execute([{ sent: client.send(), status: "SESSION_EXPIRED" }]);
+      const [report, answer] = at(1).frames as [Reply, Reply];
+      expect(report).toMatchObject({ status: expected.status, position: expected.executed });
+      expect([isExpiryReport(report), isExpiryReport(answer), answer.status]).toEqual([true, false, "SESSION_EXPIRED"]);
+      expect(client.credentials.verify(1, report)).toBe(true);
+    });
+  }
 
-  test("gives no MAC for a reply that the application withholds, and keeps the other MACs at their positions", () => {
+  test("gives the leader no MAC if the application withholds it, and other MACs keep their positions", () => {
     at(1).withholds = ({ request }) => request.sequence === 1;
     const batch = [1, 2].map(() => ({ sent: client.send({ replier: COLLECTOR }) }));
     expect(placesIn(at(1).execute(batch))).toEqual([1]);
     expect(at(1).sent).toEqual([]);
   });
 
-  test("gives no MAC for a client whose keys it does not have", () => {
+  test("gives the leader no MAC if the follower lacks the client's keys", () => {
     const stranger = new TestClient("a stranger");
     const batch = [stranger, client].map((each) => ({ sent: each.send({ replier: COLLECTOR }) }));
     expect(placesIn(at(1).execute(batch))).toEqual([1]);
   });
 
-  test("answers directly if it learned the batch without envelopes", () => {
+  test("is sent directly if the follower got the batch without the requests' MACs and reply options", () => {
     const sent = { ...client.send({ replier: COLLECTOR }), envelope: undefined as never };
     expect(at(1).execute([{ sent }])).toBeNull();
     expect(at(1).sent).toEqual([1]);
@@ -185,7 +188,7 @@ describe("a follower replying to clients", () => {
 });
 
 describe("the leader replying to clients", () => {
-  test("sends one frame with the MACs of a quorum for each leader-only request", () => {
+  test("sends one frame with a quorum's MACs for each request that asked for replies through the leader", () => {
     const large = new Uint8Array(10_000).fill(1);
     const batch = [
       { sent: client.send({ replier: COLLECTOR }) },
@@ -212,7 +215,7 @@ describe("the leader replying to clients", () => {
     }
   });
 
-  test("answers directly, without waiting for MACs, if the client resent the request", () => {
+  test("answers at once, without waiting for the followers' MACs, if the client resent the request", () => {
     const sent = client.send({ replier: COLLECTOR });
     const request = decodeRequest(nodeCrypto, sent.request);
     at(LEADER).queue.add(request, sent.envelope, COLLECTOR, 0);

@@ -13,7 +13,7 @@ import { FairTasks } from "../../../server/requests/fair-tasks.ts";
 const [flooder, polite] = ["flooder", "polite"] as Digest[] as [Digest, Digest];
 const SMALL = { cost: 1_024, bytes: 100 };
 
-describe("the fair task queue (section 8)", () => {
+describe("the per-client fair task queue", () => {
   it("lets a client with many tasks delay another by only one round", () => {
     const tasks = new FairTasks<string>();
     for (let index = 0; index < 200; index++) tasks.add(flooder, "flood", SMALL);
@@ -31,7 +31,7 @@ describe("the fair task queue (section 8)", () => {
     expect(tasks.size).toBe(191);
   });
 
-  it("charges a task's unexpected extra cost to its client's later turns", () => {
+  it("serves a client less often after its tasks cost more than estimated", () => {
     const tasks = new FairTasks<Digest>();
     for (let index = 0; index < 100; index++) for (const client of [flooder, polite]) tasks.add(client, client, SMALL);
     const done = new Map([flooder, polite].map((client) => [client, 0]));
@@ -62,8 +62,8 @@ describe("the fair task queue (section 8)", () => {
   });
 });
 
-describe("BUSY allowance (section 8)", () => {
-  it("limits BUSY replies per client and in total, and resets in the next window", () => {
+describe("the rate limit on BUSY replies", () => {
+  it("applies per client and in total, and resets in the next time window", () => {
     const allowance = new BusyAllowance();
     const told = (client: string, nowUs: number): number => {
       let count = 0;

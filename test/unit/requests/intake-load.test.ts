@@ -196,8 +196,8 @@ class Bench {
   }
 }
 
-describe("the intake with a full request queue (section 8)", () => {
-  it("answers BUSY with a MAC and the request's digest, and beyond the allowance drops requests without hashing", () => {
+describe("a replica's request intake with a full request queue", () => {
+  it("answers with an authenticated BUSY up to a rate limit, and beyond it drops requests without hashing them", () => {
     const bench = new Bench();
     const client = new Client(1);
     bench.room = false;
@@ -227,7 +227,7 @@ describe("the intake with a full request queue (section 8)", () => {
     expect(bench.submitted).toEqual([]);
   });
 
-  it("admits RESOLVE against reserved capacity that ordinary requests cannot use", () => {
+  it("admits an outcome query (RESOLVE) against reserved capacity that ordinary requests cannot use", () => {
     const bench = new Bench();
     const client = new Client(1);
     bench.receive(client, client.request(1));
@@ -239,8 +239,8 @@ describe("the intake with a full request queue (section 8)", () => {
   });
 });
 
-describe("fair scheduling in the intake (section 8)", () => {
-  it("queues reads beyond one turn's budget, with a limit per client, and serves clients in turn", () => {
+describe("fair scheduling in a replica's request intake", () => {
+  it("queues reads that exceed one event loop iteration's budget, up to a per-client limit, and serves them round-robin", () => {
     const bench = new Bench();
     bench.resultBytes = 256 * 1024;
     const [flooder, polite] = [new Client(1), new Client(2)];
@@ -260,7 +260,7 @@ describe("fair scheduling in the intake (section 8)", () => {
     expect(polite.replies.map(({ status }) => status)).toEqual(["OK"]);
   });
 
-  it("applies one client's limits to all the clients that a main client has added, together", () => {
+  it("makes all the clients that a party's main client has added share a single client's limits", () => {
     const bench = new Bench();
     bench.resultBytes = 256 * 1024;
     const [parent, polite] = [new Client(1), new Client(2)];

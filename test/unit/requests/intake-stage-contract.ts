@@ -155,7 +155,7 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
     harness = null;
   });
 
-  describe(`intake stage: ${name}`, () => {
+  describe(`client request authentication on ${name}`, () => {
     test("classifies every kind of valid, forged and malformed request correctly", async () => {
       const stage = started();
       const all = kinds();
@@ -174,7 +174,7 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
       expect(stage.stage.waiting).toBe(0);
     });
 
-    test("returns a copy of the request and its envelope, with the request's digest", async () => {
+    test("returns a copy of the request and of its MACs or signature, with the request's digest", async () => {
       const stage = started();
       const client = new TestClient("a client");
       const sent = client.send({ signed: true, keys: true, fields: { commands: [utf8("one"), utf8("two")] } });
@@ -238,7 +238,7 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
       expect(of(other)).toHaveLength(5);
     });
 
-    test("authenticates an unknown client only if the envelope has that client's keys", async () => {
+    test("authenticates an unknown client only if the request comes with that client's public keys", async () => {
       const stage = started();
       const [keyless, strange, low] = [new TestClient("keyless"), new TestClient("strange"), new TestClient("low")];
       const submitUnseen = (client: TestClient, sent: Sent): void => {
@@ -260,7 +260,7 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
       expect(stage.authenticity.keysOf(keyless.id, null)).toBeNull();
     });
 
-    test("limits the waiting requests per client, and still accepts other clients (section 8)", async () => {
+    test("limits the waiting requests per client, and still accepts other clients", async () => {
       const stage = started();
       const [flood, polite] = [new TestClient("flood"), new TestClient("calm")];
       const connection = stage.connect(flood);

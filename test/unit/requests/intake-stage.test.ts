@@ -15,11 +15,11 @@ import { SELF, TestClient, TestConnection } from "./intake-requests.ts";
 import { intakeStageContract } from "./intake-stage-contract.ts";
 
 const { boxSecret } = identityOf(SELF);
-intakeStageContract("on the event loop", inThreadStage, VERIFYING_MAX + WAITING_PER_CLIENT_MAX);
+intakeStageContract("the event loop", inThreadStage, VERIFYING_MAX + WAITING_PER_CLIENT_MAX);
 intakeStageContract("one worker thread", workerStage({ workers: 1, boxSecret }), INTAKE_REQUESTS_PER_CLIENT_MAX);
 intakeStageContract("two worker threads", workerStage({ workers: 2, boxSecret }), INTAKE_REQUESTS_PER_CLIENT_MAX);
 
-test("the crash of an intake worker thread is reported as a failure", async () => {
+test("the crash of a worker thread that authenticates client requests is reported as a failure", async () => {
   const failures: string[] = [];
   const failed = new Promise<void>((resolve) => {
     const stage = workerStage({ workers: 1, boxSecret })({

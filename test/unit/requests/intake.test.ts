@@ -123,7 +123,7 @@ function answers(client: TestClient, connection: TestConnection): string[] {
   });
 }
 
-describe("the intake", () => {
+describe("a replica's request intake", () => {
   let client: TestClient;
   let connection: TestConnection;
   beforeEach(() => {
@@ -142,7 +142,7 @@ describe("the intake", () => {
     connection = new TestConnection(client.id);
   });
 
-  test("answers a REPEAT with whether the request's body is missing, expected or unwanted, and never orders it", () => {
+  test("answers a retry by digest (REPEAT) with whether it needs the request's body, and never orders the retry", () => {
     const { intake, authenticity } = intakeOf();
     authenticity.keysOf(client.id, client.keys);
     const sent = client.send({ fields: { commands: [new Uint8Array(2_000)] } });
@@ -173,7 +173,7 @@ describe("the intake", () => {
   const administer = () => client.send({ fields: { kind: "administer" } });
   const statuses = () => answers(client, connection).map((answer) => answer.split(" ")[1]);
 
-  test("accepts a signed statement only from a client with rights or from an administrator", () => {
+  test("accepts a signed administrative command only from a client with rights or from an administrator", () => {
     intakeOf().authenticity.keysOf(client.id, client.keys);
     permitted = false;
     judge(connection, administer(), "authentic");
@@ -182,10 +182,10 @@ describe("the intake", () => {
   });
 
   test.each([
-    ["repeated", { isRepetition: () => true }, 12],
-    ["forged", { takes: () => false }, 12],
-    ["new", {}, 0],
-  ])("rate-limits administrators' statements only if they are repeated or forged: %s ones", (_, executor, busy) => {
+    ["rate-limits an administrator's repeated commands with BUSY", { isRepetition: () => true }, 12],
+    ["rate-limits an administrator's forged commands with BUSY", { takes: () => false }, 12],
+    ["does not rate-limit an administrator's new, valid commands", {}, 0],
+  ])("%s", (_, executor, busy) => {
     overrides = executor;
     intakeOf().authenticity.keysOf(client.id, client.keys);
     for (let count = 0; count < 20; count++) judge(connection, administer(), "authentic");
@@ -194,7 +194,10 @@ describe("the intake", () => {
     expect(statuses().filter((status) => status === "BUSY")).toHaveLength(busy);
   });
 
-  test.each(["old statements", "forbidden writes"])("throttles %s, even if no other client is active", (what) => {
+  test.each([
+    ["already executed administrative commands", "old statements"],
+    ["writes without permission", "forbidden writes"],
+  ])("throttles its answers to %s, even if no other client is active", (_, what) => {
     executed = what === "old statements";
     overrides = { refusal: () => "NOT_PERMITTED" };
     const { intake, authenticity } = intakeOf();
@@ -208,7 +211,7 @@ describe("the intake", () => {
     expect([answered, submitted]).toEqual([[1, 1, 2], []]);
   });
 
-  test("paces resent large results like large reads", () => {
+  test("throttles a client whose retries fetch large cached results, as it does for large reads", () => {
     const result = new Uint8Array(60_000);
     overrides = { lookup: (request) => ({ request, status: "OK", instance: 1, resultDigest: cluster.id, result }) };
     const { intake, authenticity } = intakeOf();
@@ -222,7 +225,10 @@ describe("the intake", () => {
     expect(statuses()).toEqual(["OK", "OK", "OK"]);
   });
 
-  test.each([false, true])("disconnects a revoked client after a grace period; granted again: %s", (granted) => {
+  test.each([
+    ["disconnects a revoked client after a grace period", false],
+    ["keeps a revoked client connected if it regains its rights within the grace period", true],
+  ])("%s", (_, granted) => {
     const { intake, authenticity } = intakeOf();
     const closed: string[] = [];
     authenticity.keyring.connected(
@@ -259,7 +265,7 @@ describe("the intake", () => {
     expect(submitted).toEqual(["1.1"]);
   });
 
-  test("answers NEWER_VIEW, MUST_SIGN or BUSY, where they apply, instead of punishing an unverifiable MAC", () => {
+  test("answers NEWER_VIEW, MUST_SIGN or BUSY, where they apply, instead of disconnecting on an unverifiable MAC", () => {
     const { authenticity } = intakeOf();
     authenticity.keysOf(client.id, client.keys);
     expect(judge(connection, client.send({ view: 7 }), "unproven")).toBe(true);
@@ -273,7 +279,7 @@ describe("the intake", () => {
     expect(connection.closed).toBeNull();
   });
 
-  test("drops ordered requests while the replica is far behind, but accepts reads", () => {
+  test("drops requests that need consensus while the replica is far behind, but accepts reads", () => {
     const { intake } = intakeOf();
     let submittedToStage = 0;
     submitToStage = () => ++submittedToStage > 0;
@@ -302,7 +308,7 @@ describe("the intake", () => {
     expect(submitted).toEqual([]);
   });
 
-  test("enforces the per-client limit on waiting reads after their authentication too (section 8)", () => {
+  test("answers BUSY to authenticated reads beyond the per-client limit on waiting reads", () => {
     const { intake, authenticity } = intakeOf();
     authenticity.keysOf(client.id, client.keys);
     for (let count = 0; count < 5_000 && intake.counts.busy < 3; count++) {
@@ -311,7 +317,7 @@ describe("the intake", () => {
     expect([intake.counts.busy, intake.readsWaiting]).toEqual([3, WAITING_PER_CLIENT_MAX]);
   });
 
-  test("answers only local reads until the replica has heard from the others (section 3)", () => {
+  test("answers only local reads, and others with NOT_READY, until the replica has heard from its peers", () => {
     intakeOf(cluster, false).authenticity.keysOf(client.id, client.keys);
     for (const ackedBelow of [0, LOCAL_READ]) {
       judge(connection, client.send({ fields: { kind: "unordered", ackedBelow } }), "authentic");
@@ -327,7 +333,7 @@ describe("the intake", () => {
     expect(submitted).toEqual([]);
   });
 
-  test("answers BUSY if its stage is full, but still punishes foreign and malformed requests (section 8)", () => {
+  test("answers BUSY if its authentication queue is full, but still disconnects on a wrong session or malformed request", () => {
     const { intake, authenticity } = intakeOf();
     authenticity.keysOf(client.id, client.keys);
     roomInStage = false;

@@ -22,13 +22,13 @@ function replica() {
   };
 }
 
-it("the only active client is never paused after large reads", () => {
+it("a replica never throttles the only active client after large reads", () => {
   const { write, read } = replica();
   write("a");
   expect([read("a", 1_000), read("a"), read("a")]).toEqual([0, 0, 0]);
 });
 
-it("a large read pauses its client for ten times its duration, but only if another client wrote recently", () => {
+it("a replica pauses a client for ten times the duration of its large read, but only if another client wrote recently", () => {
   const { write, read, wait } = replica();
   write("b");
   write("a");
@@ -37,14 +37,14 @@ it("a large read pauses its client for ten times its duration, but only if anoth
   expect(read("a")).toBe(0);
 });
 
-it("a large reader is paused in favour of a small reader, but not of an equally large one", () => {
+it("a replica pauses a client with large reads in favour of one with small reads, but not of one with equally large reads", () => {
   const { read } = replica();
   expect([read("b"), read("a")]).toEqual([0, 0]);
   read("c", 1_000, 10);
   expect(read("a")).toBe(200_000);
 });
 
-it("a stall of the process during a small read does not cause a pause for its client", () => {
+it("a replica does not throttle a client whose small read was slow only because the process stalled", () => {
   const { write, read } = replica();
   write("b");
   expect(read("a", 4_000, 500_000)).toBe(0);
@@ -52,7 +52,7 @@ it("a stall of the process during a small read does not cause a pause for its cl
   expect(read("a", 10_000, 500_000)).toBe(0);
 });
 
-it("short read pauses accumulate until they are long enough to apply", () => {
+it("a replica adds up the short throttling pauses for a client's reads until they are long enough to apply", () => {
   const { write, read } = replica();
   write("b");
   expect(Array.from({ length: 3 }, () => read("a", 5_000, 100))).toEqual([0, 2_000, 3_000]);

@@ -41,11 +41,11 @@ beforeEach(() => {
   delivered = [];
 });
 
-describe("the leader's reply collector", () => {
+describe("the leader, relaying replies with the followers' MACs", () => {
   test.each([
     { n: 4, others: [1, 2] },
     { n: 7, others: [1, 2, 3, 4] },
-  ])("sends each reply once, when it has MACs from a quorum of $n replicas including its own", ({ n, others }) => {
+  ])("sends each reply once, when a quorum of the $n replicas, itself included, has given a MAC", ({ n, others }) => {
     const collector = collectorOf({ n });
     collector.executed(1, [replyAt(0), replyAt(1)]);
     for (const replica of others) {
@@ -59,7 +59,7 @@ describe("the leader's reply collector", () => {
     expect(delivered, "what is late is dropped").toEqual(all);
   });
 
-  test("sends a reply only after the leader has executed the request, however many MACs came before", () => {
+  test("sends a reply only after it has executed the request itself, however many MACs came before", () => {
     const collector = collectorOf();
     for (const replica of [1, 2, 3]) collector.add(replica, 1, macs(replica, [0]));
     expect(delivered).toEqual([]);
@@ -67,7 +67,7 @@ describe("the leader's reply collector", () => {
     expect(delivered).toEqual(["0 by 1 2"]);
   });
 
-  test("matches MACs to replies by batch position, and skips gaps", () => {
+  test("matches MACs to replies by batch position, and skips positions without a MAC", () => {
     const collector = collectorOf();
     collector.executed(1, [replyAt(0), null, replyAt(2), replyAt(3)]);
     collector.add(1, 1, macs(1, [0, null, 2, null]));
@@ -102,14 +102,14 @@ describe("the leader's reply collector", () => {
   });
 });
 
-describe("the reply collector's buffer", () => {
+describe("the leader's buffer of replies that wait for the followers' MACs", () => {
   const answer = (collector: ReplyCollector, instance: number): boolean => {
     delivered = [];
     for (const replica of [1, 2]) collector.add(replica, instance, macs(replica, [0]));
     return delivered.length > 0;
   };
 
-  test("keeps the last 64 instances", () => {
+  test("keeps only the replies of the last 64 instances", () => {
     const collector = collectorOf();
     for (let instance = 1; instance <= 100; instance++) collector.executed(instance, [replyAt(0)]);
     expect([36, 37, 100].map((instance) => answer(collector, instance))).toEqual([false, true, true]);
@@ -126,7 +126,7 @@ describe("the reply collector's buffer", () => {
     expect([8, 23].map((instance) => answer(collector, instance))).toEqual([false, true]);
   });
 
-  test("accepts MACs only for the next 64 instances, also after many with nothing to collect", () => {
+  test("accepts early MACs only for the next 64 instances, even after many without such replies", () => {
     const collector = collectorOf({ executedUpTo: 1_000 });
     for (const replica of [1, 2]) {
       for (const instance of [1_000, 1_064, 1_065]) collector.add(replica, instance, macs(replica, [0]));
@@ -141,7 +141,7 @@ describe("the reply collector's buffer", () => {
   });
 });
 
-test("macsByPlace writes zeros at the batch positions without a MAC", () => {
+test("a follower's list of reply MACs for the leader has zeros at the batch positions without a MAC", () => {
   expect(macsByPlace([null, "x".repeat(16), null])).toEqual(
     Buffer.concat([new Uint8Array(16), utf8("x".repeat(16)), new Uint8Array(16)]),
   );

@@ -19,7 +19,7 @@ import { ConnectionOrder } from "../../../server/requests/intake-stage/order.ts"
 import { Turns } from "../../../server/requests/intake-stage/turns.ts";
 import { TestConnection } from "./intake-requests.ts";
 
-describe("the intake's round-robin queue", () => {
+describe("the round-robin queue of requests that wait for authentication", () => {
   test("takes one item per client in turn, and each client's items in order", () => {
     const turns = new Turns<string>();
     for (const item of ["a1", "a2", "a3", "a4", "b1", "b2", "c1"]) turns.push(item.slice(0, 1), item);
@@ -32,7 +32,7 @@ describe("the intake's round-robin queue", () => {
     expect(turns.take(() => true)).toBeUndefined();
   });
 
-  test("keeps an item that does not fit at the head of the queue", () => {
+  test("keeps an item that is too large to take at the head, and lets no smaller one overtake it", () => {
     const turns = new Turns<string>();
     turns.push("a", "large");
     turns.push("b", "small");
@@ -43,10 +43,10 @@ describe("the intake's round-robin queue", () => {
   });
 });
 
-describe("the per-connection order of intake outcomes", () => {
+describe("the per-connection queue of requests being authenticated", () => {
   const outcome = (code: string) => reject("ignore", code);
 
-  test("holds an outcome back only for earlier ones on the same connection", () => {
+  test("holds a result back only for earlier requests on the same connection", () => {
     const released: string[] = [];
     const order = new ConnectionOrder((connection, settled) => {
       released.push(`${connection.id === one.id ? "one" : "two"} ${"code" in settled ? settled.code : ""}`);
@@ -108,7 +108,7 @@ describe("the per-connection order of intake outcomes", () => {
   });
 });
 
-describe("batches between the intake and its worker threads", () => {
+describe("messages to and from the worker threads that authenticate requests", () => {
   test("decode to the original requests and answers", () => {
     const requests = [
       { keys: utf8("k".repeat(64)), envelope: utf8("envelope"), request: utf8("request") },

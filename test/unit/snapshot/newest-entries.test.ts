@@ -18,7 +18,7 @@ async function foundedFrom({ disk, level }: StoreBench): Promise<Map<string, Uin
   return founded;
 }
 
-test("below level 2, a snapshot restore copies every entry unchanged and raises the store revision", async () => {
+test("below protocol level 2, a snapshot restore copies every entry unchanged and raises the store revision", async () => {
   const bench = new StoreBench(1);
   bench.batch([[write("b", "1")], [write("a", "1")], [write("b", "2")]]);
   const founded = await foundedFrom(bench);
@@ -28,7 +28,7 @@ test("below level 2, a snapshot restore copies every entry unchanged and raises 
   expect(dump(founded)).toEqual(dump(bench.disk));
 });
 
-test("from level 2 on, a snapshot restore copies only the newest versions, without history or leased keys", async () => {
+test("from protocol level 2 on, a snapshot restore copies only the newest versions, without history or leased keys", async () => {
   const bench = new StoreBench(1);
   bench.batch([[write("old", "1")], [write("both", "1")], [write("gone", "1")]]);
   bench.level = 2;

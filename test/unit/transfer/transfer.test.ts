@@ -163,7 +163,7 @@ function expectRight(storage: FakeStorage, instance: number): void {
 
 const usual = [{ checkpoints: [60] }, { checkpoints: [50], roots: [90] }, { checkpoints: [40], roots: [80] }];
 
-describe("6: state transfer to an empty disk", () => {
+describe("state transfer to an empty disk", () => {
   it("ends with the state that executing the whole history gives", async () => {
     const run = setUp(usual);
     const result = await outcome(run);
@@ -177,7 +177,7 @@ describe("6: state transfer to an empty disk", () => {
     expect(run.said).toContain("state transfer complete");
   });
 
-  it("rejects a forged checkpoint after replaying the log on it, and completes with another donor", async () => {
+  it("rejects a forged checkpoint after replaying the log on it, and completes with another peer", async () => {
     const run = setUp([{ checkpoints: [60], extra: { kzz: "false" } }, usual[1] ?? {}, usual[2] ?? {}]);
     const result = await outcome(run);
     expect(result?.place.instance).toBe(119);
@@ -186,7 +186,7 @@ describe("6: state transfer to an empty disk", () => {
     expect(run.said.some((text) => text.startsWith("stopped fetching from a peer 0"))).toBe(true);
   });
 
-  it("keeps the correct chunks of a forged checkpoint, and fetches only the others from the next donor", async () => {
+  it("keeps the correct chunks of a forged checkpoint, and fetches only the others from the next peer", async () => {
     const run = setUp([
       { checkpoints: [60], extra: { kzz: "false" } },
       { checkpoints: [60], roots: [90] },
@@ -202,7 +202,7 @@ describe("6: state transfer to an empty disk", () => {
     expect(fetched).toEqual(differing);
   });
 
-  it("reports a donor whose checkpoint has malformed entries, and completes with another donor", async () => {
+  it("reports a peer whose checkpoint has malformed entries, and completes with another peer", async () => {
     const run = setUp([{ checkpoints: [60], extra: { c: "nonsense" } }, usual[1] ?? {}, usual[2] ?? {}]);
     const result = await outcome(run);
     expect(result?.place.instance).toBe(119);
@@ -210,7 +210,7 @@ describe("6: state transfer to an empty disk", () => {
     expect(run.faults).toContain("0 CHECKPOINT_UNUSABLE");
   });
 
-  it("rolls back a batch executed on trial, and records the instance from which the state is confirmed", async () => {
+  it("rolls back a batch that it executed only to verify the state, and records from which instance the state is confirmed", async () => {
     const older = { height: 119, checkpoints: [90], roots: [], neverTakes: true };
     const newer = { height: 120, checkpoints: [120], neverTakes: true };
     const run = setUp([older, newer, { down: true }]);
@@ -221,13 +221,13 @@ describe("6: state transfer to an empty disk", () => {
     expect(run.faults).toEqual([]);
   });
 
-  it("marks the state as confirmed at once if no batch was executed on trial", async () => {
+  it("marks the state as confirmed at once if verifying it needed no tentative execution of a batch", async () => {
     const run = setUp(usual);
     await outcome(run);
     expect(run.storage.completed && settledFrom(run.storage.completed)).toBe(0);
   });
 
-  it("rolls back a malformed trial batch, and keeps the checkpoint donor", async () => {
+  it("rolls back a malformed batch that it tried in order to verify the state, and keeps the checkpoint's source", async () => {
     const none: PeerOptions["lie"] = (message) =>
       message.type === "HISTORY" && message.from === 120
         ? { ...message, batches: message.batches.map((bytes) => bytes.subarray(0, 20)) }
@@ -244,7 +244,7 @@ describe("6: state transfer to an empty disk", () => {
     expect(run.said.filter((text) => text.startsWith("stopped fetching"))).toEqual([]);
   });
 
-  it("resolves to null when stopped, and resumes from the staged chunks at the next start", async () => {
+  it("ends without a result when stopped, and resumes from the chunks on disk at the next start", async () => {
     const { chunks } = history.image(60);
     expect(chunks.length).toBeGreaterThan(1);
     const first = setUp(usual);
@@ -268,7 +268,7 @@ describe("6: state transfer to an empty disk", () => {
     expect(second.peers[0]?.count("FETCH_CHUNK")).toBe(chunks.length - 1);
   });
 
-  it("closes the staging area if stopped while opening it, so that the next transfer can start", async () => {
+  it("closes its temporary store if stopped while opening it, so that the next transfer can start", async () => {
     const storage = new FakeStorage(GENESIS);
     const { stage } = storage;
     let opened: () => void = () => undefined;

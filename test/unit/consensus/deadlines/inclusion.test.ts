@@ -22,22 +22,37 @@ function watching(bytes: number, rank = 1) {
   return { inclusion, waiting, batchesUntilMissed };
 }
 
-describe("the deadline for including a pending request in a batch", () => {
-  it.each([
+describe("the leader's deadline for including a pending request in a batch", () => {
+  const MISSES = [
     { what: "empty batches", bytes: 100, accounts: 0, rank: 1, batches: 4 },
-    { what: "batches of nine other accounts", bytes: 100, accounts: 9, rank: 1, batches: 4 },
-    { what: "batches of more accounts than a priority batch holds", bytes: 100, accounts: 100, rank: 1, batches: 7 },
+    { what: "batches that serve nine other clients", bytes: 100, accounts: 9, rank: 1, batches: 4 },
     {
-      what: "batches of nine accounts, for a request behind its own account's backlog",
+      what: "batches that serve 100 other clients, too many for one batch of overdue requests",
+      bytes: 100,
+      accounts: 100,
+      rank: 1,
+      batches: 7,
+    },
+    {
+      what: "batches that serve nine other clients, if the request is 20th in its client's backlog",
       bytes: 100,
       accounts: 9,
       rank: 20,
       batches: 10,
     },
-    { what: "batches of two accounts, for a large request", bytes: 10_000, accounts: 2, rank: 1, batches: 25 },
-  ])("is missed after $batches $what", ({ bytes, accounts, rank, batches }) => {
-    expect(watching(bytes, rank).batchesUntilMissed(accounts)).toBe(batches);
-  });
+    {
+      what: "batches that serve two other clients, if the request is large",
+      bytes: 10_000,
+      accounts: 2,
+      rank: 1,
+      batches: 25,
+    },
+  ];
+  for (const { what, bytes, accounts, rank, batches } of MISSES) {
+    it(`is missed after ${batches} ${what}`, () => {
+      expect(watching(bytes, rank).batchesUntilMissed(accounts)).toBe(batches);
+    });
+  }
 
   it("counts neither batches within the grace period nor those of an earlier leader", () => {
     const { inclusion, waiting } = watching(100);
@@ -51,9 +66,9 @@ describe("the deadline for including a pending request in a batch", () => {
   });
 
   it.each([
-    ["a small request share one transfer time allowance", 100, 9 * T_US + 4 * T_US],
-    ["a large request each have their own transfer time allowance", 10_000, Number.POSITIVE_INFINITY],
-  ])("lets the batches that skip %s", (_, bytes, untilUs) => {
+    ["is extended only once for the transfer time of batches that skip a small request", 100, 9 * T_US + 4 * T_US],
+    ["is extended for the transfer time of each batch that skips a large request", 10_000, Number.POSITIVE_INFINITY],
+  ])("%s", (_, bytes, untilUs) => {
     const { inclusion, waiting } = watching(bytes);
     inclusion.passed(9 * T_US, { fromUs: 0, untilUs: M_US }, [clientOf(1)]);
     const running = { fromUs: 9 * T_US, untilUs: 9 * T_US + M_US };
@@ -61,7 +76,7 @@ describe("the deadline for including a pending request in a batch", () => {
   });
 });
 
-it("a correct leader meets the inclusion deadline under any backlog", () => {
+it("a correct leader includes every overdue request in a batch before its deadline, under any backlog", () => {
   const account = fc.record({
     pending: fc.integer({ min: 1, max: 30 }),
     sizes: fc.array(fc.constantFrom(100, 1_300, 5_000, 300_000), { minLength: 1, maxLength: 3 }),

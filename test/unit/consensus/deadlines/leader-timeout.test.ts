@@ -11,20 +11,24 @@ function timeouts(events: string): number[] {
   });
 }
 
-describe("section 5: the leader timeout", () => {
+describe("the timeout for suspecting a leader", () => {
   it("starts at the configured request timeout", () => {
     expect(new LeaderTimeout({ self: 0, requestTimeoutMs: 300, statusIntervalMs: 100 }).timeoutUs).toBe(300_000);
   });
 
   const ROWS: readonly (readonly [string, string, readonly number[]])[] = [
     ["does not grow at the first leader change", "i", [1]],
-    ["doubles with each regency that decides nothing", "iiii", [1, 2, 4, 8]],
+    ["doubles with each leader term that decides nothing", "iiii", [1, 2, 4, 8]],
     ["is capped at 32 times the base timeout", "iiiiiiiii", [1, 2, 4, 8, 16, 32, 32, 32, 32]],
-    ["does not grow after a regency with a decision", "idid", [1, 1, 1, 1]],
+    ["does not grow after a leader term with a decision", "idid", [1, 1, 1, 1]],
     ["halves with each decision", "iiiiddd", [1, 2, 4, 8, 4, 2, 1]],
     ["never falls below the base timeout", "ddd", [1, 1, 1]],
-    ["doubles after a regency without a decision, even if the regency before had one", "idiii", [1, 1, 1, 2, 4]],
-    ["doubles from its reduced value after a decision", "iiiidii", [1, 2, 4, 8, 4, 4, 8]],
+    ["doubles after a leader term without a decision, even if the term before had one", "idiii", [1, 1, 1, 2, 4]],
+    [
+      "doubles from the halved value, not from its earlier peak, if leaders fail again after a decision",
+      "iiiidii",
+      [1, 2, 4, 8, 4, 4, 8],
+    ],
   ];
   for (const [rule, events, expected] of ROWS) {
     it(rule, () => {
@@ -32,7 +36,7 @@ describe("section 5: the leader timeout", () => {
     });
   }
 
-  it("falls back to the base timeout for a silent peer until it is heard again, but never for the replica itself", () => {
+  it("ignores its backoff for a silent peer until that peer is heard again, but never for the replica itself", () => {
     const timeout = new LeaderTimeout({ self: 0, requestTimeoutMs: 300, statusIntervalMs: 100 });
     for (let count = 0; count < 3; count++) timeout.installed();
     expect(timeout.timeoutOfUs(1, 1_000_000)).toBe(1_200_000);

@@ -22,7 +22,7 @@ function replica({ untilUs = Number.NEGATIVE_INFINITY, mode = "bft" as Mode } = 
   return { caution, others, cautiousAt };
 }
 
-it("cautious mode lasts for ten minutes after it was last triggered", () => {
+it("cautious mode (proposing only requests that enough replicas have) lasts ten minutes after it was last triggered", () => {
   const { caution, cautiousAt } = replica();
   expect(cautiousAt(1)).toBe(false);
   caution.begin();
@@ -31,14 +31,14 @@ it("cautious mode lasts for ten minutes after it was last triggered", () => {
   expect([cautiousAt(899), cautiousAt(901)]).toEqual([true, false]);
 });
 
-it("cautious mode carries over into the next view", () => {
+it("cautious mode (proposing only requests that enough replicas have) stays on across a membership change", () => {
   const { caution } = replica();
   caution.begin();
   const { cautiousAt, others } = replica({ untilUs: caution.untilUs });
   expect([cautiousAt(10), others.asked, cautiousAt(601)]).toEqual([true, 1, false]);
 });
 
-it("cautious mode pauses while fewer than 2f other members answer, so that the leader is not blocked", () => {
+it("cautious mode (proposing only requests that enough replicas have) pauses while fewer than 2f others answer", () => {
   const { caution, others, cautiousAt } = replica();
   caution.begin();
   others.enoughAnswer = false;
@@ -47,7 +47,7 @@ it("cautious mode pauses while fewer than 2f other members answer, so that the l
   expect(cautiousAt(3)).toBe(true);
 });
 
-it("cautious mode is never entered in crash mode", () => {
+it("cautious mode (proposing only requests that enough replicas have) is never entered in crash mode", () => {
   const { caution, others, cautiousAt } = replica({ mode: "cft" });
   caution.begin();
   expect([cautiousAt(1), others.asked]).toEqual([false, 0]);

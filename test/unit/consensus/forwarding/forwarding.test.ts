@@ -52,11 +52,14 @@ function replicaOf(id: number) {
 }
 
 it.each<[string, Fields]>([
-  ["a RESOLVE", { kind: "resolve", commands: [encodeResolve({ session: 1, sequence: 1 })] }],
-  ["an administrative statement", { kind: "administer" }],
-  ["a request outside its session window", { sequence: 1 + SESSION_WINDOW }],
+  [
+    "a query for a request's outcome (RESOLVE)",
+    { kind: "resolve", commands: [encodeResolve({ session: 1, sequence: 1 })] },
+  ],
+  ["an administrator's command", { kind: "administer" }],
+  ["a request whose sequence number is too far ahead", { sequence: 1 + SESSION_WINDOW }],
   ["a request with a session number far in the future", { session: Number.MAX_SAFE_INTEGER }],
-])("%s is queued only after f+1 members have forwarded it", (_, fields) => {
+])("the leader queues %s only after f+1 members have forwarded it", (_, fields) => {
   const { queue, forward } = replicaOf(0);
   forward(requestOf(1, fields), [3, 3]);
   expect(queue.pending).toBe(0);
@@ -67,7 +70,7 @@ it.each<[string, Fields]>([
 it.each<[string, Fields]>([
   ["it", {}],
   ["another payload with the same sequence number", { commands: [Uint8Array.of(2)] }],
-])("a queued request jumps the backlog when f+1 members forward %s", (_, fields) => {
+])("the leader moves a queued request ahead of its backlog when f+1 members forward %s", (_, fields) => {
   const { queue, send, forward } = replicaOf(0);
   for (const sequence of [1, 2, 3]) send(requestOf(sequence));
   forward(requestOf(2, fields), [3]);
@@ -75,7 +78,7 @@ it.each<[string, Fields]>([
   expect(queue.take({ ...ONE, requestsMax: 10 }).map(({ request }) => request.sequence)).toEqual([3, 1, 2]);
 });
 
-it("an urgent request may exceed its client's share of a batch only after a waiting period", () => {
+it("a large request that f+1 members forward may exceed its client's share of a batch only after a waiting period", () => {
   const { queue, send, forward } = replicaOf(0);
   const large = requestOf(1, { commands: [new Uint8Array(500_000)] });
   forward(large, [1, 2]);
@@ -88,7 +91,7 @@ it("an urgent request may exceed its client's share of a batch only after a wait
   expect(sizes).toEqual([[false], [true]]);
 });
 
-it("requests forwarded by one member cannot use up the queue space for an urgent request", () => {
+it("requests forwarded by one member cannot use up the leader's queue space for a request that f+1 members forward", () => {
   const { queue, forward } = replicaOf(0);
   const large = { commands: [new Uint8Array(FORWARDED_BYTES_PER_CLIENT_MAX / 8)] };
   for (let sequence = 1; sequence <= 8; sequence++) forward(requestOf(sequence, large), [3]);
@@ -97,7 +100,7 @@ it("requests forwarded by one member cannot use up the queue space for an urgent
   expect(queue.take(ONE)[0]?.request.sequence).toBe(9);
 });
 
-it("a low-disk report forwarded by a single member is queued even if the client's queue is full", () => {
+it("the leader queues a low-disk-space report that a single member forwards, even if its sender's queue is full", () => {
   const { queue, forward } = replicaOf(0);
   for (let session = 2; session < PENDING_PER_CLIENT_MAX + 5; session++) forward(requestOf(1, { session }), [3]);
   const report = encodeSpaceReport({ cluster: CLUSTER, client: CLIENT, sequence: 1, shortage: LOW_DISK });
@@ -105,7 +108,7 @@ it("a low-disk report forwarded by a single member is queued even if the client'
   expect(queue.pending).toBe(PENDING_PER_CLIENT_MAX + 1);
 });
 
-it("a signed request that f+1 members forward replaces a blocked unsigned copy", () => {
+it("a signed request that f+1 members forward replaces the queued unsigned copy of a client that must sign", () => {
   const { queue, send, forward } = replicaOf(0);
   send(requestOf(1));
   queue.mustSign(CLIENT);
@@ -124,10 +127,10 @@ it("the leader gets a full request timeout for an old request that other members
   expect(core.state.wantedRegency).toBe(1);
 });
 
-describe("a late FORWARD of an executed request that leaves no trace in the state", () => {
+describe("a late FORWARD of an executed request that the state does not remember", () => {
   const RESOLVE = requestOf(1, { kind: "resolve", commands: [encodeResolve({ session: 1, sequence: 1 })] });
 
-  it("is not counted together with a FORWARD from before the decision", () => {
+  it("does not add up with a FORWARD from before the decision to queue the request again", () => {
     const { cluster, forward, core, queue } = replicaOf(1);
     forward(RESOLVE, [2]);
     const leader = cluster.replicas[0] as SimulatedReplica;
@@ -140,7 +143,7 @@ describe("a late FORWARD of an executed request that leaves no trace in the stat
     expect(queue.pending).toBe(0);
   });
 
-  it("leaves nothing pending, even if one member keeps repeating it", () => {
+  it("does not keep the request queued, even if one member keeps repeating it", () => {
     const { cluster, queue, forward } = replicaOf(1);
     forward(RESOLVE, [2, 3]);
     expect(queue.pending).toBe(1);
@@ -152,7 +155,7 @@ describe("a late FORWARD of an executed request that leaves no trace in the stat
   });
 });
 
-describe("forwarding a large request", () => {
+describe("forwarding a large request between replicas", () => {
   const LARGE = requestOf(1, { commands: [new Uint8Array(10_000)] });
   const about = { view: 0, regency: 0, digests: [LARGE.digest] };
   const ANNOUNCE = { type: "ANNOUNCE", ...about, decided: 0, echo: false } as const;
@@ -174,7 +177,7 @@ describe("forwarding a large request", () => {
     };
   }
 
-  it("announces its digest when it is overdue, and sends the body once to a member that asks", () => {
+  it("a follower announces only the digest when the request is overdue, and sends the body once on demand", () => {
     const { send, at, hear } = watched(1);
     send(LARGE);
     expect(hear(0, FETCH)).toEqual([]);
@@ -182,7 +185,7 @@ describe("forwarding a large request", () => {
     expect([hear(0, FETCH), hear(0, FETCH)]).toEqual([["FORWARD to 0"], []]);
   });
 
-  it("marks a queued request as urgent on announcements alone, without fetching it", () => {
+  it("a follower that has the request marks it as urgent on f+1 announcements, without fetching it", () => {
     const { send, hear, queue } = watched(1);
     send(LARGE);
     expect([hear(2, ANNOUNCE), hear(3, ANNOUNCE)]).toEqual([[], []]);
@@ -190,9 +193,9 @@ describe("forwarding a large request", () => {
   });
 
   it.each([
-    ["the leader", 0, ["FETCH_REQUESTS to 2"]],
-    ["no follower", 1, []],
-  ])("lets %s fetch it from a second member while the first one sends slowly", (_, id, second) => {
+    ["the leader fetches", 0, ["FETCH_REQUESTS to 2"]],
+    ["a follower does not fetch", 1, []],
+  ])("%s it from a second member while the first one sends slowly", (_, id, second) => {
     const { hear, at, step, forward, queue } = watched(id);
     expect([hear(3, ANNOUNCE), hear(2, ANNOUNCE)]).toEqual([["FETCH_REQUESTS to 3"], []]);
     step({ type: "progress", from: 3, progress: { type: "FORWARD", bytes: 1 } });
@@ -201,7 +204,7 @@ describe("forwarding a large request", () => {
     expect(new Set(queue.find(LARGE.key)?.holders.keys())).toEqual(new Set([2, 3]));
   });
 
-  it("fetches it from a third member if the first copy came too early and the second arrives slowly", () => {
+  it("the leader asks a third member if the first copy came too early to be queued and the second is slow", () => {
     const { hear, at, step, forward } = watched(0);
     const needsW = requestOf(1 + SESSION_WINDOW, { commands: LARGE.commands });
     const announce = { ...ANNOUNCE, digests: [needsW.digest] };
@@ -213,14 +216,14 @@ describe("forwarding a large request", () => {
     expect(at(T_US / 4)).toEqual(["FETCH_REQUESTS to 3", "FETCH_REQUESTS to 2"]);
   });
 
-  it("fetches it from the leader only if the leader is in cautious mode", () => {
+  it("a follower fetches it from the leader only if the leader asks who has which requests (cautious mode)", () => {
     const { hear, at } = watched(1);
     expect(hear(0, ANNOUNCE)).toEqual([]);
     hear(0, { type: "ASK", view: 0, regency: 0 });
     expect(at(T_US / 4)).toEqual(["FETCH_REQUESTS to 0"]);
   });
 
-  it("echoes the digest of a decided request, and does not answer an echo", () => {
+  it("a replica echoes the announced digest of an already decided request, but does not answer an echo", () => {
     const { cluster, send, hear, core } = watched(0);
     send(LARGE);
     cluster.settle();

@@ -28,20 +28,17 @@ describe("a faulty client whose requests only some replicas can authenticate", (
     [7, 2],
     [7, 3],
     [7, 5],
-  ])(
-    "n = %i, %i can authenticate each request: causes at most one leader change and no longer delay",
-    (n, checkers) => {
-      const { unanswered, unproven, slowestMs, regency } = run({
-        n,
-        seconds: 8,
-        everyMs: 500,
-        checkable: (at) => around(at, checkers, n),
-      });
-      expect([unanswered, unproven]).toEqual([0, 0]);
-      expect(slowestMs).toBeLessThan(ONE_CHANGE_MS);
-      expect(regency).toBeLessThanOrEqual(1);
-    },
-  );
+  ])("causes at most one leader change among %i replicas if %i can authenticate each request", (n, checkers) => {
+    const { unanswered, unproven, slowestMs, regency } = run({
+      n,
+      seconds: 8,
+      everyMs: 500,
+      checkable: (at) => around(at, checkers, n),
+    });
+    expect([unanswered, unproven]).toEqual([0, 0]);
+    expect(slowestMs).toBeLessThan(ONE_CHANGE_MS);
+    expect(regency).toBeLessThanOrEqual(1);
+  });
 
   it("causes no leader change if each request in a batch has f+1 verifiers, though no follower can verify all", () => {
     // Each of the three followers lacks another one of the requests that the leader puts into one batch.
@@ -59,7 +56,7 @@ describe("a faulty client whose requests only some replicas can authenticate", (
     }
   });
 
-  it("causes no second leader change by sending different payloads in cautious mode", () => {
+  it("causes no second leader change by then sending different payloads with one sequence number", () => {
     for (const payloads of ["different", "leader-differs"] as const) {
       const options = { seconds: 12, everyMs: 500, payloads, cautiousFirst: true };
       const { unanswered, slowestMs, regency, suspicions } = run(options);
@@ -79,7 +76,7 @@ describe("a faulty client whose requests only some replicas can authenticate", (
     expect(regency).toBeLessThanOrEqual(2);
   });
 
-  it("causes only one leader change if a member runs the first release, without ASK and HAVE", () => {
+  it("causes only one leader change if a member's old release cannot report which requests it has", () => {
     const { unanswered, slowestMs, regency } = run({ seconds: 8, everyMs: 500, firstRelease: [3] });
     expect([unanswered, regency]).toEqual([0, 1]);
     expect(slowestMs).toBeLessThan(ONE_CHANGE_MS);
@@ -91,21 +88,21 @@ describe("a faulty client whose requests only some replicas can authenticate", (
     expect(slowestMs).toBeLessThan(ONE_CHANGE_MS);
   });
 
-  it("does not get the deceived leader put on probation", () => {
+  it("does not get a rotating leader penalized (put on probation) for proposing its requests", () => {
     const world = new OddClients({ seconds: 4, everyMs: 500, rotation: 40 });
     expect(world.run().suspicions).toContain("REQUEST_UNPROVEN");
     expect(world.correct.map(({ core }) => core.state.onProbation)).toEqual([[], [], [], []]);
   });
 
-  it("no ASK or HAVE message is sent as long as there is no such client", () => {
+  it("is the only reason for ASK and HAVE messages: a cluster with correct clients sends none", () => {
     const { messages, slowestMs } = run({ seconds: 4, everyMs: 100_000, targets: [] });
     expect([messages.get("ASK"), messages.get("HAVE")]).toEqual([undefined, undefined]);
     expect(slowestMs).toBeLessThan(20);
   });
 });
 
-describe("cautious mode", () => {
-  it("ends after ten minutes, and starts again when partially authenticated requests return", () => {
+describe("cautious mode (proposing only requests that enough replicas have)", () => {
+  it("ends after ten minutes, and restarts on new requests that only some replicas can authenticate", () => {
     const world = new OddClients({ seconds: 5, everyMs: 500 });
     expect(world.run().regency).toBe(1);
     expect(world.correct.map(({ core }) => core.queue.cautious)).toEqual([true, true, true, true]);
@@ -117,7 +114,7 @@ describe("cautious mode", () => {
   });
 });
 
-describe("a faulty client combined with Byzantine replicas", () => {
+describe("a client that only some replicas can authenticate, plus Byzantine replicas", () => {
   it.each([
     ["the next leader proposes nothing", 4, [1]],
     ["the next two leaders propose nothing", 7, [1, 2]],
@@ -130,14 +127,14 @@ describe("a faulty client combined with Byzantine replicas", () => {
     expect(regency).toBeLessThanOrEqual(1 + liars.length);
   });
 
-  it("a replica that never answers an ASK does not disable cautious mode for the others", () => {
+  it("only one leader change occurs although a replica never reports which requests it has", () => {
     const liar = ({ message }: Lie): readonly Message[] => (message.type === "HAVE" ? [] : [message]);
     const { unanswered, slowestMs, regency } = run({ seconds: 8, everyMs: 500, liars: [3], liar });
     expect([unanswered, regency]).toEqual([0, 1]);
     expect(slowestMs).toBeLessThan(ONE_CHANGE_MS);
   });
 
-  it("a replica that floods ASKs gets a bounded number of answers", () => {
+  it("a replica that floods others with ASKs for their pending requests gets a bounded number of answers", () => {
     const ask: Message = { type: "ASK", view: 0, regency: 0 };
     const liar = ({ message }: Lie): readonly Message[] => [message, ...Array.from({ length: 20 }, () => ask)];
     const { messages, sent } = run({ seconds: 4, everyMs: 100_000, targets: [], liars: [3], liar });
@@ -154,7 +151,7 @@ describe("a faulty client combined with Byzantine replicas", () => {
   }
 
   it.each([1, 2, 3])(
-    "two replicas that vouch falsely to the leader and never vote cause at most one leader change (%i can authenticate)",
+    "two of 7 falsely claiming to have its requests cause at most one leader change (%i can authenticate)",
     (checkers) => {
       const checkable = (at: number): number[] => around(at, checkers, 7);
       const { unanswered, slowestMs, regency } = run({

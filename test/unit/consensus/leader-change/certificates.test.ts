@@ -13,7 +13,7 @@ function clusterWithForger(seed: number): CoreCluster {
   });
 }
 
-it("4.3: no invalid certificate stays in a journal, however late its verification finishes", () => {
+it("no replica's journal keeps a vote certificate with a bad signature, however late the signature check finishes", () => {
   let certificates = 0;
   for (let seed = 1; seed <= 60; seed++) {
     const cluster = clusterWithForger(seed);

@@ -37,7 +37,7 @@ function installed(answer: Answer = (_, message) => [message]) {
   return { cluster, carried, asked, digest };
 }
 
-describe("5: a new leader that was restored from a checkpoint and lacks the batch for its SYNC", () => {
+describe("a new leader that was restored from a checkpoint and lacks the batch that its SYNC must carry", () => {
   it("fetches the batch and completes the leader change", () => {
     const { cluster, carried, asked } = installed();
     cluster.settle(120);

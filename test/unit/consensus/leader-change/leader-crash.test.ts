@@ -15,7 +15,7 @@ function follower() {
   return { crash: new LeaderCrash(context as unknown as CoreContext, ordering), ordering, probed, reasons };
 }
 
-it("probes a disconnected member once, when it becomes the leader, and suspects it on a refused connection", () => {
+it("a follower probes a disconnected member once it becomes the leader, and suspects it if the connection is refused", () => {
   const { crash, ordering, probed, reasons } = follower();
   crash.disconnected(1);
   crash.refused(1);
@@ -28,7 +28,7 @@ it("probes a disconnected member once, when it becomes the leader, and suspects 
   expect([probed, reasons]).toEqual([[1], ["LEADER_DOWN"]]);
 });
 
-it("ignores a refused connection once the leader has reconnected", () => {
+it("a follower does not suspect the leader over a refused connection once the leader has reconnected", () => {
   const { crash, reasons } = follower();
   crash.disconnected(0);
   crash.connected(0);
@@ -36,7 +36,7 @@ it("ignores a refused connection once the leader has reconnected", () => {
   expect(reasons).toEqual([]);
 });
 
-it("ignores a refused connection to the leader while the view is ending", () => {
+it("a follower does not suspect the leader over a refused connection during a membership change", () => {
   const { crash, ordering, reasons } = follower();
   crash.disconnected(0);
   ordering.ending = true;

@@ -32,13 +32,13 @@ function follower() {
   return { context, move, says, decide, execute };
 }
 
-test("a MOVE requests the next regency that the target member leads, unless it already leads", () => {
+test("on a leadership transfer (MOVE), a replica requests the next term that the target leads, unless it already leads", () => {
   const { decide, execute } = follower();
   decide(PROPOSED);
   expect([0, 1, 2, 3].map(execute)).toEqual([8, 9, null, 7]);
 });
 
-test("a MOVE that is replayed, learned in a SYNC or by catch-up, or from an earlier regency has no effect", () => {
+test("a replica ignores a leadership transfer (MOVE) that it replays, learns after the fact, or decided in an earlier term", () => {
   const { move, decide, execute } = follower();
   expect(execute(0)).toBeNull();
   decide(null);
@@ -48,7 +48,7 @@ test("a MOVE that is replayed, learned in a SYNC or by catch-up, or from an earl
   expect(execute(0)).toBeNull();
 });
 
-test("a MOVE to a member that is far behind or silent is ignored", () => {
+test("a replica ignores a leadership transfer (MOVE) to a member that is far behind or silent", () => {
   const { context, says, decide, execute } = follower();
   decide(PROPOSED);
   says(0, 4_000);

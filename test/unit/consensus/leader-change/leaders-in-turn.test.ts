@@ -22,42 +22,45 @@ function replica(cluster: CoreCluster, id: number): SimulatedReplica {
   return cluster.replicas[id] as SimulatedReplica;
 }
 
-describe("section 5, rotating leaders", () => {
+describe("leader rotation", () => {
   it.each([
     [4, 1],
     [4, 2],
     [4, 5],
     [7, 1],
     [7, 3],
-  ])("n = %i, turns of %i instances: only the scheduled leader proposes each instance", (n, rotation) => {
-    const proposers = new Map<string, Set<number>>();
-    const cluster: CoreCluster = new CoreCluster({
-      n,
-      rotation,
-      seed: n,
-      probe: {
-        sent: (from, _to, message) => {
-          if (message.type !== "PROPOSE") return;
-          const place = `${message.regency} ${message.instance}`;
-          proposers.set(place, (proposers.get(place) ?? new Set()).add(from));
+  ])(
+    "with %i replicas that each lead %i instance(s) in a row, only the scheduled leader proposes each instance",
+    (n, rotation) => {
+      const proposers = new Map<string, Set<number>>();
+      const cluster: CoreCluster = new CoreCluster({
+        n,
+        rotation,
+        seed: n,
+        probe: {
+          sent: (from, _to, message) => {
+            if (message.type !== "PROPOSE") return;
+            const place = `${message.regency} ${message.instance}`;
+            proposers.set(place, (proposers.get(place) ?? new Set()).add(from));
+          },
         },
-      },
-    });
-    for (let index = 0; index < 40; index++) {
-      cluster.request();
-      for (let step = 0; step < 60; step++) cluster.randomStep();
-    }
-    cluster.settle();
-    expect(new Set(cluster.heights()).size).toBe(1);
-    expect(proposers.size).toBeGreaterThan(2 * rotation);
-    for (const [place, from] of proposers) {
-      const [regency, instance] = place.split(" ").map(Number) as [number, number];
-      expect([...from]).toEqual([leaderOf(cluster.view, regency, instance)]);
-    }
-    expect(cluster.misbehaviour).toEqual([]);
-  });
+      });
+      for (let index = 0; index < 40; index++) {
+        cluster.request();
+        for (let step = 0; step < 60; step++) cluster.randomStep();
+      }
+      cluster.settle();
+      expect(new Set(cluster.heights()).size).toBe(1);
+      expect(proposers.size).toBeGreaterThan(2 * rotation);
+      for (const [place, from] of proposers) {
+        const [regency, instance] = place.split(" ").map(Number) as [number, number];
+        expect([...from]).toEqual([leaderOf(cluster.view, regency, instance)]);
+      }
+      expect(cluster.misbehaviour).toEqual([]);
+    },
+  );
 
-  it("a crashed member's turn costs the full timeout once, and much less when it is on probation", () => {
+  it("a crashed member's turn to lead costs the full timeout only the first time, and much less afterwards", () => {
     const cluster = new CoreCluster({ n: 4, rotation: 1, seed: 7, requestTimeoutMs: 1_000 });
     cluster.crash(2);
     const waits: number[] = [];
@@ -74,7 +77,7 @@ describe("section 5, rotating leaders", () => {
     expect(Math.max(...waits.slice(12))).toBeLessThan(750_000);
   });
 
-  it("a leader's STOP is ignored before its turn, and joined when repeated in its turn", () => {
+  it("a member's resignation (STOP) is ignored before its turn to lead, and followed when repeated in its turn", () => {
     const cluster = new CoreCluster({ n: 4, rotation: 1, seed: 1 });
     const { core } = replica(cluster, 0);
     const stop: Message = { type: "STOP", view: 0, regency: 1, named: [] };
@@ -120,7 +123,7 @@ describe("section 5, rotating leaders", () => {
     expect(cluster.misbehaviour).toContainEqual({ at: 3, replica: leader, code: "PROPOSE_UNSIGNED" });
   });
 
-  it("a requested empty batch is not proposed once another leader's batch has been decided", () => {
+  it("a leader drops its plan to propose an empty batch once another leader's batch has been decided", () => {
     const options = {
       batchRequestsMax: 1,
       batchBytesMax: 1_000,

@@ -50,24 +50,27 @@ function member(options: { n: number; mode?: Mode; self?: number; released?: rea
   };
 }
 
-describe("a follower's suspicion of the leader (pre-vote)", () => {
-  it.each([
+describe("a follower's suspicion of the leader (pre-vote in crash mode)", () => {
+  const SUPPORTERS = [
     { n: 2, others: 0 },
     { n: 3, others: 1 },
     { n: 4, others: 1 },
     { n: 5, others: 2 },
     { n: 7, others: 3 },
-  ])("becomes a STOP among $n replicas once $others others share it", ({ n, others }) => {
-    const { preVote, hear, stopped, effects } = member({ n });
-    preVote.suspect("REQUEST_OVERDUE");
-    for (let other = 0; other < others; other++) {
-      expect([stopped(), effects]).toEqual([false, []]);
-      hear(2 + other);
-    }
-    expect([stopped(), effects]).toEqual([true, [{ type: "suspect", leader: 0, reason: "REQUEST_OVERDUE" }]]);
-  });
+  ];
+  for (const { n, others } of SUPPORTERS) {
+    it(`becomes a leader change vote (STOP) once it is held by ${others + 1} of ${n} replicas`, () => {
+      const { preVote, hear, stopped, effects } = member({ n });
+      preVote.suspect("REQUEST_OVERDUE");
+      for (let other = 0; other < others; other++) {
+        expect([stopped(), effects]).toEqual([false, []]);
+        hear(2 + other);
+      }
+      expect([stopped(), effects]).toEqual([true, [{ type: "suspect", leader: 0, reason: "REQUEST_OVERDUE" }]]);
+    });
+  }
 
-  it("is sent once per STATUS interval while it holds, and then expires", () => {
+  it("is broadcast once per heartbeat interval while its cause lasts, and then expires", () => {
     const { preVote, pass, hear, stopped, sent } = member({ n: 3 });
     pass(2_000, () => preVote.suspect("REQUEST_OVERDUE"));
     expect(sent).toEqual(Array(8).fill({ type: "SUSPECT", view: 0, regency: 0 }));
@@ -76,7 +79,7 @@ describe("a follower's suspicion of the leader (pre-vote)", () => {
     expect(stopped()).toBe(false);
   });
 
-  it("gets no support from a SUSPECT that is expired, duplicated or from another regency", () => {
+  it("gets no support from a SUSPECT message that is expired, duplicated or from another leader term", () => {
     const { preVote, pass, hear, stopped } = member({ n: 5 });
     hear(2);
     pass(1_000);
@@ -104,7 +107,7 @@ describe("a follower's suspicion of the leader (pre-vote)", () => {
     expect(stops).toEqual([true, false]);
   });
 
-  it("is joined by a member that has not heard from the leader for two timeouts, but never started by it", () => {
+  it("is supported by a member that has not heard the leader for two timeouts, though silence alone starts none", () => {
     const { pass, hear, stopped, sent, effects } = member({ n: 3 });
     pass(1_900, () => hear(2));
     expect([stopped(), sent]).toEqual([false, []]);
@@ -116,28 +119,34 @@ describe("a follower's suspicion of the leader (pre-vote)", () => {
   });
 });
 
-it.each([
+const WITHOUT_PRE_VOTE = [
   { who: "a leader in crash mode", options: { n: 3, self: 0 } },
-  { who: "a follower in mode bft", options: { n: 4, mode: "bft" } },
-] as const)("$who needs no pre-vote, and ignores SUSPECT", ({ options }) => {
-  const { preVote, pass, hear, stopped, sent } = member(options);
-  pass(5_000, () => [2, 3].map((from) => hear(from)));
-  expect(stopped()).toBe(false);
-  preVote.suspect("PROPOSAL_OVERDUE");
-  expect([stopped(), sent]).toEqual([true, []]);
-});
+  { who: "a follower in Byzantine mode", options: { n: 4, mode: "bft" } },
+] as const;
+for (const { who, options } of WITHOUT_PRE_VOTE) {
+  it(`${who} requests a leader change without a pre-vote, and ignores others' SUSPECT messages`, () => {
+    const { preVote, pass, hear, stopped, sent } = member(options);
+    pass(5_000, () => [2, 3].map((from) => hear(from)));
+    expect(stopped()).toBe(false);
+    preVote.suspect("PROPOSAL_OVERDUE");
+    expect([stopped(), sent]).toEqual([true, []]);
+  });
+}
 
-it.each([3, 5])("%i replicas replace a dead leader although only one follower has a request", (n) => {
-  const liar = (_from: number, _to: number, message: Message) => (message.type === "FORWARD" ? [] : [message]);
-  const cluster = new CoreCluster({ n, mode: "cft", seed: 1, liar });
-  cluster.settle(5);
-  cluster.crash(0);
-  cluster.request({ to: [1] });
-  cluster.settle(45);
-  expect(cluster.heights().slice(1)).toEqual(Array(n - 1).fill(1));
-});
+it.each([3, 5])(
+  "in crash mode, %i replicas replace a dead leader although only one follower has a pending request",
+  (n) => {
+    const liar = (_from: number, _to: number, message: Message) => (message.type === "FORWARD" ? [] : [message]);
+    const cluster = new CoreCluster({ n, mode: "cft", seed: 1, liar });
+    cluster.settle(5);
+    cluster.crash(0);
+    cluster.request({ to: [1] });
+    cluster.settle(45);
+    expect(cluster.heights().slice(1)).toEqual(Array(n - 1).fill(1));
+  },
+);
 
-it("a follower that missed the SYNC joins an idle leader that has restarted since, without a leader change", () => {
+it("a follower that missed a new leader's SYNC joins that leader, which has restarted since, without a leader change", () => {
   let hidden = true;
   const liar = (_from: number, to: number, message: Message) =>
     hidden && to === 2 && message.regency === 1 && ["SYNC", "ACCEPT"].includes(message.type) ? [] : [message];

@@ -26,7 +26,7 @@ function work(cluster: CoreCluster, options: { lost?: MessageType; journals?: bo
   deliver();
 }
 
-it("section 4: a restarted replica sends no SYNC until its clean-stop record is erased from disk", () => {
+it("a new leader that restarts during a leader change sends no SYNC until its clean-shutdown marker is erased from disk", () => {
   const syncs: string[] = [];
   const cluster = new CoreCluster({
     n: 4,

@@ -14,7 +14,7 @@ function stopsOf(arrivals: readonly (readonly [number, number])[]): Stops {
   return stops;
 }
 
-describe("section 5: counting STOP votes for a leader change", () => {
+describe("counting STOP votes for a new regency (leader term)", () => {
   const { weakQuorum, quorum } = coreView(4);
   const ROWS: readonly {
     readonly rule: string;
@@ -22,10 +22,20 @@ describe("section 5: counting STOP votes for a leader change", () => {
     readonly joined: number;
     readonly installed: number;
   }[] = [
-    { rule: "joins and installs no regency without STOPs", arrivals: [], joined: 0, installed: 0 },
-    { rule: "ignores a single member's STOP, however high its regency", arrivals: [[3, 99]], joined: 0, installed: 0 },
     {
-      rule: "joins a regency that f+1 members request",
+      rule: "a replica neither votes for nor enters a new regency without STOPs",
+      arrivals: [],
+      joined: 0,
+      installed: 0,
+    },
+    {
+      rule: "a replica ignores a single member's STOP, however high its regency",
+      arrivals: [[3, 99]],
+      joined: 0,
+      installed: 0,
+    },
+    {
+      rule: "a replica joins the vote for a regency that f+1 members request",
       arrivals: [
         [0, 1],
         [1, 1],
@@ -34,7 +44,7 @@ describe("section 5: counting STOP votes for a leader change", () => {
       installed: 0,
     },
     {
-      rule: "installs a regency that a quorum requests",
+      rule: "a replica enters a regency that a quorum requests",
       arrivals: [
         [0, 1],
         [1, 1],
@@ -44,7 +54,7 @@ describe("section 5: counting STOP votes for a leader change", () => {
       installed: 1,
     },
     {
-      rule: "joins the highest regency that f+1 members have reached",
+      rule: "a replica joins the vote for the highest regency that f+1 members request or exceed",
       arrivals: [
         [0, 1],
         [1, 4],
@@ -54,7 +64,7 @@ describe("section 5: counting STOP votes for a leader change", () => {
       installed: 1,
     },
     {
-      rule: "counts a STOP for a high regency toward a lower one",
+      rule: "a STOP for a high regency also counts toward a lower one",
       arrivals: [
         [3, 99],
         [1, 2],
@@ -63,7 +73,7 @@ describe("section 5: counting STOP votes for a leader change", () => {
       installed: 0,
     },
     {
-      rule: "does not let one high STOP raise the regency above what the other members request",
+      rule: "one high STOP does not raise the regency above what the other members request",
       arrivals: [
         [3, 99],
         [1, 2],
@@ -73,7 +83,7 @@ describe("section 5: counting STOP votes for a leader change", () => {
       installed: 2,
     },
     {
-      rule: "counts several STOPs from one member once",
+      rule: "several STOPs from one member count once",
       arrivals: [
         [1, 1],
         [1, 2],
@@ -83,7 +93,7 @@ describe("section 5: counting STOP votes for a leader change", () => {
       installed: 0,
     },
     {
-      rule: "does not let a late, lower STOP replace a member's higher one",
+      rule: "a late, lower STOP does not replace a member's higher one",
       arrivals: [
         [1, 3],
         [2, 3],
@@ -93,7 +103,7 @@ describe("section 5: counting STOP votes for a leader change", () => {
       installed: 0,
     },
     {
-      rule: "gives the same result for STOPs that arrive out of order",
+      rule: "STOPs that arrive out of order give the same result",
       arrivals: [
         [2, 9],
         [0, 1],
@@ -112,7 +122,7 @@ describe("section 5: counting STOP votes for a leader change", () => {
     });
   }
 
-  it("ignores a member's STOP unless its regency is higher than that of its previous one", () => {
+  it("a member's STOP is ignored unless its regency is higher than that of its previous one", () => {
     const stops = new Stops();
     expect(stops.add(1, { regency: 2, named: [] })).toBe(true);
     expect(stops.add(1, { regency: 2, named: [alice] })).toBe(false);
@@ -124,7 +134,7 @@ describe("section 5: counting STOP votes for a leader change", () => {
   });
 });
 
-describe("section 4.2: a client named in f+1 STOPs must sign its requests", () => {
+describe("the tally of clients that leader change votes (STOP) accuse of unverifiable requests", () => {
   it("counts each member once per client, using only its newest STOP", () => {
     const stops = new Stops();
     stops.add(0, { regency: 1, named: [bob, bob, alice] });

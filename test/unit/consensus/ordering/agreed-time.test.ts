@@ -34,9 +34,9 @@ function proposing(timestampOf: (proposed: number) => number) {
   };
 }
 
-describe("agreed time (section 4)", () => {
+describe("the cluster's agreed time", () => {
   for (const mode of ["bft", "cft"] as const) {
-    it(`${mode}: advances at half speed, without a leader change, after all clocks are set back by an hour`, () => {
+    it(`in ${mode} mode, advances at half speed, without a leader change, after all clocks are set back by an hour`, () => {
       const cluster = new CoreCluster({ n: mode === "bft" ? 4 : 3, mode, seed: 1 });
       setClocks(cluster, () => HOUR_MS);
       serve(cluster, 2);
@@ -54,7 +54,7 @@ describe("agreed time (section 4)", () => {
       expect(share).toBeLessThanOrEqual(0.5);
     });
 
-    it(`${mode}: follows the clocks again once they have caught up`, () => {
+    it(`in ${mode} mode, follows clocks that were set back again once they have caught up with it`, () => {
       const cluster = new CoreCluster({ n: mode === "bft" ? 4 : 3, mode, seed: 2 });
       setClocks(cluster, () => 10_000);
       serve(cluster, 1);
@@ -64,7 +64,7 @@ describe("agreed time (section 4)", () => {
       expect(lastTimeMs(cluster)).toBeLessThanOrEqual(cluster.nowUs / 1_000);
     });
 
-    it(`${mode}: does not block ordering after a staggered restart while it is ahead of the clocks`, () => {
+    it(`in ${mode} mode, does not block ordering after a staggered restart while it is ahead of the clocks`, () => {
       const cluster = new CoreCluster({ n: mode === "bft" ? 4 : 3, mode, seed: 3 });
       setClocks(cluster, () => HOUR_MS);
       serve(cluster, 3);
@@ -80,7 +80,7 @@ describe("agreed time (section 4)", () => {
     });
   }
 
-  it("stays within its rate limit when a leader proposes the latest allowed timestamp in every batch", () => {
+  it("advances no faster than allowed when a leader proposes the latest permitted timestamp in every batch", () => {
     const latest = { ms: 0 };
     const cluster = new CoreCluster({ n: 4, seed: 4, liar: proposing((honest) => Math.max(honest, latest.ms)) });
     setClocks(cluster, () => HOUR_MS);
@@ -97,7 +97,7 @@ describe("agreed time (section 4)", () => {
     expect(lastTimeMs(cluster) - fromMs).toBeLessThanOrEqual(5_000 + passedMs * 0.75);
   });
 
-  it("stays within its rate limit when a leader adds 6 s to each timestamp, because followers withhold votes", () => {
+  it("advances no faster than allowed when a leader adds 6 s to each timestamp, because followers withhold votes", () => {
     let lies = false;
     const liar = proposing((honest) => honest + (lies ? 6_000 : 0));
     const cluster = new CoreCluster({ n: 4, seed: 5, liar });
@@ -126,7 +126,7 @@ describe("agreed time (section 4)", () => {
   });
 });
 
-describe("a leader that freezes the batch timestamp (section 4)", () => {
+describe("a leader that freezes the batch timestamp", () => {
   /** Replica 0 proposes the time of the last batch again and again. */
   function standingStill(seed: number, tellsClock: boolean, level = 0): CoreCluster {
     let lastMs = 0;
@@ -145,7 +145,7 @@ describe("a leader that freezes the batch timestamp (section 4)", () => {
     return cluster;
   }
 
-  it("is replaced, and agreed time advances again", () => {
+  it("is replaced, and the cluster's time advances again", () => {
     const cluster = standingStill(7, true);
     const fromMs = lastTimeMs(cluster);
     serve(cluster, 400);
@@ -153,20 +153,20 @@ describe("a leader that freezes the batch timestamp (section 4)", () => {
     expect(lastTimeMs(cluster)).toBeGreaterThan(fromMs + 5_000);
   });
 
-  it("is replaced above level 0, even if it sends no CLOCK messages", () => {
+  it("is replaced above protocol level 0, even if it does not report its clock", () => {
     const cluster = standingStill(7, false, 1);
     serve(cluster, 400);
     expect(cluster.replicas[1]?.core.state.regency).toBeGreaterThan(0);
   });
 
-  it("is tolerated at level 0 if it sends no CLOCK messages, like the first release", () => {
+  it("is tolerated at protocol level 0 if it does not report its clock, as the first release did not", () => {
     const cluster = standingStill(8, false);
     serve(cluster, 400);
     expect(cluster.replicas[1]?.core.state.regency).toBe(0);
   });
 });
 
-describe("clock skew (section 4)", () => {
+describe("clock skew between replicas", () => {
   const DAY_MS = 24 * HOUR_MS;
   const jumps: readonly (readonly [name: string, n: number, skewsMs: readonly number[]])[] = [
     ["the leader's clock is a day ahead", 4, [DAY_MS, 0, 0, 0]],
@@ -179,7 +179,7 @@ describe("clock skew (section 4)", () => {
     ["one of three clocks is a day ahead in crash mode", 3, [DAY_MS, 0, 0]],
   ];
   for (const [name, n, skewsMs] of jumps) {
-    it(`${name}: all requests are ordered without a leader change`, () => {
+    it(`if ${name}, all requests are ordered without a leader change`, () => {
       const cluster = new CoreCluster({ n, seed: n, mode: n === 3 ? "cft" : "bft" });
       // So that no clock shows a time before 1970.
       const base = 10 * DAY_MS;
@@ -196,7 +196,7 @@ describe("clock skew (section 4)", () => {
     });
   }
 
-  it("a single wrong clock is corrected and does not move agreed time", () => {
+  it("a single wrong clock is corrected and does not move the cluster's agreed time", () => {
     const cluster = new CoreCluster({ n: 4, seed: 9 });
     setClocks(cluster, (id) => (id === 0 ? HOUR_MS : 0));
     cluster.settle(40);
@@ -206,7 +206,7 @@ describe("clock skew (section 4)", () => {
   });
 });
 
-describe("clock correction from peers' clocks", () => {
+describe("a replica's correction of its clock from its peers' clocks", () => {
   const clocks = (told: readonly number[], witnesses = 3) => {
     const each = new Clocks({ view: { witnesses }, toleranceMs: 2_500 });
     told.forEach((wallMs, index) => {
@@ -239,7 +239,7 @@ describe("clock correction from peers' clocks", () => {
   });
 });
 
-describe("AgreedTime", () => {
+describe("the agreed time of batches, while it is ahead of the local clock", () => {
   const options = { clockDriftMs: 5_000 };
   const AT = { sinceWallMs: 0, leader: 0 };
   function at(lastMs: number) {
@@ -253,7 +253,7 @@ describe("AgreedTime", () => {
     return { context, time, pass };
   }
 
-  it("after an idle hour, lets the leader advance by one second and voters accept five", () => {
+  it("may advance after an idle hour by only 1 s in the leader's proposal, and by 5 s in a voter's check", () => {
     const { time, pass } = at(10 * HOUR_MS);
     time.next();
     pass(HOUR_MS);
@@ -262,7 +262,7 @@ describe("AgreedTime", () => {
     expect(time.allows(10 * HOUR_MS + 5_001, AT)).toBe(false);
   });
 
-  it("advances by half of the elapsed time while ahead of the clock, even at 4,000 batches a second", () => {
+  it("advances by half of the elapsed time, even at 4,000 batches a second", () => {
     const { time, pass } = at(HOUR_MS);
     time.next();
     for (let index = 0; index < 40_000; index++) {
@@ -272,7 +272,7 @@ describe("AgreedTime", () => {
     expect(time.next() - HOUR_MS).toBe(5_000);
   });
 
-  it("allows no further advance after a batch was decided beyond the local limit", () => {
+  it("may not advance further after a batch was decided with a timestamp beyond this replica's limit", () => {
     const { time } = at(HOUR_MS);
     time.decided(2 * HOUR_MS, 0);
     expect(time.allows(2 * HOUR_MS, AT)).toBe(true);

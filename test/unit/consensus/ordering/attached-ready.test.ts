@@ -21,25 +21,27 @@ function join(): Request {
   return decodeRequest(fastCrypto, encodeRequest(fields));
 }
 
-test.each([
+const PROPOSALS = [
   { level: LEVEL_5, attaches: false, invalid: false },
   { level: LEVEL_5, attaches: true, invalid: true },
   { level: LEVEL_6, attaches: false, invalid: true },
   { level: LEVEL_6, attaches: true, invalid: false },
-])(
-  "a proposed join with an attached READY at level $level (QBT5 format: $attaches) is rejected: $invalid",
-  ({ level, attaches, invalid }) => {
+];
+for (const { level, attaches, invalid } of PROPOSALS) {
+  const verdict = invalid ? "rejects" : "accepts";
+  const format = attaches ? "the level 6 batch format (QBT5)" : "an older batch format";
+  test(`at protocol level ${level}, a follower ${verdict} a join request with the new replica's signed READY in ${format}`, () => {
     const cluster = new CoreCluster({ n: 4, seed: 1, level });
     const timestampMs = Math.floor(cluster.nowUs / 1000);
     const batch = encodeBatch({ instance: 1, timestampMs, requests: [join().bytes], attaches });
     const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance: 1, batch, envelopes: [ENVELOPE] };
     cluster.receive(cluster.replicas[1] as SimulatedReplica, 0, message);
     expect(cluster.suspicions).toEqual(invalid ? [{ at: 1, reason: "PROPOSE_LEVEL" }] : []);
-  },
-);
+  });
+}
 
 test.each([LEVEL_5, LEVEL_6])(
-  "a correct leader at level %i proposes a valid batch for a join with an attached READY",
+  "at protocol level %i, followers accept the leader's batch for a join request with the new replica's signed READY",
   (level) => {
     const cluster = new CoreCluster({ n: 4, seed: 1, level });
     for (const each of cluster.replicas) {
@@ -53,9 +55,9 @@ test.each([LEVEL_5, LEVEL_6])(
   },
 );
 
-test.each([LEVEL_5, LEVEL_6])(
-  "a gateway accepts a join with an attached READY only from level 6 on (level %i)",
-  (level) => {
+for (const level of [LEVEL_5, LEVEL_6]) {
+  const verdict = level === LEVEL_6 ? "admits" : "refuses";
+  test(`at protocol level ${level}, a replica ${verdict} a client's join request with the new replica's signed READY`, () => {
     expect(benchAt(level).executor.takes(request({ kind: "administer", commands }))).toBe(level === LEVEL_6);
-  },
-);
+  });
+}

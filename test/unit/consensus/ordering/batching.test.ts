@@ -38,11 +38,11 @@ function leader({ batchWaitUs = 1_000_000, rotation = 0 } = {}) {
   };
 }
 
-test("an idle leader proposes at once", () => {
+test("an idle leader proposes a single request at once, without waiting to fill the batch", () => {
   expect(leader().waits(1)).toBe(0);
 });
 
-test("under load, the leader waits at most two instance durations for most of the recent clients to send again", () => {
+test("under load, the leader delays a batch by at most two consensus rounds, until most recent clients have sent again", () => {
   const busy = leader();
   busy.instance(100, 10);
   busy.instance(100, 10);
@@ -50,7 +50,7 @@ test("under load, the leader waits at most two instance durations for most of th
   expect(busy.waits(80)).toBe(0);
 });
 
-test("the leader waits up to four instance durations as long as waiting fills the batches", () => {
+test("the leader delays a batch by up to four consensus rounds as long as waiting fills the batches", () => {
   const busy = leader();
   for (let count = 0; count < 20; count++) busy.instance(100, 100);
   expect(busy.waits(50)).toBe(4);
@@ -60,7 +60,7 @@ test("the leader waits up to four instance durations as long as waiting fills th
   expect(busy.waits(50)).toBe(2);
 });
 
-test("a rotating leader waits at most two instance durations to fill a batch, so that it is not suspected", () => {
+test("a rotating leader waits at most two consensus rounds to fill a batch, so that it is not suspected", () => {
   const busy = leader({ rotation: 100 });
   for (let count = 0; count < 20; count++) busy.instance(100, 100);
   expect(busy.waits(50)).toBe(2);

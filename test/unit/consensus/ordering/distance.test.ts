@@ -24,7 +24,7 @@ describe("a leader's estimate of network distance", () => {
     expect(leader()(1, 3_000)).toMatchObject({ far: false, wantsDirect: false });
   });
 
-  test("keeps collecting replies if instances are slow although the members are near", () => {
+  test("keeps replies going through the leader if consensus is slow although the members are near", () => {
     expect(leader(500)(100, 150_000, { requests: 80 })).toEqual({ far: true, wantsDirect: false });
     expect(leader(50_000)(100, 150_000, { requests: 80 })).toEqual({ far: true, wantsDirect: true });
   });
@@ -38,23 +38,23 @@ describe("a leader's estimate of network distance", () => {
     expect(decide(1, 3_000).far).toBe(false);
   });
 
-  test("does not flap when the latency is near the threshold", () => {
+  test("does not flap between far and near when the latency is close to the threshold", () => {
     const decide = leader();
     decide(1, 21_000);
     expect(decide(1, 19_000).far).toBe(true);
   });
 
-  test.each([{ requests: 100 }, { requests: 20, bytes: 64_000 }])(
-    "switches from direct to collected replies under a load of %o",
-    (load) => {
-      const decide = leader();
-      expect(decide(50, 75_000, load)).toMatchObject({ far: true, wantsDirect: false });
-      expect(decide(20, 75_000).wantsDirect).toBe(true);
-    },
-  );
+  test.each([
+    ["100 small requests", { requests: 100 }],
+    ["20 large requests", { requests: 20, bytes: 64_000 }],
+  ])("routes distant members' replies through the leader, not directly, while batches have %s", (_, load) => {
+    const decide = leader();
+    expect(decide(50, 75_000, load)).toMatchObject({ far: true, wantsDirect: false });
+    expect(decide(20, 75_000).wantsDirect).toBe(true);
+  });
 });
 
-describe("the leader's wait for closed-loop clients before it proposes", () => {
+describe("the leader's wait for closed-loop callers before it proposes a batch", () => {
   function having(populations: readonly number[], limits = {}) {
     const queue = { pending: 0, pendingBytes: 0, pendingCommands: 0 };
     const loop = new ClosedLoop(queue, { batchRequestsMax: 100, batchBytesMax: 100_000, ...limits });
@@ -67,27 +67,27 @@ describe("the leader's wait for closed-loop clients before it proposes", () => {
   }
   const STEADY = [10, 10, 10, 10, 10];
 
-  test("ends when all callers have sent again, or after one instance duration", () => {
+  test("ends when all callers have sent again, or after the duration of one consensus round", () => {
     expect(having(STEADY)(9)).toBe(100);
     expect(having(STEADY)(10)).toBe(0);
   });
 
-  test("gives late callers half an instance duration, which further requests do not extend", () => {
+  test("gives late callers half a consensus round, which further requests do not extend", () => {
     const wait = having(STEADY);
     expect([wait(1, 90), wait(2, 130)]).toEqual([140, 140]);
   });
 
-  test.each([{ batchRequestsMax: 9 }, { batchBytesMax: 10_000 }])(
-    "is skipped if a batch limited to %o cannot hold all callers",
-    (limits) => {
-      expect(having(STEADY, limits)(9)).toBe(0);
-    },
-  );
+  test.each([
+    ["request count", { batchRequestsMax: 9 }],
+    ["byte", { batchBytesMax: 10_000 }],
+  ])("is skipped if the batch's %s limit is too low for all callers", (_, limits) => {
+    expect(having(STEADY, limits)(9)).toBe(0);
+  });
 
   test.each([
     { back: 6, waits: 80 },
     { back: 5, waits: 4 },
-  ])("if $back of 10 callers have sent again, happens in $waits of 80 instances", ({ back, waits }) => {
+  ])("precedes $waits of 80 batches if each wait brings back $back of 10 callers", ({ back, waits }) => {
     const queue = { pending: 0, pendingBytes: 0, pendingCommands: 0 };
     const loop = new ClosedLoop(queue, { batchRequestsMax: 100, batchBytesMax: 100_000 });
     let count = 0;
@@ -105,7 +105,7 @@ describe("the leader's wait for closed-loop clients before it proposes", () => {
     expect(having(STEADY)(1, 201)).toBe(0);
   });
 
-  test("happens only if recent batches repeatedly reach the same number of callers and never exceed it", () => {
+  test("happens only if recent batches show a steady number of callers", () => {
     expect(having([10, 7, 10, 10, 3, 4, 10, 10])(9)).toBe(100);
     expect(having([10, 10, 10, 10])(9)).toBe(0);
     expect(having([...STEADY, 11])(9)).toBe(0);

@@ -80,7 +80,7 @@ function acceptedByLeaderAlone(cluster: CoreCluster, leader: SimulatedReplica): 
 
 const noAccepts = ({ type }: Message): boolean => type !== "ACCEPT" && type !== "STATUS";
 
-test("an early proposal is sent once the leader's accept record is on disk, and gets no votes before the decision", () => {
+test("the leader pipelines the next proposal once it has journaled the current batch, and it gets no votes until that is decided", () => {
   const { flow, sent } = running();
   flow(noAccepts, { journals: false });
   expect(sent("PROPOSE", 3)).toEqual([]);
@@ -89,7 +89,7 @@ test("an early proposal is sent once the leader's accept record is on disk, and 
   expect(sent("WRITE", 3)).toEqual([]);
 });
 
-test("an early proposal is the only proposal for its instance, and at most one instance ahead", () => {
+test("the leader pipelines proposals at most one instance ahead, and does not propose that instance again", () => {
   const { cluster, flow, sent } = running();
   flow(noAccepts);
   cluster.request();
@@ -102,10 +102,10 @@ test("an early proposal is the only proposal for its instance, and at most one i
 });
 
 test.each<[string, Partial<ClusterOptions>]>([
-  ["between nearby members", { far: false }],
-  ["below level 6", { level: LEVEL_6 - 1 }],
+  ["if the members are close to each other", { far: false }],
+  ["below protocol level 6", { level: LEVEL_6 - 1 }],
   ["in crash mode", { mode: "cft", n: 3 }],
-])("the leader makes no early proposal %s", (_, options) => {
+])("the leader does not pipeline its next proposal %s", (_, options) => {
   const { flow, sent } = running(options);
   flow(noAccepts);
   expect(sent("ACCEPT", 2)).not.toEqual([]);
@@ -114,10 +114,10 @@ test.each<[string, Partial<ClusterOptions>]>([
 
 test.each([
   ["is allowed after an ordinary batch", { next: null, batch: {} }, 0, true],
-  ["is not allowed after a batch that ends the view", { next: {}, batch: {} }, 0, false],
-  ["is not allowed after an UPGRADE", { next: null, batch: { upgrade: 7 } }, 0, false],
+  ["is not allowed after a batch that changes the membership", { next: {}, batch: {} }, 0, false],
+  ["is not allowed after a protocol level UPGRADE", { next: null, batch: { upgrade: 7 } }, 0, false],
   ["is not allowed with rotating leaders", { next: null, batch: {} }, 5, false],
-])("an early proposal %s", (_, candidate, rotation, may) => {
+])("pipelining the leader's next proposal %s", (_, candidate, rotation, may) => {
   const context = { self: 0, view: { mode: "bft", rotation }, level: () => LEVEL_6 };
   const unused = null as never;
   const start = { lastDecided: {} } as never;
@@ -126,14 +126,14 @@ test.each([
   expect(permission.mayProposeEarly({ round } as never)).toBe(may);
 });
 
-test("an early proposal's timestamp is not below the running batch's, even if the clock was set back", () => {
+test("a pipelined proposal's timestamp is not below the preceding batch's, even if the clock was set back", () => {
   const { replica, flow, batchOf } = running();
   replica(0).skewMs = -1_000;
   flow(noAccepts);
   expect(batchOf(3)?.timestampMs).toBe(batchOf(2)?.timestampMs);
 });
 
-test("an early proposal does not count the running batch's elapsed time again", () => {
+test("a pipelined proposal reports only the lease time elapsed since the preceding, still undecided batch", () => {
   const { cluster, flow, batchOf } = running({ wakeMs: (timestampMs) => timestampMs + 1_000 });
   cluster.tick(70_000);
   flow(noAccepts);
@@ -141,7 +141,7 @@ test("an early proposal does not count the running batch's elapsed time again", 
   expect(batchOf(3)?.elapsedMs).toBe(70);
 });
 
-test("an early proposal's timestamp stays valid however long the running instance takes", () => {
+test("a pipelined proposal's timestamp stays valid however long the preceding instance takes", () => {
   const { cluster, flow, sent } = running({ requestTimeoutMs: 10_000 });
   flow(noAccepts);
   expect(sent("PROPOSE", 3)).toHaveLength(1);
@@ -150,7 +150,7 @@ test("an early proposal's timestamp stays valid however long the running instanc
   expect([cluster.heights(), cluster.suspicions]).toEqual([[3, 3, 3, 3], []]);
 });
 
-test("an early proposal stays valid across a long stop of all members if only the leader accepted its predecessor", () => {
+test("a pipelined proposal stays valid across a long stop of all members if only the leader accepted its predecessor", () => {
   const { cluster, replica, sent } = running();
   acceptedByLeaderAlone(cluster, replica(0));
   expect(sent("PROPOSE", 3)).toHaveLength(1);
@@ -163,8 +163,8 @@ test("an early proposal stays valid across a long stop of all members if only th
 
 test.each([
   ["its own previous batch", "is reported as faulty", false],
-  ["the batch of a later regency", "is not reported as faulty", true],
-])("a leader whose timestamp is below that of %s %s", (_, __, replaced) => {
+  ["a preceding batch from a later leader term", "is not reported as faulty", true],
+])("a leader whose pipelined proposal has a timestamp below that of %s %s", (_, __, replaced) => {
   const { cluster, replica, flow, sent, batchOf } = running();
   flow((message) => noAccepts(message) && !(message.type === "PROPOSE" && message.instance === 3));
   const { timestampMs } = batchOf(2) as Batch;
@@ -186,7 +186,7 @@ test.each([
   expect(cluster.misbehaviour).toHaveLength(replaced ? 0 : 1);
 });
 
-test("an early proposal is resent after a reconnect", () => {
+test("the leader resends a pipelined proposal after a reconnect", () => {
   const { cluster, flow } = running();
   flow((message) => noAccepts(message) && !(message.type === "PROPOSE" && message.instance === 3));
   for (const id of [1, 2, 3]) {
@@ -197,7 +197,7 @@ test("an early proposal is resent after a reconnect", () => {
   expect([cluster.heights(), cluster.installed]).toEqual([[3, 3, 3, 3], []]);
 });
 
-test("the requests of an early proposal are ordered in the new regency after a leader change", () => {
+test("the requests of a pipelined proposal are ordered in the new term after a leader change", () => {
   const { cluster, flow, sent } = running();
   flow(noAccepts);
   cluster.tick(2_100_000);
@@ -224,24 +224,25 @@ function restarted({ cluster, flow }: ReturnType<typeof running>, pass = (_: Mes
   expect(Math.min(...cluster.heights())).toBeGreaterThanOrEqual(3);
 }
 
-test.each(["a clean stop", "a crash", "a restored disk"])(
-  "after %s, the leader makes no second proposal for the instance of its early proposal",
-  (trouble) => {
-    const world = running();
-    const { cluster, replica, flow, sent } = world;
-    const older = copyOfDisk(replica(0).disk);
-    flow((message) => noAccepts(message) && !(message.type === "PROPOSE" && message.instance === 3));
-    expect(sent("PROPOSE", 3)).toHaveLength(1);
-    if (trouble === "a clean stop") cluster.stopCleanly(0);
-    else cluster.crash(0);
-    if (trouble === "a restored disk") cluster.replaceDisk(0, older);
-    restarted(world);
-  },
-);
+test.each([
+  ["after a clean stop", "a clean stop"],
+  ["after a crash", "a crash"],
+  ["from an older copy of its disk", "a restored disk"],
+])("a leader that restarts %s makes no second proposal for an instance that it had pipelined", (_, trouble) => {
+  const world = running();
+  const { cluster, replica, flow, sent } = world;
+  const older = copyOfDisk(replica(0).disk);
+  flow((message) => noAccepts(message) && !(message.type === "PROPOSE" && message.instance === 3));
+  expect(sent("PROPOSE", 3)).toHaveLength(1);
+  if (trouble === "a clean stop") cluster.stopCleanly(0);
+  else cluster.crash(0);
+  if (trouble === "a restored disk") cluster.replaceDisk(0, older);
+  restarted(world);
+});
 
-test.each([false, true])(
-  "after losing its journal, the leader makes no second proposal for an instance (first one delivered: %s)",
-  (arrived) => {
+for (const arrived of [false, true]) {
+  const fate = arrived ? "was delivered" : "was still in flight";
+  test(`a leader that lost its journal makes no second proposal for an instance whose pipelined proposal ${fate}`, () => {
     const world = running();
     const { cluster, replica, sent } = world;
     acceptedByLeaderAlone(cluster, replica(0));
@@ -250,5 +251,5 @@ test.each([false, true])(
     cluster.crash(0);
     cluster.replaceDisk(0, null);
     restarted(world, (message) => !(message.type === "ACCEPT" && message.instance === 3));
-  },
-);
+  });
+}

@@ -63,8 +63,14 @@ class Timed {
   }
 }
 
-describe("lease time with correct leaders", () => {
-  it.each([0, 4_000, 12_000, HOUR_MS, -HOUR_MS])("stays accurate when all clocks are set back by %i ms", (backMs) => {
+describe("the lease expiry clock with correct leaders", () => {
+  it.each([
+    ["left unchanged", 0],
+    ["set back by 4 s", 4_000],
+    ["set back by 12 s", 12_000],
+    ["set back by an hour", HOUR_MS],
+    ["set forward by an hour", -HOUR_MS],
+  ])("stays accurate when all wall clocks are %s", (_, backMs) => {
     for (const options of [{}, { n: 3, mode: "cft" }, { n: 1, mode: "cft" }, { rotation: 4 }] as const) {
       const timed = new Timed(options);
       timed.setClocks(10 * HOUR_MS - backMs);
@@ -114,7 +120,7 @@ describe("lease time with correct leaders", () => {
     expect(timed.cluster.installed).toEqual([]);
   });
 
-  it("includes the duration of a leader change", () => {
+  it("keeps counting the time that a leader change takes", () => {
     const timed = new Timed();
     timed.cluster.crash(0);
     const { earlyMs, lateMs } = timed.pass(20);
@@ -123,7 +129,11 @@ describe("lease time with correct leaders", () => {
   });
 });
 
-describe("lease time with a Byzantine leader", () => {
+describe("lease expiry with a Byzantine leader", () => {
+  const LEADERS: [string, Partial<ClusterOptions>][] = [
+    ["stable", {}],
+    ["rotating", { rotation: 8 }],
+  ];
   const lies: Record<string, (honestMs: number) => number | undefined> = {
     "reports no elapsed time": () => 0,
     "reports half of the elapsed time": (honestMs) => Math.min(honestMs, 500),
@@ -132,7 +142,7 @@ describe("lease time with a Byzantine leader", () => {
     "omits the elapsed time and makes timestamps freeze and jump": () => undefined,
   };
   for (const [name, lie] of Object.entries(lies)) {
-    it.each([{}, { rotation: 8 }])(`leases expire on time if the leader ${name} (%j)`, (options) => {
+    it.each(LEADERS)(`is at most 9 s off if a %s leader ${name}`, (_, options) => {
       const timed = new Timed(options);
       const { elapsedTime, time } = timed.core(0);
       const [elapsed, timestamp] = [elapsedTime.next.bind(elapsedTime), time.next.bind(time)];
@@ -150,23 +160,20 @@ describe("lease time with a Byzantine leader", () => {
     });
   }
 
-  it.each([{}, { rotation: 8 }])(
-    "leases expire on time if the leader proposes as rarely as allowed (%j)",
-    (options) => {
-      const timed = new Timed(options);
-      const { elapsedTime, time } = timed.core(0);
-      let proposedUs = 0;
-      elapsedTime.next = () => {
-        proposedUs = timed.cluster.nowUs;
-        return 1_000;
-      };
-      Object.defineProperty(elapsedTime, "lags", { value: false });
-      time.msUntil = () => Math.max(0, 3_700 - (timed.cluster.nowUs - proposedUs) / 1_000);
-      expect(timed.pass(120).lateMs).toBeLessThan(7_000);
-    },
-  );
+  it.each(LEADERS)("is less than 7 s late if a %s leader proposes as rarely as allowed", (_, options) => {
+    const timed = new Timed(options);
+    const { elapsedTime, time } = timed.core(0);
+    let proposedUs = 0;
+    elapsedTime.next = () => {
+      proposedUs = timed.cluster.nowUs;
+      return 1_000;
+    };
+    Object.defineProperty(elapsedTime, "lags", { value: false });
+    time.msUntil = () => Math.max(0, 3_700 - (timed.cluster.nowUs - proposedUs) / 1_000);
+    expect(timed.pass(120).lateMs).toBeLessThan(7_000);
+  });
 
-  it("an outage shortens a lease by at most 9 s", () => {
+  it("is at most 9 s early if the leader overstates the elapsed time after an outage", () => {
     const timed = new Timed();
     const { reportedMs } = timed;
     timed.core(0).elapsedTime.next = () => 4_000;
@@ -175,7 +182,7 @@ describe("lease time with a Byzantine leader", () => {
     expect(timed.reportedMs - reportedMs).toBeLessThanOrEqual(10_000 + 9_000);
   });
 
-  it("a batch that states its elapsed time is invalid below level 6", () => {
+  it("followers reject a batch with an elapsed-time field below protocol level 6", () => {
     const timed = new Timed({ level: LEVEL_5 });
     expect(timed.cluster.suspicions).toEqual([]);
     timed.core(0).elapsedTime.next = () => 0;
@@ -184,7 +191,7 @@ describe("lease time with a Byzantine leader", () => {
   });
 });
 
-describe("a follower's check of the elapsed time in batches", () => {
+describe("a follower's check of the elapsed lease time that batches report", () => {
   const batchOf = (elapsedMs: number): Batch => ({ instance: 1, timestampMs: 0, requests: [], elapsedMs });
   function follower() {
     const options = { requestTimeoutMs: 1_000, statusIntervalMs: 250 };
@@ -205,7 +212,7 @@ describe("a follower's check of the elapsed time in batches", () => {
     expect([time.next(), time.overdueSinceUs]).toEqual([undefined, null]);
   });
 
-  it("allows the next batch right after catching up, but grants no extra credit for further missed batches", () => {
+  it("accepts the next batch right after a long catch-up, but no more time if further batches overstate it", () => {
     const { time } = follower();
     for (let batch = 0; batch < 600; batch++) time.decided(1_000, { own: false });
     expect(time.allows(batchOf(100), 0)).toBe(true);
@@ -225,7 +232,7 @@ describe("a follower's check of the elapsed time in batches", () => {
   });
 });
 
-it("the digest of a batch covers its elapsed time, also with a large request", () => {
+it("the digest of a batch covers its elapsed-time field, also if the batch has a large request", () => {
   const requests = [request({ commands: [put("k", "v".repeat(1_000))] }).bytes];
   const batches = [7, 8].map((elapsedMs) =>
     encodeBatch({ instance: 1, timestampMs: 2, requests, outlined: true, elapsedMs }),

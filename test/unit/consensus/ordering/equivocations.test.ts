@@ -43,15 +43,15 @@ function evidenceOf(...writes: [Write, Write]): Equivocation {
 
 afterEach(() => void vi.restoreAllMocks());
 
-describe("two conflicting WRITEs from one member in one voting round", () => {
-  it("are reported with both signatures, also on a full disk", () => {
+describe("two conflicting WRITE votes from one member in one voting round", () => {
+  it("are reported as equivocation with both signatures, even on a full disk", () => {
     const { found, send } = watched();
     send(write("a"), write("b"));
     expect(found).toEqual([evidenceOf(write("a"), write("b"))]);
     expect(found.map((equivocation) => possibleOnFullDisk({ type: "equivocated", equivocation }))).toEqual([true]);
   });
 
-  it("are reported if the second comes after the decision", () => {
+  it("are reported as equivocation even if the second comes after the decision", () => {
     const { cluster, found, send } = watched();
     cluster.request();
     cluster.settle();
@@ -60,7 +60,7 @@ describe("two conflicting WRITEs from one member in one voting round", () => {
     expect(found).toEqual([evidenceOf(write("", { digest: cluster.decided.get(1) ?? "" }), write("b"))]);
   });
 
-  it("are reported when their instance starts, if they arrived early", () => {
+  it("are reported as equivocation when their instance starts, if they arrived early", () => {
     const { cluster, found, send } = watched();
     send(write("a", { instance: 2 }), write("b", { instance: 2 }));
     expect(found).toEqual([]);
@@ -73,25 +73,25 @@ describe("two conflicting WRITEs from one member in one voting round", () => {
     ["a badly signed WRITE between them", [write("a"), forged("x"), write("b")]],
     ["a badly signed WRITE before them", [forged("x"), write("a"), write("b")]],
     ["an earlier, badly signed WRITE for the same batch", [forged("a"), write("a"), write("b")]],
-  ])("are not hidden by %s", (_, writes) => {
+  ])("are reported as equivocation despite %s", (_, writes) => {
     const { found, send } = watched();
     send(...writes);
     expect(found).toEqual([evidenceOf(write("a"), write("b"))]);
   });
 });
 
-describe("no equivocation is reported for", () => {
+describe("a replica that checks WRITE votes for equivocation", () => {
   it.each([
     ["two conflicting WRITEs if the first has a bad signature", [forged("a"), write("b")]],
     ["two conflicting WRITEs if the second has a bad signature", [write("a"), forged("b")]],
-    ["WRITEs of two views", [write("a"), write("b", { view: 1 })]],
-  ])("%s", (_, writes) => {
+    ["different WRITEs in two views", [write("a"), write("b", { view: 1 })]],
+  ])("does not report %s", (_, writes) => {
     const { found, send } = watched();
     send(...writes);
     expect(found).toEqual([]);
   });
 
-  it("WRITEs of successive instances", () => {
+  it("does not report different WRITEs in successive instances", () => {
     const { cluster, found } = watched();
     for (let instance = 1; instance <= 4; instance++) {
       cluster.request();
@@ -101,7 +101,7 @@ describe("no equivocation is reported for", () => {
     expect(found).toEqual([]);
   });
 
-  it("WRITEs of one instance in two regencies", () => {
+  it("does not report different WRITEs for one instance in two leader terms", () => {
     const { cluster, found, send } = watched();
     send(write("a"));
     cluster.crash(0);
@@ -120,7 +120,7 @@ describe("equivocation detection", () => {
     expect(verify).not.toHaveBeenCalled();
   });
 
-  it("limits signature checks per second, and still reports the faulty member later", () => {
+  it("limits its signature checks per second under a flood of forged votes, and still reports the member later", () => {
     const { cluster, found, send } = watched();
     const verify = vi.spyOn(fastCrypto, "verify");
     send(write("a"), ...Array.from({ length: 500 }, (_, number) => forged(`x${number}`)));

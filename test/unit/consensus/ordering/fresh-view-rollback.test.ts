@@ -44,7 +44,7 @@ function detectsRollback(returning: Parameters<typeof startInView>[0]["returning
   return recovery.forgotten !== null;
 }
 
-it("7: a reported vote in a view's first instance proves a rollback only if the replica has never entered that view", () => {
+it("a replica shown its own vote in a view's first instance infers a disk rollback only if it has no record of entering that view", () => {
   expect(detectsRollback(null)).toBe(true);
   expect(detectsRollback({ regency: 0, wanted: 0 })).toBe(false);
 });

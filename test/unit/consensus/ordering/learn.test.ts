@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
 import { CoreCluster, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 
-it("4.7: batches learned by catch-up are journaled in order, even if buffered messages decide the next instance", () => {
+it("a lagging replica journals the batches that it catches up on in order, even if buffered messages decide a later one", () => {
   const missed: { from: number; message: Message }[] = [];
   const ordering = new Set(["PROPOSE", "WRITE", "ACCEPT"]);
   const cluster = new CoreCluster({

@@ -41,8 +41,8 @@ function proposeToReplica1(cluster: CoreCluster, proposal: Message): void {
   cluster.receive(replica(cluster, 1), 0, proposal);
 }
 
-describe.each(MODES)("in $mode mode", ({ mode, n }) => {
-  test("9.2: an UPGRADE gets a marked batch of its own, even if other requests are pending", () => {
+describe.each(MODES)("protocol levels in $mode mode", ({ mode, n }) => {
+  test("an UPGRADE to a higher level gets a batch of its own, even if other requests are pending", () => {
     const cluster = clusterOf({ mode, n });
     order(cluster, upgradeTo(1));
     cluster.request();
@@ -52,7 +52,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     expect(replica(cluster, 1).executedKeys.size).toBe(3);
   });
 
-  test("9.3: no replica votes on the next instance before it has executed the UPGRADE", () => {
+  test("no replica votes on the instance after an UPGRADE before it has executed the UPGRADE", () => {
     /** The replicas that proposed or voted for an instance after the UPGRADE's. */
     const voters = new Set<number>();
     const cluster = clusterOf({
@@ -92,7 +92,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     expect(cluster.heights()).toEqual(cluster.replicas.map(() => 2));
   });
 
-  test("9.5: a replica never votes for an UPGRADE to an unsupported level, and halts when it is decided", () => {
+  test("a replica never votes for an UPGRADE to an unsupported level, and halts when it is decided", () => {
     const votes: Message["type"][] = [];
     const cluster = clusterOf({
       mode,
@@ -112,7 +112,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     expect(replica(cluster, 2).executedKeys.size).toBe(2);
   });
 
-  test("9.5: an UPGRADE that too few members support is not decided, and ordering resumes when it expires", () => {
+  test("an UPGRADE that too few members support is not decided, and ordering resumes when it expires", () => {
     const cluster = clusterOf({ mode, n, levelNewest: (id) => (id < 2 ? 0 : 1) });
     const wallMs = Math.floor(cluster.nowUs / 1000);
     order(cluster, upgradeTo(1, { notAfterMs: wallMs + 3_000 }));
@@ -128,7 +128,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     }
   });
 
-  test("9.4: an unsupported UPGRADE expires after 30 s even while agreed time is ahead of the clocks", () => {
+  test("an unsupported UPGRADE that is valid for 30 s expires even while the cluster's time is ahead of the clocks", () => {
     const cluster = clusterOf({ mode, n, levelNewest: (id) => (id < 2 ? 0 : 1) });
     const hourMs = 3_600_000;
     for (const each of cluster.replicas) each.skewMs = hourMs;
@@ -146,7 +146,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     for (const each of cluster.replicas) expect(journaled(each)).not.toContain("U");
   });
 
-  test("9.4: an unsupported UPGRADE that is valid for days blocks ordering only briefly and is never decided", () => {
+  test("an unsupported UPGRADE that is valid for days blocks ordering only briefly and is never decided", () => {
     const cluster = clusterOf({ mode, n, levelNewest: (id) => (id < 2 ? 0 : 1) });
     const startMs = Math.floor(cluster.nowUs / 1000);
     order(cluster, upgradeTo(1, { notAfterMs: startMs + 7 * 86_400_000 }));
@@ -158,7 +158,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     for (const each of cluster.replicas) expect([each.executedKeys.size, journaled(each)]).toEqual([2, ".."]);
   });
 
-  test("9.5: a follower rejects a proposed UPGRADE that the administrators did not sign", () => {
+  test("a follower rejects a proposed UPGRADE that the administrators did not sign", () => {
     const cluster = clusterOf({ mode, n });
     const instance = 1;
     const timestampMs = Math.floor(cluster.nowUs / 1000);
@@ -169,12 +169,13 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     expect(cluster.suspicions).toEqual([{ at: 1, reason: "PROPOSE_UPGRADE" }]);
   });
 
-  test.each([
+  const FORMATS = [
     { level: LEVEL_5 - 1, outlined: false },
     { level: LEVEL_5, outlined: true },
-  ])(
-    "9.9: at level $level, batches use the QBT3 format: $outlined, also after a leader change",
-    ({ level, outlined }) => {
+  ];
+  for (const { level, outlined } of FORMATS) {
+    const format = outlined ? "the newer format (QBT3)" : "the original format";
+    test(`at level ${level}, leaders propose batches in ${format}, also after a leader change`, () => {
       const cluster = clusterOf({ mode, n, level });
       cluster.request();
       cluster.settle();
@@ -184,27 +185,28 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
       const { disk, executedKeys } = replica(cluster, 1);
       expect(executedKeys.size).toBe(2);
       expect(new Set([...disk.instances.values()].map(({ batch }) => isOutlined(batch)))).toEqual(new Set([outlined]));
-    },
-  );
+    });
+  }
 
-  test.each([
+  const PROPOSALS = [
     { level: LEVEL_5 - 1, outlined: true, suspicions: [{ at: 1, reason: "PROPOSE_LEVEL" }] },
     { level: LEVEL_5, outlined: true, suspicions: [] },
     { level: LEVEL_5, outlined: false, suspicions: [] },
-  ])(
-    "9.9: a batch is rejected only if it uses the QBT3 format below level 5 (level $level, QBT3: $outlined)",
-    ({ level, outlined, suspicions }) => {
+  ];
+  for (const { level, outlined, suspicions } of PROPOSALS) {
+    const format = outlined ? "the format that level 5 introduced (QBT3)" : "the original format";
+    test(`at level ${level}, a follower ${suspicions.length > 0 ? "rejects" : "accepts"} a batch in ${format}`, () => {
       const cluster = clusterOf({ mode, n, level });
       const batch = encodeBatch({ instance: 1, timestampMs: Math.floor(cluster.nowUs / 1000), requests: [], outlined });
       const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance: 1, batch, envelopes: [] };
       proposeToReplica1(cluster, message);
       expect(cluster.suspicions).toEqual(suspicions);
-    },
-  );
+    });
+  }
 });
 
-describe.each(MODES)("9.7: a new cluster in $mode mode", ({ mode, n }) => {
-  test("orders its founding UPGRADEs before any other request", () => {
+describe.each(MODES)("a new cluster in $mode mode", ({ mode, n }) => {
+  test("orders the UPGRADEs to its initial protocol level before any other request", () => {
     const cluster = clusterOf({ mode, n, levelNewest: () => 2, foundingUpgrades: () => [upgradeTo(1), upgradeTo(2)] });
     cluster.request();
     cluster.settle();
@@ -212,7 +214,7 @@ describe.each(MODES)("9.7: a new cluster in $mode mode", ({ mode, n }) => {
     expect(cluster.installed).toEqual([]);
   });
 
-  test("abandons its founding UPGRADEs if too few members support the level, and serves its clients", () => {
+  test("abandons the UPGRADEs to its initial protocol level if too few members support it, and serves clients", () => {
     const knows = (id: number): boolean => id < (mode === "bft" ? 2 : 1);
     const cluster = clusterOf({
       mode,
@@ -228,7 +230,7 @@ describe.each(MODES)("9.7: a new cluster in $mode mode", ({ mode, n }) => {
     }
   });
 
-  test("orders no founding UPGRADE once another request has been ordered", () => {
+  test("orders no UPGRADE to its initial protocol level once another request has been ordered", () => {
     const cluster = clusterOf({ mode, n, foundingUpgrades: (id) => (id === 0 ? [] : [upgradeTo(1)]) });
     cluster.request();
     cluster.settle();
@@ -240,7 +242,7 @@ describe.each(MODES)("9.7: a new cluster in $mode mode", ({ mode, n }) => {
   });
 });
 
-test("9.9: at level 5, a leader proposes a RECONFIGURE in the original batch format (QBT1)", () => {
+test("at protocol level 5, the leader still proposes a membership change in the original batch format (QBT1)", () => {
   const world = new Reconfigured();
   const queue = new RequestQueue();
   queue.add(
@@ -255,7 +257,7 @@ test("9.9: at level 5, a leader proposes a RECONFIGURE in the original batch for
   expect(latin1(batch.subarray(0, 4))).toBe("QBT1");
 });
 
-test("9.6: a clean stop saves no UPGRADE proposal for resending, because an older release may start next", () => {
+test("a leader that stops cleanly does not save a proposed protocol UPGRADE for resending, as an older release may start next", () => {
   for (const upgrades of [false, true]) {
     const cluster = clusterOf();
     if (upgrades) order(cluster, upgradeTo(1));

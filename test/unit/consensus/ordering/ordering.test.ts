@@ -15,7 +15,7 @@ function requestsAt(at: SimulatedReplica): number {
   return count;
 }
 
-describe("normal operation (section 4)", () => {
+describe("Byzantine consensus", () => {
   for (const n of [4, 5, 7, 10]) {
     it(`n = ${n}: all replicas decide every request exactly once, in the same order`, () => {
       const cluster = new CoreCluster({ n, seed: n });
@@ -58,7 +58,7 @@ describe("normal operation (section 4)", () => {
     });
   }
 
-  it("4.3: ACCEPT is sent only after the accept record is on disk and its certificate is verified", () => {
+  it("a replica sends ACCEPT only after the batch is on disk and the quorum of WRITE signatures is verified", () => {
     const cluster = new CoreCluster({ n: 4, seed: 1 });
     cluster.settle(1);
     cluster.request();
@@ -82,7 +82,7 @@ describe("normal operation (section 4)", () => {
     expect(accepts()).toBe(6);
   });
 
-  it("4.3: a WRITE with a bad signature is reported and left out of the certificate", () => {
+  it("a WRITE with a bad signature is reported and left out of the certificate", () => {
     const cluster = new CoreCluster({
       n: 4,
       seed: 2,
@@ -100,7 +100,7 @@ describe("normal operation (section 4)", () => {
     expect(cluster.misbehaviour.some((entry) => entry.replica === 1 && entry.code === "WRITE_SIGNATURE")).toBe(true);
   });
 
-  it("4.2: a replica that cannot authenticate a request holds the proposal until f+1 matching WRITEs arrive", () => {
+  it("a replica that cannot authenticate a proposed request withholds its vote until f+1 matching WRITEs arrive", () => {
     const cluster = new CoreCluster({ n: 4, seed: 3, authentic: (id) => id !== 3 });
     cluster.settle(1);
     cluster.request({ to: [0, 1, 2] });
@@ -109,7 +109,7 @@ describe("normal operation (section 4)", () => {
     expect(cluster.suspicions).toContainEqual({ at: 3, reason: "HELD_UNPROVEN" });
   });
 
-  it("4.1: a request larger than the batch size limit is ordered alone, without a leader change", () => {
+  it("a request larger than the batch size limit is ordered alone, without a leader change", () => {
     const cluster = new CoreCluster({ n: 4, seed: 5 });
     // Batches of the simulated cluster have 1,000,000 bytes at most.
     const small = [cluster.request(), cluster.request()];
@@ -126,21 +126,21 @@ describe("normal operation (section 4)", () => {
     expect([cluster.suspicions, cluster.installed]).toEqual([[], []]);
   });
 
-  it("4.2: a fabricated request that no replica can authenticate is never executed", () => {
+  it("a fabricated request that no replica can authenticate is never executed", () => {
     const cluster = new CoreCluster({ n: 4, seed: 4, authentic: () => false });
     cluster.request({ to: [0] });
     cluster.settle(10);
     expect(cluster.replicas.flatMap(({ executedKeys }) => [...executedKeys])).toEqual([]);
   });
 
-  it("4.2: f+1 FORWARDs of a request let replicas vote for it without authenticating it", () => {
+  it("f+1 FORWARDs of a request let replicas vote for it without authenticating it", () => {
     const cluster = new CoreCluster({ n: 7, seed: 5, authentic: () => false, requestTimeoutMs: 100 });
     cluster.request({ to: [0, 1, 2] });
     cluster.settle(10);
     expect(cluster.heights()).toEqual([1, 1, 1, 1, 1, 1, 1]);
   });
 
-  it("4.2: a proposal is held if its timestamp exceeds the allowed drift, and rejected if it goes backward", () => {
+  it("a proposal gets no votes if its timestamp is too far ahead, and is rejected if its timestamp goes backward", () => {
     const shift =
       (ms: number) =>
       (from: number, _to: number, message: Message): Message[] => {
@@ -174,7 +174,7 @@ describe("normal operation (section 4)", () => {
     expect(behind.suspicions.map((each) => each.reason)).toContain("PROPOSE_TIMESTAMP");
   });
 
-  it("4.2: a held proposal is decided as soon as the replicas can authenticate its client", () => {
+  it("a proposal from an unknown client is decided as soon as the replicas can authenticate that client", () => {
     let known = false;
     const cluster = new CoreCluster({ n: 4, seed: 6, authentic: () => known });
     cluster.settle(1);
@@ -186,7 +186,7 @@ describe("normal operation (section 4)", () => {
     expect(cluster.heights()).toEqual([1, 1, 1, 1]);
   });
 
-  it("4.2: a proposal from before a long stop of all replicas is decided despite its old timestamp", () => {
+  it("a proposal from before a long stop of all replicas is decided despite its old timestamp", () => {
     const cluster = new CoreCluster({ n: 4, seed: 6 });
     cluster.request();
     cluster.settle(2);
@@ -225,7 +225,7 @@ describe("normal operation (section 4)", () => {
     }
   });
 
-  it("ignores a second, different WRITE or ACCEPT from the same replica", () => {
+  it("a replica ignores a second, different WRITE or ACCEPT vote from the same member", () => {
     const other = fastCrypto.sha256(new Uint8Array([9]));
     const cluster = new CoreCluster({
       n: 4,
@@ -260,7 +260,7 @@ describe("normal operation (section 4)", () => {
     expect(cluster.heights()).toEqual([0, 0, 0, 0]);
   });
 
-  it("votes of another regency or another view do not count", () => {
+  it("votes from another leader term or another view do not count toward a quorum", () => {
     const cluster = new CoreCluster({
       n: 4,
       seed: 9,
@@ -387,7 +387,7 @@ describe("normal operation (section 4)", () => {
   });
 });
 
-describe("restart rules (section 4)", () => {
+describe("consensus across replica restarts", () => {
   it("followers that crash and restart repeatedly never vote twice and always catch up", () => {
     for (let seed = 0; seed < 60; seed++) {
       const cluster = new CoreCluster({ n: 4, seed });
@@ -409,7 +409,7 @@ describe("restart rules (section 4)", () => {
     }
   });
 
-  it("empty batches end a restarted replica's abstention, so the cluster survives the next crash", () => {
+  it("an idle cluster orders empty batches until a restarted replica may vote again, and so survives the next crash", () => {
     const cluster = new CoreCluster({ n: 4, seed: 1 });
     cluster.request();
     cluster.settle(2);
@@ -455,7 +455,7 @@ describe("restart rules (section 4)", () => {
     }
   });
 
-  it("a clean restart of all replicas during a leader handover leaves them all in the same regency", () => {
+  it("a clean restart of all replicas during a leader handover leaves them all in the same leader term", () => {
     for (let seed = 0; seed < 60; seed++) {
       const cluster = new CoreCluster({ n: 4, seed });
       for (let round = 0; round < 4; round++) {
@@ -474,7 +474,7 @@ describe("restart rules (section 4)", () => {
     }
   });
 
-  it("a clean stop does not end the abstention that follows a crash, so no replica votes twice", () => {
+  it("a clean stop right after a crash does not lift the replica's pause in voting, so it never votes twice", () => {
     for (let seed = 0; seed < 60; seed++) {
       const cluster = new CoreCluster({ n: 4, seed });
       cluster.request();

@@ -19,7 +19,7 @@ function largeRequest(lastByte: number): Request {
   );
 }
 
-test("a large request in a proposal reuses a pending request only if all bytes are equal", () => {
+test("a follower that decodes a proposal reuses its pending copy of a large request only if all bytes are equal", () => {
   const queue = new RequestQueue();
   const pending = largeRequest(1);
   queue.add(pending, ENVELOPE, 0, 0);
@@ -33,7 +33,7 @@ test("a large request in a proposal reuses a pending request only if all bytes a
   expect(proposed(largeRequest(2))?.digest).toBe(largeRequest(2).digest);
 });
 
-test("a large request in a QBT3 batch is hashed once, and not again if log verification has hashed it", () => {
+test("decoding a batch in the QBT3 format hashes a large request once, or not at all if log verification has hashed it", () => {
   const request = largeRequest(1);
   const batch = encodeBatch({ instance: 1, timestampMs: 1, requests: [request.bytes], outlined: true });
   const digests = hashBatch(fastCrypto, batch);

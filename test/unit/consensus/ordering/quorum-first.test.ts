@@ -41,15 +41,14 @@ function meanDuration(attemptUs: (attempt: number) => number): number {
   return context.nowUs / BATCHES / ORDINARY_US;
 }
 
-it("sending a large proposal to a quorum first is used for almost all batches while it saves time", () => {
+it("the leader sends almost all large proposals to a quorum first, before the other members, as long as that saves time", () => {
   expect(meanDuration(() => 0.7 * ORDINARY_US)).toBeLessThan(0.73);
 });
 
-it.each([1, 2, 5, 17])(
-  "sending a large proposal to a quorum first costs under 5%% if a member stalls one attempt in %d",
-  (period) => {
+for (const period of [1, 2, 5, 17]) {
+  it(`sending large proposals to a quorum first slows consensus by under 5% if a member stalls 1 in ${period} attempts`, () => {
     expect(
       meanDuration((attempt) => (attempt % period === 0 ? Number.POSITIVE_INFINITY : 0.9 * ORDINARY_US)),
     ).toBeLessThan(1.05);
-  },
-);
+  });
+}

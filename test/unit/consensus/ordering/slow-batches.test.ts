@@ -62,20 +62,23 @@ class Follower {
   }
 }
 
-describe("5: a follower that lacks an accepted batch", () => {
+describe("a follower that lacks a batch that the others have accepted", () => {
   it.each([
     [200, 0],
     [1_400, 400],
-  ])("asks the next member after %i ms at a round-trip time of %i ms", (waitMs, roundTripMs) => {
-    const follower = new Follower({ roundTripMs });
-    follower.missesBatch();
-    follower.tickAt(waitMs - 100);
-    expect(follower.asked).toEqual([0]);
-    follower.tickAt(waitMs);
-    expect(follower.asked).toEqual([0, 1]);
-  });
+  ])(
+    "asks a second member for it after %i ms without an answer, if the round-trip time is %i ms",
+    (waitMs, roundTripMs) => {
+      const follower = new Follower({ roundTripMs });
+      follower.missesBatch();
+      follower.tickAt(waitMs - 100);
+      expect(follower.asked).toEqual([0]);
+      follower.tickAt(waitMs);
+      expect(follower.asked).toEqual([0, 1]);
+    },
+  );
 
-  it("asks the leader last if the leader's proposal has stalled partway", () => {
+  it("asks the leader for it last if the leader's proposal has stalled partway", () => {
     const follower = new Follower({ roundTripMs: 0 });
     follower.step({ type: "progress", from: LEADER, progress: { type: "PROPOSE", bytes: 50_000 } });
     follower.missesBatch();
@@ -85,7 +88,7 @@ describe("5: a follower that lacks an accepted batch", () => {
   });
 });
 
-describe("5: the time that a follower allows for a large proposal", () => {
+describe("the time that a follower allows for a large proposal", () => {
   const BYTES = 40_000;
 
   /** Both times are multiples of the proposal's transfer time at the minimum rate. */

@@ -61,8 +61,8 @@ function loseDisk(cluster: CoreCluster, id: number): void {
 const OTHERS = [0, 1, 2] as const;
 const PLACE = { view: 0, regency: 0 } as const;
 
-describe("section 4: vote recovery after a lost or rolled-back disk", () => {
-  it("a starting replica waits until enough peers have reported its earlier votes", () => {
+describe("recovery from a lost or rolled-back disk", () => {
+  it("a starting replica is ready only once enough peers have told it how it voted before", () => {
     const cluster = new CoreCluster({ n: 4, seed: 1, recoversVotes: true });
     for (const id of OTHERS) cluster.cut(3, id);
     for (const id of [0, 1]) cluster.cut(2, id);
@@ -123,7 +123,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
   });
 
   it.each(["bft", "cft"] as const)(
-    "%s: a recovering replica gives up its turn as leader long before the timeout",
+    "in %s mode, a recovering replica that becomes the leader resigns long before the timeout",
     (mode) => {
       const cluster = started({ n: 7, mode, requestTimeoutMs: 5_000 });
       run(cluster, 3);
@@ -149,7 +149,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     expect(cluster.replicas.map(({ core }) => core.state.wantedRegency)).toEqual([0, 0, 0, 0]);
   });
 
-  it("recovery completes despite repeated crashes during it", () => {
+  it("a replica completes its recovery although it crashes repeatedly during it", () => {
     for (let seed = 1; seed <= 20; seed++) {
       const cluster = started({ n: 4, seed });
       run(cluster, 3);
@@ -166,7 +166,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     }
   });
 
-  it("a rolled-back disk is detected from the votes that peers report", () => {
+  it("a replica detects the rollback of its disk when peers show it votes that it has forgotten", () => {
     const cluster = started({ n: 4 });
     run(cluster, 2);
     const old = copyOfDisk(replica(cluster, 3).disk);
@@ -198,7 +198,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     }
   });
 
-  it("replicas send no proposal, vote, STOPDATA or SYNC until enough peers have reported their earlier votes", () => {
+  it("starting replicas neither propose, vote nor change leader until enough peers have told them how they voted", () => {
     const said: string[] = [];
     const watch = (_from: number, _to: number, message: Message): Message[] => {
       if (["PROPOSE", "WRITE", "ACCEPT", "SYNC", "STOPDATA"].includes(message.type)) said.push(message.type);
@@ -212,7 +212,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     expect(said).toEqual([]);
   });
 
-  it("a recovering replica does not report its peers' votes before it knows its own abstention bound", () => {
+  it("a recovering replica does not tell peers how they voted before it knows the extent of its own lost votes", () => {
     const offered: number[] = [];
     const watch = (from: number, _to: number, message: Message): Message[] => {
       if (message.type === "OFFER") offered.push(from);
@@ -255,7 +255,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     expect(replica(cluster, 3).core.state.forgotten).toBe(false);
   });
 
-  it("a clean stop before the peers have answered does not overwrite the previous clean-stop record", () => {
+  it("a replica that stops cleanly before peers have reported its votes keeps its previous clean-shutdown marker", () => {
     const start = startOf({ ...NOTHING, hear: 2 }, { instance: 0, digest: GENESIS, timestampMs: 0 });
     const core = coreOf(start);
     core.step({ type: "tick", nowUs: 1_000_000, wallMs: 1_000 });
@@ -264,7 +264,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     expect(effects.find(({ type }) => type === "stopping")).toEqual({ type: "stopping", messages: null });
   });
 
-  it("a recovering replica abstains up to its instance bound, and in all regencies below its regency bound", () => {
+  it("a recovering replica does not vote in any instance or leader term in which it may have voted before", () => {
     const forgotten = { until: 5, regency: 3 };
     const start = startOf({ ...NOTHING, forgotten, hear: 0 }, { instance: 0, digest: GENESIS, timestampMs: 0 });
     const milestones = { executedUpTo: 9, newestAccepted: null };
@@ -273,7 +273,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     expect([silent(5, 3), silent(6, 2), silent(6, 3)]).toEqual([true, true, false]);
   });
 
-  it("after recovery, an old vote within the abstention bound does not restart recovery", () => {
+  it("a recovered replica does not start over when shown an old vote from the range that it has already skipped", () => {
     const at = { forgotten: { until: 5, regency: 0 }, certified: 6 };
     const { context, voteRecovery } = alone(at);
     voteRecovery.onTimers();
@@ -287,7 +287,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     expect(detectsRollback({ context, voteRecovery }, 7), "a vote above the bound still proves a rollback").toBe(true);
   });
 
-  it("a replica persists its STOP before sending it, and after a restart repeats it when one peer sends the same", () => {
+  it("a replica persists its leader change vote (STOP) before sending it, and after a restart repeats it if a peer agrees", () => {
     const cluster = started({ n: 4 });
     const said = () => [...cluster.links.values()].flat().filter(({ type }) => type === "STOP").length;
     // The leader resigns.
@@ -303,7 +303,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     expect([1, 2].map((id) => replica(cluster, id).core.state.wantedRegency)).toEqual([0, 1]);
   });
 
-  it("a replica announces a new regency in its STATUS only after the regency is on disk", () => {
+  it("a replica announces a new leader term in its STATUS heartbeat only after the term is on disk", () => {
     const cluster = started({ n: 4 });
     const { core } = replica(cluster, 3);
     const journaling: number[] = [];
@@ -328,14 +328,14 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     expect(heartbeat()).toEqual([1]);
   });
 
-  it("a recovering replica answers its peers only once it has a certificate at or above its abstention bound", () => {
+  it("a recovering replica answers peers' recovery queries only once it has a certificate that covers its lost votes", () => {
     const at = { forgotten: { until: 5, regency: 0 }, executed: 9 };
     expect(alone({ ...at, certified: 4 }).voteRecovery.factsFor(0)).toBeNull();
     expect(alone({ ...at, certified: 5 }).voteRecovery.factsFor(0)).toMatchObject({ newest: { instance: 5 } });
     expect(alone({ ...at, forgotten: null, certified: 4 }).voteRecovery.factsFor(0)).not.toBeNull();
   });
 
-  it("a non-member rejects a peer's report of its vote and flags the peer as faulty", () => {
+  it("a replica that is not a member reports a peer as faulty if the peer claims that it has voted", () => {
     const { context, voteRecovery } = alone({ self: 9, forgotten: null, certified: 6 });
     voteRecovery.onOffer(0, offered(9, 7));
     completeChecks(context);
@@ -343,7 +343,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     expect(context.takeEffects()).toContainEqual({ type: "misbehaved", replica: 0, code: "OFFER_WRITE" });
   });
 
-  it("a vote sent since the last start, in a later regency, is not treated as evidence of a rollback", () => {
+  it("a replica does not infer a rollback from its own vote in a later leader term, sent since its last start", () => {
     let write: MessageOf<"WRITE"> | null = null;
     const watch = (from: number, _to: number, message: Message): Message[] => {
       if (from === 3 && message.type === "WRITE") write = message;
@@ -405,7 +405,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     },
   );
 
-  it("unsolicited reports of a replica's current votes are not treated as evidence of a rollback", () => {
+  it("a running replica does not infer a rollback from unsolicited reports of its current votes", () => {
     const cluster = started({ n: 4 });
     run(cluster, 4);
     cluster.settle(4);
@@ -420,7 +420,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     expect(new Set(cluster.heights()).size).toBe(1);
   });
 
-  it("FETCH_OFFER requests are rate-limited per peer", () => {
+  it("a replica rate-limits each peer's recovery queries (FETCH_OFFER)", () => {
     const cluster = started({ n: 4 });
     cluster.tick(1_000_000);
     const { core } = replica(cluster, 0);
@@ -431,7 +431,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     expect(answers(1)).toBe(1);
   });
 
-  it("a peer's inflated regency delays recovery only until the slower peers have answered", () => {
+  it("a peer that claims a huge leader term delays recovery only until the slower peers have answered", () => {
     let slow = true;
     const liar = (from: number, to: number, message: Message): Message[] => {
       if (message.type !== "OFFER" || to !== 6) return [message];
@@ -452,7 +452,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     expect(replica(cluster, 6).core.state.regency).toBeLessThan(10);
   });
 
-  it("a recovering replica abstains in a view's first instance even if no peer has a certificate of that view", () => {
+  it("a recovering replica does not vote in a view's first instance even if no peer has a certificate of that view", () => {
     const { context, voteRecovery } = alone({
       forgotten: { until: null, regency: 0 },
       certified: 0,
@@ -466,7 +466,7 @@ describe("section 4: vote recovery after a lost or rolled-back disk", () => {
     expect(records).toEqual([{ type: "forgotten", until: 10, regency: 0 }]);
   });
 
-  it("a recovering replica sends no STOPDATA until it holds a new certificate", () => {
+  it("a recovering replica sends no leader change report (STOPDATA) until it has accepted a new batch", () => {
     const cluster = started({ n: 4 });
     run(cluster, 3);
     loseDisk(cluster, 3);

@@ -32,7 +32,7 @@ function expectNoLeaderChange(cluster: CoreCluster): void {
 }
 
 describe("an idle cluster", () => {
-  it("orders an empty batch only when the service requests one", () => {
+  it("orders one empty batch a second if the service requests that, as it does for lease expiry", () => {
     const cluster = clusterOf();
     const passed = pass(cluster, 60);
     expect(passed).toBeGreaterThan(50);
@@ -40,13 +40,13 @@ describe("an idle cluster", () => {
     expectNoLeaderChange(cluster);
   });
 
-  it("orders nothing if the service requests no batch", () => {
+  it("orders nothing if the service requests no timer batch, such as for lease expiry", () => {
     const cluster = clusterOf({ wakeMs: () => null });
     expect(pass(cluster, 60)).toBe(0);
     expectNoLeaderChange(cluster);
   });
 
-  it("orders batches back to back while the service requests them immediately, and then stops", () => {
+  it("orders empty batches back to back while the service requests them without delay, and then stops", () => {
     let firstMs = 0;
     const cluster = clusterOf({
       wakeMs: (timestampMs) => {
@@ -59,7 +59,7 @@ describe("an idle cluster", () => {
     expectNoLeaderChange(cluster);
   });
 
-  it("waits for a batch that is due in minutes, and suspects a silent leader only after that", () => {
+  it("suspects a leader that proposes nothing only after the service's next timer batch is due, minutes later", () => {
     let silent = false;
     const cluster = clusterOf({
       wakeMs: (timestampMs) => timestampMs + 200_000,
@@ -76,7 +76,7 @@ describe("an idle cluster", () => {
     expect(cluster.suspicions).toContainEqual({ at: 1, reason: "BATCH_OVERDUE" });
   });
 
-  it("sets a timer for the service's next batch on the leader only, firing at once if the batch is overdue", () => {
+  it("sets a timer for the service's next empty batch on the leader only, firing at once if the batch is overdue", () => {
     let stepMs = 1_000;
     const wakes: { readonly at: number; readonly atUs: number }[] = [];
     const cluster = clusterOf({
@@ -103,7 +103,7 @@ describe("an idle cluster", () => {
   });
 });
 
-describe("a leader that does not propose the batch that the service requests", () => {
+describe("a leader that does not propose a timer batch (as for lease expiry) when it is due", () => {
   /** These leaders propose nothing to others, and do not resign either. */
   const sleeping =
     (sleepers: readonly number[]) =>
@@ -126,7 +126,7 @@ describe("a leader that does not propose the batch that the service requests", (
     expect(replica(cluster, 1).core.state.regency).toBe(1);
   });
 
-  it("loses its turn with rotating leaders", () => {
+  it("is suspected and passed over under leader rotation", () => {
     const cluster = clusterOf({ rotation: 3 });
     expect(pass(cluster, 30)).toBeGreaterThan(25);
     expectNoLeaderChange(cluster);
@@ -137,8 +137,8 @@ describe("a leader that does not propose the batch that the service requests", (
   });
 });
 
-describe("a correct leader is not suspected of delaying the service's batches", () => {
-  it("when its own clock or all clocks jump forward or backward", () => {
+describe("a correct leader's timer batches (as for lease expiry)", () => {
+  it("continue without a leader change when its clock or all clocks jump forward or backward", () => {
     for (const jumpMs of [3_600_000, -3_600_000, 4_000, -4_000]) {
       const cluster = clusterOf();
       pass(cluster, 5);
@@ -154,7 +154,7 @@ describe("a correct leader is not suspected of delaying the service's batches", 
     }
   });
 
-  it("while agreed time is ahead of the clocks and reaches the requested time in several steps", () => {
+  it("reach the requested time without a leader change while the cluster's time is ahead of the clocks", () => {
     let wantedMs: number | null = null;
     const cluster = clusterOf({ wakeMs: (timestampMs) => (timestampMs < (wantedMs ?? 0) ? wantedMs : null) });
     cluster.request();
@@ -166,7 +166,7 @@ describe("a correct leader is not suspected of delaying the service's batches", 
     expectNoLeaderChange(cluster);
   });
 
-  it("by a replica that returns from a pause or a one-minute partition", () => {
+  it("are not considered overdue by a replica that returns from a pause or a one-minute partition", () => {
     for (const [n, mode] of [
       [4, "bft"],
       [3, "cft"],
@@ -190,7 +190,7 @@ describe("a correct leader is not suspected of delaying the service's batches", 
     }
   });
 
-  it("while there is no quorum that could decide a batch", () => {
+  it("are not considered overdue while there is no quorum that could decide a batch", () => {
     const cluster = clusterOf();
     pass(cluster, 5);
     cluster.crash(2);
@@ -201,7 +201,7 @@ describe("a correct leader is not suspected of delaying the service's batches", 
   });
 });
 
-describe("batches that the service requests periodically", () => {
+describe("periodic timer batches (as for lease expiry)", () => {
   it("resume after all replicas restart from a clean stop or a crash", () => {
     for (const clean of [true, false]) {
       const cluster = clusterOf();
@@ -235,7 +235,7 @@ describe("batches that the service requests periodically", () => {
   });
 });
 
-describe("a new cluster that needs a first batch to apply its charter", () => {
+describe("an idle new cluster that needs a first batch to apply its founding settings", () => {
   const chartered = (): CoreCluster => clusterOf({ wakeMs: () => null, wantsFirstBatch: true });
 
   it("orders exactly one batch, once a quorum is running", () => {

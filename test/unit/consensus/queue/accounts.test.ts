@@ -32,7 +32,7 @@ function setUp() {
 }
 
 it.each([0, 200_000])(
-  "a client keeps its throughput share against 20 flooding clients of one account (results of %i bytes)",
+  "20 flooding clients of one parent client slow another client about as little as a single one (results of %i bytes)",
   (resultBytes) => {
     const served = (keys: number, parent?: number): number => {
       const flood: Load = { type: "closed", underWay: 160 / keys, bytes: 100, resultBytes };
@@ -48,7 +48,7 @@ it.each([0, 200_000])(
   },
 );
 
-it("sums result costs per account, and throttles all clients of an account in debt", () => {
+it("the request queue throttles a parent client and the clients that it added together, by the sum of their result sizes", () => {
   const { queue, add, charge } = setUp();
   add(PARENT, 1);
   charge(RESULTS_FREE_COST, ADDED, SIBLING);
@@ -57,7 +57,7 @@ it("sums result costs per account, and throttles all clients of an account in de
   expect(queue.take(LIMITS).map(({ request }) => request)).toEqual([other]);
 });
 
-it("admits one request from the parent client while its added clients fill the account's queue", () => {
+it("the request queue admits one request from a parent client while the clients that it added fill their shared limit", () => {
   const { queue, add, charge } = setUp();
   charge(1e7, ADDED);
   for (let sequence = 1; sequence <= 64; sequence++) add(ADDED, sequence);
@@ -67,7 +67,7 @@ it("admits one request from the parent client while its added clients fill the a
   expect(room(PARENT)).toBe(false);
 });
 
-it("blocks only the client that must sign its requests, not the other clients of its account", () => {
+it("the request queue blocks a client that must sign its requests, but not other clients with the same parent client", () => {
   const { queue, add } = setUp();
   add(ADDED, 1);
   const sibling = add(SIBLING, 1);
@@ -75,20 +75,25 @@ it("blocks only the client that must sign its requests, not the other clients of
   expect(queue.take(LIMITS).map(({ request }) => request)).toEqual([sibling]);
 });
 
-it.each([1, 3])("moves pending requests to a client's new account, and leaks nothing (%i members)", (members) => {
-  const { queue, add, charge, move } = setUp();
-  queue.demandMembers(members);
-  charge(1e7, PARENT);
-  const requests = [add(ADDED, 1), add(SIBLING, 1), add(ADDED, 2)] as const;
-  for (const replica of [1, 2]) queue.addHolder(requests[2].digest, replica, "forwarded", 0);
-  confirm(queue, [requests[2]]);
-  expect(queue.confirmed()[0]?.sinceUs).toBeGreaterThan(0);
-  move(ADDED, SECOND_PARENT);
-  expect(queue.confirmed()[0]?.sinceUs).toBe(0);
-  expect(queue.take(LIMITS).map(({ request }) => request.sequence)).toEqual(members === 1 ? [2, 1] : [2]);
-  move(ADDED, PARENT);
-  queue.proposalsDropped();
-  expect(queue.take(LIMITS)).toEqual([]);
-  queue.decided(requests, 0);
-  expect([queue.pending, queue.waiting, queue.clients, queue.pendingCost, queue.pendingBytes]).toEqual([0, 0, 0, 0, 0]);
-});
+for (const members of [1, 3]) {
+  const mode = members > 1 ? `, if ${members} members must hold each` : "";
+  it(`the request queue moves pending requests when their client gets a new parent client, and leaks nothing${mode}`, () => {
+    const { queue, add, charge, move } = setUp();
+    queue.demandMembers(members);
+    charge(1e7, PARENT);
+    const requests = [add(ADDED, 1), add(SIBLING, 1), add(ADDED, 2)] as const;
+    for (const replica of [1, 2]) queue.addHolder(requests[2].digest, replica, "forwarded", 0);
+    confirm(queue, [requests[2]]);
+    expect(queue.confirmed()[0]?.sinceUs).toBeGreaterThan(0);
+    move(ADDED, SECOND_PARENT);
+    expect(queue.confirmed()[0]?.sinceUs).toBe(0);
+    expect(queue.take(LIMITS).map(({ request }) => request.sequence)).toEqual(members === 1 ? [2, 1] : [2]);
+    move(ADDED, PARENT);
+    queue.proposalsDropped();
+    expect(queue.take(LIMITS)).toEqual([]);
+    queue.decided(requests, 0);
+    expect([queue.pending, queue.waiting, queue.clients, queue.pendingCost, queue.pendingBytes]).toEqual([
+      0, 0, 0, 0, 0,
+    ]);
+  });
+}

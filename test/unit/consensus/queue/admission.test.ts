@@ -21,7 +21,7 @@ function paced(cost: number, us: number, instances = 100, requests = 1_000): Adm
 
 const ALONE = { wanted: 1_000, lot: 0.5, cost: 0, count: 1, shed: 0, total: 0, clients: 1 };
 
-describe("admission control (section 8)", () => {
+describe("admission control for the request queue", () => {
   it("sizes the queue to what recent throughput serves in a bounded time", () => {
     expect(new Admission().capacity, "before any measurement").toBe(QUEUE_COST_START);
     expect(paced(1_000_000, 25_000).capacity).toBeCloseTo(40 * QUEUE_US_MIN, -3);
@@ -105,7 +105,7 @@ describe("admission control (section 8)", () => {
     expect(admission.admits({ ...full, cost: capacity / 2, total: capacity / 2 }), "unused capacity").toBe(true);
   });
 
-  it("admits a request of any size from a client with nothing pending, unless the queue is overcrowded", () => {
+  it("admits a request of any size from a client with nothing pending, unless the queue is far over capacity", () => {
     const admission = paced(1_000_000, 50_000);
     const { capacity } = admission;
     expect(admission.admits({ ...ALONE, count: 0, wanted: 2 * capacity, total: capacity, clients: 10 })).toBe(true);
@@ -124,7 +124,7 @@ describe("admission control (section 8)", () => {
     expect(slow.admits({ ...ALONE, count: 0, wanted, total: wanted, clients: 2 }), "one at a time").toBe(false);
   });
 
-  it("sheds a growing random fraction of a client's requests at its share, and none below a quarter of it", () => {
+  it("sheds more and more requests of a client that fills its fair share, and none below a quarter of that share", () => {
     const admission = paced(1_000_000, 50_000);
     const { capacity } = admission;
     let shed = 0;
@@ -155,7 +155,7 @@ describe("admission control (section 8)", () => {
     expect(bursts.extra(2)).toBeLessThan(1.3 * even.extra(2));
   });
 
-  it("lets a heavy client lengthen an instance by its fair share, or by at least an eighth", () => {
+  it("lets a heavy client add its fair share of work to a batch, and at least an eighth of a usual batch", () => {
     const admission = paced(1_000_000, 50_000, 1_000);
     expect(admission.extra(2)).toBeCloseTo(500_000, -4);
     expect(admission.extra(20)).toBeCloseTo(125_000, -4);
@@ -167,7 +167,7 @@ describe("admission control (section 8)", () => {
     expect(requestCost(1_000, 1)).toBeGreaterThan(requestCost(0, 1));
   });
 
-  it("draws load-shedding numbers that are uniform, deterministic and independent between rounds", () => {
+  it("picks requests to shed by pseudo-random numbers that are uniform, deterministic and independent between rounds", () => {
     const name = new Uint8Array(16);
     const lots: number[] = [];
     let below = 0;

@@ -31,13 +31,13 @@ describe("throttling of clients with large results", () => {
     expect([debts.owes(GREEDY), debts.paidUs(GREEDY)]).toEqual([false, 10_000]);
   });
 
-  it("applies an explicit pause even to the only active client", () => {
+  it("applies a pause that execution explicitly demands, even to the only active client", () => {
     const debts = new Debts();
     debts.executed({ ...batch([0], greedy(0), 10), pausesMs: greedy(50) }, 10_000);
     expect(debts.paidUs(GREEDY)).toBe(60_000);
   });
 
-  it("delays a client in proportion to its result cost and the number of recently served clients", () => {
+  it("delays a client in proportion to the size of its results and the number of recently served clients", () => {
     const debts = new Debts();
     debts.executed(batch([0, 1, 2, 3, 4], NO_COSTS, 0), 7_000_000);
     debts.executed(batch([0], greedy(COST), 10), 7_010_000);
@@ -47,7 +47,7 @@ describe("throttling of clients with large results", () => {
     expect([OTHER, THIRD].map((client) => debts.paidUs(client))).toEqual(Array(2).fill(Number.NEGATIVE_INFINITY));
   });
 
-  it("caps the delay, and charges nothing for small results", () => {
+  it("caps the delay, and imposes none for small results", () => {
     const debts = new Debts();
     debts.executed(batch([0, 1], new Map([[OTHER, RESULTS_FREE_COST]]), 10), 0);
     expect(debts.none).toBe(true);
@@ -66,7 +66,7 @@ describe("throttling of clients with large results", () => {
     expect(late.paidUs(GREEDY) - (400_000 + last * 100)).toBe(early.paidUs(GREEDY) - last * 7_000);
   });
 
-  it("weights other clients by how often they were served recently, and ignores inactive ones", () => {
+  it("delays a client more the more often others were served recently, and ignores inactive clients", () => {
     const waitMs = (others: readonly (readonly number[])[], eachMs = 1): number => {
       const debts = new Debts();
       let atMs = 0;
@@ -90,7 +90,7 @@ describe("throttling of clients with large results", () => {
     expect(waitMs([[1], [2], [0]], LATE_MS / 4)).toBe(400);
   });
 
-  it("forgets a debt once its delay has passed", () => {
+  it("stops tracking a client once its delay has passed", () => {
     const debts = new Debts();
     debts.executed(batch([0, 1], greedy(COST), 0), 0);
     for (const [atMs, none] of [
@@ -102,7 +102,7 @@ describe("throttling of clients with large results", () => {
     }
   });
 
-  it("does not charge a served delay again while the batch timestamp stands still", () => {
+  it("does not impose an elapsed delay again while the batch timestamp stands still", () => {
     const debts = new Debts();
     for (let nowUs = 0; nowUs < 5_000_000; nowUs = debts.paidUs(GREEDY)) {
       debts.executed(batch([0, 1], greedy(COST), 10_000), nowUs);
@@ -128,7 +128,7 @@ describe("throttling of clients with large results", () => {
   });
 });
 
-describe("the request queue with a throttled client", () => {
+describe("the request queue with a client throttled for large results", () => {
   const LIMITS = { requestsMax: 100, bytesMax: 1_000_000, overheadBytes: 4, timestampMs: 0 };
   const ENVELOPE = new Uint8Array(10);
   const paidUs = 1_000 * 400;
@@ -161,7 +161,7 @@ describe("the request queue with a throttled client", () => {
     expect(clientsOf(queue, paidUs)).toEqual([GREEDY]);
   });
 
-  it("starts the leader's deadline for the client's request only after the delay", () => {
+  it("starts the leader's deadline for ordering the client's request only after the delay", () => {
     const queue = indebted({ withOther: false });
     expect(queue.oldestReadyUs).toBe(paidUs);
     confirm(queue, [requestOf(0, 5, 100)]);
@@ -169,7 +169,7 @@ describe("the request queue with a throttled client", () => {
     expect(queue.waitingSinceUs([requestOf(0, 5, 100)], { nowUs: paidUs, doubtUs: 1_000 })).toBe(paidUs);
   });
 
-  it("admits at most 64 of the client's requests until its debt is paid", () => {
+  it("admits at most 64 of the client's requests until its delay has passed", () => {
     const queue = indebted({ withOther: false });
     const room = (client: Digest): boolean => queue.room({ client, bytes: 100, cost: 1_400, lot: 0.5 }, "client");
     for (let sequence = 6; sequence < 69; sequence++) {
@@ -190,14 +190,14 @@ describe("the request queue with a throttled client", () => {
     expect(queue.oldestReadyUs).toBe(paidUs);
   });
 
-  it("starts another client's deadline on time, however large the throttled backlog is", () => {
+  it("starts the leader's deadline for another client's request on time, however large the throttled backlog", () => {
     const queue = indebted({ withOther: false });
     for (let sequence = 6; sequence < 4_000; sequence++) queue.add(requestOf(0, sequence, 100), ENVELOPE, 0, 0);
     queue.add(requestOf(1, 5, 100), ENVELOPE, 0, 1_000);
     expect(queue.oldestReadyUs).toBe(1_000);
   });
 
-  it("keeps another client's deadline running behind an old throttled request and many decided ones", () => {
+  it("keeps the leader's deadline running for another client's request that is behind a throttled one", () => {
     const queue = indebted({ withOther: false });
     for (let sequence = 100; sequence < 1_500; sequence++) {
       queue.add(requestOf(1, sequence, 100), ENVELOPE, 0, 1_000);
@@ -211,7 +211,7 @@ describe("the request queue with a throttled client", () => {
     expect(queue.oldestReadyUs).toBeLessThan(11_000_000);
   });
 
-  it("restarts the deadline for the client's next request when its oldest one is dropped", () => {
+  it("restarts the leader's deadline for the client's next request when its oldest one is dropped", () => {
     const queue = indebted({ withOther: false });
     queue.add(requestOf(0, 6, 100), ENVELOPE, 0, 0);
     for (let atMs = 100; atMs < 200_000; atMs += 100) {
@@ -248,7 +248,7 @@ describe("the request queue with a throttled client", () => {
     expect(overdue).toBe(true);
   });
 
-  it("makes the client's oldest request due after 60 s if the leader keeps serving its newer ones", () => {
+  it("starts the leader's deadline for the client's oldest request after 60 s if only newer ones are served", () => {
     const queue = indebted({ withOther: false });
     for (let atMs = 100; atMs < 90_000; atMs += 100) {
       queue.decided([requestOf(0, 1_000 + atMs, 100)], 1_000 * atMs);
@@ -257,7 +257,7 @@ describe("the request queue with a throttled client", () => {
     expect(queue.oldestReadyUs).toBe(60_000_000);
   });
 
-  it("starts a request's deadline only after the client's earlier requests are served", () => {
+  it("starts the leader's deadline for a request only after the client's earlier requests are served", () => {
     const queue = indebted({ withOther: false });
     for (let sequence = 6; sequence < 56; sequence++) queue.add(requestOf(0, sequence, 100), ENVELOPE, 0, 0);
     for (let sequence = 5; sequence < 55; sequence++) {

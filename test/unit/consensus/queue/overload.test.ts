@@ -15,7 +15,7 @@ function run(clients: Load[], options: Partial<ModelOptions> = {}) {
   return new QueueModel({ ...MACHINE, seconds: 4, clients, ...options }).run();
 }
 
-describe("overload (section 8)", () => {
+describe("the request queues of an overloaded cluster", () => {
   it("at twice the saturation load, goodput holds, latency stays bounded and few requests are forwarded", () => {
     const saturated = run(each(8, { type: "closed", underWay: 32, bytes: 100 }));
     const peak = sum(saturated.served);
@@ -28,7 +28,7 @@ describe("overload (section 8)", () => {
     expect(overloaded.forwarded).toBeLessThan(0.02 * 4 * sum(overloaded.served));
   });
 
-  it("at twice the saturation load in cautious mode, goodput holds and the leader misses no deadline", () => {
+  it("at twice the saturation load, goodput holds even if the leader proposes only requests that others have", () => {
     const peak = sum(run(each(8, { type: "closed", underWay: 32, bytes: 100 })).served);
     const overload = each(8, { type: "open", perSecond: (2 * peak) / 8, bytes: 100 });
     const cautious = run(overload, { cautious: true });
@@ -48,7 +48,7 @@ describe("overload (section 8)", () => {
   ];
   for (const [name, flood] of floods) {
     for (const underWay of [1, 8]) {
-      it(`ten clients with ${underWay} requests in flight each keep 80% of their throughput during a flood of ${name}`, () => {
+      it(`ten clients with ${underWay} request(s) in flight each keep 80% of their throughput during a flood of ${name}`, () => {
         const polite = each(10, { type: "closed", underWay, bytes: 100 });
         const alone = run(polite).served;
         const beside = run([...polite, flood]).served;
@@ -61,7 +61,7 @@ describe("overload (section 8)", () => {
     }
   }
 
-  it("the leader misses no inclusion deadline when other clients overtake a flooding client's backlog", () => {
+  it("the leader is not blamed for skipping requests when other clients overtake a flooding client's backlog", () => {
     const polite = each(30, { type: "closed", underWay: 8, bytes: 100 });
     const { passedOver } = run([...polite, { type: "open", perSecond: 8_000, bytes: 100 }], {
       requestTimeoutMs: 200,
@@ -69,7 +69,7 @@ describe("overload (section 8)", () => {
     expect(passedOver).toBe(false);
   });
 
-  it("the leader misses no inclusion deadline when it throttles a client with large results", () => {
+  it("the leader is not blamed for skipping requests when it throttles a client with large results", () => {
     for (const others of [0, 1, 5]) {
       const polite = each(others, { type: "closed", underWay: 1, bytes: 100 });
       const greedy: Load = { type: "closed", underWay: 64, bytes: 100, resultBytes: 1024 * 1024 };

@@ -32,7 +32,7 @@ function batchOf(...requests: Request[]): ExecutedBatch {
   return { requests, costs: NO_COSTS, timestampMs: 0 };
 }
 
-describe("request queue (section 4.1 and 8)", () => {
+describe("a replica's request queue", () => {
   it("rejects a duplicate that arrives between decision and execution, since nothing would remove it", () => {
     const queue = new RequestQueue();
     const [first, second] = [request(1), request(2)];
@@ -53,7 +53,7 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(queue.add(first, ENVELOPE, 0, 3), "after execution the client table answers").toBe(true);
   });
 
-  it("drops every confirmed request that is already executed, however many others precede it", () => {
+  it("drops every forwarded request that turns out to be executed already, however many others precede it", () => {
     const queue = new RequestQueue();
     const requests = Array.from({ length: 3_000 }, (_, at) => requestOf(at < 300 ? 1 : 2, at + 1, 10));
     for (const each of requests) queue.add(each, ENVELOPE, 0, 0);
@@ -72,7 +72,7 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(queue.oldestReadyUs).toBe(1);
   });
 
-  it("in cautious mode, a request that too few members have is not proposed and counts toward no deadline or share", () => {
+  it("when told to wait until enough members have a request (cautious mode), neither proposes nor counts it before that", () => {
     const queue = new RequestQueue();
     queue.demandMembers(3);
     const [lone, shared] = [requestOf(1, 1, 100), requestOf(2, 1, 100)];
@@ -91,7 +91,7 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(queue.pendingBytes).toBe(lone.bytes.length + shared.bytes.length);
   });
 
-  it("in cautious mode, bounds the requests that too few members have by evicting the oldest, and forwards each once", () => {
+  it("evicts the oldest requests that wait for more members to have them (cautious mode), and forwards each once", () => {
     const queue = new RequestQueue();
     queue.demandMembers(3);
     for (let client = 0; client <= UNSEEN_MAX; client++) queue.add(requestOf(client, 1, 100), ENVELOPE, 0, client);
@@ -110,7 +110,7 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(queue.unseenToForward(60_000_000, 60_000_000)).toEqual([]);
   });
 
-  it("in cautious mode, requests that too few members have do not hide another overdue request", () => {
+  it("finds an overdue request behind many that still wait for more members to have them (cautious mode)", () => {
     const queue = new RequestQueue();
     queue.demandMembers(3);
     for (let client = 1; client < UNSEEN_MAX; client++) queue.add(requestOf(client, 1, 100), ENVELOPE, 0, 1);
@@ -136,7 +136,7 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(batches.filter((batch) => batch.includes(5_000))).toEqual([[5_000], [5_000]]);
   });
 
-  it("confirms a request only once this replica has forwarded it too", () => {
+  it("holds the leader to a deadline for a request that others forwarded only once this replica has forwarded it too", () => {
     const queue = new RequestQueue();
     queue.add(request(1), ENVELOPE, 0, 10);
     const entry = queue.find(request(1).key) as PendingRequest;
@@ -148,7 +148,7 @@ describe("request queue (section 4.1 and 8)", () => {
   });
 });
 
-describe("request queue limits (section 8)", () => {
+describe("request queue limits", () => {
   const wanted = (client: number, bytes: number, lot = 0.5) => {
     return { client: clientOf(client), bytes, cost: requestCost(bytes, 1), lot };
   };
@@ -194,7 +194,7 @@ describe("request queue limits (section 8)", () => {
     expect(queue.room(wanted(2_000, 2_000_000), "client")).toBe(false);
   });
 
-  it("forwarded and reserved requests have their own bounded quotas, which clients cannot fill", () => {
+  it("forwarded requests and outcome queries (RESOLVE) have their own bounded quotas, which clients cannot fill", () => {
     const queue = new RequestQueue();
     fill(queue, 1, 10_000, 10);
     expect(queue.room(wanted(1, 10), "client")).toBe(false);
@@ -226,7 +226,7 @@ describe("request queue limits (section 8)", () => {
     expect(forwarded.filter((client) => client === clientOf(2)).length).toBe(2);
   });
 
-  it("forwards an account's oldest request after one timeout, and its other small ones after three", () => {
+  it("a follower forwards a client's oldest request after one timeout, and its other small ones after three", () => {
     const queue = new RequestQueue();
     for (const [at, bytes] of [10, 10, 10_000].entries()) queue.add(requestOf(1, at + 1, bytes), ENVELOPE, 0, 0);
     const forwardedAt = (nowUs: number): number[] => {
@@ -237,7 +237,7 @@ describe("request queue limits (section 8)", () => {
     expect([999_999, 1_000_000, 2_999_999, 3_000_000].map(forwardedAt)).toEqual([[], [1], [], [2]]);
   });
 
-  it("forwards an account's oldest request even while new requests are being rejected", () => {
+  it("a follower forwards a client's oldest request even while it rejects new requests", () => {
     const queue = new RequestQueue();
     fill(queue, 1, 10_000, 10);
     expect(queue.overdue(10_000_000, 1_000_000, 256).map(({ request }) => request.sequence)).toEqual([1]);

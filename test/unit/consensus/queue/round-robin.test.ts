@@ -40,8 +40,8 @@ function served(lanes: List[], until: number): { costs: Record<string, number>; 
   return { costs, last };
 }
 
-describe("deficit round robin (section 8)", () => {
-  it("serves about the same cost from a lane of small items and a lane of large ones", () => {
+describe("the deficit round-robin scheduler", () => {
+  it("serves about the same total cost from a queue of small items and a queue of large ones", () => {
     const small = new List("small", new Array(4_000).fill(ONE / 4));
     const large = new List("large", new Array(100).fill(ONE * 10 + 1));
     const { costs } = served([small, large], 400 * ONE);
@@ -50,7 +50,7 @@ describe("deficit round robin (section 8)", () => {
     expect(costs.large).toBeGreaterThan(150 * ONE);
   });
 
-  it("serves all items if there is room, and resets the credit of empty lanes", () => {
+  it("serves all items if there is room, and resets the credit of empty queues", () => {
     const lanes = [new List("a", [ONE, ONE]), new List("b", [ONE + 1]), new List("c", [])];
     const { costs, last } = served(lanes, Number.POSITIVE_INFINITY);
     expect(costs).toEqual({ a: 2 * ONE, b: ONE + 1, c: 0 });
@@ -61,7 +61,7 @@ describe("deficit round robin (section 8)", () => {
     ).toEqual([0, 0, 0]);
   });
 
-  it("serves all lanes equally when items are taken one at a time", () => {
+  it("serves all queues equally when items are taken one at a time", () => {
     const lanes = new Map(["a", "b", "c"].map((name) => [name, new List(name, new Array(9).fill(ONE / 2))]));
     for (let time = 0; time < 9; time++) {
       let one = true;
@@ -82,7 +82,7 @@ describe("deficit round robin (section 8)", () => {
     for (const { costs } of lanes.values()) expect(costs).toHaveLength(6);
   });
 
-  it("moves served lanes to the back after a partial round, and caps the credit of the interrupted lane", () => {
+  it("moves served queues to the back after a partial round, and caps the credit of the interrupted queue", () => {
     const [a, b, c] = ["a", "b", "c"].map((name, at) => new List(name, [ONE - at, ONE - at, ONE - at])) as [
       List,
       List,

@@ -45,48 +45,76 @@ function textOf(record: Certificate | null): string {
   return record ? `r${record.regency} i${record.instance} ${NAMES.get(record.digest)}` : "none";
 }
 
-/** By cluster size: the records that n-f members report, and the one that must be selected. */
-const TABLES: Record<number, readonly (readonly [readonly string[], string])[]> = {
+/** By cluster size: the records that n-f members report, the one that must be selected, and why. */
+const TABLES: Record<number, readonly (readonly [readonly string[], string, string])[]> = {
   4: [
-    [["none", "none", "none"], "none"],
-    // None and regency 0 are different things: one record outweighs any number of "none".
-    [["none", "none", "r0 i1 a"], "r0 i1 a"],
-    [["r0 i1 a", "none", "none"], "r0 i1 a"],
-    // In one instance the newest regency wins, however many hold the older one.
-    [["r0 i1 a", "r0 i1 a", "r1 i1 b"], "r1 i1 b"],
-    [["r2 i1 c", "r1 i1 b", "r0 i1 a"], "r2 i1 c"],
-    // The highest instance wins over any regency below it.
-    [["r5 i1 a", "r5 i1 a", "r0 i2 b"], "r0 i2 b"],
-    [["r0 i2 b", "r9 i1 a", "none"], "r0 i2 b"],
-    // Instances and regencies are compared as numbers, not as strings.
-    [["r0 i10 a", "r0 i9 b", "r0 i9 b"], "r0 i10 a"],
-    [["r10 i1 a", "r9 i1 b", "none"], "r10 i1 a"],
+    [["none", "none", "none"], "none", "picks no batch if no member has accepted one"],
+    [["none", "none", "r0 i1 a"], "r0 i1 a", "picks a batch that only one member has accepted, reported last"],
+    [["r0 i1 a", "none", "none"], "r0 i1 a", "picks a batch that only one member has accepted, reported first"],
+    [
+      ["r0 i1 a", "r0 i1 a", "r1 i1 b"],
+      "r1 i1 b",
+      "prefers a newer leader term to an older one that more members report",
+    ],
+    [["r2 i1 c", "r1 i1 b", "r0 i1 a"], "r2 i1 c", "picks the newest of three leader terms in one instance"],
+    [
+      ["r5 i1 a", "r5 i1 a", "r0 i2 b"],
+      "r0 i2 b",
+      "prefers a higher instance to a newer leader term that more members report",
+    ],
+    [["r0 i2 b", "r9 i1 a", "none"], "r0 i2 b", "prefers a higher instance to a much newer leader term"],
+    [["r0 i10 a", "r0 i9 b", "r0 i9 b"], "r0 i10 a", "compares instances as numbers, so 10 beats 9"],
+    [["r10 i1 a", "r9 i1 b", "none"], "r10 i1 a", "compares leader terms as numbers, so 10 beats 9"],
   ],
   5: [
-    [["none", "none", "none", "none"], "none"],
-    [["none", "r0 i1 a", "none", "none"], "r0 i1 a"],
-    [["r1 i1 b", "r0 i1 a", "r0 i1 a", "r0 i1 a"], "r1 i1 b"],
-    [["r3 i4 a", "r0 i5 b", "r3 i4 a", "r3 i4 a"], "r0 i5 b"],
+    [["none", "none", "none", "none"], "none", "picks no batch if no member has accepted one"],
+    [["none", "r0 i1 a", "none", "none"], "r0 i1 a", "picks a batch that only one member has accepted"],
+    [
+      ["r1 i1 b", "r0 i1 a", "r0 i1 a", "r0 i1 a"],
+      "r1 i1 b",
+      "prefers a newer leader term to an older one that three members report",
+    ],
+    [
+      ["r3 i4 a", "r0 i5 b", "r3 i4 a", "r3 i4 a"],
+      "r0 i5 b",
+      "prefers a higher instance to a newer leader term that three members report",
+    ],
   ],
   6: [
-    [["none", "none", "none", "none", "none"], "none"],
-    [["none", "none", "none", "none", "r0 i1 a"], "r0 i1 a"],
-    [["r0 i7 a", "r2 i7 b", "r1 i7 c", "r0 i7 a", "none"], "r2 i7 b"],
-    [["r4 i6 a", "r4 i6 a", "r0 i7 b", "r4 i6 a", "r4 i6 a"], "r0 i7 b"],
+    [["none", "none", "none", "none", "none"], "none", "picks no batch if no member has accepted one"],
+    [["none", "none", "none", "none", "r0 i1 a"], "r0 i1 a", "picks a batch that only one member has accepted"],
+    [
+      ["r0 i7 a", "r2 i7 b", "r1 i7 c", "r0 i7 a", "none"],
+      "r2 i7 b",
+      "picks the newest of three leader terms in one instance",
+    ],
+    [
+      ["r4 i6 a", "r4 i6 a", "r0 i7 b", "r4 i6 a", "r4 i6 a"],
+      "r0 i7 b",
+      "prefers a higher instance to a newer leader term that four members report",
+    ],
   ],
   7: [
-    [["none", "none", "none", "none", "none"], "none"],
-    [["none", "none", "r0 i1 a", "none", "none"], "r0 i1 a"],
-    [["r0 i1 a", "r0 i1 a", "r0 i1 a", "r0 i1 a", "r1 i1 b"], "r1 i1 b"],
-    [["r1 i2 b", "r0 i2 a", "r6 i1 c", "none", "r1 i2 b"], "r1 i2 b"],
+    [["none", "none", "none", "none", "none"], "none", "picks no batch if no member has accepted one"],
+    [["none", "none", "r0 i1 a", "none", "none"], "r0 i1 a", "picks a batch that only one member has accepted"],
+    [
+      ["r0 i1 a", "r0 i1 a", "r0 i1 a", "r0 i1 a", "r1 i1 b"],
+      "r1 i1 b",
+      "prefers a newer leader term to an older one that four members report",
+    ],
+    [
+      ["r1 i2 b", "r0 i2 a", "r6 i1 c", "none", "r1 i2 b"],
+      "r1 i2 b",
+      "picks the highest instance, and within it the newest leader term",
+    ],
   ],
 };
 
-describe("section 5: a leader change selects the accept record with the highest instance (i), then regency (r)", () => {
+describe("a new leader's choice among the accepted batches that members report", () => {
   for (const [n, rows] of Object.entries(TABLES)) {
     const view = coreView(Number(n));
-    for (const [reports, expected] of rows) {
-      it(`n = ${n}: from ${reports.join(" | ")} it selects ${expected}`, () => {
+    for (const [reports, expected, rule] of rows) {
+      it(`n = ${n}: ${rule}`, () => {
         expect(reports).toHaveLength(view.reachable);
         const stopData = reports.map((text, replica) => reportOf(replica, recordOf(text, view)));
         expect(textOf(selected(stopData))).toBe(expected);
@@ -100,7 +128,7 @@ describe("section 5: a leader change selects the accept record with the highest 
     }
   }
 
-  it("orders accept records strictly by instance, then by regency", () => {
+  it("ranks accepted batches strictly by instance, then by leader term", () => {
     const order = [
       { instance: 1, regency: 0 },
       { instance: 1, regency: 7 },
@@ -150,17 +178,17 @@ function decidedSurvives(n: number, sizes: { holders: number; reports: number },
   return true;
 }
 
-describe("section 5: a decided batch survives a leader change", () => {
+describe("a decided batch in a leader change", () => {
   for (const n of [4, 5, 6, 7]) {
     const { quorum, reachable, f } = coreView(n);
-    it(`n = ${n}: with any ${quorum} accept records, any ${f} Byzantine members and any ${reachable} STOPDATAs`, () => {
+    it(`n = ${n}: survives whichever ${quorum} members accepted it, whichever ${f} lie, and whichever ${reachable} report to the new leader`, () => {
       expect(decidedSurvives(n, { holders: quorum, reports: reachable }, "none")).toBe(true);
       expect(decidedSurvives(n, { holders: quorum, reports: reachable }, "r0 i1 c")).toBe(true);
     });
   }
 
   for (const n of [4, 7]) {
-    it(`n = ${n}: but not with one accept record or one STOPDATA fewer`, () => {
+    it(`n = ${n}: could be lost with one accepting or one reporting member fewer than the protocol requires`, () => {
       const { quorum, reachable } = coreView(n);
       expect(decidedSurvives(n, { holders: quorum - 1, reports: reachable }, "none")).toBe(false);
       expect(decidedSurvives(n, { holders: quorum, reports: reachable - 1 }, "none")).toBe(false);
@@ -168,14 +196,14 @@ describe("section 5: a decided batch survives a leader change", () => {
   }
 });
 
-describe("section 5: the member that collects a regency's STOPDATAs", () => {
-  it("rotates through the members in view order", () => {
+describe("the member that coordinates a leader change", () => {
+  it("rotates through the view's members in order, one per leader term", () => {
     const view = coreView(4);
     expect([0, 1, 2, 3, 4, 5, 11].map((regency) => synchronizerOf(view, regency))).toEqual([0, 1, 2, 3, 0, 1, 3]);
   });
 });
 
-describe("section 5: STOPDATA validation", () => {
+describe("validation of leader change reports (STOPDATA)", () => {
   const view = coreView(4);
 
   function signedReport(replica: number, regency: number, record: Certificate | null): StopData {
@@ -194,28 +222,28 @@ describe("section 5: STOPDATA validation", () => {
   const stranger = { replica: 9, signature: signerOf(9)(writeStatement(view.cluster, accepted)) };
 
   const ROWS: readonly (readonly [string, boolean, Certificate | null])[] = [
-    ["no accept record", true, null],
+    ["no accepted batch", true, null],
     ["a valid certificate", true, accepted],
-    ["a certificate with more voters than a quorum", true, recordOf("r0 i1 a", view, 4)],
-    ["a certificate with too few voters", false, { ...accepted, votes: votes.slice(1) }],
-    ["a certificate without voters", false, { ...accepted, votes: [] }],
+    ["a certificate from more voters than a quorum", true, recordOf("r0 i1 a", view, 4)],
+    ["a certificate from too few voters", false, { ...accepted, votes: votes.slice(1) }],
+    ["a certificate that has no voters", false, { ...accepted, votes: [] }],
     [
       "a certificate that needs a duplicate voter to reach a quorum",
       false,
       { ...accepted, votes: [...votes.slice(1), votes[1] as (typeof votes)[number]] },
     ],
     [
-      "a certificate with a quorum plus a duplicate voter",
+      "a certificate that lists a quorum plus a duplicate voter",
       false,
       { ...accepted, votes: [...votes, votes[1] as (typeof votes)[number]] },
     ],
-    ["a certificate with a non-member voter", false, { ...accepted, votes: [...votes.slice(1), stranger] }],
+    ["a certificate that counts a non-member's vote", false, { ...accepted, votes: [...votes.slice(1), stranger] }],
     ["votes that were signed for another instance", false, { ...accepted, instance: 2 }],
     ["votes that were signed for another batch", false, { ...accepted, digest: fastCrypto.sha256(utf8("b")) }],
-    ["votes that were signed for another regency", false, { ...accepted, regency: 1 }],
+    ["votes that were signed for another leader term", false, { ...accepted, regency: 1 }],
     ["votes that were signed for another view", false, { ...accepted, view: 1 }],
-    ["an accept record from the regency that is being installed", false, recordOf("r2 i1 a")],
-    ["an accept record from a later regency", false, recordOf("r3 i1 a")],
+    ["a batch accepted in the leader term that is only just starting", false, recordOf("r2 i1 a")],
+    ["a batch accepted in a future leader term", false, recordOf("r3 i1 a")],
   ];
 
   for (const [what, valid, record] of ROWS) {
@@ -224,7 +252,7 @@ describe("section 5: STOPDATA validation", () => {
     });
   }
 
-  it("rejects a STOPDATA whose regency, sender or record differs from what was signed, or from a non-member", () => {
+  it("rejects a STOPDATA whose term, sender or batch differs from what was signed, or from a non-member", () => {
     const report = signedReport(3, 2, accepted);
     expect(isValid(2, report)).toBe(true);
     expect(isValid(3, report)).toBe(false);
@@ -234,7 +262,7 @@ describe("section 5: STOPDATA validation", () => {
     expect(isValid(2, signedReport(9, 2, null))).toBe(false);
   });
 
-  it("the signature covers every field of the accept record", () => {
+  it("the sender's signature covers every field of the reported certificate", () => {
     const [first, ...others] = votes;
     const place = { view: view.id, regency: 2, replica: 3 };
     const digest = fastCrypto.sha256(utf8("b"));

@@ -17,9 +17,9 @@ function sending(...messages: Message[]) {
   };
 }
 
-describe("the assertions on a replica's own votes", () => {
+describe("a replica's self-check against contradicting its own votes", () => {
   it.each(["PROPOSE", "WRITE", "ACCEPT", "SIGNED_ACCEPT", "SYNC"] as const)(
-    "fail on a second %s for another batch in the same round, but not in the next regency",
+    "throws on a second %s for another batch in the same instance and term, but not in the next term",
     (type) => {
       expect(sending(message(type, 1), message(type, 2))).toThrow(/ one /);
       expect(sending(message(type, 1), message(type, 2, { regency: 2 }))).not.toThrow();
@@ -27,7 +27,7 @@ describe("the assertions on a replica's own votes", () => {
   );
 
   it.each(["PROPOSE", "WRITE", "ACCEPT"] as const)(
-    "allow a repeated %s, and still detect a conflict after one for the next instance",
+    "allows a repeated %s, and still throws on a conflicting one after voting in the next instance",
     (type) => {
       const earlier = [message(type, 1), message(type, 2, { instance: 6 })];
       expect(sending(...earlier, message(type, 1))).not.toThrow();
@@ -35,7 +35,7 @@ describe("the assertions on a replica's own votes", () => {
     },
   );
 
-  it("fail on a vote in a lower regency than an earlier vote", () => {
+  it("throws on a vote in a lower leader term than an earlier vote", () => {
     expect(sending(message("WRITE", 1, { regency: 2 }), message("ACCEPT", 1))).toThrow(/was left/);
   });
 });

@@ -18,11 +18,11 @@ function isSlow(leaders: readonly (readonly number[])[]): boolean {
   return monitor.slow;
 }
 
-describe("section 5: slow leader detection", () => {
+describe("slow leader detection", () => {
   const slow = QUARTER_US + 1;
   const fast = 1_000;
   const ROWS: readonly (readonly [string, boolean, readonly (readonly number[])[]])[] = [
-    ["a leader with only seven late proposals", false, [times(7, slow)]],
+    ["a leader with only seven late proposals, one short of the required sample,", false, [times(7, slow)]],
     ["a leader with eight proposals later than a quarter of the timeout", true, [times(8, slow)]],
     ["a leader whose proposals take exactly a quarter of the timeout", false, [times(8, QUARTER_US)]],
     [
@@ -38,7 +38,7 @@ describe("section 5: slow leader detection", () => {
     ["a formerly fast leader whose last eight proposals are late", true, [[...times(50, fast), ...times(8, slow)]]],
     ["a formerly slow leader whose last eight proposals are fast", false, [[...times(50, slow), ...times(8, fast)]]],
     [
-      "a new leader with only seven late proposals, after a slow predecessor",
+      "a new leader with only seven late proposals, whose predecessor was slow too,",
       false,
       [times(8, slow), times(7, 5 * slow)],
     ],
@@ -53,22 +53,22 @@ describe("section 5: slow leader detection", () => {
       [times(8, slow), times(8, 4 * slow + 1)],
     ],
     [
-      "a leader above four times its predecessors' median, though not four times the last one",
+      "a leader over four times slower than its predecessors' median, though not than the last one,",
       true,
       [times(8, slow), times(8, 3 * slow), times(8, 4 * slow + 1)],
     ],
     [
-      "a late leader after one fast and one slow predecessor",
+      "a leader with late proposals that follows one fast and one even slower leader",
       true,
       [times(8, fast), times(8, 3 * slow), times(8, slow)],
     ],
     [
-      "a late leader after several equally late predecessors, as on a slow network,",
+      "a leader with late proposals that follows equally slow leaders, as on a slow network,",
       false,
       [times(8, fast), times(8, 4 * slow), times(8, 4 * slow), times(8, 4 * slow)],
     ],
     [
-      "a late leader whose slower predecessor made too few proposals to count",
+      "a leader with late proposals whose slower predecessor made too few proposals to count",
       true,
       [times(7, 9 * slow), times(8, slow)],
     ],

@@ -27,7 +27,7 @@ function lead(
 
 const of = (count: number, tookUs: number): number[] => Array.from({ length: count }, () => tookUs);
 
-describe("section 5: a rotating leader's delay budget", () => {
+describe("the delay budget after which a rotating leader is suspected as slow", () => {
   it("is not charged for instances that take up to 2% of the request timeout", () => {
     const record = recordOf();
     lead(record, 0, of(10_000, ALWAYS_US));
@@ -67,7 +67,7 @@ describe("section 5: a rotating leader's delay budget", () => {
     expect(record.isSlow(0)).toBe(true);
   });
 
-  it("allows four times the other leaders' median if they are slow too", () => {
+  it("allows four times the other leaders' median latency if they are slow too", () => {
     const record = recordOf({ others: 30 * MS });
     lead(record, 0, of(1_000, 120 * MS));
     expect(record.isSlow(0)).toBe(false);
@@ -117,7 +117,7 @@ describe("section 5: a rotating leader's delay budget", () => {
   });
 });
 
-describe("section 5: probation of rotating leaders", () => {
+describe("probation (shorter timeouts) for rotating leaders that failed", () => {
   it("applies to the last f leaders that failed", () => {
     const record = recordOf({ f: 2 });
     expect(record.onProbation).toEqual([]);
@@ -132,7 +132,7 @@ describe("section 5: probation of rotating leaders", () => {
     expect(record.onProbation).toEqual([]);
   });
 
-  it("cuts the delay budget to an eighth, and clears earlier delays", () => {
+  it("cuts the total delay that a leader may cause to an eighth, and clears its earlier delays", () => {
     const record = recordOf();
     lead(record, 0, [BUDGET_US]);
     record.failed(0);
@@ -146,7 +146,7 @@ describe("section 5: probation of rotating leaders", () => {
     [1, 100],
     [250, 250],
   ])(
-    "with turns of %s instances, ends after leading %s instances, and restarts after another failure",
+    "with rotation every %s instance(s), ends after leading %s instances, and restarts on another failure",
     (rotation, instances) => {
       const record = recordOf({ rotation });
       record.failed(2);
@@ -163,7 +163,7 @@ describe("section 5: probation of rotating leaders", () => {
 });
 
 it.each([30_000, 1_000_000])(
-  "a leader may send batches of %d bytes slowly, unless other leaders have sent them much faster",
+  "a rotating leader is suspected for sending batches of %d bytes slowly only if other leaders sent them much faster",
   (bytes) => {
     const isSlowAfter = (othersUsPerByte: number | null): boolean => {
       const record = recordOf();

@@ -21,15 +21,17 @@ function pass(cluster: CoreCluster, ms: number, kept: readonly number[] = []): v
 
 const reasonsOf = ({ suspicions }: CoreCluster): string[] => suspicions.map(({ reason }) => reason);
 
-it.each([
+const CASES = [
   { kept: [1, 2, 3], rotation: 0, executionUs: 0, slow: true },
   { kept: [1, 2, 3], rotation: 1_000, executionUs: 0, slow: true },
   { kept: [1, 2, 3], rotation: 0, executionUs: 100_000, slow: false },
   { kept: [1, 2, 3], rotation: 0, executionUs: 400_000, slow: false },
   { kept: [1, 2, 3], rotation: 1_000, executionUs: 400_000, slow: false },
-])(
-  "proposals reach replicas $kept 400 ms late (rotation $rotation, execution $executionUs us): leader suspected: $slow",
-  (given) => {
+];
+for (const given of CASES) {
+  const leader = given.rotation > 0 ? "rotating" : "stable";
+  const verdict = given.slow ? "suspected" : "not suspected";
+  it(`a ${leader} leader whose proposals arrive 400 ms late is ${verdict} as slow if executing a batch takes ${given.executionUs / 1_000} ms`, () => {
     const cluster = new CoreCluster({ n: 4, seed: 1, rotation: given.rotation });
     cluster.executionUs = given.executionUs;
     pass(cluster, 25);
@@ -39,8 +41,8 @@ it.each([
       pass(cluster, 25);
     }
     expect(reasonsOf(cluster).includes("SLOW_LEADER")).toBe(given.slow);
-  },
-);
+  });
+}
 
 it("the leader is not suspected as slow if a client sends requests to one follower long before the others", () => {
   let shown = false;

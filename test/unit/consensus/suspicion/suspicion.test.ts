@@ -32,7 +32,7 @@ function verdictAfter(
   return suspicion.verdict({ ...IDLE, nowUs: START_US + ageUs, ...waiting });
 }
 
-describe("section 5: leader suspicion timeouts", () => {
+describe("a replica's leader failure detector", () => {
   const ROWS: readonly (readonly [string, Partial<Waiting>, number, string])[] = [
     [
       "a request that f+1 replicas have stays pending for two timeouts",
@@ -41,28 +41,33 @@ describe("section 5: leader suspicion timeouts", () => {
       "REQUEST_OVERDUE",
     ],
     ["a proposal stays undecided for two timeouts", { proposedSinceUs: START_US }, 2 * T_US, "PROPOSAL_OVERDUE"],
-    ["a batch that the service requested is two timeouts late", { wantedSinceUs: START_US }, 2 * T_US, "BATCH_OVERDUE"],
-    ["a new regency has no SYNC after one timeout", { synced: false }, T_US, "NO_SYNC"],
     [
-      "an older request stays pending for two timeouts into the regency",
+      "a timer batch (as for lease expiry) is two timeouts late",
+      { wantedSinceUs: START_US },
+      2 * T_US,
+      "BATCH_OVERDUE",
+    ],
+    ["a new leader has sent no SYNC after one timeout", { synced: false }, T_US, "NO_SYNC"],
+    [
+      "a request from an earlier term is still pending two timeouts into the new term",
       { requestSinceUs: 0 },
       2 * T_US,
       "REQUEST_OVERDUE",
     ],
     [
-      "an older proposal stays undecided for two timeouts into the regency",
+      "a proposal from an earlier term is still undecided two timeouts into the new term",
       { proposedSinceUs: 0 },
       2 * T_US,
       "PROPOSAL_OVERDUE",
     ],
     [
-      "a request that arrived during the regency is two timeouts old",
+      "a request that arrived during the leader's term is two timeouts old",
       { requestSinceUs: START_US + 70_000 },
       2 * T_US + 70_000,
       "REQUEST_OVERDUE",
     ],
     [
-      "the SYNC is one timeout late, even with an older request pending",
+      "a new leader's SYNC is one timeout late, even with an older request pending",
       { synced: false, requestSinceUs: 0 },
       T_US,
       "NO_SYNC",
@@ -100,18 +105,18 @@ describe("section 5: leader suspicion timeouts", () => {
     expect(verdictAfter(3 * T_US, waiting, decided)).toBe("REQUEST_OVERDUE");
   });
 
-  it("suspects a leader that misses the inclusion deadline, although it decides batches", () => {
+  it("suspects a leader that keeps skipping a request past its deadline, although it decides batches", () => {
     expect(verdictAfter(0, { passedOver: true })).toBe("REQUEST_OVERDUE");
   });
 
-  it("an abstaining replica suspects the leader after two timeouts without a decision", () => {
+  it("suspects the leader after two timeouts without a decision while the replica itself may not vote", () => {
     expect(verdictAfter(2 * T_US - 1, { abstaining: true })).toBeNull();
     expect(verdictAfter(2 * T_US, { abstaining: true })).toBe("BATCH_OVERDUE");
     const decided = (suspicion: Suspicion): void => suspicion.decided(START_US + 1, null);
     expect(verdictAfter(2 * T_US, { abstaining: true }, decided)).toBeNull();
   });
 
-  it("the timeout doubles after a regency without a decision, and shrinks after a decision", () => {
+  it("doubles its timeout after a leader term without a decision, and shrinks it after a decision", () => {
     const suspicion = new Suspicion(TIMES, null);
     suspicion.regencyInstalled(START_US, null);
     suspicion.regencyInstalled(START_US, null);
@@ -123,7 +128,7 @@ describe("section 5: leader suspicion timeouts", () => {
     expect(suspicion.timeoutUs).toBe(T_US);
   });
 
-  describe("with a silent leader after the timeout has doubled twice", () => {
+  describe("with a silent leader and a backed-off timeout", () => {
     /** The leader was heard at `START_US` last, the regency is installed 4 T later. */
     function silentLeader(): Suspicion {
       const suspicion = new Suspicion(TIMES, null);
@@ -135,13 +140,13 @@ describe("section 5: leader suspicion timeouts", () => {
       return suspicion;
     }
 
-    const CASES: readonly (readonly [Partial<Waiting>, number, string])[] = [
-      [{ requestSinceUs: START_US }, 6 * T_US, "REQUEST_OVERDUE"],
-      [{ proposedSinceUs: START_US }, 6 * T_US, "PROPOSAL_OVERDUE"],
-      [{ synced: false }, 5 * T_US, "NO_SYNC"],
-      [{ abstaining: true }, 6 * T_US, "BATCH_OVERDUE"],
+    const CASES: readonly (readonly [string, Partial<Waiting>, number, string])[] = [
+      ["a pending request", { requestSinceUs: START_US }, 6 * T_US, "REQUEST_OVERDUE"],
+      ["an undecided proposal", { proposedSinceUs: START_US }, 6 * T_US, "PROPOSAL_OVERDUE"],
+      ["a new leader's missing SYNC", { synced: false }, 5 * T_US, "NO_SYNC"],
+      ["an overdue empty batch", { abstaining: true }, 6 * T_US, "BATCH_OVERDUE"],
     ];
-    it.each(CASES)("uses the base timeout for %j: after %i us, reports %s", (waiting, ageUs, verdict) => {
+    it.each(CASES)("ignores the backoff when it suspects the leader over %s", (_, waiting, ageUs, verdict) => {
       const judged = (suspicion: Suspicion, atUs: number): string | null =>
         suspicion.verdict({ ...IDLE, ...waiting, nowUs: START_US + atUs });
       expect(judged(silentLeader(), ageUs - 1)).toBeNull();
@@ -155,14 +160,14 @@ describe("section 5: leader suspicion timeouts", () => {
       expect(notTheOther.verdict({ ...IDLE, ...other, nowUs: START_US + ageUs })).toBeNull();
     });
 
-    it("forwards requests after the base timeout, so that the leader can be suspected in time", () => {
+    it("forwards requests after the base timeout, so the leader is suspected in time", () => {
       const suspicion = silentLeader();
       expect(suspicion.forwardAfterUs(0, START_US + 4 * T_US - 1)).toBe(4 * T_US);
       expect(suspicion.forwardAfterUs(0, START_US + 4 * T_US)).toBe(T_US);
     });
   });
 
-  it("followers suspect a slow leader, the leader does not suspect itself, and its successor starts afresh", () => {
+  it("suspects a slow leader on followers only, and does not hold that slowness against the next leader", () => {
     const late = (suspicion: Suspicion): void => {
       for (let count = 0; count < 8; count++) suspicion.proposedAfter(T_US / 2);
     };
@@ -176,7 +181,7 @@ describe("section 5: leader suspicion timeouts", () => {
   });
 });
 
-describe("section 5: suspicion timeouts with rotating leaders", () => {
+describe("the leader failure detector under leader rotation", () => {
   const PATIENT = { requestSinceUs: START_US };
   const LED: LedInstance = { leader: 0, startedUs: null, requests: 1, bytes: 100 };
 
@@ -191,7 +196,7 @@ describe("section 5: suspicion timeouts with rotating leaders", () => {
     return suspicion.verdict({ ...IDLE, nowUs: START_US + ageUs, ...waiting });
   }
 
-  it("measures a request's wait from the start of the turn, but the wait for the SYNC from the regency's start", () => {
+  it("times a request from the last rotation, but a missing SYNC from the last leader change", () => {
     const suspicion = inTurn();
     suspicion.handedOver(START_US + T_US);
     expect(judge(suspicion, 3 * T_US - 1, PATIENT)).toBeNull();
@@ -199,7 +204,7 @@ describe("section 5: suspicion timeouts with rotating leaders", () => {
     expect(judge(suspicion, T_US, { synced: false })).toBe("NO_SYNC");
   });
 
-  it("a leader on probation gets 1/16 of the usual time for requests and proposals, and 1/4 for its SYNC", () => {
+  it("gives a recently failed leader 1/16 of the usual time for requests and proposals, and 1/4 for its SYNC", () => {
     const suspicion = inTurn();
     suspicion.decided(START_US, null);
     suspicion.regencyInstalled(START_US, 2);
@@ -216,7 +221,7 @@ describe("section 5: suspicion timeouts with rotating leaders", () => {
     }
   });
 
-  it("timeout backoff also applies on probation, so a slow network does not exclude a leader permanently", () => {
+  it("also backs off a recently failed leader's shorter timeout, so a slow network does not exclude it forever", () => {
     const suspicion = inTurn();
     suspicion.regencyInstalled(START_US, 2);
     expect(suspicion.timeoutUs).toBe(2 * T_US);
@@ -226,7 +231,7 @@ describe("section 5: suspicion timeouts with rotating leaders", () => {
     expect(judge(suspicion, T_US / 2, { ...PATIENT, acting: 2 })).toBe("REQUEST_OVERDUE");
   });
 
-  it("times an instance from the start of the leader's turn, and suspects a leader over its delay budget", () => {
+  it("times an instance from when the leader took over, and suspects a leader whose delays add up too far", () => {
     const suspicion = inTurn();
     suspicion.handedOver(START_US + T_US);
     suspicion.decided(START_US + T_US + 1_000, { ...LED, startedUs: START_US });

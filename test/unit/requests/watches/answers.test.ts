@@ -110,7 +110,7 @@ class Replica {
   }
 }
 
-describe("a watch at the intake", () => {
+describe("a client's watch request to a replica", () => {
   test("gets a new reply to the same request for each change, until unwatch", () => {
     const replica = new Replica({ hasHistory: true });
     replica.send(watchOf());
@@ -142,7 +142,7 @@ describe("a watch at the intake", () => {
     expect(digest?.resultDigest).toBe(full?.resultDigest);
   });
 
-  test("gets a single unknown-command reply if the service has no history", () => {
+  test("gets a single unknown-command reply if the replicated service keeps no history", () => {
     const replica = new Replica({ hasHistory: false });
     replica.send(watchOf());
     const [reply] = replica.turn();

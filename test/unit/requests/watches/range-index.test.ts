@@ -12,7 +12,7 @@ function contains({ from, to }: Named, at: string): boolean {
   return from <= at && (to === null || at < to);
 }
 
-test("RangeIndex.take returns and removes exactly the ranges that contain a key, in order", () => {
+test("the index of watched key ranges returns and removes exactly the ranges that contain a given key, in order", () => {
   const action = fc.oneof(
     fc.record({ add: fc.array(range, { minLength: 1, maxLength: 400 }) }),
     fc.record({ take: key }),

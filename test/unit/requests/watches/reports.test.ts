@@ -16,7 +16,7 @@ function heapUsed(): number {
   return process.memoryUsage().heapUsed;
 }
 
-test("cached watch reports of a large deletion keep only their encoded bytes in memory", () => {
+test("a replica's cached watch notifications for a large range deletion keep only their encoded bytes in memory", () => {
   const names = Array.from({ length: RANGE_DELETED_KEYS_MAX }, (_, at) => `${at}`);
   const changes = names.map((key) => ({ key, revision: 1, version: null }));
   const history = { revision: 1, compacted: 0, changes: () => changes, changesOf: () => [], scanAll: () => [] };

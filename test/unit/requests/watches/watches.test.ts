@@ -51,7 +51,7 @@ describe("a watch at a replica", () => {
     expect(reader.sent.map(({ position }) => position)).toEqual([1, 3, 4, 4]);
   });
 
-  test("filters its reports by the options puts, deletes and keysOnly", () => {
+  test("filters its notifications by the options puts, deletes and keysOnly", () => {
     const all = replica.watch(reader);
     const puts = replica.watch(reader, { deletes: false });
     const deletes = replica.watch(reader, { puts: false });
@@ -69,7 +69,7 @@ describe("a watch at a replica", () => {
     expect(second?.changes[0]).toMatchObject({ createRevision: 1, version: 2, revision: 2 });
   });
 
-  test("that starts at a future revision is first answered when the replica reaches it", () => {
+  test("is first answered when the replica reaches its start revision, if that is in the future", () => {
     const sequence = replica.watch(reader, { after: 3 });
     replica.commit({ a: "1" });
     replica.commit({ a: "2" });
@@ -136,8 +136,8 @@ describe("a watch at a replica", () => {
   });
 });
 
-describe("a replica's watch reports", () => {
-  test("have no gap, duplicate or partial revision, however batches and reports are split", () => {
+describe("a replica's watch notifications", () => {
+  test("have no gap, duplicate or partial revision, however batches and notifications are split", () => {
     const key = fc.constantFrom("a", "aa", "ab", "b", "ba", "c");
     const range = fc.record({ from: key, to: fc.option(key) });
     const wanted = fc.record({
@@ -219,7 +219,7 @@ describe("a replica's watch reports", () => {
     expect(expectWhole(reader, sequence, {})).toBe(30);
   });
 
-  test("stay below the limit of changes per report", () => {
+  test("are split so that each stays below the limit on the number of changes", () => {
     const perRevision = 5_000;
     replica.history = {
       revision: 5,
@@ -240,7 +240,7 @@ describe("a replica's watch reports", () => {
   });
 });
 
-describe("a revision with more changes than a watch report may have", () => {
+describe("a revision with more changes than fit in a watch notification", () => {
   const LARGE = WATCH_CHANGES_MAX + 1;
 
   /** Revision 1 has one change, revision 2 has `LARGE` deletions, and revision 3 has one change. */
@@ -256,7 +256,7 @@ describe("a revision with more changes than a watch report may have", () => {
     };
   }
 
-  test("gets a report of its own if the client accepts large answers", () => {
+  test("gets an oversized notification of its own if the client accepts large answers", () => {
     largeHistory();
     reader.acceptsLargeAnswers = true;
     const sequence = replica.watch(reader);
@@ -269,7 +269,7 @@ describe("a revision with more changes than a watch report may have", () => {
     ]);
   });
 
-  test("ends the watch of an older client as compacted", () => {
+  test("ends the watch as compacted if the client is too old to accept large answers", () => {
     largeHistory();
     const sequence = replica.watch(reader);
     replica.settle(1_000);
@@ -279,10 +279,10 @@ describe("a revision with more changes than a watch report may have", () => {
   });
 });
 
-describe("a replica ends a watch", () => {
+describe("a replica with an active watch", () => {
   const rightsFor = (...read: string[]): Rights => ({ read, write: [] });
 
-  test("when its client loses the read right, and withholds changes of that same batch", () => {
+  test("ends it when the client loses the read right, and withholds the changes of that same batch", () => {
     replica.rights = rightsFor("a");
     const refusedAtOnce = replica.watch(reader, { ranges: [prefix("a"), prefix("b")] });
     const sequence = replica.watch(reader, { ranges: [prefix("a")] });
@@ -302,7 +302,7 @@ describe("a replica ends a watch", () => {
     expect(replica.watches.count).toBe(0);
   });
 
-  test("when its client's rights expire, even while nothing is ordered", () => {
+  test("ends it when the client's rights expire, even while nothing is ordered", () => {
     replica.watch(reader);
     replica.settle();
     replica.admits = false;
@@ -311,7 +311,7 @@ describe("a replica ends a watch", () => {
     expect(replica.watches.count).toBe(0);
   });
 
-  test("that compaction has overtaken, but not an idle watch that missed nothing", () => {
+  test("ends it if compaction removes changes not yet sent, but not if it is idle and missed nothing", () => {
     const slow = new Reader(clientNamed("a slow reader"));
     const waiting = replica.watch(reader, { ranges: [prefix("b")] });
     replica.watch(slow, { ranges: [prefix("a")] });
@@ -356,7 +356,7 @@ describe("a replica serving watches", () => {
     expect(expectWhole(fast, other, {})).toBe(300);
   });
 
-  test("encodes each report once for 1,000 watches on 100 prefixes", () => {
+  test("encodes only 100 notifications for 1,000 watches on 100 prefixes", () => {
     const connections = Array.from({ length: 10 }, (_, index) => new Reader(clientNamed(`reader ${index}`)));
     const watches = connections.flatMap((connection) =>
       Array.from({ length: 100 }, (_, index) => {
@@ -403,7 +403,7 @@ describe("a replica serving watches", () => {
     expect(reader.results.at(-1)).toMatchObject({ after: 0, upTo: revision, changes: [{ revision }] });
   });
 
-  test("sends a watch at most one report per 20 ms, however many batches match", () => {
+  test("sends a watch at most one notification per 20 ms, however many batches match", () => {
     const sequence = replica.watch(reader);
     replica.settle();
     for (let batch = 0; batch < 100; batch++) {
@@ -415,14 +415,14 @@ describe("a replica serving watches", () => {
     expect(expectWhole(reader, sequence, {})).toBe(100);
   });
 
-  test("sends a watch that is far behind all its changes in one round", () => {
+  test("sends a watch that is far behind all its changes without pausing between notifications", () => {
     for (let revision = 0; revision < 5_000; revision++) replica.commit({ a: "1" });
     const sequence = replica.watch(reader);
     replica.settle(0);
     expect(expectWhole(reader, sequence, {})).toBe(5_000);
   });
 
-  test("ends its reports at the same revisions as replicas with different clocks", () => {
+  test("splits its notifications at the same revisions as replicas with different clocks", () => {
     const ends = [0, 3, 11].map((aheadMs) => {
       const one = new WatchedStore();
       const connection = new Reader(clientNamed("a client"));
