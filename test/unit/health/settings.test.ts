@@ -28,7 +28,7 @@ test("a replica's status reports the settings that are in effect, not the config
   });
 });
 
-test.each<[string, Parameters<typeof reported>[0]]>([
+test.each<[string, string, Parameters<typeof reported>[0]]>([
   ["its heap size differs from QUORATE_HEAP_MIB", "although QUORATE_HEAP_MIB", { env: { QUORATE_HEAP_MIB: "64" } }],
   ["its heap is too large for its memory", "too large for this replica's 1024 MiB", { heapBytes: 4096 * MIB }],
   ["it has more worker threads than free cores", "needs free cores", { workers: 8 }],
