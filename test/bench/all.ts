@@ -15,6 +15,7 @@ import { parseArgs } from "node:util";
 import { commitOf } from "../../build/commit.ts";
 import { BUILD, versionText } from "../../files/version.ts";
 import { commandOf, startProgram } from "./benchmarks.ts";
+import { sitesIn } from "./harness/sites.ts";
 
 /** The most important first. Rounds are shorter and data is smaller than by default, so that all fit into half an hour on two cores. */
 const PARTS = [
@@ -23,7 +24,8 @@ const PARTS = [
   "peers --clients 1 --value-bytes 100 --operations put --seconds 4 --warmup 30 --rounds 1",
   "peers --clients 1 --value-bytes 100 --operations get --seconds 2 --warmup 3 --rounds 1",
   "peers --clients 100 --value-bytes 65536 --seconds 3 --warmup 4 --rounds 1",
-  "distance --seconds 3 --warmup 4 --rounds 1",
+  "distance --loads one,ten,thousand,random,read --seconds 3 --warmup 4 --rounds 1",
+  "distance --rtt 80 --loss 1 --loads ten,read,large --seconds 10 --warmup 2 --rounds 1",
   "bandwidth --cases one-20,many-100,recovery-20 --seconds 15",
   "modes --sizes 0/0,1024/1024 --seconds 3 --warmup 3 --rounds 1",
   "leader-kill --rounds 1",
@@ -31,6 +33,11 @@ const PARTS = [
   "transfer --records 100000",
   "power-cuts --rounds 8",
   "etcd-api --seconds 2 --warmup 2 --rounds 2",
+  "etcd-range --rounds 1",
+  "watchers --seconds 4 --rounds 1",
+  "leases --leases 20000 --seconds 10 --spread 3 --frozen 0",
+  "mirror --seconds 3",
+  "readers --rounds 3",
   "overload --seconds 8 --rounds 1",
   "timeline --quiet-seconds 8",
   "start --keys 200000 --rounds 1",
@@ -41,7 +48,7 @@ const PARTS = [
 
 type Part = [name: string, ...options: string[]];
 
-const NEED_ETCD = ["peers", "distance", "bandwidth", "etcd-api"];
+const NEED_ETCD = ["peers", "distance", "bandwidth", "etcd-api", "etcd-range"];
 const PART_MS_MAX = 300_000;
 /** Of the progress that a failed part has printed. */
 const LAST_LINES = 8;
@@ -68,7 +75,8 @@ const secondsSince = (ms: number): number => Math.round((performance.now() - ms)
 /** Benchmarks print results to stdout and progress to stderr. Resolves to whether the part has passed. */
 async function measure([name, ...options]: Part): Promise<boolean> {
   const begunMs = performance.now();
-  const child = startProgram([...commandOf(name), ...options], ["ignore", "pipe", "pipe"]);
+  const { sites, rest } = sitesIn(options);
+  const child = startProgram([...commandOf(name), ...rest], ["ignore", "pipe", "pipe"], sites?.environment);
   const timer = setTimeout(() => child.kill("SIGTERM"), PART_MS_MAX);
   const [results = "", progress = ""] = await Promise.all(
     [child.stdout, child.stderr].map((said) => (said ? text(said) : "")),

@@ -192,9 +192,9 @@ async function main(): Promise<void> {
   const etcd = options.etcd === undefined ? null : findEtcd(options);
   const chosen = Sites.chosen() ?? Sites.even(0);
   const findings = new Findings();
-  const run = { findings, sites: chosen.withMbit(null), size: sizeFrom(options), seconds: options.seconds };
+  const run = { findings, sites: chosen.withLinks({ mbit: null }), size: sizeFrom(options), seconds: options.seconds };
   for (const usual of selected(CASES, ({ name }) => name, options.cases)) {
-    const mbit = chosen.mbit ?? usual.mbit;
+    const mbit = chosen.links.mbit ?? usual.mbit;
     const one = { ...usual, mbit, name: usual.name.replace(/\d+$/, String(mbit)) };
     process.stderr.write(`${one.name}\n`);
     if ("stateBytes" in one) await recovery(run, one);

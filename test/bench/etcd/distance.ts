@@ -6,8 +6,9 @@
  *   npm run bench -- distance --sites test/bench/sites.txt
  *   npm run bench -- distance --rtt 200 --modes bft --loads one,random --rounds 1
  *
- * Loads: one, ten, thousand (clients that put), random (200 puts a second at random times), read (one client). Without --etcd, only Quorate
- * is measured. With a table, a round trip is the median time between its sites. The targets hold for 50 ms between all hosts.
+ * Loads: one, ten, thousand (clients that put), random (200 puts a second at random times), read (one client), large (four clients that
+ * put 100 KB). Without --etcd, only Quorate is measured. With a table, a round trip is the median time between its sites. The targets hold for 50 ms
+ * between all hosts, without loss.
  */
 import { tableText } from "../../../cli/terminal/text.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";
@@ -24,6 +25,7 @@ const VALUE_BYTES = 100;
 interface Workload extends Pick<EtcdLoad, "operation" | "clients" | "connections" | "rate" | "fromNode"> {
   readonly name: string;
   readonly text: string;
+  readonly valueBytes?: number;
   /** The most round trips. */
   readonly targets?: Partial<Record<Mode, number>>;
 }
@@ -43,6 +45,7 @@ const WORKLOADS: readonly Workload[] = [
   },
   { ...FEW, name: "random", text: "200 puts a second at random times", clients: 400, connections: 10, rate: 200 },
   { ...FEW, name: "read", text: "reads, 1 client", operation: "get", clients: 1, connections: 1 },
+  { ...FEW, name: "large", text: "puts of 100 KB, 4 clients", clients: 4, connections: 4, valueBytes: 100_000 },
 ];
 const MODES: readonly Mode[] = ["cft", "bft"];
 
@@ -52,13 +55,16 @@ async function main(): Promise<void> {
   const modes = selected(MODES, (mode) => mode, options.modes);
   const sites = Sites.chosen() ?? Sites.even(TARGET_ROUND_TRIP_MS);
   if (sites.usualMs === 0) throw new Error("a round trip must take more than 0 ms; without distance, run peers");
-  const judged = sites.between(0, 0) === TARGET_ROUND_TRIP_MS && sites.usualMs === TARGET_ROUND_TRIP_MS;
+  const judged =
+    sites.between(0, 0) === TARGET_ROUND_TRIP_MS &&
+    sites.usualMs === TARGET_ROUND_TRIP_MS &&
+    sites.links.lossRate === 0;
   const etcd = options.etcd === undefined ? [] : [startEtcd(findEtcd(options), sites)];
   const findings = new Findings();
   const rows: string[][] = [];
   const measure = async (systems: readonly System[]): Promise<void> => {
     for (const workload of workloads) {
-      const load = { ...options, ...workload, valueBytes: VALUE_BYTES };
+      const load = { ...options, valueBytes: VALUE_BYTES, ...workload };
       for (const [at, one] of (await compared(systems, load, options.rounds)).entries()) {
         const trips = (ms: number): string => (ms / sites.usualMs).toFixed(2);
         const row = [workload.text, one.system, trips(one.p50Ms), trips(one.p99Ms), one.opsPerSecond.toFixed(0)];

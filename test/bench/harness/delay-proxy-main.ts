@@ -2,6 +2,8 @@
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
 import { Bandwidth, Flow } from "../../simulation/bandwidth.ts";
+import { seeded } from "../../simulation/random.ts";
+import { type LossyPath, lossPauseUs, rateUnderLoss } from "../../simulation/tcp-loss.ts";
 import { BACK_HOST, type Dialer, FRONT_HOST, OUTSIDE, type ProxyAnswer, type Route } from "./delay-proxy.ts";
 
 /** `length u32 | magic u32 | version u8 | cluster 32 | from u32` begins a link between replicas. */
@@ -22,22 +24,26 @@ const bandwidth = new Bandwidth({
     return { cancel: () => clearTimeout(timer) };
   },
 });
+/** By `pathKey`. */
+const lossyRates = new Map<string, number>();
+const pathKey = (from: number, to: number): string => `${Math.min(from, to)} ${Math.max(from, to)}`;
+const random = seeded(1);
 let sentBytes = 0;
 
 /** One direction of a connection. Null stands for its end. */
 class Line {
   readonly #source: Socket;
   readonly #target: Socket;
-  readonly #delayMs: number;
+  readonly #quality: LossyPath;
   readonly #underWay: { readonly chunk: Buffer | null; readonly dueMs: number }[] = [];
   readonly #path: Flow;
   #bytes = 0;
 
-  constructor(source: Socket, target: Socket, delayMs: number, path: Flow) {
+  constructor(source: Socket, target: Socket, quality: LossyPath, path: Flow) {
     this.#path = path;
     this.#source = source;
     this.#target = target;
-    this.#delayMs = delayMs;
+    this.#quality = quality;
     source.on("data", (chunk: Buffer) => this.take(chunk)).on("close", () => this.take(null));
     target.on("drain", () => this.#flow()).on("close", () => bandwidth.drop(path));
   }
@@ -49,17 +55,20 @@ class Line {
       return;
     }
     const step = bandwidth.limits(path.from, path.to) ? PACKET_BYTES : chunk.length;
+    const pauseUs = this.#quality.lossRate > 0 ? lossPauseUs(this.#quality, chunk.length, random) : 0;
     for (let at = 0; at < chunk.length; at += step) {
       const packet = chunk.subarray(at, at + step);
-      bandwidth.send(path, packet.length, () => this.#delay(packet));
+      bandwidth.send(path, packet.length, () => this.#delay(packet, at + step >= chunk.length ? pauseUs : 0));
     }
     this.#flow();
   }
 
-  #delay(chunk: Buffer | null): void {
+  /** A pause also holds back all later bytes. */
+  #delay(chunk: Buffer | null, pauseUs = 0): void {
     if (this.#path.from !== OUTSIDE) sentBytes += chunk?.length ?? 0;
     this.#bytes += chunk?.length ?? 0;
-    if (this.#underWay.push({ chunk, dueMs: performance.now() + this.#delayMs }) === 1) this.#deliver();
+    const dueMs = performance.now() + (this.#quality.roundTripUs / 2 + pauseUs) / 1_000;
+    if (this.#underWay.push({ chunk, dueMs }) === 1) this.#deliver();
     else this.#flow();
   }
 
@@ -102,8 +111,13 @@ function join(near: Socket, port: number): void {
     const route = routes.get(port) as Route;
     const { member, roundTripMs } = dialerOf(route, first);
     const far = connect({ host: BACK_HOST, port, noDelay: true }).on("error", () => {});
-    new Line(far, near, roundTripMs / 2, new Flow(route.member, member));
-    new Line(near, far, roundTripMs / 2, new Flow(member, route.member)).take(first);
+    const quality = { lossRate: route.lossRate, roundTripUs: roundTripMs * 1_000 };
+    if (quality.lossRate > 0) {
+      lossyRates.set(pathKey(member, route.member), rateUnderLoss(quality));
+      bandwidth.pathRate = (from, to) => lossyRates.get(pathKey(from, to)) ?? Number.POSITIVE_INFINITY;
+    }
+    new Line(far, near, quality, new Flow(route.member, member));
+    new Line(near, far, quality, new Flow(member, route.member)).take(first);
   });
 }
 

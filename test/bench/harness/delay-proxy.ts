@@ -1,6 +1,7 @@
 /**
  * Distance on loopback: a server listens at `BACK_HOST`, and a proxy at the address that it announces. The proxy is a process of its own, so
- * that a busy benchmark adds no delay. It ends with this process. It delays and paces bytes only: TCP's handshake and windows see no distance.
+ * that a busy benchmark adds no delay. It ends with this process. It delays and paces bytes only: TCP's handshake and windows see no distance,
+ * and packet loss is the simulator's model of it (test/simulation/tcp-loss.ts).
  */
 import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
@@ -25,6 +26,7 @@ export interface Route {
   readonly port: number;
   readonly member: number;
   readonly mbit: number | null;
+  readonly lossRate: number;
   readonly roundTripMs: number;
   /** By the id in Quorate's HELLO, or by the port in etcd's header X-PeerURLs. */
   readonly dialers?: { readonly system: System; readonly known: Readonly<Record<number, Dialer>> };
@@ -66,7 +68,7 @@ export class DelayProxy {
 
   /** Also applies to open connections. */
   async limit(mbit: number): Promise<void> {
-    this.#sites = this.#sites.withMbit(mbit);
+    this.#sites = this.#sites.withLinks({ mbit });
     await this.#configure();
   }
 
@@ -89,7 +91,7 @@ export class DelayProxy {
       { member: from.id, roundTripMs: this.#sites.between(from.id, id) },
     ]);
     const dialers = { system, known: Object.fromEntries(known) };
-    const site = { member: id, mbit: this.#sites.mbit };
+    const site = { member: id, ...this.#sites.links };
     return [
       { ...site, port: clientPort, roundTripMs: this.#sites.toClients(id) },
       { ...site, port: peerPort, roundTripMs: this.#sites.usualMs, dialers },

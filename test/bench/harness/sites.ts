@@ -16,15 +16,24 @@ import { fileText } from "../../../protocol/config/file-text.ts";
 /** Carries the table to every benchmark that `npm run bench` starts. */
 const VARIABLE = "BENCH_SITES";
 const ROUND_TRIP_MS_MAX = 10_000;
+const LOSS_PERCENT_MAX = 20;
 
-export class Sites {
+interface Links {
   /** Of each member, in each direction. Null if it is unlimited, as that of clients always is. */
   readonly mbit: number | null;
+  /** The fraction of packets that every connection loses. */
+  readonly lossRate: number;
+}
+
+const PERFECT: Links = { mbit: null, lossRate: 0 };
+
+export class Sites {
+  readonly links: Links;
   readonly #table: readonly (readonly number[])[];
   readonly #clientSite: number;
 
-  constructor(table: readonly (readonly number[])[], clientSite = 0, mbit: number | null = null) {
-    this.mbit = mbit;
+  constructor(table: readonly (readonly number[])[], clientSite = 0, links: Links = PERFECT) {
+    this.links = links;
     this.#table = table;
     this.#clientSite = clientSite;
   }
@@ -52,24 +61,25 @@ export class Sites {
     return new Sites(table);
   }
 
-  /** What `--rtt`, `--sites` or `--mbit` of `npm run bench` has chosen; null without them. */
+  /** What `--rtt`, `--sites`, `--mbit` or `--loss` of `npm run bench` has chosen; null without them. */
   static chosen(): Sites | null {
     const text = process.env[VARIABLE];
     if (text === undefined) return null;
-    const { table, mbit } = JSON.parse(text) as { table: number[][]; mbit: number | null };
-    return new Sites(table, 0, mbit);
+    const { table, links } = JSON.parse(text) as { table: number[][]; links: Links };
+    return new Sites(table, 0, links);
   }
 
-  choose(): void {
-    process.env[VARIABLE] = JSON.stringify({ table: this.#table, mbit: this.mbit });
+  /** Makes these the `chosen()` sites of a child process. */
+  get environment(): NodeJS.ProcessEnv {
+    return { [VARIABLE]: JSON.stringify({ table: this.#table, links: this.links }) };
   }
 
   withClientsAt(site: number): Sites {
-    return new Sites(this.#table, site, this.mbit);
+    return new Sites(this.#table, site, this.links);
   }
 
-  withMbit(mbit: number | null): Sites {
-    return new Sites(this.#table, this.#clientSite, mbit);
+  withLinks(links: Partial<Links>): Sites {
+    return new Sites(this.#table, this.#clientSite, { ...this.links, ...links });
   }
 
   between(one: number, other: number): number {
@@ -94,15 +104,19 @@ function roundTripIn(text: string | undefined, what: string): number {
   return ms;
 }
 
-/** Takes `--rtt MS`, `--sites FILE` and `--mbit N` out of a command line. @throws Error when one is wrong */
+/** Takes `--rtt MS`, `--sites FILE`, `--mbit N` and `--loss PERCENT` out of a command line. @throws Error when one is wrong */
 export function sitesIn(args: readonly string[]): { sites: Sites | null; rest: string[] } {
-  const words = args.flatMap((word) => /^(--rtt|--sites|--mbit)=(.*)$/.exec(word)?.slice(1) ?? word);
-  const at = words.indexOf("--mbit");
-  if (at < 0) return distancesIn(words);
-  const mbit = Number(words.splice(at, 2)[1]);
-  if (!(mbit > 0 && Number.isFinite(mbit))) throw new Error("--mbit must be a number above 0");
+  const words = args.flatMap((word) => /^(--rtt|--sites|--mbit|--loss)=(.*)$/.exec(word)?.slice(1) ?? word);
+  const [mbit = null, loss = null] = ["--mbit", "--loss"].map((flag) =>
+    words.includes(flag) ? Number(words.splice(words.indexOf(flag), 2)[1]) : null,
+  );
+  if (mbit !== null && !(mbit > 0 && Number.isFinite(mbit))) throw new Error("--mbit must be a number above 0");
+  if (loss !== null && !(loss >= 0 && loss <= LOSS_PERCENT_MAX))
+    throw new Error(`--loss must be 0 to ${LOSS_PERCENT_MAX} percent`);
   const { sites, rest } = distancesIn(words);
-  return { sites: (sites ?? Sites.even(0)).withMbit(mbit), rest };
+  if (loss !== null && sites === null) throw new Error("--loss needs --rtt or --sites");
+  if (mbit === null && loss === null) return { sites, rest };
+  return { sites: (sites ?? Sites.even(0)).withLinks({ mbit, lossRate: (loss ?? 0) / 100 }), rest };
 }
 
 function distancesIn(words: string[]): { sites: Sites | null; rest: string[] } {

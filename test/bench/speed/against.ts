@@ -58,7 +58,14 @@ const WORKLOADS: readonly Workload[] = [
   { ...PUTS, name: "shared", clients: 1_000, connections: 50 },
   { ...PUTS, name: "lone", clients: 1, connections: 1 },
   { ...PUTS, name: "distant", clients: 10, connections: 10, sites: Sites.even(50) },
-  { ...PUTS, name: "uplink", clients: 8, connections: 1, valueBytes: 100_000, sites: Sites.even(80).withMbit(10) },
+  {
+    ...PUTS,
+    name: "uplink",
+    clients: 8,
+    connections: 1,
+    valueBytes: 100_000,
+    sites: Sites.even(80).withLinks({ mbit: 10 }),
+  },
 ];
 
 const place = takePlace();
