@@ -9,7 +9,7 @@ const seeds = (count: number): number[] => Array.from({ length: count }, (_, at)
 
 test("the replicas' command execution neither throws nor diverges on fuzzed boundary-value inputs", () => {
   let executed = 0;
-  for (const seed of seeds(searched(30))) {
+  for (const seed of seeds(searched(30, 3))) {
     try {
       executed += fuzzExecutors(seed);
     } catch (cause) {
@@ -21,7 +21,7 @@ test("the replicas' command execution neither throws nor diverges on fuzzed boun
 
 test("a simulated cluster survives fuzzed boundary values in every message type, through checkpoints and state transfer", async () => {
   const reached = new Set<string>();
-  for (const seed of seeds(1 + searched(2))) {
+  for (const seed of seeds(searched(3, 1))) {
     const counts = await fuzzCluster(seed).catch((cause: unknown) => {
       throw new Error(`npm run fuzz -- 0 ${seed}`, { cause });
     });

@@ -1,6 +1,7 @@
 /** In crash mode one follower cannot replace a leader, and a failed leader is still replaced (protocol section 5, "Pre-vote"). */
 import { expect, test } from "vitest";
 import type { Kv } from "../../../client/kv/kv.ts";
+import { sampled } from "../../support/soak.ts";
 import type { Machine } from "../machine.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
@@ -46,23 +47,26 @@ const FAULTS: Record<string, (world: FaultFreeWorld, id: number) => () => void> 
     world.network.block([...into(world, id), ...outOf(world, id)], NEVER_US),
 };
 
-test.each(SIZES.flatMap((sizes) => Object.keys(FAULTS).map((fault) => [sizes.n, fault, sizes.f] as const)))(
-  "in crash mode, %i replicas keep their leader while a follower %s, and after it reconnects",
-  (n, fault, f) =>
-    simulate({ n, f }, async (world) => {
-      let suspects = 0;
-      world.effectWatchers.push((_, effect) => {
-        if (effect.type === "broadcast" && effect.message.type === "SUSPECT") suspects++;
-      });
-      for (const seconds of [3, 3, 12]) {
-        const heal = FAULTS[fault]?.(world, n - 1);
-        await write(world, seconds);
-        heal?.();
-        await write(world, 2);
-      }
-      expect(suspects).toBeGreaterThan(0);
-      expect(world.machines.map(({ replica }) => replica?.core.state.wantedRegency)).toEqual(Array(n).fill(0));
-    }),
+test.each(
+  sampled(
+    4,
+    SIZES.flatMap((sizes) => Object.keys(FAULTS).map((fault) => [sizes.n, fault, sizes.f] as const)),
+  ),
+)("in crash mode, %i replicas keep their leader while a follower %s, and after it reconnects", (n, fault, f) =>
+  simulate({ n, f }, async (world) => {
+    let suspects = 0;
+    world.effectWatchers.push((_, effect) => {
+      if (effect.type === "broadcast" && effect.message.type === "SUSPECT") suspects++;
+    });
+    for (const seconds of [3, 3, 12]) {
+      const heal = FAULTS[fault]?.(world, n - 1);
+      await write(world, seconds);
+      heal?.();
+      await write(world, 2);
+    }
+    expect(suspects).toBeGreaterThan(0);
+    expect(world.machines.map(({ replica }) => replica?.core.state.wantedRegency)).toEqual(Array(n).fill(0));
+  }),
 );
 
 test("crash mode: two followers that lose incoming messages at different times do not cause a leader change", () =>
@@ -85,14 +89,17 @@ const FAILURES: Record<string, (world: FaultFreeWorld) => void> = {
   },
 };
 
-test.each(SIZES.flatMap((sizes) => Object.keys(FAILURES).map((failure) => [sizes.n, failure, sizes.f] as const)))(
-  "in crash mode, %i replicas replace a leader that %s",
-  (n, failure, f) =>
-    simulate({ n, f }, async (world, kv) => {
-      FAILURES[failure]?.(world);
-      for (let puts = 0; puts < 3; puts++) await kv.put("k", "v", { timeoutMs: 5_000 });
-      expect(world.highestRegency).toBe(1);
-    }),
+test.each(
+  sampled(
+    3,
+    SIZES.flatMap((sizes) => Object.keys(FAILURES).map((failure) => [sizes.n, failure, sizes.f] as const)),
+  ),
+)("in crash mode, %i replicas replace a leader that %s", (n, failure, f) =>
+  simulate({ n, f }, async (world, kv) => {
+    FAILURES[failure]?.(world);
+    for (let puts = 0; puts < 3; puts++) await kv.put("k", "v", { timeoutMs: 5_000 });
+    expect(world.highestRegency).toBe(1);
+  }),
 );
 
 test("crash mode: five replicas, one of them down, replace a leader that is connected to only one follower", () =>

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { bytes, json } from "../../../client/base/codecs.ts";
 import { op } from "../../../client/kv/operations.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
+import { variants } from "../../support/soak.ts";
 import { falseChanges } from "../byzantine/false-changes.ts";
 import { seeded } from "../random.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
@@ -18,7 +19,7 @@ function cutOff(world: FaultFreeWorld, client: number) {
   );
 }
 
-test.each([1, 2, 3, 4])(
+test.each(variants([1], [2, 3, 4]))(
   "the SDK's cache equals the store at every revision, despite outages, compaction, a lying replica and undecodable values (seed %i)",
   async (seed) => {
     const world = new FaultFreeWorld({ seed });

@@ -1,5 +1,6 @@
 /** Slow links, slow disks and backlogs cause backpressure, not leader changes (protocol section 5, "Slow links and disks"). */
 import { describe, expect, it } from "vitest";
+import { variants } from "../../support/soak.ts";
 import type { Machine } from "../machine.ts";
 import { type Congestion, congested } from "../service/congestion.ts";
 import { type FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
@@ -8,17 +9,24 @@ const SLOW = { mbit: 5, rttMs: 10, valueBytes: 700_000, bystanderTimeoutMs: 20_0
 const RELIABLE = { leaderChanges: 0, errors: {}, bystander: { failed: 0 } };
 
 describe("a correct leader on a congested network", () => {
-  it.each<[string, Congestion, number]>([
-    ["one writer of large values", { mbit: 20, valueBytes: 700_000, seconds: 6 }, 0.8],
-    [
-      "one writer of large values in crash mode",
-      { mode: "cft", replicas: 3, mbit: 10, valueBytes: 500_000, seconds: 6 },
-      0.75,
-    ],
-    ["many writers", { mbit: 10, valueBytes: 100_000, writers: 20, seconds: 5 }, 0.8],
-    ["rotating leaders", { ...SLOW, rotation: 4, writers: 2 }, 0.6],
-    ["an active lease and instances that take several seconds", { ...SLOW, writers: 2, lease: true }, 0.7],
-  ])("is not replaced, and uses most of its link's bandwidth, with %s", async (_, load, share) => {
+  type Load = [name: string, load: Congestion, share: number];
+  it.each(
+    variants<Load, Load>(
+      [
+        [
+          "one writer of large values in crash mode",
+          { mode: "cft", replicas: 3, mbit: 10, valueBytes: 500_000, seconds: 6 },
+          0.75,
+        ],
+        ["rotating leaders", { ...SLOW, rotation: 4, writers: 2 }, 0.6],
+        ["an active lease and instances that take several seconds", { ...SLOW, writers: 2, lease: true }, 0.7],
+      ],
+      [
+        ["one writer of large values", { mbit: 20, valueBytes: 700_000, seconds: 6 }, 0.8],
+        ["many writers", { mbit: 10, valueBytes: 100_000, writers: 20, seconds: 5 }, 0.8],
+      ],
+    ),
+  )("is not replaced, and uses most of its link's bandwidth, with %s", async (_, load, share) => {
     const outcome = await congested(load);
     expect(outcome).toMatchObject(RELIABLE);
     expect(outcome.suspicions).toEqual({});
@@ -26,33 +34,40 @@ describe("a correct leader on a congested network", () => {
     expect(outcome.amplification).toBeLessThan(1.1);
   });
 
-  it.each<[string, Congestion]>([
-    ["disk syncs that take 2.5 s", { ...SLOW, valueBytes: 100, syncMs: 2_500, lease: true }],
-    [
-      "a slow member in every quorum",
-      { ...SLOW, mbit: 50, siteMbit: { 1: 4 }, stopped: 2, valueBytes: 1_400_000, seconds: 4 },
-    ],
-    [
-      "a closed-loop writer at 100 ms round-trip time in crash mode",
-      { mode: "cft", replicas: 3, mbit: 10, valueBytes: 100_000, rttMs: 100, seconds: 12, seed: 786290379 },
-    ],
-    ["a writer that cannot reach the leader", { ...SLOW, detour: true, seconds: 1 }],
-    [
-      "a 20 s backlog of large values",
-      { ...SLOW, valueBytes: 100, rttMs: 100, seconds: 1, crowd: { clients: 6, valueBytes: 700_000 } },
-    ],
-    [
-      "a 20 s backlog of small batches",
-      {
-        ...SLOW,
-        valueBytes: 100,
-        rttMs: 250,
-        consensus: { batchRequestsMax: 1 },
-        crowd: { clients: 60, valueBytes: 600 },
-        bystanderTimeoutMs: 60_000,
-      },
-    ],
-  ])("is not replaced despite %s", async (_, load) => {
+  type Obstacle = [name: string, load: Congestion];
+  it.each(
+    variants<Obstacle, Obstacle>(
+      [
+        ["disk syncs that take 2.5 s", { ...SLOW, valueBytes: 100, syncMs: 2_500, lease: true }],
+        [
+          "a slow member in every quorum",
+          { ...SLOW, mbit: 50, siteMbit: { 1: 4 }, stopped: 2, valueBytes: 1_400_000, seconds: 4 },
+        ],
+        [
+          "a closed-loop writer at 100 ms round-trip time in crash mode",
+          { mode: "cft", replicas: 3, mbit: 10, valueBytes: 100_000, rttMs: 100, seconds: 12, seed: 786290379 },
+        ],
+        ["a writer that cannot reach the leader", { ...SLOW, detour: true, seconds: 1 }],
+        [
+          "a 20 s backlog of large values",
+          { ...SLOW, valueBytes: 100, rttMs: 100, seconds: 1, crowd: { clients: 6, valueBytes: 700_000 } },
+        ],
+      ],
+      [
+        [
+          "a 20 s backlog of small batches",
+          {
+            ...SLOW,
+            valueBytes: 100,
+            rttMs: 250,
+            consensus: { batchRequestsMax: 1 },
+            crowd: { clients: 60, valueBytes: 600 },
+            bystanderTimeoutMs: 60_000,
+          },
+        ],
+      ],
+    ),
+  )("is not replaced despite %s", async (_, load) => {
     const outcome = await congested(load);
     expect(outcome).toMatchObject(RELIABLE);
     expect(outcome.suspicions).toEqual({});

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
 import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
-import { SEARCH_MS_MAX, SOAK, searched } from "../../support/soak.ts";
+import { SEARCH_MS_MAX, SOAK, searched, variants } from "../../support/soak.ts";
 import { runCoreSchedule } from "../core-schedules.ts";
 import { scheduleName, scheduleOf } from "../schedule-random.ts";
 
-const FIXED = searched(300, 20);
+const FIXED = searched(300, 10);
 
 /** Runs a schedule. A failure names the command that replays it. */
 function run(seed: number): ReturnType<typeof runCoreSchedule> {
@@ -61,7 +61,7 @@ describe("random fault schedules, simulated on the consensus state machines alon
   });
 
   it("give the same trace for the same seed, and a different trace when reseeded partway", () => {
-    for (const seed of [3, 8, 21]) {
+    for (const seed of variants([3], [8, 21])) {
       const { digest } = run(seed);
       expect(run(seed).digest).toBe(digest);
       const pieces = [{ from: 150, seed: 99 }];

@@ -1,5 +1,6 @@
 /** A leader whose process is gone is replaced without a timeout, and a running one never is (protocol section 5, "A crashed leader"). */
 import { expect, test } from "vitest";
+import { variants } from "../../support/soak.ts";
 import { Administrator, addressAt } from "../administration.ts";
 import type { Machine } from "../machine.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
@@ -9,7 +10,7 @@ const KILLED = { keep: "all", linger: true } as const;
 const POWER_OFF = { keep: "none", linger: false } as const;
 const BFT = { n: 4, f: 1, mode: "bft" } as const;
 const CFT = { n: 3, f: 1, mode: "cft" } as const;
-const SEEDS = [1, 2, 3, 4];
+const SEEDS = variants([1], [2, 3, 4]);
 /** A fifth of the request timeout, and far below every timeout that could replace the leader. */
 const AT_ONCE_US = 200_000;
 

@@ -2,7 +2,7 @@
 
 import { expect, it } from "vitest";
 import type { Kv } from "../../../client/kv/kv.ts";
-import { variants } from "../../support/soak.ts";
+import { searched, variants } from "../../support/soak.ts";
 import { runSeed } from "../run.ts";
 import { type Distances, DistantWorld } from "../service/distant-world.ts";
 import { judgeService, SHARES, serviceWorld } from "../service/judge.ts";
@@ -89,7 +89,13 @@ it("two followers that are closer to the leader than to each other stop forwardi
 }, 120_000);
 
 it("closed-loop writers of large values use over 70% of a 10 Mbit/s uplink at 80 ms round-trip time", async () => {
-  const outcome = await limitedWrites({ mbit: 10, rttMs: 80, writers: 8, valueBytes: 100_000, seconds: 15 });
+  const outcome = await limitedWrites({
+    mbit: 10,
+    rttMs: 80,
+    writers: 8,
+    valueBytes: 100_000,
+    seconds: searched(15, 8),
+  });
   expect(outcome).toMatchObject({ leaderChanges: 0, errors: {} });
   expect(outcome.share).toBeGreaterThan(0.7);
 });

@@ -8,6 +8,7 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { decodeBatch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
+import { SOAK, variants } from "../../support/soak.ts";
 import { Checkers } from "../checkers/all.ts";
 import { assertLinearizable } from "../checkers/wire-history.ts";
 import type { Attacker, Outgoing } from "../contract.ts";
@@ -41,49 +42,55 @@ const proposals =
   (sent) =>
     sent.message.type === "PROPOSE" ? twist(sent.message, sent) : null;
 
-const LEADERS: readonly (readonly [what: string, boundT: number, twist: Twist, rotation: number])[] = [
-  ["sends no proposals", 2.7, proposals(() => []), ROTATION],
+type Leader = readonly [what: string, boundT: number, twist: Twist, rotation: number];
+
+const LEADERS = variants<Leader, Leader>(
   [
-    "delays its proposals by 0.9 request timeouts",
-    1.1,
-    proposals(() => [{ delayUs: 0.9 * REQUEST_TIMEOUT_US }]),
-    ROTATION,
+    ["sends no proposals", 2.7, proposals(() => []), ROTATION],
+    [
+      "delays its proposals by 0.1 request timeouts",
+      1.2,
+      proposals(() => [{ delayUs: 0.1 * REQUEST_TIMEOUT_US }]),
+      ROTATION,
+    ],
+    [
+      "delays its proposals to one follower and withholds its WRITE vote",
+      1.6,
+      ({ message, to }) => {
+        if (message.type === "WRITE") return [];
+        return message.type === "PROPOSE" && to === 2 ? [{ delayUs: 0.15 * REQUEST_TIMEOUT_US }] : null;
+      },
+      ROTATION,
+    ],
+    [
+      "serves only one client",
+      1.1,
+      proposals((propose, { clients }) => [selecting(propose, (client) => client === clients[0])]),
+      // A turn of 100 such batches ends before the inclusion deadline.
+      2 * ROTATION,
+    ],
   ],
   [
-    "delays its proposals by 0.1 request timeouts",
-    1.2,
-    proposals(() => [{ delayUs: 0.1 * REQUEST_TIMEOUT_US }]),
-    ROTATION,
+    [
+      "delays its proposals by 0.9 request timeouts",
+      1.1,
+      proposals(() => [{ delayUs: 0.9 * REQUEST_TIMEOUT_US }]),
+      ROTATION,
+    ],
+    [
+      "delays every second proposal by 0.2 request timeouts",
+      1.4,
+      proposals(({ instance }) => [{ delayUs: instance % 2 === 0 ? 0.2 * REQUEST_TIMEOUT_US : 0 }]),
+      ROTATION,
+    ],
+    [
+      "censors one client",
+      1.1,
+      proposals((propose, { clients }) => [selecting(propose, (client) => client !== clients[0])]),
+      ROTATION,
+    ],
   ],
-  [
-    "delays every second proposal by 0.2 request timeouts",
-    1.4,
-    proposals(({ instance }) => [{ delayUs: instance % 2 === 0 ? 0.2 * REQUEST_TIMEOUT_US : 0 }]),
-    ROTATION,
-  ],
-  [
-    "delays its proposals to one follower and withholds its WRITE vote",
-    1.6,
-    ({ message, to }) => {
-      if (message.type === "WRITE") return [];
-      return message.type === "PROPOSE" && to === 2 ? [{ delayUs: 0.15 * REQUEST_TIMEOUT_US }] : null;
-    },
-    ROTATION,
-  ],
-  [
-    "censors one client",
-    1.1,
-    proposals((propose, { clients }) => [selecting(propose, (client) => client !== clients[0])]),
-    ROTATION,
-  ],
-  [
-    "serves only one client",
-    1.1,
-    proposals((propose, { clients }) => [selecting(propose, (client) => client === clients[0])]),
-    // A turn of 100 such batches ends before the inclusion deadline.
-    2 * ROTATION,
-  ],
-];
+);
 
 interface Run {
   readonly world: World;
@@ -178,7 +185,7 @@ describe("leader rotation", () => {
 
 describe("with rotating leaders", () => {
   it("correct leaders hand over without the leader-change protocol, however many instances each one leads", async () => {
-    for (const rotation of [1, 2, 5, ROTATION]) {
+    for (const rotation of variants([1, 5], [2, ROTATION])) {
       const { world } = worldWith(null, { rotation, commands: 60 });
       await complete(world);
       expect(world.highestRegency).toBe(0);
@@ -189,16 +196,17 @@ describe("with rotating leaders", () => {
     }
   });
 
-  it("a leader that delays every proposal by 0.9 request timeouts less than doubles the workload's duration", async () => {
-    const commands = 600;
-    const { world: plain } = worldWith(null, { commands });
-    const undisturbedUs = await complete(plain);
-    const { world } = worldWith(
-      proposals(() => [{ delayUs: 0.9 * REQUEST_TIMEOUT_US }]),
-      { commands },
-    );
-    const disturbedUs = await complete(world);
-    expect(world.highestRegency).toBeGreaterThan(2);
-    expect(disturbedUs / undisturbedUs).toBeLessThan(2);
-  });
+  if (SOAK)
+    it("a leader that delays every proposal by 0.9 request timeouts less than doubles the workload's duration", async () => {
+      const commands = 600;
+      const { world: plain } = worldWith(null, { commands });
+      const undisturbedUs = await complete(plain);
+      const { world } = worldWith(
+        proposals(() => [{ delayUs: 0.9 * REQUEST_TIMEOUT_US }]),
+        { commands },
+      );
+      const disturbedUs = await complete(world);
+      expect(world.highestRegency).toBeGreaterThan(2);
+      expect(disturbedUs / undisturbedUs).toBeLessThan(2);
+    });
 });

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { fromHex, textOf } from "../../../protocol/base/bytes.ts";
 import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import { decodeStoreResult, encodeStoreCommand, type StoreCommand } from "../../../protocol/store/store-commands.ts";
+import { variants } from "../../support/soak.ts";
 import { identityOf } from "../crypto.ts";
 import { timeLiar } from "../leases/time-lies.ts";
 import type { Machine } from "../machine.ts";
@@ -30,7 +31,8 @@ test("a client limited to one prefix cannot reuse another client's lease id, or 
 });
 
 test.each(
-  [1, 2, 3, 4, 5, 6].flatMap((lie) =>
+  // With seed 1 the leader reports too little elapsed time, and with seed 4 too much.
+  variants([1, 4], [2, 3, 5, 6]).flatMap((lie) =>
     [0, 5].map((rotation) => [rotation ? "rotating" : "fixed", lie, rotation] as const),
   ),
 )(

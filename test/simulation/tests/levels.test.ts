@@ -5,6 +5,7 @@ import type { QuorateError } from "../../../protocol/base/errors.ts";
 import { decodeRequest } from "../../../protocol/ordering/request.ts";
 import { faultsTolerated, type Mode } from "../../../protocol/ordering/view.ts";
 import { foundingUpgradesText } from "../../../server/process/founding-upgrades.ts";
+import { SOAK, variants } from "../../support/soak.ts";
 import { Administrator, addressAt, administratorIn } from "../administration.ts";
 import { AgreementChecker } from "../checkers/agreement.ts";
 import { StateRootsChecker } from "../checkers/state-roots.ts";
@@ -13,10 +14,7 @@ import { drawOddPlan } from "../plan.ts";
 import { World } from "../world.ts";
 
 const SECOND_US = 1_000_000;
-const MODES = [
-  { mode: "bft", n: 4 },
-  { mode: "cft", n: 3 },
-] as const;
+const MODES = variants([{ mode: "bft", n: 4 }], [{ mode: "cft", n: 3 }]);
 
 function worldOf(options: { n?: number; mode?: Mode; checkpointPeriod?: number } = {}) {
   const { n = 4, mode = "bft", checkpointPeriod = 1_000 } = options;
@@ -27,7 +25,8 @@ function worldOf(options: { n?: number; mode?: Mode; checkpointPeriod?: number }
     f: faultsTolerated({ n, mode }),
     mode,
     clients: 3,
-    workload: { ...workload, commands: 5_000, callers: 2, thinkUs: 100_000 },
+    // The gate has a lighter load, which is most of the cost.
+    workload: { ...workload, commands: 5_000, callers: 2, thinkUs: SOAK ? 100_000 : 300_000 },
     consensus,
     checkpointPeriod,
     signedRequests: false,

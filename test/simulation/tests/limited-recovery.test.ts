@@ -1,7 +1,7 @@
 /** Recovery uses a slow link fully, and fetches each byte once (protocol section 6, "Slow links"). */
 
 import { expect, test } from "vitest";
-import { sampled, variants } from "../../support/soak.ts";
+import { SOAK, sampled, variants } from "../../support/soak.ts";
 import { type LimitedRecovery, limitedRecovery } from "../service/limited-recovery.ts";
 import { rateUnderLoss } from "../tcp-loss.ts";
 
@@ -19,20 +19,24 @@ test.each(
   expect(Math.abs(estimateErrors[estimateErrors.length >> 1] ?? Number.NaN)).toBeLessThan(3);
 });
 
-test.each(variants([["downtime", true]], [["a lost disk", false]]))(
-  "concurrent writes slow a replica's recovery from %s only by their share of the link's bandwidth",
-  async (_, keepsDisk) => {
-    const outcome = await limitedRecovery({
-      keepsDisk,
-      mbit: 100,
-      siteMbit: { 3: 5 },
-      megabytes: 6,
-      writeBytes: 30_000,
-    });
-    // The writes take a quarter of the link.
-    expect(outcome.seconds).toBeLessThan(outcome.linkSeconds / 0.75 + 3.5);
-  },
-);
+if (SOAK)
+  test.each([
+    ["downtime", true],
+    ["a lost disk", false],
+  ])(
+    "concurrent writes slow a replica's recovery from %s only by their share of the link's bandwidth",
+    async (_, keepsDisk) => {
+      const outcome = await limitedRecovery({
+        keepsDisk,
+        mbit: 100,
+        siteMbit: { 3: 5 },
+        megabytes: 6,
+        writeBytes: 30_000,
+      });
+      // The writes take a quarter of the link.
+      expect(outcome.seconds).toBeLessThan(outcome.linkSeconds / 0.75 + 3.5);
+    },
+  );
 
 test.each(variants([["a lost disk", false]], [["downtime", true]]))(
   "a replica recovers from %s nearly as fast as one TCP connection allows at 2 percent packet loss and 300 ms round-trip time",

@@ -24,7 +24,7 @@ function expectAtLeast(occurred: Occurred, least: Partial<Occurred>): void {
 it.each(["bft", "cft"] as const)(
   "simulations with random load and faults pass the liveness checks in %s mode",
   async (mode) => {
-    for (let seed = SEED; seed < SEED + searched(50, 8); seed++) {
+    for (let seed = SEED; seed < SEED + searched(50, 2); seed++) {
       const plan = drawPlan(seed, mode);
       expect((await judge(plan)).failure, JSON.stringify(plan)).toBeNull();
     }

@@ -1,5 +1,6 @@
 /** Receipts, heads and evidence in whole simulated worlds (protocol section 12). */
 import { expect, test } from "vitest";
+import { SOAK } from "../../support/soak.ts";
 import { attackerOf } from "../byzantine/attacker.ts";
 import { Guild } from "../byzantine/guild.ts";
 import { NAMED_BY_NOTES, NAMED_BY_VOTES } from "../checkers/accusations.ts";
@@ -17,11 +18,12 @@ test("the simulator includes clients that request receipts in most random BFT ru
   expect(seeds.map(drawOddPlan).filter(({ proofs }) => proofs)).toEqual([]);
 });
 
-test("the simulator's checkers accept the recorded writer and time of a revision written before the upgrade to protocol level 6", {
-  timeout: 120_000,
-}, async () => {
-  expect((await runSeed({ seed: 801_723 })).failure).toBeNull();
-});
+if (SOAK)
+  test("the simulator's checkers accept the recorded writer and time of a revision written before the upgrade to protocol level 6", {
+    timeout: 120_000,
+  }, async () => {
+    expect((await runSeed({ seed: 801_723 })).failure).toBeNull();
+  });
 
 /** Proposes two batches, and votes for every batch that it sees. */
 function doubleVoter({ self, cluster, identity, crypto, random }: AttackerParts) {

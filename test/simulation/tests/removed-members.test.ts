@@ -4,6 +4,7 @@ import { isRejection } from "../../../protocol/base/errors.ts";
 import type { Change } from "../../../protocol/membership/reconfiguration.ts";
 import { decodeMessage, encodeMessage, type Message } from "../../../protocol/ordering/messages.ts";
 import { VOCABULARY } from "../../../server/network/links/vocabulary.ts";
+import { variants } from "../../support/soak.ts";
 import { Administrator, addressAt } from "../administration.ts";
 import type { Machine } from "../machine.ts";
 import { drawOddPlan } from "../plan.ts";
@@ -114,11 +115,13 @@ describe("a member that was removed from the cluster", () => {
   });
 
   it.each(
-    [
-      { name: "the log is still available", checkpointPeriod: 1_000, seconds: 3 },
-      { name: "more view changes followed", checkpointPeriod: 1_000, seconds: 3, furtherViews: 2 },
-      { name: "the log was truncated", checkpointPeriod: 16, seconds: 15 },
-    ].map((each) => [each.name, each] as const),
+    variants(
+      [
+        { name: "more view changes followed", checkpointPeriod: 1_000, seconds: 3, furtherViews: 2 },
+        { name: "the log was truncated", checkpointPeriod: 16, seconds: 15 },
+      ],
+      [{ name: "the log is still available", checkpointPeriod: 1_000, seconds: 3 }],
+    ).map((each) => [each.name, each] as const),
   )(
     "retires on restart without executing anything after its removal, if it was down then and %s",
     async (_, options) => {

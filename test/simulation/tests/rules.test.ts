@@ -5,7 +5,7 @@ import { runSeed } from "../run.ts";
 
 test("no write violates a key rule or a quota, under random faults", async () => {
   const seen = new Set<string>();
-  for (let seed = 1; seed <= searched(20, 2); seed++) {
+  for (let seed = 1; seed <= searched(20, 1); seed++) {
     const report = await runSeed({ seed, rules: true });
     expect(report.failure, `seed ${seed}`).toBeNull();
     for (const name of Object.keys(report.counts)) seen.add(name);

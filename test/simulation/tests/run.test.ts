@@ -1,14 +1,14 @@
 /** The simulator end to end: fixed seeds pass, the same seed is the same run, and every kind of fault happens. */
 import { describe, expect, it } from "vitest";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
-import { SEARCH_MS_MAX, SOAK, searched, variants } from "../../support/soak.ts";
+import { SEARCH_MS_MAX, SOAK, variants } from "../../support/soak.ts";
 import { RELIABLE } from "../network.ts";
 import { drawPlan, RECURRING } from "../plan.ts";
 import { RELEASE_CONSENSUS } from "../release.ts";
 import { type Report, runSeed } from "../run.ts";
 import { replayOf, Totals } from "../totals.ts";
 
-const FIXED_SEEDS = searched(100, 3);
+const FIXED_SEEDS = 100;
 
 function explained(report: Report): string {
   return report.failure ? `${report.failure.message}; ${replayOf(report)}` : "clean";
@@ -24,30 +24,33 @@ describe("seeded simulator runs", () => {
     expect(plans.filter(({ upgradeUs }) => upgradeUs !== null).length).toBeGreaterThan(20);
   });
 
-  it(`pass all checks for seeds 1 to ${FIXED_SEEDS}, and give different traces`, {
-    timeout: SEARCH_MS_MAX,
-  }, async () => {
-    const totals = new Totals();
-    const happened = new Set<string>();
-    const digests = new Set<string>();
-    for (let seed = 1; seed <= FIXED_SEEDS; seed++) {
-      const report = await runSeed({ seed });
-      expect(explained(report), `seed ${seed}`).toBe("clean");
-      totals.add(report);
-      digests.add(report.digest);
-      for (const name of Object.keys(report.counts)) happened.add(name);
-    }
-    expect(digests.size).toBe(FIXED_SEEDS);
-    if (SOAK) expect(RECURRING.filter((kind) => !happened.has(`fault: ${kind}`))).toEqual([]);
-    expect(happened).toContain(`seeds by level: ${LEVEL_NEWEST} from the start`);
-    expect(totals.lines(1).join("\n")).toMatch(/[1-9]\d* instances decided, [1-9]\d* regency changes/);
-  });
+  // In the gate, test/smoke/simulator.test.ts runs such seeds.
+  if (SOAK)
+    it(`pass all checks for seeds 1 to ${FIXED_SEEDS}, and give different traces`, {
+      timeout: SEARCH_MS_MAX,
+    }, async () => {
+      const totals = new Totals();
+      const happened = new Set<string>();
+      const digests = new Set<string>();
+      for (let seed = 1; seed <= FIXED_SEEDS; seed++) {
+        const report = await runSeed({ seed });
+        expect(explained(report), `seed ${seed}`).toBe("clean");
+        totals.add(report);
+        digests.add(report.digest);
+        for (const name of Object.keys(report.counts)) happened.add(name);
+      }
+      expect(digests.size).toBe(FIXED_SEEDS);
+      expect(RECURRING.filter((kind) => !happened.has(`fault: ${kind}`))).toEqual([]);
+      expect(happened).toContain(`seeds by level: ${LEVEL_NEWEST} from the start`);
+      expect(totals.lines(1).join("\n")).toMatch(/[1-9]\d* instances decided, [1-9]\d* regency changes/);
+    });
 
-  it("pass all checks for a seed that saturates the network links", async () => {
-    const report = await runSeed({ seed: 59 });
-    expect(explained(report)).toBe("clean");
-    expect(report.counts).toHaveProperty(["seeds by bandwidth: saturated, without faults"]);
-  });
+  if (SOAK)
+    it("pass all checks for a seed that saturates the network links", async () => {
+      const report = await runSeed({ seed: 59 });
+      expect(explained(report)).toBe("clean");
+      expect(report.counts).toHaveProperty(["seeds by bandwidth: saturated, without faults"]);
+    });
 
   it("are deterministic: the same seed gives the same trace", async () => {
     for (const seed of variants([3], [11, 17])) {
@@ -60,9 +63,10 @@ describe("seeded simulator runs", () => {
     }
   });
 
-  it("pass all checks with long and uneven network delays", async () => {
-    for (const seed of variants([1], [2, 3])) expect(explained(await runSeed({ seed, distant: true }))).toBe("clean");
-  }, 120_000);
+  if (SOAK)
+    it("pass all checks with long and uneven network delays", async () => {
+      for (const seed of [1, 2, 3]) expect(explained(await runSeed({ seed, distant: true }))).toBe("clean");
+    }, 120_000);
 
   it("complete every call with no leader change if there are no faults", async () => {
     const drawn = drawPlan(5);

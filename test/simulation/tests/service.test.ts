@@ -1,7 +1,7 @@
 /** The throughput shares that docs/concepts/guarantees.md promises, with each kind of faulty member and disruptive client. */
 
 import { expect, it } from "vitest";
-import { sampled } from "../../support/soak.ts";
+import { SOAK, sampled, variants } from "../../support/soak.ts";
 import { MEMBER_FAULTS, type MemberFault } from "../service/faulty-members.ts";
 import { judgeService, type ServicePlan, SHARES, serviceWorld } from "../service/judge.ts";
 import { ODD_CLIENTS, type OddClientKind } from "../service/odd-clients.ts";
@@ -51,7 +51,7 @@ function share(faults: Partial<ServicePlan>): Promise<number> {
   return judgeService(serviceWorld(plan), plan);
 }
 
-it.each(sampled(4, Object.keys(MEMBER_FAULTS) as MemberFault[]).map((fault) => [FOLLOWER_THAT[fault], fault] as const))(
+it.each(sampled(8, Object.keys(MEMBER_FAULTS) as MemberFault[]).map((fault) => [FOLLOWER_THAT[fault], fault] as const))(
   "clients keep most of their write throughput with a follower that %s",
   async (_, fault) => {
     expect(await share({ followers: [fault] })).toBeGreaterThan(SHARES.one);
@@ -71,14 +71,16 @@ it("with rotating leaders, other clients keep 70% of their write throughput if o
 const DISTANT = { delayUs: 25_000, slowness: [2, 1, 0.5, 2] };
 
 it.each(
-  sampled<Partial<ServicePlan>>(5, [
-    { client: "shows a backlog to the leader" },
-    { client: "shows a backlog to all" },
-    { client: "shows a large request to the leader" },
-    { client: "shows a backlog to the leader and a follower", delayUs: 10_000 },
-    { client: "lists, ordered", rotation: 1_000, delayUs: 10_000 },
-    { followers: ["replays"], delayUs: 10_000 },
-  ]).map((faults) => [describeFaults(faults), faults] as const),
+  variants<Partial<ServicePlan>, Partial<ServicePlan>>(
+    [{ followers: ["replays"], delayUs: 10_000 }],
+    [
+      { client: "shows a backlog to the leader" },
+      { client: "shows a backlog to all" },
+      { client: "shows a large request to the leader" },
+      { client: "shows a backlog to the leader and a follower", delayUs: 10_000 },
+      { client: "lists, ordered", rotation: 1_000, delayUs: 10_000 },
+    ],
+  ).map((faults) => [describeFaults(faults), faults] as const),
 )(
   "on a wide-area network with unequal replicas, clients keep most of their write throughput with %s",
   async (_, faults) => {
@@ -86,9 +88,10 @@ it.each(
   },
 );
 
-it("clients keep 70% of their write throughput after a silent leader is replaced", async () => {
-  expect(await share({ leader: "silent" })).toBeGreaterThan(SHARES.one);
-});
+if (SOAK)
+  it("clients keep 70% of their write throughput after a silent leader is replaced", async () => {
+    expect(await share({ leader: "silent" })).toBeGreaterThan(SHARES.one);
+  });
 
 it("the simulator's throughput check reports a failure when more than f members are slow", async () => {
   await expect(share({ followers: ["slow", "slow"] })).rejects.toThrow(/of the writes remain|changes of the leader/);

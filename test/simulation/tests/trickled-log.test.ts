@@ -1,5 +1,6 @@
 /** A faulty member that serves its log one batch at a time cannot prevent a state transfer (protocol section 6, "Large gap"). */
 import { expect, test } from "vitest";
+import { searched } from "../../support/soak.ts";
 import type { Machine } from "../machine.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
@@ -27,7 +28,7 @@ test("a lagging replica catches up although a faulty member serves its log one s
         1_000,
       );
     const [healFaulty, heal] = [cut([FAULTY]), cut([0, 1])];
-    for (let count = 0; count < 1_000; count++) await kv.put("k", "v");
+    for (let count = 0; count < searched(1_000, 500); count++) await kv.put("k", "v");
     // Otherwise the transfer may begin before the faulty member is heard.
     healFaulty();
     await scheduler.sleep(3 * SECOND_US);

@@ -4,11 +4,14 @@ import { searched } from "../../support/soak.ts";
 import { seeded } from "../random.ts";
 import { mirrored, PARTITIONS, ROLES, runScenario, scenarioName, scenarioOf, scenarios } from "../twins.ts";
 
+const FIXED_LEADER = searched(200, 10);
+const ROTATING = searched(100, 10);
+
 it("random Twins scenarios, in which two replicas share one identity, preserve safety and liveness", () => {
   const random = seeded(2);
   let early = 0;
   let pipelined = 0;
-  for (let drawn = 0; drawn < searched(200); drawn++) {
+  for (let drawn = 0; drawn < FIXED_LEADER; drawn++) {
     const scenario = {
       twin: random.pick(ROLES),
       partitions: Array.from({ length: 4 }, () => random.below(PARTITIONS)),
@@ -25,14 +28,14 @@ it("random Twins scenarios, in which two replicas share one identity, preserve s
       throw new Error(`replay it: npm run sim -- --twins --scenario ${name} --trace`, { cause: error });
     }
   }
-  expect(early).toBeGreaterThan(searched(200));
-  expect(pipelined).toBeGreaterThan(searched(200) / 2);
+  expect(early).toBeGreaterThan(FIXED_LEADER);
+  expect(pipelined).toBeGreaterThan(FIXED_LEADER / 2);
 });
 
 it("random Twins scenarios (two replicas share one identity) preserve safety and liveness with rotating leaders", () => {
   const random = seeded(3);
   let early = 0;
-  for (let drawn = 0; drawn < searched(100); drawn++) {
+  for (let drawn = 0; drawn < ROTATING; drawn++) {
     const scenario = {
       twin: random.pick([0, 1, 2, 3]),
       partitions: Array.from({ length: 4 }, () => random.below(PARTITIONS)),
@@ -45,7 +48,7 @@ it("random Twins scenarios (two replicas share one identity) preserve safety and
       throw new Error(`replay it: npm run sim -- --twins --scenario ${name} --trace`, { cause: error });
     }
   }
-  expect(early).toBeGreaterThan(searched(100));
+  expect(early).toBeGreaterThan(ROTATING);
 });
 
 it("a simulated Twins scenario (two replicas share one identity) is deterministic, and can be reconstructed from its name", () => {

@@ -12,10 +12,13 @@ import {
 } from "../../../protocol/gateway/large-requests.ts";
 import { EVERYBODY, encodeEnvelope, encodeRequest } from "../../../protocol/ordering/request.ts";
 import { encodeCommand } from "../../../protocol/store/commands.ts";
+import { variants } from "../../support/soak.ts";
 import { altered } from "../altered-transport.ts";
 import { identityOf } from "../crypto.ts";
 import { type Crowd, connectPlainly, crowded } from "../service/crowd.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+
+type Row = [string, Crowd];
 
 const THIN = { mbit: 5, rttMs: 20 };
 const sum = (counts: readonly number[]): number => counts.reduce((a, b) => a + b, 0);
@@ -83,17 +86,23 @@ function reporting(
 }
 
 describe("uploads of large values", () => {
-  it.each<[string, Crowd]>([
-    [
-      "if all start before any client stops waiting for the leader",
-      { ...THIN, clients: 15, valueBytes: 100_000, seconds: 16 },
-    ],
-    [
-      "if they queue for longer than a client waits for the leader",
-      { ...THIN, clients: 30, valueBytes: 300_000, seconds: 40 },
-    ],
-    ["in crash mode", { ...THIN, mode: "cft", replicas: 3, clients: 20, valueBytes: 700_000, seconds: 40 }],
-  ])("are served fairly and use most of the leader's bandwidth %s", async (_, crowd) => {
+  it.each(
+    variants<Row, Row>(
+      [
+        [
+          "if they queue for longer than a client waits for the leader",
+          { ...THIN, clients: 30, valueBytes: 300_000, seconds: 40 },
+        ],
+      ],
+      [
+        [
+          "if all start before any client stops waiting for the leader",
+          { ...THIN, clients: 15, valueBytes: 100_000, seconds: 16 },
+        ],
+        ["in crash mode", { ...THIN, mode: "cft", replicas: 3, clients: 20, valueBytes: 700_000, seconds: 40 }],
+      ],
+    ),
+  )("are served fairly and use most of the leader's bandwidth %s", async (_, crowd) => {
     const { puts, ...outcome } = await crowded(crowd);
     const most = (crowd.seconds * crowd.mbit * 125_000) / ((crowd.replicas ?? 4) - 1) / crowd.valueBytes;
     expect(outcome).toMatchObject({ leaderChanges: 0, failed: 0 });
@@ -140,16 +149,22 @@ describe("uploads of large values", () => {
 });
 
 describe("a small put with the default timeout", () => {
-  it.each<[string, Crowd]>([
-    [
-      "a batch that takes longer than the timeout to transmit",
-      { ...THIN, clients: 1, valueBytes: 1_400_000, seconds: 18 },
-    ],
-    [
-      "large batches on lossy links",
-      { mbit: 20, rttMs: 100, lossRate: 0.005, clients: 2, valueBytes: 1_400_000, seconds: 30 },
-    ],
-  ])("does not time out behind %s", async (_, crowd) => {
+  it.each(
+    variants<Row, Row>(
+      [
+        [
+          "a batch that takes longer than the timeout to transmit",
+          { ...THIN, clients: 1, valueBytes: 1_400_000, seconds: 18 },
+        ],
+      ],
+      [
+        [
+          "large batches on lossy links",
+          { mbit: 20, rttMs: 100, lossRate: 0.005, clients: 2, valueBytes: 1_400_000, seconds: 30 },
+        ],
+      ],
+    ),
+  )("does not time out behind %s", async (_, crowd) => {
     const outcome = await crowded(crowd);
     expect(outcome).toMatchObject({ leaderChanges: 0, failed: 0 });
     expect(outcome.longestSmallMs).toBeGreaterThan(5_000);

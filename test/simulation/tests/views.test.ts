@@ -8,7 +8,7 @@ import { certificateChecks } from "../../../protocol/ordering/certificate.ts";
 import { type Message, statusStatement, writeStatement } from "../../../protocol/ordering/messages.ts";
 import { faultsTolerated, type Mode, memberOf, type ReplicaId, type View } from "../../../protocol/ordering/view.ts";
 import type { Driver } from "../../../server/replica/driver.ts";
-import { variants } from "../../support/soak.ts";
+import { SOAK, sampled, variants } from "../../support/soak.ts";
 import { Administrator, addressAt, administratorIn } from "../administration.ts";
 import { AgreementChecker } from "../checkers/agreement.ts";
 import { StateRootsChecker } from "../checkers/state-roots.ts";
@@ -170,7 +170,7 @@ describe("a replica that loses its disk after the cluster has grown", () => {
     [16, 1_000].flatMap((checkpointPeriod) => variants([1], [0]).map((id) => ({ mode, checkpointPeriod, id }))),
   );
 
-  it.each(CASES)(
+  it.each(sampled(4, CASES))(
     "votes again after growth from one member to four (replica $id, $mode mode, checkpoint period $checkpointPeriod)",
     async ({ id, ...sizes }) => {
       const at = await grown({ ...sizes, joining: 3 });
@@ -182,7 +182,7 @@ describe("a replica that loses its disk after the cluster has grown", () => {
     },
   );
 
-  it.each(CASES)(
+  it.each(sampled(3, CASES))(
     "does not vote where it may have voted before, after growth from one member to two (replica $id, $mode mode, checkpoint period $checkpointPeriod)",
     async ({ id, ...sizes }) => {
       await loseDiskAndRestart(await grown({ ...sizes, joining: 1 }), id);
@@ -232,15 +232,16 @@ describe("membership (view) changes under load", () => {
     await progresses(at, 20);
   });
 
-  it("the cluster keeps deciding while each member in turn rotates its keys", async () => {
-    const at = worldOf();
-    at.world.start();
-    await at.world.run({ untilUs: 2_000_000 });
-    for (const id of [0, 1, 2, 3]) {
-      await changed(at, at.administrator.rotating(id, 1));
-      await progresses(at, 20);
-    }
-  });
+  if (SOAK)
+    it("the cluster keeps deciding while each member in turn rotates its keys", async () => {
+      const at = worldOf();
+      at.world.start();
+      await at.world.run({ untilUs: 2_000_000 });
+      for (const id of [0, 1, 2, 3]) {
+        await changed(at, at.administrator.rotating(id, 1));
+        await progresses(at, 20);
+      }
+    });
 
   it("a joining replica fetches the state and counts towards the quorum", async () => {
     const at = worldOf({ joining: 1 });
@@ -266,18 +267,19 @@ describe("membership (view) changes under load", () => {
     expect(at.retired).toEqual([0]);
   });
 
-  it("the cluster keeps deciding while all members are replaced one by one, and the old ones retire", async () => {
-    const at = worldOf({ joining: 4 });
-    at.world.start();
-    await at.world.run({ untilUs: 3_000_000 });
-    for (let id = 0; id < 4; id++) {
-      await changed(at, at.administrator.replacing(id, 4 + id), 60);
-      await progresses(at, 20);
-    }
-    expect(at.administrator.view.members.map(({ id }) => id)).toEqual([4, 5, 6, 7]);
-    await at.world.run({ untilUs: at.world.nowUs + 20 * SECOND_US, done: () => at.retired.length === 4 });
-    expect([...at.retired].sort()).toEqual([0, 1, 2, 3]);
-  });
+  if (SOAK)
+    it("the cluster keeps deciding while all members are replaced one by one, and the old ones retire", async () => {
+      const at = worldOf({ joining: 4 });
+      at.world.start();
+      await at.world.run({ untilUs: 3_000_000 });
+      for (let id = 0; id < 4; id++) {
+        await changed(at, at.administrator.replacing(id, 4 + id), 60);
+        await progresses(at, 20);
+      }
+      expect(at.administrator.view.members.map(({ id }) => id)).toEqual([4, 5, 6, 7]);
+      await at.world.run({ untilUs: at.world.nowUs + 20 * SECOND_US, done: () => at.retired.length === 4 });
+      expect([...at.retired].sort()).toEqual([0, 1, 2, 3]);
+    });
 
   it("the cluster grows from four to seven members and back, and ignores the keys of former members", async () => {
     const at = worldOf({ joining: 3 });

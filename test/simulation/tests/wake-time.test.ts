@@ -1,6 +1,7 @@
 /** Batches that the service requests by timer (protocol section 4), with whole replicas and no writing client. */
 import { expect, test } from "vitest";
 import { faultsTolerated, type Mode } from "../../../protocol/ordering/view.ts";
+import { variants } from "../../support/soak.ts";
 import { Administrator, addressAt } from "../administration.ts";
 import { AgreementChecker } from "../checkers/agreement.ts";
 import { StateRootsChecker } from "../checkers/state-roots.ts";
@@ -41,11 +42,13 @@ async function pass(world: World, seconds: number): Promise<number> {
 
 const overdue = ({ trace }: World): number => trace.counts.get("suspected: BATCH_OVERDUE") ?? 0;
 
-for (const [name, sizes] of [
-  ["with a fixed leader", { n: 4, mode: "bft" }],
-  ["with rotating leaders", { n: 4, mode: "bft", rotation: 5 }],
-  ["in crash mode", { n: 3, mode: "cft" }],
-] as const) {
+for (const [name, sizes] of variants(
+  [
+    ["with a fixed leader", { n: 4, mode: "bft" }],
+    ["with rotating leaders", { n: 4, mode: "bft", rotation: 5 }],
+  ],
+  [["in crash mode", { n: 3, mode: "cft" }]],
+)) {
   test(`${name}, a service's timer makes an idle cluster order a batch each second, also after restarts, view and leader changes`, async () => {
     const world = idleWorld(sizes);
     await pass(world, 3);

@@ -8,7 +8,7 @@ import { open } from "../../../client/open.ts";
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import type { QuorateError } from "../../../protocol/base/errors.ts";
 import { LEVEL_2 } from "../../support/levels.ts";
-import { variants } from "../../support/soak.ts";
+import { SOAK, variants } from "../../support/soak.ts";
 import { Administrator } from "../administration.ts";
 import { identityOf } from "../crypto.ts";
 import { WALL_START_MS } from "../machine.ts";
@@ -25,7 +25,7 @@ function worldOf(seed: number): World {
     n: 4,
     f: 1,
     clients: WRITERS,
-    workload: { ...workload, commands: 400, callers: 2, thinkUs: 60_000, readShare: 0.2 },
+    workload: { ...workload, commands: 400, callers: 2, thinkUs: SOAK ? 60_000 : 200_000, readShare: 0.2 },
     consensus,
     checkpointPeriod: 1_000,
     signedRequests: false,

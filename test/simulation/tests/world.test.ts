@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { noteSettled } from "../../../server/replica/settled.ts";
 import type { Storage } from "../../../storage/base/contract.ts";
+import { searched } from "../../support/soak.ts";
 import type { RunObserver } from "../checkers/events.ts";
 import type { Attacker } from "../contract.ts";
 import type { DiskCopy } from "../disk.ts";
@@ -212,7 +213,7 @@ describe("a simulated replica", () => {
     await world.run({ untilUs: 2 * SECOND_US, done: () => world.machines.every((machine) => executed(machine) >= 2) });
     const copies = others.map((machine) => machine.disk.copy());
     const copied = Math.max(...others.map(executed));
-    await world.run({ untilUs: 12 * SECOND_US });
+    await world.run({ untilUs: searched(12, 6) * SECOND_US });
     const most = executed(alone);
     for (const machine of world.machines) machine.crash({ keep: "all", linger: false });
     for (const [index, machine] of others.entries()) {
