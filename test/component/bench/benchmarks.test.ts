@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
 import { BENCHMARKS, commandOf, helpOf } from "../../bench/benchmarks.ts";
+import { SOAK } from "../../support/soak.ts";
 
 const MAIN = fileURLToPath(new URL("../../bench/main.ts", import.meta.url));
 const run = (...args: string[]) => spawnSync(process.execPath, ["--import", "tsx", ...args], { encoding: "utf8" });
@@ -19,10 +20,11 @@ test("npm run bench lists the benchmarks when given no name, and rejects an unkn
   });
 });
 
-test("npm run bench -- all --list shows only benchmarks that exist, and can be limited to a subset", () => {
-  const parts = (...args: string[]): string[] =>
-    run(...commandOf("all"), "--list", ...args).stdout.match(/(?<=^npm run bench -- )\S+/gm) ?? [];
-  const all = parts();
-  expect(all.filter((name) => !BENCHMARKS.has(name))).toEqual([]);
-  expect(parts("--from", "transfer", "modes", "start", "transfer")).toEqual(["transfer", "start"]);
-});
+if (SOAK)
+  test("npm run bench -- all --list shows only benchmarks that exist, and can be limited to a subset", () => {
+    const parts = (...args: string[]): string[] =>
+      run(...commandOf("all"), "--list", ...args).stdout.match(/(?<=^npm run bench -- )\S+/gm) ?? [];
+    const all = parts();
+    expect(all.filter((name) => !BENCHMARKS.has(name))).toEqual([]);
+    expect(parts("--from", "transfer", "modes", "start", "transfer")).toEqual(["transfer", "start"]);
+  });

@@ -13,6 +13,7 @@ import {
 import { checkHistory } from "../../simulation/checkers/kv-model.ts";
 import { HistoryError } from "../../simulation/checkers/linearizability.ts";
 import { seeded } from "../../simulation/random.ts";
+import { SOAK } from "../../support/soak.ts";
 import { generateHistory } from "../../unit/checkers/generated-histories.ts";
 
 const GET = { type: "get" } as const;
@@ -89,36 +90,37 @@ describe("the linearizability checker's history files", () => {
     expect(() => decodeHistory(`${encodeHistory(records.slice(0, 2))}\nnonsense\n`)).toThrow("line 4");
   });
 
-  test("check-history has distinct exit codes for linearizable, non-linearizable, invalid and undecided", () => {
-    const folder = mkdtempSync(join(tmpdir(), "quorate-history-"));
-    try {
-      const run = (text: string, ...rest: readonly string[]): { status: number | null; output: string } => {
-        const file = join(folder, "history.jsonl");
-        writeFileSync(file, text);
-        const command = join(import.meta.dirname, "../../bench/faults/check-history.ts");
-        const { status, stdout, stderr } = spawnSync(process.execPath, ["--import", "tsx", command, file, ...rest]);
-        return { status, output: `${stdout}${stderr}` };
-      };
-      const stale = {
-        ...records[0],
-        process: "late",
-        key: "k",
-        op: GET,
-        callUs: 1e9,
-        returnUs: 1e9 + 1,
-      } as HistoryRecord;
-      const phantom = { type: "found", value: "phantom", modRevision: 1 } as const;
-      const illegal = encodeHistory([...records, { ...stale, outcome: { type: "ok", answer: phantom } }]);
-      const legal = run(encodeHistory(records));
-      expect(legal.output).toContain("linearizable: 60 calls on 3 keys");
-      expect(legal.status).toBe(0);
-      const refuted = run(illegal);
-      expect(refuted.output).toContain('late: get "k" -> "phantom" of 1');
-      expect(refuted.status).toBe(1);
-      expect(run("")).toMatchObject({ status: 2 });
-      expect(run(encodeHistory(records), "5")).toMatchObject({ status: 3 });
-    } finally {
-      rmSync(folder, { recursive: true });
-    }
-  });
+  if (SOAK)
+    test("check-history has distinct exit codes for linearizable, non-linearizable, invalid and undecided", () => {
+      const folder = mkdtempSync(join(tmpdir(), "quorate-history-"));
+      try {
+        const run = (text: string, ...rest: readonly string[]): { status: number | null; output: string } => {
+          const file = join(folder, "history.jsonl");
+          writeFileSync(file, text);
+          const command = join(import.meta.dirname, "../../bench/faults/check-history.ts");
+          const { status, stdout, stderr } = spawnSync(process.execPath, ["--import", "tsx", command, file, ...rest]);
+          return { status, output: `${stdout}${stderr}` };
+        };
+        const stale = {
+          ...records[0],
+          process: "late",
+          key: "k",
+          op: GET,
+          callUs: 1e9,
+          returnUs: 1e9 + 1,
+        } as HistoryRecord;
+        const phantom = { type: "found", value: "phantom", modRevision: 1 } as const;
+        const illegal = encodeHistory([...records, { ...stale, outcome: { type: "ok", answer: phantom } }]);
+        const legal = run(encodeHistory(records));
+        expect(legal.output).toContain("linearizable: 60 calls on 3 keys");
+        expect(legal.status).toBe(0);
+        const refuted = run(illegal);
+        expect(refuted.output).toContain('late: get "k" -> "phantom" of 1');
+        expect(refuted.status).toBe(1);
+        expect(run("")).toMatchObject({ status: 2 });
+        expect(run(encodeHistory(records), "5")).toMatchObject({ status: 3 });
+      } finally {
+        rmSync(folder, { recursive: true });
+      }
+    });
 });

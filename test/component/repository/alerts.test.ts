@@ -3,8 +3,11 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
+import { SOAK } from "../../support/soak.ts";
 import { temporaryFolder } from "../../unit/cli/streams.ts";
 
+/** The series have one value per minute, so finer evaluation mostly repeats itself. */
+const EVALUATION = SOAK ? "15s" : "1m";
 const RULES = fileURLToPath(new URL("../../../docs/monitoring/alerts.yml", import.meta.url));
 const MISSING = spawnSync("promtool", ["--version"]).status === 0 ? null : "promtool is not installed";
 
@@ -146,7 +149,10 @@ test("the Prometheus rules fire exactly the expected alerts in each scenario", (
   }));
   const folder = temporaryFolder();
   onTestFinished(folder.remove);
-  writeFileSync(folder.in("tests.json"), JSON.stringify({ rule_files: [RULES], evaluation_interval: "15s", tests }));
+  writeFileSync(
+    folder.in("tests.json"),
+    JSON.stringify({ rule_files: [RULES], evaluation_interval: EVALUATION, tests }),
+  );
   const { status, stdout, stderr } = spawnSync("promtool", ["test", "rules", folder.in("tests.json")], {
     encoding: "utf8",
   });

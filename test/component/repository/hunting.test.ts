@@ -7,6 +7,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { howFailed } from "../../mutations/finding.ts";
 import { Hunter } from "../../mutations/hunter.ts";
 import { changedSince } from "../../mutations/tree.ts";
+import { SOAK } from "../../support/soak.ts";
 
 function temporaryFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), "quorate-hunting-"));
@@ -54,21 +55,23 @@ describe("the mutation test runner", () => {
     expect(howFailed(error)).toBe(how);
   });
 
-  it("classifies the failures of real test runs, and leaves no mutation behind for the next run", async () => {
-    const hunter = new Hunter();
-    onTestFinished(() => hunter.close());
-    const foundBy = "test/unit/bench/timeline-figures.test.ts";
-    const file = "test/bench/timeline/timeline-figures.ts";
-    const bug = { name: "a", breaks: "safety", rule: "", foundBy, file, find: ".sort((a, b) => a - b)" } as const;
-    const hunt = async (replace: string | null, timeoutMs = 100_000) => {
-      const mutation = replace === null ? undefined : { ...bug, replace };
-      return (await hunter.hunt({ file: foundBy, titles: [] }, timeoutMs, mutation))?.how;
-    };
-    expect(await hunt(".slice(1)")).toBe("check");
-    expect(await hunt(null)).toBeUndefined();
-    expect(await hunt(".missing()")).toBe("crash");
-    expect(await hunt(" does not load")).toBe("invalid");
-    expect(await hunt(".sort(() => { for (;;); })", 1_000)).toBe("timeout");
-    expect(await hunt(null)).toBeUndefined();
-  });
+  // Only the soak uses the runner.
+  if (SOAK)
+    it("classifies the failures of real test runs, and leaves no mutation behind for the next run", async () => {
+      const hunter = new Hunter();
+      onTestFinished(() => hunter.close());
+      const foundBy = "test/unit/bench/timeline-figures.test.ts";
+      const file = "test/bench/timeline/timeline-figures.ts";
+      const bug = { name: "a", breaks: "safety", rule: "", foundBy, file, find: ".sort((a, b) => a - b)" } as const;
+      const hunt = async (replace: string | null, timeoutMs = 100_000) => {
+        const mutation = replace === null ? undefined : { ...bug, replace };
+        return (await hunter.hunt({ file: foundBy, titles: [] }, timeoutMs, mutation))?.how;
+      };
+      expect(await hunt(".slice(1)")).toBe("check");
+      expect(await hunt(null)).toBeUndefined();
+      expect(await hunt(".missing()")).toBe("crash");
+      expect(await hunt(" does not load")).toBe("invalid");
+      expect(await hunt(".sort(() => { for (;;); })", 1_000)).toBe("timeout");
+      expect(await hunt(null)).toBeUndefined();
+    });
 });

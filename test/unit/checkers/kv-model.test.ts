@@ -4,6 +4,7 @@ import type { HistoryRecord, KvAnswer, KvOperation } from "../../simulation/chec
 import { checkHistory } from "../../simulation/checkers/kv-model.ts";
 import { HistoryError } from "../../simulation/checkers/linearizability.ts";
 import { seeded } from "../../simulation/random.ts";
+import { searched } from "../../support/soak.ts";
 import { CHANGES, doubleExecution, generateHistory } from "./generated-histories.ts";
 
 let processes = 0;
@@ -224,7 +225,7 @@ describe("the linearizability checker on key-value operations of unknown outcome
 
 describe("the linearizability checker on generated key-value histories", () => {
   test("accepts linearizable histories", () => {
-    for (let seed = 1; seed <= 200; seed++) {
+    for (let seed = 1; seed <= searched(200); seed++) {
       const history = generateHistory(seeded(seed)).map(({ record }) => record);
       const result = checkHistory(history);
       if (result.verdict === "illegal") throw new Error(`seed ${seed}: ${result.text}`);
@@ -234,7 +235,7 @@ describe("the linearizability checker on generated key-value histories", () => {
 
   test("accepts linearizable histories of 5,000 operations by 20 clients", () => {
     const options = { processes: 20, keys: 5, operations: 5_000 };
-    for (let seed = 1; seed <= 3; seed++) {
+    for (let seed = 1; seed <= searched(3); seed++) {
       const history = generateHistory(seeded(seed), options).map(({ record }) => record);
       expect([seed, checkHistory(history).verdict]).toEqual([seed, "ok"]);
     }
@@ -242,18 +243,18 @@ describe("the linearizability checker on generated key-value histories", () => {
 
   test.each(Object.entries(CHANGES))("detects an injected %s", (_, change) => {
     let changed = 0;
-    for (let seed = 1; seed <= 80; seed++) {
+    for (let seed = 1; seed <= searched(80, 12); seed++) {
       const random = seeded(seed);
       const history = change(generateHistory(random), random);
       if (!history) continue;
       changed++;
       expect([seed, checkHistory(history).verdict]).toEqual([seed, "illegal"]);
     }
-    expect(changed).toBeGreaterThan(20);
+    expect(changed).toBeGreaterThan(searched(20, 3));
   });
 
   test("detects an injected write that is executed twice", () => {
-    for (let seed = 1; seed <= 100; seed++) {
+    for (let seed = 1; seed <= searched(100, 10); seed++) {
       const random = seeded(seed);
       const history = doubleExecution(generateHistory(random, { lossless: true }), random);
       expect([seed, history && checkHistory(history).verdict]).toEqual([seed, "illegal"]);

@@ -8,6 +8,7 @@ import {
 } from "../../simulation/checkers/linearizability.ts";
 import { Memo } from "../../simulation/checkers/search.ts";
 import { type Random, seeded } from "../../simulation/random.ts";
+import { searched } from "../../support/soak.ts";
 import {
   type AppendInput,
   appendModel,
@@ -82,13 +83,13 @@ function randomHistory(random: Random): RegisterOperation[] {
 describe("linearizability search", () => {
   test("agrees with brute force on small histories", () => {
     const counts = { ok: 0, illegal: 0, unknown: 0 };
-    for (let seed = 1; seed <= 4_000; seed++) {
+    for (let seed = 1; seed <= searched(4_000); seed++) {
       const history = randomHistory(seeded(seed));
       const found = checkLinearizability(registerModel, history).verdict;
       counts[found] += 1;
       expect([seed, found]).toEqual([seed, linearizableByForce(history) ? "ok" : "illegal"]);
     }
-    expect(Math.min(counts.ok, counts.illegal)).toBeGreaterThan(500);
+    expect(Math.min(counts.ok, counts.illegal)).toBeGreaterThan(searched(500));
   });
 
   test("accepts an empty history", () => {

@@ -8,6 +8,7 @@ import { MultiKeyChecker } from "../../simulation/checkers/multi-key.ts";
 import { Replay, type ReplayOptions } from "../../simulation/checkers/replay.ts";
 import { assertLinearizable, historyOf, type WireCall } from "../../simulation/checkers/wire-history.ts";
 import { seeded } from "../../simulation/random.ts";
+import { searched } from "../../support/soak.ts";
 import { ALICE, BOB, CAROL, command, decodeCommand, get, put, request } from "../service/fixtures.ts";
 import { CHAIN, entryAt, type LogEntry, logOf, ruleBroken } from "./fixture.ts";
 
@@ -249,7 +250,7 @@ describe("multi-key checker on generated runs", () => {
   }
 
   test("accepts correct runs, as does the linearizability checker", () => {
-    for (let seed = 1; seed <= 40; seed++) {
+    for (let seed = 1; seed <= searched(40); seed++) {
       const { log: decided, calls, wire } = generate(seed);
       expect([seed, broken(decided, calls)]).toEqual([seed, null]);
       expect([seed, assertLinearizable(wire)]).toEqual([seed, "ok"]);
@@ -258,7 +259,7 @@ describe("multi-key checker on generated runs", () => {
 
   test("detects every reordering that the single-key linearizability search detects", () => {
     let found = 0;
-    for (let seed = 1; seed <= 60; seed++) {
+    for (let seed = 1; seed <= searched(60, 18); seed++) {
       const { log: decided, calls, wire } = generate(seed);
       const random = seeded(seed);
       // Move one call to after the time at which it took effect.
@@ -273,7 +274,7 @@ describe("multi-key checker on generated runs", () => {
       const shifted = calls.map((call, index) => (index === moved ? { ...call, ...late } : call));
       expect([seed, broken(decided, shifted)]).toEqual([seed, "real-time"]);
     }
-    expect(found).toBeGreaterThan(10);
+    expect(found).toBeGreaterThan(searched(10, 3));
   });
 });
 

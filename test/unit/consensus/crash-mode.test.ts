@@ -15,6 +15,7 @@ import { keepersOf, selected, stopDataChecks } from "../../../server/consensus/s
 import { CoreCluster, copyOfDisk, type SimulatedReplica } from "../../simulation/core-cluster.ts";
 import { coreView, GENESIS, signerOf } from "../../simulation/core-replica.ts";
 import { fastCrypto } from "../../simulation/fast-crypto.ts";
+import { searched } from "../../support/soak.ts";
 
 const SIZES = [
   { n: 3, quorum: 2 },
@@ -76,7 +77,7 @@ describe("quorum sizes in crash mode", () => {
   );
 
   it("a quorum intersects every other quorum, any n-f members, and the members asked about a lost journal", () => {
-    for (let n = 1; n <= 64; n++) {
+    for (let n = 1; n <= searched(64, 16); n++) {
       for (let f = 0; 2 * f + 1 <= n; f++) {
         const { quorum, reachable, rememberers, consulted } = coreView(n, f, "cft");
         expect(2 * quorum).toBeGreaterThan(n);

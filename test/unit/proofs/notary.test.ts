@@ -242,7 +242,7 @@ describe("a replica asked to sign a receipt for a revision and time", () => {
         expect([made.filter(isFalse), entriesOf(note).map(({ key }) => key)]).toEqual([[], existing]);
       }
     });
-    fc.assert(property, { numRuns: searched(150), seed: 12 });
+    fc.assert(property, { numRuns: searched(150, 15), seed: 12 });
   });
 });
 

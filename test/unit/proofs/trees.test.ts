@@ -14,6 +14,7 @@ import { Trees } from "../../../server/proofs/trees.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 import { seeded } from "../../simulation/random.ts";
 import { LEVEL_6 } from "../../support/levels.ts";
+import { searched } from "../../support/soak.ts";
 import { entryWith } from "../protocol/proofs/tree-definition.ts";
 import { ALICE, Bench, BOB, request } from "../service/fixtures.ts";
 import { deleteRange, put, remove, set, txn } from "../service/store/fixture.ts";
@@ -278,7 +279,14 @@ describe("a malicious writer who makes a mirrored prefix's Merkle tree very deep
     const replica = new Replica();
     const ordinary = Array.from({ length: 1100 }, (_, index) => put(`keys/${index}`, "v"));
     replica.batch(500, ...ordinary.splice(0, 600));
-    replica.batch(500, ...chain(300), ...ordinary, remove("keys/7"), put("pub/z", "1"), put("pub/z", "2"));
+    replica.batch(
+      500,
+      ...chain(searched(300, 100)),
+      ...ordinary,
+      remove("keys/7"),
+      put("pub/z", "1"),
+      put("pub/z", "2"),
+    );
     replica.restart();
     expect(replica.trees.status.map(({ keys }) => keys)).toEqual([0, 0]);
     replica.batch(1000);

@@ -4,6 +4,7 @@ import { CHUNK_BYTES_MIN } from "../../../protocol/base/limits.ts";
 import type { Certificate } from "../../../protocol/ordering/messages.ts";
 import { Offers } from "../../../server/recovery/offers.ts";
 import type { TransferPort } from "../../../server/recovery/transfer-contract.ts";
+import { variants } from "../../support/soak.ts";
 import { cluster, flipped, lying } from "./cluster.ts";
 import { crypto, History, signedRoot, viewOfSize } from "./history.ts";
 import { Peer } from "./peer.ts";
@@ -18,7 +19,7 @@ const IDLE_PORT: TransferPort = {
 };
 
 describe("state transfer", () => {
-  it.each([1, 2, 3])(
+  it.each(variants([1, 2], [3]))(
     "f = %i: fetches the correct state from a single peer's checkpoint when all peers are correct",
     (f) => {
       const { run, history } = cluster(f, []);
@@ -31,7 +32,7 @@ describe("state transfer", () => {
     },
   );
 
-  it.each([1, 2, 3])("f = %i: fetches the correct state with f peers down", (f) => {
+  it.each(variants([1, 2], [3]))("f = %i: fetches the correct state with f peers down", (f) => {
     const down = Array.from({ length: f }, () => ({ down: true }));
     const { run } = cluster(f, down);
     expect(run.until(30).right).toBe(true);

@@ -10,13 +10,15 @@ import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { threadPoolVerifier } from "../../../server/ports/verifier.ts";
 import { inThreadStage } from "../../../server/requests/intake-stage/in-thread.ts";
 import { workerStage } from "../../../server/requests/intake-stage/worker-stage.ts";
+import { SOAK } from "../../support/soak.ts";
 import { identityOf } from "../archive/fixture.ts";
 import { SELF, TestClient, TestConnection } from "./intake-requests.ts";
 import { intakeStageContract } from "./intake-stage-contract.ts";
 
 const { boxSecret } = identityOf(SELF);
 intakeStageContract("the event loop", inThreadStage, VERIFYING_MAX + WAITING_PER_CLIENT_MAX);
-intakeStageContract("one worker thread", workerStage({ workers: 1, boxSecret }), INTAKE_REQUESTS_PER_CLIENT_MAX);
+if (SOAK)
+  intakeStageContract("one worker thread", workerStage({ workers: 1, boxSecret }), INTAKE_REQUESTS_PER_CLIENT_MAX);
 intakeStageContract("two worker threads", workerStage({ workers: 2, boxSecret }), INTAKE_REQUESTS_PER_CLIENT_MAX);
 
 test("the crash of a worker thread that authenticates client requests is reported as a failure", async () => {

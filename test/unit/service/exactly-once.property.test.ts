@@ -131,10 +131,10 @@ function batchesOf(script: Script, level: number): { now: number; requests: Requ
   });
 }
 
-function shape(reply: OrderedReply | ModelAnswer | null): unknown {
+function shape(reply: OrderedReply | ModelAnswer | null): string | null {
   if (!reply) return null;
   const result = reply.result === null ? "gone" : Buffer.from(reply.result).toString("hex");
-  return { status: reply.status, instance: reply.instance, result };
+  return `${reply.status} in instance ${reply.instance}: ${result}`;
 }
 
 function newBench(level: 0 | 1 | 6): Bench {
@@ -172,9 +172,9 @@ test.each(LEVELS)(
             bench.restart();
             inFlight = 0;
           }
-          for (const one of sent.slice(-20)) {
-            if (one.kind === "ordered") expect(shape(bench.executor.lookup(one))).toEqual(shape(model.lookup(one)));
-          }
+          const lookUp = (at: Bench["executor"] | Model) =>
+            sent.slice(-20).map((one) => one.kind === "ordered" && shape(at.lookup(one)));
+          expect(lookUp(bench.executor)).toEqual(lookUp(model));
           expect([bench.executor.revision, bench.executor.clients]).toEqual([model.revision, model.clients.length]);
         }
       }),
@@ -210,7 +210,7 @@ test.each([...LEVELS, 6] as const)(
         interrupted.write();
         expect(dump(interrupted.store)).toEqual(dump(steady.store));
       }),
-      { numRuns: searched(300) },
+      { numRuns: searched(300, 30) },
     );
   },
 );
@@ -238,6 +238,6 @@ test("with random requests and client eviction, none is executed twice and a new
         expect(bench.executor.clients).toBeLessThanOrEqual(MAX_CLIENTS[1]);
       });
     }),
-    { numRuns: searched(300) },
+    { numRuns: searched(300, 30) },
   );
 });

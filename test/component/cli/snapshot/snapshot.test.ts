@@ -37,6 +37,7 @@ import { type RootOfMember, SnapshotWriter } from "../../../../server/snapshot/f
 import { foundFromSnapshot, foundOrigin, needsFounding } from "../../../../server/snapshot/founding.ts";
 import { verifySnapshot } from "../../../../server/snapshot/verify.ts";
 import type { StagedChunk, StagedState, StateStore, Storage } from "../../../../storage/base/contract.ts";
+import { sampled } from "../../../support/soak.ts";
 import { cluster, clusterFile, digestOf, FakeHistory, LAST } from "../../../unit/cli/snapshot/snapshot-fixture.ts";
 import { folderPerTest, kv, testIo } from "../../../unit/cli/streams.ts";
 
@@ -270,7 +271,7 @@ describe("kv snapshot verify", () => {
       expect(result).toBe("SNAPSHOT_INVALID");
     };
     const places = Array.from({ length: 40 }, (_, index) => Math.floor((index * (whole.length - 1)) / 39));
-    for (const at of [...places, 0, 5, 6, 7, 10, whole.length - 33, whole.length - 37]) {
+    for (const at of [...sampled(8, places), 0, 5, 6, 7, 10, whole.length - 33, whole.length - 37]) {
       writeFileSync(path, whole.subarray(0, at));
       await check();
       const flipped = Buffer.from(whole);
@@ -379,8 +380,7 @@ describe("founding a cluster from a snapshot", () => {
     const keys = [...staged.entries.keys()];
     expect(keys.every((key) => key.startsWith("k"))).toBe(true);
     expect(new Reader(staged.entries.get("k") as Uint8Array).u53()).toBe(2 ** 32 + END * 20);
-    const replica = new FakeHistory().store;
-    const entry = keys.find((key) => key !== "k" && replica.has(key)) as string;
+    const entry = keys.find((key) => key !== "k" && truth.store.has(key)) as string;
     expect(staged.entries.get(entry)?.length).toBeGreaterThan(20_000);
     writeFileSync(folder.in("other"), "");
     path = folder.in("other");

@@ -17,6 +17,7 @@ import * as portable from "../../../../client/verify.ts";
 import { bytesOf, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { parseReceipt, type ReceiptParts, receiptText } from "../../../../protocol/proofs/receipt.ts";
 import { rangeOfKey } from "../../../../protocol/store/key-ranges.ts";
+import { sampled } from "../../../support/soak.ts";
 import { SignedStore, type Site, site } from "../../../unit/apps/mirror/signed-store.ts";
 import { Notary, WRITER } from "../../../unit/protocol/proofs/notary.ts";
 
@@ -320,7 +321,7 @@ describe("a faulty or malicious mirror", () => {
     const answers = new MirrorAnswers(store.notary.trust(), { maxAgeMs: HOUR_MS, minRevision: 0 });
     const accept = (answer: Uint8Array) => answers.accept(answer, { range: rangeOfKey("pub/b"), minRevision: 0 });
     expect(accept(body).entries).toHaveLength(1);
-    for (const [at, byte] of body.entries()) {
+    for (const [at, byte] of sampled(7, [...body.entries()])) {
       for (const other of [Uint8Array.from(body).fill(byte ^ 1, at, at + 1), body.subarray(0, at)]) {
         expect(() => accept(other), `byte ${at}`).toThrow(expect.objectContaining({ code: "RECEIPT_INVALID" }));
       }

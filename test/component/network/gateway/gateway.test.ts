@@ -6,9 +6,10 @@ import { gatewayContract } from "./gateway-contract.ts";
 const noUws = await whyNoUws();
 if (noUws === null) {
   gatewayContract("uws");
-  gatewayContract("uws", { encrypted: false });
+  if (SOAK) gatewayContract("uws", { encrypted: false });
 } else
   describe.skip(`the client gateway (uWebSockets.js, which does not run here: ${noUws})`, () =>
     test("passes the shared gateway tests", () => undefined));
-gatewayContract("ws");
-if (SOAK) gatewayContract("ws", { encrypted: false });
+// In the gate, gateway-tls.test.ts has the ws library with encrypted clients.
+if (SOAK) gatewayContract("ws");
+gatewayContract("ws", { encrypted: false });

@@ -10,6 +10,7 @@ import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import type { Storage } from "../../../../storage/base/contract.ts";
 import { FOUNDING_MARKER, openStorage, prepareDirectory } from "../../../../storage/directory/on-disk.ts";
 import { encodeFounding, FOUNDING_KEY } from "../../../../storage/journal/records.ts";
+import { sampled, searched } from "../../../support/soak.ts";
 import { storageContract } from "../../../unit/storage/contract.ts";
 import { CLUSTER_ID, changesAt, fill, harness, temporary } from "../../../unit/storage/directories.ts";
 import { asAppend, codeOf, FOUNDING, historyOf, plain } from "../../../unit/storage/history.ts";
@@ -201,7 +202,7 @@ describe("opening a data directory", () => {
       for await (const key of level.keys()) keys.push(key);
     });
     expect(keys.length).toBe(1 + 2 + 12);
-    for (const [index, key] of keys.entries()) {
+    for (const [index, key] of sampled(2, [...keys.entries()])) {
       const copy = join(root, "copy");
       await cp(directory, copy, { recursive: true });
       await withLevel("journal", (level) => level.del(key), copy);
@@ -413,10 +414,11 @@ describe("the journal's LevelDB memtables", () => {
         await storage.close();
       }
     };
+    const replicas = searched(8, 3);
     const moments: number[] = [];
-    for (let replica = 0; replica < 8; replica++) moments.push(await writtenUntilFull(replica));
+    for (let replica = 0; replica < replicas; replica++) moments.push(await writtenUntilFull(replica));
     expect(Math.max(...moments)).toBeLessThanOrEqual(17);
-    expect(new Set(moments).size).toBe(8);
+    expect(new Set(moments).size).toBe(replicas);
   });
 });
 
@@ -424,7 +426,7 @@ describe("the journal of a process killed with SIGKILL", () => {
   it("loses no acknowledged append", async () => {
     await prepare();
     const child = fileURLToPath(new URL("../append-child.ts", import.meta.url));
-    for (let round = 1; round <= 3; round++) {
+    for (let round = 1; round <= searched(3, 1); round++) {
       const process_ = spawn(process.execPath, ["--import", "tsx", child, directory], {
         stdio: ["ignore", "pipe", "inherit"],
       });

@@ -17,6 +17,7 @@ import {
 } from "../../../../protocol/governance/party-file.ts";
 import { clusterOf } from "../../../../protocol/membership/cluster.ts";
 import { loadServerConfig, readClusterFile } from "../../../../server/config.ts";
+import { sampled } from "../../../support/soak.ts";
 import { History, Keys } from "../snapshot/histories.ts";
 import { kv } from "../streams.ts";
 import { NAMES, Parties } from "./parties.ts";
@@ -68,7 +69,7 @@ function permutations<T>(items: readonly T[]): T[][] {
 describe("kv party found", () => {
   test("writes identical files at every party, for any order of party files, with or without its own", async () => {
     const written = new Set<string>();
-    for (const [at, order] of permutations(NAMES).entries()) {
+    for (const [at, order] of sampled(5, [...permutations(NAMES).entries()])) {
       const own = NAMES[at % 4] as string;
       for (const file of ["charter.json", "cluster.json"]) rmSync(parties.of(own, file), { force: true });
       const files = order.filter((name) => at % 3 > 0 || name !== own).map((name) => parties.file(name));

@@ -6,6 +6,7 @@ import { WATCH_RANGES_MAX } from "../../../../protocol/base/limits.ts";
 import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
 import { encodeResults } from "../../../../protocol/store/commands.ts";
 import { decodeStoreCommand, encodeStoreResult } from "../../../../protocol/store/store-commands.ts";
+import { searched } from "../../../support/soak.ts";
 import { crypto, type FakeReplica } from "../fake-replicas.ts";
 import { awaitResult, connectedToStore, errorOf, opened } from "../fixture.ts";
 import { connectedToService } from "../real-store.ts";
@@ -168,7 +169,9 @@ describe("a client waiting for a lock", () => {
     expect((await awaitResult(clock, waiter, 5_000)).signal.aborted).toBe(false);
   });
 
-  test("acquires it in order among 400 waiters on two connections, with fewer than 30 reads and watches in total", async () => {
+  const WAITERS = searched(400, 120);
+
+  test(`acquires it in order among ${WAITERS} waiters on two connections, with fewer than 30 reads and watches in total`, async () => {
     const { clock, cluster, kv, holder, lock, left } = await held();
     const numbers: bigint[] = [];
     const { signal } = new AbortController();
@@ -178,12 +181,12 @@ describe("a client waiting for a lock", () => {
     };
     const all: Promise<void>[] = [];
     for (const client of [kv, holder, kv, holder]) {
-      all.push(...Array.from({ length: 100 }, () => work(client)));
+      all.push(...Array.from({ length: WAITERS / 4 }, () => work(client)));
       await clock.settle();
     }
     await awaitResult(clock, Promise.all([lock.release(), ...all]), 10_000);
     expect(numbers).toEqual([...numbers].sort((a, b) => Number(a - b)));
-    expect([numbers.length, left()]).toEqual([400, { keys: 0, leases: 0 }]);
+    expect([numbers.length, left()]).toEqual([WAITERS, { keys: 0, leases: 0 }]);
     const commands = cluster.replica(0).received.flatMap(({ request }) => request.commands.map(decodeStoreCommand));
     expect(commands.filter(({ type }) => type === "rangeAt" || type === "watch").length).toBeLessThan(30);
   });

@@ -8,7 +8,7 @@ import type { Kv } from "../../../../client/kv/kv.ts";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { COLLECTOR } from "../../../../protocol/ordering/request.ts";
 import { encodeCommand } from "../../../../protocol/store/commands.ts";
-import { searched } from "../../../support/soak.ts";
+import { searched, variants } from "../../../support/soak.ts";
 import { behaviours, type Collected, type FakeClock, type FakeCluster, type FakeReplica } from "../fake-replicas.ts";
 import { awaitResult, connected, errorOf, type Fixture } from "../fixture.ts";
 import { LARGE } from "../received.ts";
@@ -225,7 +225,7 @@ describe("a client that sends requests only to the leader", () => {
     expectOnce(cluster);
   });
 
-  test.each([20, 140, 190])(
+  test.each(variants([140], [20, 190]))(
     "notices that the leader delays every reply by %i ms, and sends most requests to all replicas instead",
     async (delayMs) => {
       const { clock, cluster, kv } = await connectedToLeader();
@@ -238,7 +238,7 @@ describe("a client that sends requests only to the leader", () => {
     },
   );
 
-  test.each([1, 20, 100])(
+  test.each(variants([20], [1, 100]))(
     "keeps doing so if the leader drops a single one of 200 requests (number %i)",
     async (late) => {
       const { clock, cluster, kv } = await connectedToLeader();
@@ -295,7 +295,7 @@ describe("a client that sends requests only to the leader", () => {
     for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(delayMs);
   };
 
-  test.each([300, 800])(
+  test.each(variants([300], [800]))(
     "sends eight requests to all replicas when every replica slows down to %i ms, then uses only the leader again",
     async (delayMs) => {
       const { clock, cluster, kv } = await connectedToLeader();
@@ -363,7 +363,7 @@ describe("a client that sends requests only to the leader", () => {
     await awaitResult(clock, kv.put("a", "1"), 300);
   });
 
-  test.each([20, 50, 150])(
+  test.each(variants([50], [20, 150]))(
     "is delayed by at most a second in total if a leader that was fast starts delaying replies by %i ms",
     async (delayMs) => {
       const fixture = await connectedToLeader();

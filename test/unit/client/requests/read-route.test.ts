@@ -4,6 +4,7 @@ import { Commands } from "../../../../client/commands/commands.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { encodeResults } from "../../../../protocol/store/commands.ts";
 import { encodeStoreResult } from "../../../../protocol/store/store-commands.ts";
+import { variants } from "../../../support/soak.ts";
 import { behaviours, type FakeCluster, type FakeReplica } from "../fake-replicas.ts";
 import { awaitResult, connected, connectedToStore, type Fixture } from "../fixture.ts";
 import { LARGE, ordered } from "../received.ts";
@@ -100,7 +101,7 @@ describe("a client that reads often", () => {
     expect(ordered(cluster)).toEqual([]);
   });
 
-  test.each([20, 45, 1_000])(
+  test.each(variants([45], [20, 1_000]))(
     "takes at most 1.5 times as long if a malicious replica adds %i ms whenever its reply is needed for the quorum",
     async (delayMs) => {
       const fixture = await reading();

@@ -5,6 +5,7 @@
 import { describe, expect, it } from "vitest";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
 import { type Lie, OddClients, type OddOptions, type OddResult } from "../../../simulation/odd-clients.ts";
+import { sampled, searched, variants } from "../../../support/soak.ts";
 
 const T_MS = 1_000;
 /** How long a request may wait where a proposal was held, and its leader replaced. */
@@ -20,15 +21,17 @@ function around(at: number, count: number, n: number): number[] {
 }
 
 describe("a faulty client whose requests only some replicas can authenticate", () => {
-  it.each([
-    [4, 1],
-    [4, 2],
-    [4, 3],
-    [7, 1],
-    [7, 2],
-    [7, 3],
-    [7, 5],
-  ])("causes at most one leader change among %i replicas if %i can authenticate each request", (n, checkers) => {
+  it.each(
+    sampled<[number, number]>(2, [
+      [4, 1],
+      [4, 2],
+      [4, 3],
+      [7, 1],
+      [7, 2],
+      [7, 3],
+      [7, 5],
+    ]),
+  )("causes at most one leader change among %i replicas if %i can authenticate each request", (n, checkers) => {
     const { unanswered, unproven, slowestMs, regency } = run({
       n,
       seconds: 8,
@@ -115,10 +118,12 @@ describe("cautious mode (proposing only requests that enough replicas have)", ()
 });
 
 describe("a client that only some replicas can authenticate, plus Byzantine replicas", () => {
-  it.each([
-    ["the next leader proposes nothing", 4, [1]],
-    ["the next two leaders propose nothing", 7, [1, 2]],
-  ])("if %s, each faulty leader costs at most one more leader change", (_how, n, liars) => {
+  it.each(
+    sampled<[string, number, number[]]>(2, [
+      ["the next leader proposes nothing", 4, [1]],
+      ["the next two leaders propose nothing", 7, [1, 2]],
+    ]),
+  )("if %s, each faulty leader costs at most one more leader change", (_how, n, liars) => {
     const liar = ({ from, message, leader }: Lie): readonly Message[] =>
       from === leader && (message.type === "PROPOSE" || message.type === "SYNC") ? [] : [message];
     const { unanswered, slowestMs, regency } = run({ n, seconds: 14, everyMs: 500, liars, liar });
@@ -150,7 +155,7 @@ describe("a client that only some replicas can authenticate, plus Byzantine repl
     return to === leader ? [{ ...message, digests: [...message.digests, ...[...odd].slice(-100)] }] : [];
   }
 
-  it.each([1, 2, 3])(
+  it.each(variants([2], [1, 3]))(
     "two of 7 falsely claiming to have its requests cause at most one leader change (%i can authenticate)",
     (checkers) => {
       const checkable = (at: number): number[] => around(at, checkers, 7);
@@ -177,7 +182,7 @@ describe("a flood of requests that too few replicas can authenticate", () => {
     "sent to %s at %i per second does not starve correct clients, which get no BUSY after 3 s",
     (_where, perSecond, targets) => {
       const { unanswered, busyLater, slowestMs } = run({
-        seconds: 12,
+        seconds: searched(12, 7),
         quietAtLast: 0,
         everyMs: 10,
         burst: perSecond / 100,

@@ -11,6 +11,7 @@ import { ElapsedTime } from "../../../../server/consensus/ordering/elapsed-time.
 import { type ClusterOptions, CoreCluster, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
 import { LEVEL_5, LEVEL_6 } from "../../../support/levels.ts";
+import { SOAK, sampled, variants } from "../../../support/soak.ts";
 import { put, request } from "../../service/fixtures.ts";
 
 const HOUR_MS = 3_600_000;
@@ -64,13 +65,15 @@ class Timed {
 }
 
 describe("the lease expiry clock with correct leaders", () => {
-  it.each([
-    ["left unchanged", 0],
-    ["set back by 4 s", 4_000],
-    ["set back by 12 s", 12_000],
-    ["set back by an hour", HOUR_MS],
-    ["set forward by an hour", -HOUR_MS],
-  ])("stays accurate when all wall clocks are %s", (_, backMs) => {
+  it.each(
+    sampled<[string, number]>(2, [
+      ["left unchanged", 0],
+      ["set back by 4 s", 4_000],
+      ["set back by 12 s", 12_000],
+      ["set back by an hour", HOUR_MS],
+      ["set forward by an hour", -HOUR_MS],
+    ]),
+  )("stays accurate when all wall clocks are %s", (_, backMs) => {
     for (const options of [{}, { n: 3, mode: "cft" }, { n: 1, mode: "cft" }, { rotation: 4 }] as const) {
       const timed = new Timed(options);
       timed.setClocks(10 * HOUR_MS - backMs);
@@ -95,7 +98,7 @@ describe("the lease expiry clock with correct leaders", () => {
     },
   };
   for (const [name, standStill] of Object.entries(standstills)) {
-    it.each([3, 5, 60])(`advances by at most 2 s during an outage of %i s in which ${name}`, (seconds) => {
+    it.each(variants([5, 60], [3]))(`advances by at most 2 s during an outage of %i s in which ${name}`, (seconds) => {
       const timed = new Timed();
       const { reportedMs } = timed;
       standStill(timed, seconds);
@@ -141,23 +144,26 @@ describe("lease expiry with a Byzantine leader", () => {
     "reports an hour in each batch": () => HOUR_MS,
     "omits the elapsed time and makes timestamps freeze and jump": () => undefined,
   };
-  for (const [name, lie] of Object.entries(lies)) {
-    it.each(LEADERS)(`is at most 9 s off if a %s leader ${name}`, (_, options) => {
-      const timed = new Timed(options);
-      const { elapsedTime, time } = timed.core(0);
-      const [elapsed, timestamp] = [elapsedTime.next.bind(elapsedTime), time.next.bind(time)];
-      elapsedTime.next = () => lie(elapsed() ?? 0);
-      let heldMs = 0;
-      if (lie(0) === undefined) {
-        time.next = () => {
-          if (heldMs < timestamp() - 4_000) heldMs = timestamp() + 4_000;
-          return Math.max(heldMs, timed.core(0).state.lastDecided.timestampMs);
-        };
-      }
-      const { earlyMs, lateMs } = timed.pass(90, () => timed.cluster.random.chance(0.1) && timed.cluster.request());
-      expect(earlyMs).toBeLessThan(9_000);
-      expect(lateMs).toBeLessThan(7_000);
-    });
+  for (const [at, [name, lie]] of Object.entries(lies).entries()) {
+    it.each(LEADERS.filter((_, index) => SOAK || index === at % 2))(
+      `is at most 9 s off if a %s leader ${name}`,
+      (_, options) => {
+        const timed = new Timed(options);
+        const { elapsedTime, time } = timed.core(0);
+        const [elapsed, timestamp] = [elapsedTime.next.bind(elapsedTime), time.next.bind(time)];
+        elapsedTime.next = () => lie(elapsed() ?? 0);
+        let heldMs = 0;
+        if (lie(0) === undefined) {
+          time.next = () => {
+            if (heldMs < timestamp() - 4_000) heldMs = timestamp() + 4_000;
+            return Math.max(heldMs, timed.core(0).state.lastDecided.timestampMs);
+          };
+        }
+        const { earlyMs, lateMs } = timed.pass(90, () => timed.cluster.random.chance(0.1) && timed.cluster.request());
+        expect(earlyMs).toBeLessThan(9_000);
+        expect(lateMs).toBeLessThan(7_000);
+      },
+    );
   }
 
   it.each(LEADERS)("is less than 7 s late if a %s leader proposes as rarely as allowed", (_, options) => {

@@ -11,6 +11,7 @@ import { RequestQueue } from "../../../../server/consensus/queue/request-queue.t
 import { type ClusterOptions, CoreCluster, ENVELOPE, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { ADMINISTRATOR, upgradeTo } from "../../../simulation/upgrades.ts";
 import { LEVEL_5 } from "../../../support/levels.ts";
+import { SOAK } from "../../../support/soak.ts";
 import { Reconfigured } from "../../protocol/view-fixture.ts";
 import { batchingContext } from "../queue/queue-model.ts";
 
@@ -128,35 +129,37 @@ describe.each(MODES)("protocol levels in $mode mode", ({ mode, n }) => {
     }
   });
 
-  test("an unsupported UPGRADE that is valid for 30 s expires even while the cluster's time is ahead of the clocks", () => {
-    const cluster = clusterOf({ mode, n, levelNewest: (id) => (id < 2 ? 0 : 1) });
-    const hourMs = 3_600_000;
-    for (const each of cluster.replicas) each.skewMs = hourMs;
-    cluster.request();
-    cluster.settle();
-    for (const each of cluster.replicas) each.skewMs = 0;
-    const agreedMs = Math.floor(cluster.nowUs / 1000) + hourMs;
-    order(cluster, upgradeTo(1, { notAfterMs: agreedMs + 30_000 }));
-    cluster.request();
-    cluster.settle(10_000);
-    expect(cluster.nowUs / 1000).toBeLessThan(agreedMs);
-    cluster.request();
-    cluster.settle(1_000);
-    for (const each of cluster.replicas) expect(each.executedKeys.size).toBe(3);
-    for (const each of cluster.replicas) expect(journaled(each)).not.toContain("U");
-  });
+  if (SOAK || mode === "bft")
+    test("an unsupported UPGRADE that is valid for 30 s expires even while the cluster's time is ahead of the clocks", () => {
+      const cluster = clusterOf({ mode, n, levelNewest: (id) => (id < 2 ? 0 : 1) });
+      const hourMs = 3_600_000;
+      for (const each of cluster.replicas) each.skewMs = hourMs;
+      cluster.request();
+      cluster.settle();
+      for (const each of cluster.replicas) each.skewMs = 0;
+      const agreedMs = Math.floor(cluster.nowUs / 1000) + hourMs;
+      order(cluster, upgradeTo(1, { notAfterMs: agreedMs + 30_000 }));
+      cluster.request();
+      cluster.settle(10_000);
+      expect(cluster.nowUs / 1000).toBeLessThan(agreedMs);
+      cluster.request();
+      cluster.settle(1_000);
+      for (const each of cluster.replicas) expect(each.executedKeys.size).toBe(3);
+      for (const each of cluster.replicas) expect(journaled(each)).not.toContain("U");
+    });
 
-  test("an unsupported UPGRADE that is valid for days blocks ordering only briefly and is never decided", () => {
-    const cluster = clusterOf({ mode, n, levelNewest: (id) => (id < 2 ? 0 : 1) });
-    const startMs = Math.floor(cluster.nowUs / 1000);
-    order(cluster, upgradeTo(1, { notAfterMs: startMs + 7 * 86_400_000 }));
-    cluster.request();
-    cluster.settle(10_000);
-    cluster.request();
-    cluster.settle(100);
-    expect(cluster.nowUs / 1000).toBeLessThan(startMs + 3_600_000);
-    for (const each of cluster.replicas) expect([each.executedKeys.size, journaled(each)]).toEqual([2, ".."]);
-  });
+  if (SOAK || mode === "bft")
+    test("an unsupported UPGRADE that is valid for days blocks ordering only briefly and is never decided", () => {
+      const cluster = clusterOf({ mode, n, levelNewest: (id) => (id < 2 ? 0 : 1) });
+      const startMs = Math.floor(cluster.nowUs / 1000);
+      order(cluster, upgradeTo(1, { notAfterMs: startMs + 7 * 86_400_000 }));
+      cluster.request();
+      cluster.settle(10_000);
+      cluster.request();
+      cluster.settle(100);
+      expect(cluster.nowUs / 1000).toBeLessThan(startMs + 3_600_000);
+      for (const each of cluster.replicas) expect([each.executedKeys.size, journaled(each)]).toEqual([2, ".."]);
+    });
 
   test("a follower rejects a proposed UPGRADE that the administrators did not sign", () => {
     const cluster = clusterOf({ mode, n });

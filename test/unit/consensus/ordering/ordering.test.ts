@@ -4,6 +4,7 @@ import { type Message, writeStatement } from "../../../../protocol/ordering/mess
 import type { Request } from "../../../../protocol/ordering/request.ts";
 import { CoreCluster, ENVELOPE, type SimulatedReplica, signerOf } from "../../../simulation/core-cluster.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
+import { searched, variants } from "../../../support/soak.ts";
 
 function replica(cluster: CoreCluster, id: number): SimulatedReplica {
   return cluster.replicas[id] as SimulatedReplica;
@@ -16,7 +17,7 @@ function requestsAt(at: SimulatedReplica): number {
 }
 
 describe("Byzantine consensus", () => {
-  for (const n of [4, 5, 7, 10]) {
+  for (const n of variants([4, 5, 7], [10])) {
     it(`n = ${n}: all replicas decide every request exactly once, in the same order`, () => {
       const cluster = new CoreCluster({ n, seed: n });
       for (let index = 0; index < 30; index++) {
@@ -205,7 +206,7 @@ describe("Byzantine consensus", () => {
   });
 
   it("all replicas decide the same batch although the leader equivocates", () => {
-    for (let seed = 0; seed < 40; seed++) {
+    for (let seed = 0; seed < searched(40); seed++) {
       const cluster = new CoreCluster({
         n: 4,
         seed,
@@ -289,7 +290,7 @@ describe("Byzantine consensus", () => {
   });
 
   it("a partitioned replica catches up from its peers' logs and votes again", () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (let seed = 0; seed < searched(20, 2); seed++) {
       const cluster = new CoreCluster({ n: 4, seed });
       for (const id of [0, 1, 2]) cluster.cut(3, id);
       for (let index = 0; index < 25; index++) {
@@ -389,7 +390,7 @@ describe("Byzantine consensus", () => {
 
 describe("consensus across replica restarts", () => {
   it("followers that crash and restart repeatedly never vote twice and always catch up", () => {
-    for (let seed = 0; seed < 60; seed++) {
+    for (let seed = 0; seed < searched(60, 6); seed++) {
       const cluster = new CoreCluster({ n: 4, seed });
       for (let round = 0; round < 6; round++) {
         const victim = 1 + cluster.random.below(3);
@@ -426,7 +427,7 @@ describe("consensus across replica restarts", () => {
   });
 
   it("a clean restart of all replicas under load loses no request and causes no double vote", () => {
-    for (let seed = 0; seed < 60; seed++) {
+    for (let seed = 0; seed < searched(60, 6); seed++) {
       const cluster = new CoreCluster({ n: 4, seed });
       const sent: Request[] = [];
       for (let round = 0; round < 4; round++) {
@@ -456,7 +457,7 @@ describe("consensus across replica restarts", () => {
   });
 
   it("a clean restart of all replicas during a leader handover leaves them all in the same leader term", () => {
-    for (let seed = 0; seed < 60; seed++) {
+    for (let seed = 0; seed < searched(60, 6); seed++) {
       const cluster = new CoreCluster({ n: 4, seed });
       for (let round = 0; round < 4; round++) {
         cluster.request();
@@ -475,7 +476,7 @@ describe("consensus across replica restarts", () => {
   });
 
   it("a clean stop right after a crash does not lift the replica's pause in voting, so it never votes twice", () => {
-    for (let seed = 0; seed < 60; seed++) {
+    for (let seed = 0; seed < searched(60, 6); seed++) {
       const cluster = new CoreCluster({ n: 4, seed });
       cluster.request();
       cluster.settle(2);

@@ -16,6 +16,7 @@ import { Core } from "../../../../server/replica/core.ts";
 import { CoreCluster, copyOfDisk, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { CLUSTER, GENESIS, signerOf } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
+import { sampled, searched, variants } from "../../../support/soak.ts";
 
 function replica(cluster: CoreCluster, id: number): SimulatedReplica {
   return cluster.replicas[id] as SimulatedReplica;
@@ -75,7 +76,7 @@ describe("recovery from a lost or rolled-back disk", () => {
     expect(cluster.heights().slice(0, 3)).toEqual([1, 1, 1]);
   });
 
-  it.each([4, 7, 10])(
+  it.each(variants([4, 7], [10]))(
     "n = %i: a replica with a lost disk catches up, and votes only above the instances it may have voted in",
     (n) => {
       const cluster = started({ n });
@@ -150,7 +151,10 @@ describe("recovery from a lost or rolled-back disk", () => {
   });
 
   it("a replica completes its recovery although it crashes repeatedly during it", () => {
-    for (let seed = 1; seed <= 20; seed++) {
+    for (const seed of sampled(
+      6,
+      Array.from({ length: 20 }, (_, at) => at + 1),
+    )) {
       const cluster = started({ n: 4, seed });
       run(cluster, 3);
       loseDisk(cluster, 3);
@@ -183,7 +187,7 @@ describe("recovery from a lost or rolled-back disk", () => {
   });
 
   it("an ordinary crash and restart is not mistaken for a rollback", () => {
-    for (let seed = 1; seed <= 30; seed++) {
+    for (let seed = 1; seed <= searched(30, 4); seed++) {
       const cluster = started({ n: 4, seed });
       run(cluster, 2);
       for (let round = 0; round < 4; round++) {

@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
 import { leaderOf } from "../../../../protocol/ordering/view.ts";
 import { type ClusterOptions, CoreCluster, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
+import { sampled, variants } from "../../../support/soak.ts";
 
 /** Leases want a batch a second. */
 const everySecond = (timestampMs: number): number => timestampMs + 1_000;
@@ -139,7 +140,7 @@ describe("a leader that does not propose a timer batch (as for lease expiry) whe
 
 describe("a correct leader's timer batches (as for lease expiry)", () => {
   it("continue without a leader change when its clock or all clocks jump forward or backward", () => {
-    for (const jumpMs of [3_600_000, -3_600_000, 4_000, -4_000]) {
+    for (const jumpMs of variants([3_600_000, -3_600_000], [4_000, -4_000])) {
       const cluster = clusterOf();
       pass(cluster, 5);
       for (const each of cluster.replicas) each.skewMs += jumpMs;
@@ -217,7 +218,7 @@ describe("periodic timer batches (as for lease expiry)", () => {
   });
 
   it("continue on all replicas under random crashes, requests and message orders", () => {
-    for (let seed = 0; seed < 10; seed++) {
+    for (const seed of sampled(7, [...Array(10).keys()])) {
       const cluster = clusterOf({ seed, ...(seed % 4 === 3 ? { rotation: 2 } : {}) });
       for (let round = 0; round < 4; round++) {
         const victim = cluster.random.below(4);

@@ -1,5 +1,6 @@
 /** What a cluster's request queues promise under load (protocol section 8), in the virtual time of `queue-model.ts`. */
-import { describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
+import { variants } from "../../../support/soak.ts";
 import { type Load, type ModelOptions, QueueModel } from "./queue-model.ts";
 
 /** About 4,400 small requests a second at most. */
@@ -16,10 +17,17 @@ function run(clients: Load[], options: Partial<ModelOptions> = {}) {
 }
 
 describe("the request queues of an overloaded cluster", () => {
+  let saturated: ReturnType<typeof run>;
+  let overload: Load[];
+  let overloaded: ReturnType<typeof run>;
+  beforeAll(() => {
+    saturated = run(each(8, { type: "closed", underWay: 32, bytes: 100 }));
+    overload = each(8, { type: "open", perSecond: (2 * sum(saturated.served)) / 8, bytes: 100 });
+    overloaded = run(overload);
+  });
+
   it("at twice the saturation load, goodput holds, latency stays bounded and few requests are forwarded", () => {
-    const saturated = run(each(8, { type: "closed", underWay: 32, bytes: 100 }));
     const peak = sum(saturated.served);
-    const overloaded = run(each(8, { type: "open", perSecond: (2 * peak) / 8, bytes: 100 }));
     expect(sum(overloaded.served)).toBeGreaterThan(0.9 * peak);
     const p99 = percentile(overloaded.latenciesUs, 0.99);
     expect(p99).toBeLessThan(5 * percentile(saturated.latenciesUs, 0.99));
@@ -29,10 +37,8 @@ describe("the request queues of an overloaded cluster", () => {
   });
 
   it("at twice the saturation load, goodput holds even if the leader proposes only requests that others have", () => {
-    const peak = sum(run(each(8, { type: "closed", underWay: 32, bytes: 100 })).served);
-    const overload = each(8, { type: "open", perSecond: (2 * peak) / 8, bytes: 100 });
     const cautious = run(overload, { cautious: true });
-    expect(sum(cautious.served)).toBeGreaterThan(0.9 * sum(run(overload).served));
+    expect(sum(cautious.served)).toBeGreaterThan(0.9 * sum(overloaded.served));
     expect(cautious.forwarded).toBeLessThan(0.02 * 4 * sum(cautious.served));
     expect(cautious.passedOver).toBe(false);
     const withoutOne = run(overload, { cautious: true, dead: 3 });
@@ -47,7 +53,7 @@ describe("the request queues of an overloaded cluster", () => {
     ["large results", { type: "open", perSecond: 200, bytes: 100, resultBytes: 1024 * 1024 }],
   ];
   for (const [name, flood] of floods) {
-    for (const underWay of [1, 8]) {
+    for (const underWay of variants([8], [1])) {
       it(`ten clients with ${underWay} request(s) in flight each keep 80% of their throughput during a flood of ${name}`, () => {
         const polite = each(10, { type: "closed", underWay, bytes: 100 });
         const alone = run(polite).served;
@@ -70,7 +76,7 @@ describe("the request queues of an overloaded cluster", () => {
   });
 
   it("the leader is not blamed for skipping requests when it throttles a client with large results", () => {
-    for (const others of [0, 1, 5]) {
+    for (const others of variants([1], [0, 5])) {
       const polite = each(others, { type: "closed", underWay: 1, bytes: 100 });
       const greedy: Load = { type: "closed", underWay: 64, bytes: 100, resultBytes: 1024 * 1024 };
       expect(run([...polite, greedy], { seconds: 20 }).passedOver).toBe(false);

@@ -85,7 +85,9 @@ describe("frames between replicas", () => {
       expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBeNull();
       expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBe("LINK_COUNTER");
     }
-    expect(got).toEqual(turns.flat());
+    expect(got.map((message) => message.toString("latin1"))).toEqual(
+      turns.flat().map((message) => message.toString("latin1")),
+    );
   });
 
   test("carry a large message intact when AES-GCM encrypts it in several pieces", () => {

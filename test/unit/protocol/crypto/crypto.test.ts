@@ -18,6 +18,7 @@ import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { PIECE_BYTES, piecesOf } from "../../../../protocol/crypto/pieces.ts";
 import { portableCrypto } from "../../../../protocol/crypto/portable.ts";
 import { serverCrypto, serverCryptoWith } from "../../../../server/ports/sodium.ts";
+import { searched, variants } from "../../../support/soak.ts";
 
 const data = fc.uint8Array({ maxLength: 300 });
 const seed = fc.uint8Array({ minLength: 32, maxLength: 32 });
@@ -70,7 +71,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
           expect(crypto.verify(signKey, input, forged)).toBe(false);
           expect(crypto.verify(signKey, new Uint8Array([...input, 0]), signature)).toBe(false);
         }),
-        { numRuns: 10 },
+        { numRuns: searched(10) },
       );
       expect(crypto.verify(new Uint8Array(31), new Uint8Array(1), new Uint8Array(64))).toBe(false);
       expect(crypto.verify(new Uint8Array(32), new Uint8Array(1), new Uint8Array(63))).toBe(false);
@@ -93,7 +94,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
           if (highBit) theirs[31] = (theirs[31] as number) | 0x80;
           expect(hex(crypto.agree(secret, theirs))).toBe(hex(oracle.agree(secret, theirs)));
         }),
-        { numRuns: 30 },
+        { numRuns: searched(30) },
       );
       // The encodings of 1, p and p + 1: points of small order. And 2^255 - 1, which stands for 18.
       const p = [0xed, ...new Array<number>(30).fill(0xff), 0x7f];
@@ -106,7 +107,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       expect(hex(crypto.agree(high, high))).toBe(hex(oracle.agree(high, high)));
     });
 
-    it.each([PIECE_BYTES, PIECE_BYTES + 1, 3 * PIECE_BYTES])(
+    it.each(variants([PIECE_BYTES, PIECE_BYTES + 1], [3 * PIECE_BYTES]))(
       "encrypts and decrypts %i bytes chunk by chunk with AES-GCM, with the same result as another backend",
       (length) => {
         const used = { key: new Uint8Array(32).fill(1), nonce: new Uint8Array(12), covers: new Uint8Array(0) };
@@ -144,7 +145,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
           expect(hex(crypto.unseal(used, Buffer.concat(parts), tag) ?? "wrong")).toBe(hex(input));
           expect(crypto.unseal(used, changed.subarray(0, -16), changed.subarray(-16))).toBeNull();
         }),
-        { numRuns: 30 },
+        { numRuns: searched(30) },
       );
     });
 
@@ -158,7 +159,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
         fc.property(data, data, data, (secret, salt, info) => {
           expect(hex(crypto.hkdf(secret, salt, info, 48))).toBe(hex(oracle.hkdf(secret, salt, info, 48)));
         }),
-        { numRuns: 30 },
+        { numRuns: searched(30) },
       );
     });
   });

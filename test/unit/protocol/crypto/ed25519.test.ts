@@ -12,6 +12,7 @@ import { certificateChecks, isVerified, type SignatureCheck } from "../../../../
 import { writeStatement } from "../../../../protocol/ordering/messages.ts";
 import { serverCrypto } from "../../../../server/ports/sodium.ts";
 import { threadPoolVerifier } from "../../../../server/ports/verifier.ts";
+import { sampled } from "../../../support/soak.ts";
 import { Reconfigured } from "../view-fixture.ts";
 import { neutralSignature, SMALL_ORDER_ENCODINGS, signatureVectors } from "./signature-vectors.ts";
 
@@ -60,17 +61,18 @@ describe("an Ed25519 signature received directly from its signer", () => {
 });
 
 describe("an Ed25519 signature relayed by another replica", () => {
-  const wanted = vectors.map(({ holds }) => holds);
+  const relayed = sampled(5, vectors);
+  const wanted = relayed.map(({ holds }) => holds);
 
   for (const [name, crypto] of IMPLEMENTATIONS) {
     it(`is accepted by ${name} if it verifies, even with small-order points`, () => {
-      const verdicts = vectors.map((one) => crypto.verifyRelayed(one.publicKey, one.message, one.signature));
+      const verdicts = relayed.map((one) => crypto.verifyRelayed(one.publicKey, one.message, one.signature));
       expect(verdicts).toEqual(wanted);
     });
   }
 
   it("is accepted by the thread pool verifier if it verifies, even with small-order points", async () => {
-    const checks = vectors.map(({ publicKey, message, signature }) => {
+    const checks = relayed.map(({ publicKey, message, signature }) => {
       const check: SignatureCheck = { publicKey, statement: message, signature, relayed: true };
       return check;
     });

@@ -8,7 +8,7 @@ import { type Note, noteText, parseNote } from "../../../../protocol/proofs/note
 import { evidenceText, noteEvidence, parseEvidence } from "../../../../protocol/proofs/note-evidence.ts";
 import { parseReceipt, receiptText } from "../../../../protocol/proofs/receipt.ts";
 import { EVERY_KEY } from "../../../../protocol/store/key-ranges.ts";
-import { searched } from "../../../support/soak.ts";
+import { sampled, searched } from "../../../support/soak.ts";
 import { Notary, outcomeOf, put, WRITER } from "./notary.ts";
 
 const notary = new Notary();
@@ -115,18 +115,20 @@ describe("the receipt and evidence parsers", () => {
   });
 
   // With quadratic time in any of them, the test would run for hours.
-  it.each([
-    ["spaces", " "],
-    ["email quote marks", ">"],
-    ["email quote marks with spaces", "> "],
-    ["letters", "a"],
-    ["equals signs", "="],
-    ["quoted-printable equals signs", "=3D"],
-    ["quoted-printable spaces", "=20"],
-    ["double quotes", '"'],
-    ["signature line prefixes", "\u2014 "],
-    ["base64 lines", `${"A".repeat(63)}\n`],
-  ])("reject a receipt padded with 2 MiB of %s without quadratic slowdown", (_, unit) => {
+  it.each(
+    sampled<[string, string]>(2, [
+      ["spaces", " "],
+      ["email quote marks", ">"],
+      ["email quote marks with spaces", "> "],
+      ["letters", "a"],
+      ["equals signs", "="],
+      ["quoted-printable equals signs", "=3D"],
+      ["quoted-printable spaces", "=20"],
+      ["double quotes", '"'],
+      ["signature line prefixes", "\u2014 "],
+      ["base64 lines", `${"A".repeat(63)}\n`],
+    ]),
+  )("reject a receipt padded with 2 MiB of %s without quadratic slowdown", (_, unit) => {
     const filler = unit.repeat(2 ** 21 / unit.length);
     const texts = ["quorate/receipt/1", "link ", "color", "\u2014 "].map((at) =>
       receipt.replace(at, `${at}${filler}!`),

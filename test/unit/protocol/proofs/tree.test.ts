@@ -11,6 +11,7 @@ import { Tree } from "../../../../protocol/proofs/tree.ts";
 import { DEPTH_MAX, leafHash } from "../../../../protocol/proofs/tree-hashes.ts";
 import { EVERY_KEY, type KeyRange, rangeOfKey } from "../../../../protocol/store/key-ranges.ts";
 import { type Random, seeded } from "../../../simulation/random.ts";
+import { searched, variants } from "../../../support/soak.ts";
 import { type Entries, entryIn, entryWith, items, pruningsOf, rootOf, shapeOf } from "./tree-definition.ts";
 
 const LETTERS = "\0\x01ab\x80\xff";
@@ -67,7 +68,7 @@ function truePage(entries: Entries, range: KeyRange, limit: number): ProvenPage 
 describe("the Merkle tree", () => {
   it("keeps a correct root and correct range proofs after random writes, deletes and partial rehashing", () => {
     const random = seeded(1);
-    for (let round = 0; round < 6; round++) {
+    for (let round = 0; round < searched(6); round++) {
       const tree = new Tree(nodeCrypto);
       const entries = new Map<string, LeafEntry>();
       for (let step = 0; step < 600; step++) {
@@ -135,15 +136,21 @@ describe("a page of a Merkle range proof", () => {
 });
 
 describe("the Merkle proof checker", () => {
-  it.each([
-    ["no keys", []],
-    ["one key", ["a"]],
-    ["two adjacent keys", ["a", "a\0"]],
-    ["keys that differ by trailing zero bytes", ["a", "a\0\0", "b"]],
-    ["keys with the lowest and highest byte", ["\0", "a", "a\x01", "\xff"]],
-    ["four one-letter keys", ["a", "b", "c", "q"]],
-    ["keys that are prefixes of others", ["a", "ab", "b", "b\0", "\x80"]],
-  ])("accepts only the genuine range proofs among all ways to prune a tree with %s", (_: string, keys: string[]) => {
+  it.each(
+    variants<[string, string[]], [string, string[]]>(
+      [
+        ["no keys", []],
+        ["one key", ["a"]],
+        ["two adjacent keys", ["a", "a\0"]],
+        ["keys that differ by trailing zero bytes", ["a", "a\0\0", "b"]],
+        ["keys with the lowest and highest byte", ["\0", "a", "a\x01", "\xff"]],
+      ],
+      [
+        ["four one-letter keys", ["a", "b", "c", "q"]],
+        ["keys that are prefixes of others", ["a", "ab", "b", "b\0", "\x80"]],
+      ],
+    ),
+  )("accepts only the genuine range proofs among all ways to prune a tree with %s", (_: string, keys: string[]) => {
     const entries = new Map(keys.map((key) => [key, entryWith(`value of ${key}`)]));
     const [tree, root] = [treeOf(entries), rootOf(entries)];
     const prunings = [Buffer.alloc(0), ...(keys.length > 0 ? pruningsOf(shapeOf(entries), entries) : [])];
@@ -199,7 +206,7 @@ describe("the Merkle proof checker", () => {
     const entries = new Map(Array.from({ length: 40 }, () => [anyKey(random), anyEntry(random)]));
     const [tree, root] = [treeOf(entries), rootOf(entries)];
     const causes = new Set<string>();
-    for (let round = 0; round < 6000; round++) {
+    for (let round = 0; round < searched(6000, 2000); round++) {
       const range = anyRange(random);
       const proof = Buffer.from(proofOf(tree, entries, range, 1 + random.below(4)));
       const [at, other] = [random.below(proof.length), random.below(proof.length)];

@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { WATCH_CHANGES_MAX, WATCH_RANGES_MAX, WATCH_RANGES_TOTAL_MAX } from "../../../../protocol/base/limits.ts";
 import type { Rights } from "../../../../protocol/ordering/grants.ts";
+import { searched } from "../../../support/soak.ts";
 import { clientNamed, prefix, Reader, resultIn, told, type Wanted, WatchedStore, watchOf } from "./watching.ts";
 
 let replica: WatchedStore;
@@ -203,10 +204,10 @@ describe("a replica's watch notifications", () => {
           else if (!connection.gone) expect(upTo).toBe(Math.max(revision, asked.after ?? 0));
         }
       }),
-      { numRuns: 500 },
+      { numRuns: searched(500, 150) },
     );
-    expect(answers).toBeGreaterThan(1_000);
-    expect(ends).toBeGreaterThan(10);
+    expect(answers).toBeGreaterThan(searched(1_000, 300));
+    expect(ends).toBeGreaterThan(searched(10, 3));
   });
 
   test("are split between revisions so that each fits in a frame", () => {

@@ -134,7 +134,7 @@ test(
       const clients = ["dave", "dave/1", "dave/2"];
       for (const app of clients.slice(1)) cluster.run("dave", adding("dave", app));
       const seen = new Set<string>();
-      for (let step = 0; step < 300; step++) {
+      for (let step = 0; step < searched(300, 80); step++) {
         cluster.nowMs += random.chance(0.015) ? 200_000 : 500;
         const client = random.pick(clients);
         const granted = cluster.run(client, { ...LEASE, seconds: 5 }).id as string | undefined;

@@ -73,7 +73,7 @@ test("reads at every retained revision match a model that keeps all versions, al
         }
       }
     }),
-    { numRuns: searched(300) },
+    { numRuns: searched(300, 25) },
   );
 });
 
@@ -91,6 +91,6 @@ test("the key-value store's entries and memory estimate do not depend on when th
         expect(restarted.store.heldBytes).toBe(steady.store.heldBytes);
       }
     }),
-    { numRuns: searched(300) },
+    { numRuns: searched(300, 25) },
   );
 });

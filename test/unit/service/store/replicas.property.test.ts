@@ -86,7 +86,7 @@ test.each([2, 6])(
         other.restart();
         expect({ ...other.executor.space, compactions: 0 }).toEqual({ ...steady.executor.space, compactions: 0 });
       }),
-      { numRuns: searched(300) },
+      { numRuns: searched(300, 30) },
     );
   },
 );

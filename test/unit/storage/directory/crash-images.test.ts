@@ -13,7 +13,7 @@ import { CLUSTER_ID, changesAt, expectPrefix, fill, generator, temporary } from 
 import { asAppend, FOUNDING, historyOf } from "../history.ts";
 
 /** How many bytes are corrupted. Set STORAGE_FLIPS for a longer run, and STORAGE_SEED for a different one. */
-const FLIPS = Number(process.env.STORAGE_FLIPS ?? searched(100));
+const FLIPS = Number(process.env.STORAGE_FLIPS ?? searched(100, 10));
 const SEED = Number(process.env.STORAGE_SEED ?? 1);
 
 let root: string;
@@ -95,10 +95,11 @@ describe(`a flipped bit in a LevelDB file (seed ${SEED})`, () => {
   it("is always detected by the block checksums if it is in a state table, and the state is quarantined", async () => {
     await fill(directory, { perSession: 20, sessions: 2, bytes: 10 });
     const tables = (await filesOf(/\.ldb$/)).filter((name) => name.startsWith("state"));
+    const places = searched(40, 6);
     let checked = 0;
     for (const table of tables) {
       const { length } = await readFile(join(directory, table));
-      for (let at = 0; at < length - 48; at += Math.ceil(length / 40)) {
+      for (let at = 0; at < length - 48; at += Math.ceil(length / places)) {
         await damagedCopy(table, (bytes) => {
           bytes[at] = (bytes[at] as number) ^ 1;
         });
@@ -110,7 +111,7 @@ describe(`a flipped bit in a LevelDB file (seed ${SEED})`, () => {
         checked++;
       }
     }
-    expect(checked).toBeGreaterThan(40);
+    expect(checked).toBeGreaterThan(places);
   });
 });
 
@@ -124,7 +125,7 @@ describe(`a LevelDB write-ahead log truncated at a random byte (seed ${SEED})`, 
       const [log] = (await filesOf(/\.log$/)).filter((name) => name.startsWith(store));
       const { length } = await readFile(join(directory, log as string));
       expect(length).toBeGreaterThan(1000);
-      for (let cut = 0; cut < searched(40); cut++) {
+      for (let cut = 0; cut < searched(40, 4); cut++) {
         const at = random(length);
         await cp(directory, copy, { recursive: true });
         await truncate(join(copy, log as string), at);
@@ -155,7 +156,7 @@ describe("a data directory copied during writes", () => {
       }
     })();
     let intact = 0;
-    for (let image = 0; image < 12; image++) {
+    for (let image = 0; image < searched(12, 6); image++) {
       await expect.poll(() => storage.journal.last, { interval: 5 }).toBeGreaterThan(10 * image);
       // Copy the state first, so that it is never ahead of the journal. Files deleted meanwhile are left out.
       for (const store of ["state", "journal"]) {

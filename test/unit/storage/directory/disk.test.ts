@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 import type { QuorateError } from "../../../../protocol/base/errors.ts";
 import type { JournalRecord, Storage } from "../../../../storage/base/contract.ts";
 import { SimulatedDisk } from "../../../simulation/disk.ts";
+import { SOAK, searched } from "../../../support/soak.ts";
 import { storageContract } from "../contract.ts";
 import { appendAll, asAppend, at, codeOf, FOUNDING, historyOf } from "../history.ts";
 import { appliedAt, chunk, stateOf } from "../state-contract.ts";
@@ -222,7 +223,7 @@ describe("corruption on the simulated disk", () => {
       const disk = await written();
       const before = disk.copy();
       for (let record = 0; record < disk.records(store); record++) {
-        for (let byte = 0; byte < 300; byte += 3) {
+        for (let byte = 0; byte < 300; byte += SOAK ? 3 : 21) {
           disk.flipByte({ store, record, byte, mask: 1 << (byte % 8) });
           expect(await damagedStores(disk)).toEqual([store]);
           disk.restore(before);
@@ -482,8 +483,8 @@ describe("an acknowledged journal write that the disk loses", () => {
         if (lost.damaged) found++;
         else if (!given.includes("reopen")) expect(lost.summary).toEqual(intact.summary);
       }),
-      { numRuns: 400 },
+      { numRuns: searched(400) },
     );
-    expect(found).toBeGreaterThan(100);
+    expect(found).toBeGreaterThan(searched(100));
   });
 });

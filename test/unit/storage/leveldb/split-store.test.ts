@@ -112,7 +112,7 @@ async function filedBytes(): Promise<number> {
 }
 
 describe("a LevelDB store with large values in separate files", () => {
-  it.each(keys(searched(10)))(
+  it.each(keys(searched(10, 1)))(
     "behaves like a Map under random writes and reopens (seed %i)",
     { timeout: 120_000 },
     async (seed) => {

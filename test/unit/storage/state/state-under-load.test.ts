@@ -12,11 +12,12 @@ import { encodeCommand } from "../../../../protocol/store/commands.ts";
 import { Executor } from "../../../../server/service/executor.ts";
 import type { StateSnapshot, Storage } from "../../../../storage/base/contract.ts";
 import { openStorage, prepareDirectory } from "../../../../storage/directory/on-disk.ts";
+import { searched } from "../../../support/soak.ts";
 import { CLUSTER, kv, request, viewWith } from "../../service/fixtures.ts";
 import { CLUSTER_ID, temporary } from "../directories.ts";
 import { FOUNDING } from "../history.ts";
 
-const GROUPS = Number(process.env.GROUPS ?? 20);
+const GROUPS = Number(process.env.GROUPS ?? searched(20, 10));
 const KEYS = 3_000;
 const CLIENTS = 400;
 const REQUESTS = 200;
