@@ -143,7 +143,8 @@ export function askingOver(network: Network) {
     const answer = await askMember(member, path, { asker: null, ...network, ...request });
     if (answer.problem === null) return { problem: null, status: 200, body: answer.bytes };
     const { status, tried } = answer;
-    return status === undefined || status === FORBIDDEN ? { problem: tried } : { problem: null, status, body: EMPTY };
+    const refuses = status === FORBIDDEN;
+    return status === undefined || refuses ? { problem: tried, refuses } : { problem: null, status, body: EMPTY };
   };
 }
 

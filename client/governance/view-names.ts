@@ -35,7 +35,8 @@ export async function viewNames(
   const askOne = askingOver(network);
   const ask = async (member: Member, request: MemberRequest): Promise<MemberAnswer> => {
     const answer = able.some(({ replica }) => replica === member.id) ? await askOne(member, request) : null;
-    return answer?.problem === null ? answer : { problem: "does not answer", cause: "unreachable" };
+    if (answer?.problem === null) return answer;
+    return { problem: "does not answer", cause: answer?.refuses ? "refused" : "unreachable" };
   };
   try {
     const asking = { members: { ask }, session: { known }, clock: systemClock() };

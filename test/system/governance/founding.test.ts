@@ -48,7 +48,8 @@ async function showsUsageAndProposals(cluster: TestCluster): Promise<void> {
   expect(err).toContain("kv rule quota '*' SIZE --propose");
   const stranger = join(cluster.folder, "stranger.key");
   await ok("client-key", stranger);
-  const ofStranger = await run("status", "--identity", stranger);
+  // The replicas refuse to tell this key their names, which must end the wait for them.
+  const ofStranger = await run("status", "--identity", stranger, "--timeout", "1h");
   expect([ofStranger.code, ofStranger.out.includes("pending proposals")]).toEqual([0, false]);
   const metrics = async () => (await cluster.http(0, "/metrics")).text;
   await expect.poll(metrics, { timeout: 60_000 }).toContain("quorate_pending_proposals 1");
