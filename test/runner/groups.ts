@@ -35,6 +35,26 @@ export const EXTERNAL: string[] = [
   ),
 ];
 
+/** Real clusters that only the soak runs, like those in `test/soak/`. The gate tests the same logic in process, or with another release. */
+const SOAK_ONLY: string[] = files(
+  "system/byzantine/leaders-in-turn",
+  "system/capacity/heap-full",
+  "system/clients/counter",
+  "system/governance/several-parties",
+  "system/membership/addresses",
+  "system/membership/sizes",
+  "system/packaging/key-directory",
+  "system/recovery/bad-sectors",
+  "system/recovery/import-demo",
+  "system/recovery/restart",
+  "system/releases/removed-release",
+  "system/releases/upgrade-by-proposal",
+  "system/releases/upgrade-from-level-0",
+  "system/releases/upgrade-from-level-5",
+  "system/releases/upgrade-from-level-6",
+);
+export const LEFT_OUT: string[] = SOAK ? [] : SOAK_ONLY;
+
 /** Tests that often wait get a third worker. */
 export const GROUPS: readonly Group[] = [
   { name: "smoke", include: testsIn("smoke"), exclude: [], order: 1, maxWorkers: 2 },
@@ -42,8 +62,14 @@ export const GROUPS: readonly Group[] = [
   { name: "slow-unit", include: SLOW_UNITS, exclude: [], order: 1, maxWorkers: 2 },
   { name: "simulation", include: testsIn("simulation", "fuzz"), exclude: [], order: 1, maxWorkers: 2 },
   { name: "component", include: testsIn("component"), exclude: EXTERNAL, order: 2, maxWorkers: 3 },
-  { name: "system", include: testsIn("system", ...(SOAK ? ["soak"] : [])), exclude: EXTERNAL, order: 2, maxWorkers: 3 },
-  { name: "external", include: EXTERNAL, exclude: [], order: 2, maxWorkers: 3 },
+  {
+    name: "system",
+    include: testsIn("system", ...(SOAK ? ["soak"] : [])),
+    exclude: [...EXTERNAL, ...LEFT_OUT],
+    order: 2,
+    maxWorkers: 3,
+  },
+  { name: "external", include: EXTERNAL, exclude: LEFT_OUT, order: 2, maxWorkers: 3 },
   // `npm run test:deploy` builds the image for these, and gives them a network.
   ...(process.env.QUORATE_TEST_IMAGE
     ? [{ name: "deploy", include: testsIn("deploy"), exclude: [], order: 3, maxWorkers: 3 }]

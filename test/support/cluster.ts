@@ -1,4 +1,5 @@
 /** A local cluster for tests. Its processes are killed and its folder is removed when the test ends, however it ends. */
+
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -6,8 +7,10 @@ import { afterAll, onTestFinished, type TestContext } from "vitest";
 import { clusterFileText } from "../../protocol/membership/cluster.ts";
 import type { Mode } from "../../protocol/ordering/view.ts";
 import type { NodeFile } from "../../server/config.ts";
-import { LocalCluster, type StartOptions, writeLocalCluster } from "./local-cluster.ts";
+import { type KvOptions, LocalCluster, type StartOptions, writeLocalCluster } from "./local-cluster.ts";
 import { listenOn } from "./ports.ts";
+import type { Ended } from "./programs.ts";
+import { SOAK } from "./soak.ts";
 import { TcpProxy } from "./tcp-proxy.ts";
 
 /** By default, a correct leader keeps its place even if the machine stalls for seconds. */
@@ -15,10 +18,15 @@ const PATIENT_MS = 5_000;
 /** For tests that wait for a leader change. They must tolerate further changes. */
 export const FAILOVER = { settings: { requestTimeoutMs: 1_000 } };
 
+/** For tests in which the number of replicas does not matter. The gate starts only one. */
+export const ANY_SIZE = { replicas: SOAK ? 4 : 1 };
+
 /** Where replicas behind a proxy listen, on the same ports. */
 const HOST_BEHIND = "127.0.0.2";
 /** Every address of 127.0.0.0/8 is there without being set up. */
 export const PROXY_WORKS = process.platform === "linux";
+
+const { NODE_OPTIONS } = process.env;
 
 type Cleanup = (context?: TestContext) => Promise<void> | void;
 /** Registers cleanups, which run in reverse order. */
@@ -98,6 +106,14 @@ export class TestCluster extends LocalCluster {
       for (const cleanup of cleanups.reverse()) await cleanup();
     });
     return () => (started ??= TestCluster.start(options, (cleanup) => cleanups.push(cleanup)));
+  }
+
+  /** The gate runs today's `kv` in this process, which is ten times cheaper, unless the test has set up child processes with `NODE_OPTIONS`. */
+  override async kv(args: readonly string[], options: KvOptions = {}): Promise<Ended> {
+    if (SOAK || options.program || process.env.NODE_OPTIONS !== NODE_OPTIONS) return super.kv(args, options);
+    const { kv } = await import("../unit/cli/streams.ts");
+    const { code, out, err } = await kv(["--cluster", this.clusterPath, ...args], { stdin: options.stdin ?? "" });
+    return { code, signal: null, stdout: out, stderr: err };
   }
 
   /** The network between the replicas, of a cluster that was created with `proxied`. */

@@ -28,6 +28,12 @@ export interface StartOptions {
   readonly stderr?: number;
 }
 
+export interface KvOptions {
+  readonly stdin?: string | Uint8Array;
+  readonly timeoutMs?: number;
+  readonly program?: URL;
+}
+
 /** Writes the files of a new cluster with free ports into `folder`/cluster. */
 export async function writeLocalCluster(folder: string, options: Partial<NewCluster>): Promise<void> {
   const { replicas = 4 } = options;
@@ -228,10 +234,7 @@ export class LocalCluster {
   }
 
   /** Runs `kv` against this cluster: today's, unless `program` names another one. */
-  kv(
-    args: readonly string[],
-    options: { stdin?: string | Uint8Array; timeoutMs?: number; program?: URL } = {},
-  ): Promise<Ended> {
+  kv(args: readonly string[], options: KvOptions = {}): Promise<Ended> {
     const { program = compiled("cli/main"), ...rest } = options;
     return run(program, ["--cluster", this.clusterPath, ...args], rest);
   }

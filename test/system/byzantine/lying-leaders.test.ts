@@ -10,7 +10,7 @@ import { clientIdOf } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { bundled } from "../../support/bundled.ts";
 import { Load } from "../../support/load.ts";
-import { variants } from "../../support/soak.ts";
+import { SOAK, variants } from "../../support/soak.ts";
 import { type UnderLoad, underLoad } from "../../support/under-load.ts";
 
 const LIAR = await bundled(new URL("../../support/lying-leader.ts", import.meta.url));
@@ -61,18 +61,25 @@ test.for(WAYS)("a Byzantine leader (%s) is replaced, and clients are served agai
   await running.conclude(CORRECT);
 });
 
-test("a leader that censors one client is replaced, and that client's writes succeed", async () => {
-  const identity = newIdentity();
-  const victim = hex(clientIdOf(nodeCrypto, identity));
-  const running = await startWithLyingLeader("censoring", "--victim", victim);
-  const { cluster } = running;
-  const censored = await cluster.connect({ identity });
-  cluster.server(LEADER).signal("SIGUSR2");
-  await running.load.progress(50);
-  const load = new Load({ connections: [censored], writers: 3, name: "censored", strict: true, putTimeoutMs: 60_000 });
-  await load.progress(100, 60_000);
-  await isReplaced(running, ["REQUEST_OVERDUE"]);
-  await load.stop();
-  await running.conclude(CORRECT);
-  await load.verify(await cluster.connect());
-});
+if (SOAK)
+  test("a leader that censors one client is replaced, and that client's writes succeed", async () => {
+    const identity = newIdentity();
+    const victim = hex(clientIdOf(nodeCrypto, identity));
+    const running = await startWithLyingLeader("censoring", "--victim", victim);
+    const { cluster } = running;
+    const censored = await cluster.connect({ identity });
+    cluster.server(LEADER).signal("SIGUSR2");
+    await running.load.progress(50);
+    const load = new Load({
+      connections: [censored],
+      writers: 3,
+      name: "censored",
+      strict: true,
+      putTimeoutMs: 60_000,
+    });
+    await load.progress(100, 60_000);
+    await isReplaced(running, ["REQUEST_OVERDUE"]);
+    await load.stop();
+    await running.conclude(CORRECT);
+    await load.verify(await cluster.connect());
+  });

@@ -2,12 +2,12 @@
 
 import { expect, test } from "vitest";
 import { newIdentity } from "../../../client/index.ts";
-import { FAILOVER, TestCluster } from "../../support/cluster.ts";
+import { ANY_SIZE, FAILOVER, TestCluster } from "../../support/cluster.ts";
 
 const CLIENTS = 6;
 
 test("a cluster that admits any client serves more clients than its table of client sessions holds, also after a restart", async () => {
-  const cluster = await TestCluster.start(FAILOVER);
+  const cluster = await TestCluster.start({ ...FAILOVER, ...ANY_SIZE });
   // A new cluster is at the newest level already; then this changes nothing.
   expect((await cluster.kv(["view", "upgrade", "--yes"])).code).toBe(0);
   expect(await cluster.kv(["client", "limit", "3"])).toMatchObject({ code: 0, stdout: "at most 3 clients\n" });

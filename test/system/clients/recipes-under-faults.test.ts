@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { Kv } from "../../../client/index.ts";
 import { bundled } from "../../support/bundled.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { ANY_SIZE, TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { Program } from "../../support/programs.ts";
 import { SOAK } from "../../support/soak.ts";
@@ -95,7 +95,7 @@ if (SOAK)
 test(
   "the example queue produces exactly one result per item although two of three consumers are killed",
   async () => {
-    const cluster = await TestCluster.start();
+    const cluster = await TestCluster.start(ANY_SIZE);
     const kv = await cluster.connect();
     const producers = ["x", "y"].map((name) => started(cluster, "produce", name));
     const consumers = ["a", "b", "c"].map((name) => started(cluster, "consume", name));

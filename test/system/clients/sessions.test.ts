@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { type Kv, newIdentity, UnknownOutcomeError } from "../../../client/index.ts";
 import type { Reply } from "../../../protocol/gateway/client-frames.ts";
 import { decodeResult, decodeResults } from "../../../protocol/store/commands.ts";
-import { FAILOVER, TestCluster } from "../../support/cluster.ts";
+import { ANY_SIZE, FAILOVER, TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -71,7 +71,7 @@ test("in a cluster with signedRequests, a request with only MACs is rejected wit
 });
 
 test("a cluster with a client allowlist serves a listed client and rejects an unlisted one", async () => {
-  const cluster = await TestCluster.start({ clients: "listed" });
+  const cluster = await TestCluster.start({ ...ANY_SIZE, clients: "listed" });
   expect((await cluster.kv(["put", "mine", "1"])).code).toBe(0);
   const stranger = join(cluster.folder, "stranger.key");
   expect((await run(compiled("cli/main"), ["client-key", stranger])).code).toBe(0);

@@ -2,14 +2,16 @@
  * Four parties whose admin ports are closed to each other: their names in `kv` and in the logs, and the console's pages
  * about governance in a real browser.
  */
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { Browser, CHROMIUM_MISSING } from "../../support/chromium.ts";
-import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { ANY_SIZE, TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program } from "../../support/programs.ts";
+import { SOAK } from "../../support/soak.ts";
 import { kv } from "../../unit/cli/streams.ts";
 
 const PARTIES = ["alice", "bob", "carol", "dave"] as const;
@@ -61,96 +63,104 @@ async function openConsole(browser: Browser, cluster: string, identity: string):
   await eventually(async () => expect(await browser.ask("location.href")).toBe(url.replace(/#.*/, "")));
 }
 
-test("the web console shows the names, round-trip times, grants, proposals and administrative history of four parties", {
-  timeout: 400_000,
-}, async ({ skip }) => {
-  skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
-  const { at, as, servers } = await founded();
+if (SOAK)
+  test("the web console shows the names, round-trip times, grants, proposals and administrative history of four parties", {
+    timeout: 400_000,
+  }, async ({ skip }) => {
+    skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
+    const { at, as, servers } = await founded();
 
-  await eventually(async () =>
-    expect(await as("alice", "status")).toMatch(/\n2 +carol \([0-9a-f]{8}\) +yes[\s\S]*\nround trips: /),
-  );
-  expect(await as("bob", "view", "show")).toMatch(/\n3 +dave \(\w{8}\) [\s\S]*\nadministrators: alice \(\w{8}\), bob/);
-  await eventually(() => expect(servers[0]?.stderr).toMatch(/"peer":1,"up":true,"names":"replica 1 is bob \(\w{8}\)"/));
+    await eventually(async () =>
+      expect(await as("alice", "status")).toMatch(/\n2 +carol \([0-9a-f]{8}\) +yes[\s\S]*\nround trips: /),
+    );
+    expect(await as("bob", "view", "show")).toMatch(
+      /\n3 +dave \(\w{8}\) [\s\S]*\nadministrators: alice \(\w{8}\), bob/,
+    );
+    await eventually(() =>
+      expect(servers[0]?.stderr).toMatch(/"peer":1,"up":true,"names":"replica 1 is bob \(\w{8}\)"/),
+    );
 
-  const browser = await Browser.start();
-  onTestFinished(() => browser.close());
-  await openConsole(browser, at("carol", "cluster.json"), at("carol", "admin.key"));
-  await browser.shows(/All four replicas agree[\s\S]*Replica 1\s*bob \(\w{8}\)/);
-  await browser.press("Parties");
-  await browser.shows(
-    /4 parties[\s\S]*dave \(\w{8}\)\s+3\s+127\.0\.0\.1:\d+\s+0\.\d\S*\s+[\d.]+ [KM]iB[\s\S]*\d ms[\s\S]*needs approval from 3 of these 4/,
-  );
-  await browser.press("Record");
-  await browser.shows(/No change by administrators is recorded yet/);
-  await browser.press("Proposals");
-  await browser.shows(/No proposals are pending/);
-
-  // The note and the prefix are another party's text.
-  await kv(["client-key", at("bob", "app.key")]);
-  const { keys } = JSON.parse(await as("bob", "id", "--identity", at("bob", "app.key"), "-o", "json"));
-  const note = `${HTML}\napproved by alice\u202e`;
-  const grant = ["client", "grant", "--keys", keys, "--name", "bob/app", "--write", HTML, "--note", note];
-  const { id } = JSON.parse(await as("bob", ...grant, "--propose", "-o", "json"));
-  await as("dave", "proposal", "reject", id);
-  await browser.shows(
-    /One proposal is pending[\s\S]*1 of 3 approvals[\s\S]*approved by bob \(\w{8}\)\s+rejected by dave/,
-  );
-  await browser.click(".proposals a");
-  const page = await browser.shows(/alice \(\w{8}\)\s+no answer[\s\S]*Step 2: /);
-  const escaped = HTML.replaceAll('"', '\\"');
-  expect(page).toContain(`The proposer says: "${escaped}\\u{a}approved by alice\\u{202e}"`);
-  expect(page).toContain(keys.slice(0, 64));
-  const isText = async () =>
-    expect(await browser.ask("[document.title, document.querySelectorAll('main img').length]")).toEqual(["Quorate", 0]);
-  await isText();
-
-  // The command on the page works unchanged, and the page updates without losing the focus.
-  const copy = `document.querySelector(".command button")`;
-  await browser.ask(`${copy}.focus()`);
-  const [, ...words] = (await browser.ask<string>(`${copy}.previousSibling.textContent`)).split(" ");
-  expect(await kv([...words, "--yes", "--timeout", "30s"])).toMatchObject({ code: 0 });
-  await browser.shows(/2 of 3 approvals[\s\S]*carol \(\w{8}\)\s+approved/);
-  expect(await browser.ask(`document.activeElement === ${copy}`)).toBe(true);
-  await as("alice", "proposal", "approve", id, "--yes");
-  expect(await browser.shows(/Executed\s+The proposer says/)).not.toContain("kv proposal");
-
-  await browser.press("Grants");
-  expect(
+    const browser = await Browser.start();
+    onTestFinished(() => browser.close());
+    await openConsole(browser, at("carol", "cluster.json"), at("carol", "admin.key"));
+    await browser.shows(/All four replicas agree[\s\S]*Replica 1\s*bob \(\w{8}\)/);
+    await browser.press("Parties");
     await browser.shows(
-      /5 clients[\s\S]*alice \(\w{8}\)\s+main client of alice\s+every key\s+"alice\/"[\s\S]*bob\/app/,
-    ),
-  ).toContain(escaped);
-  await isText();
-  await browser.type("#find-client", "bob/a");
-  expect(await browser.text()).toMatch(/Valid\s+bob\/app [^\n]*[\s\S]*until revoked\s+To propose a grant/);
-  expect(await browser.text()).not.toContain("carol (");
+      /4 parties[\s\S]*dave \(\w{8}\)\s+3\s+127\.0\.0\.1:\d+\s+0\.\d\S*\s+[\d.]+ [KM]iB[\s\S]*\d ms[\s\S]*needs approval from 3 of these 4/,
+    );
+    await browser.press("Record");
+    await browser.shows(/No change by administrators is recorded yet/);
+    await browser.press("Proposals");
+    await browser.shows(/No proposals are pending/);
 
-  // More changes than fit on one page.
-  const signers = (["alice", "bob", "carol"] as const).flatMap((party) => ["--admin-key", at(party, "admin.key")]);
-  for (let limit = 1_001; limit <= 1_020; limit++) await as("alice", "client", "limit", String(limit), ...signers);
-  await browser.press("Record");
-  expect(await browser.shows(/at most 1020 clients[\s\S]*at most 1001 clients/)).not.toContain("bob/app");
-  await browser.press("Older");
-  await browser.shows(/bob\/app[\s\S]*signed by alice \(\w{8}\), bob \(\w{8}\), carol \(\w{8}\)/);
-  await isText();
+    // The note and the prefix are another party's text.
+    await kv(["client-key", at("bob", "app.key")]);
+    const { keys } = JSON.parse(await as("bob", "id", "--identity", at("bob", "app.key"), "-o", "json"));
+    const note = `${HTML}\napproved by alice\u202e`;
+    const grant = ["client", "grant", "--keys", keys, "--name", "bob/app", "--write", HTML, "--note", note];
+    const { id } = JSON.parse(await as("bob", ...grant, "--propose", "-o", "json"));
+    await as("dave", "proposal", "reject", id);
+    await browser.shows(
+      /One proposal is pending[\s\S]*1 of 3 approvals[\s\S]*approved by bob \(\w{8}\)\s+rejected by dave/,
+    );
+    await browser.click(".proposals a");
+    const page = await browser.shows(/alice \(\w{8}\)\s+no answer[\s\S]*Step 2: /);
+    const escaped = HTML.replaceAll('"', '\\"');
+    expect(page).toContain(`The proposer says: "${escaped}\\u{a}approved by alice\\u{202e}"`);
+    expect(page).toContain(keys.slice(0, 64));
+    const isText = async () =>
+      expect(await browser.ask("[document.title, document.querySelectorAll('main img').length]")).toEqual([
+        "Quorate",
+        0,
+      ]);
+    await isText();
 
-  // A client that may not read everything sees the parties, and learns why it sees no more.
-  await openConsole(browser, at("bob", "cluster.json"), at("bob", "app.key"));
-  await browser.press("Proposals");
-  await browser.shows(/Your key may not read this/);
-  await browser.press("Parties");
-  await browser.shows(/carol \(\w{8}\)\s+2/);
+    // The command on the page works unchanged, and the page updates without losing the focus.
+    const copy = `document.querySelector(".command button")`;
+    await browser.ask(`${copy}.focus()`);
+    const [, ...words] = (await browser.ask<string>(`${copy}.previousSibling.textContent`)).split(" ");
+    expect(await kv([...words, "--yes", "--timeout", "30s"])).toMatchObject({ code: 0 });
+    await browser.shows(/2 of 3 approvals[\s\S]*carol \(\w{8}\)\s+approved/);
+    expect(await browser.ask(`document.activeElement === ${copy}`)).toBe(true);
+    await as("alice", "proposal", "approve", id, "--yes");
+    expect(await browser.shows(/Executed\s+The proposer says/)).not.toContain("kv proposal");
 
-  // Without a quorum the names stay, to show who is missing, and kv status shows none.
-  await Promise.all([servers[2]?.kill("SIGKILL"), servers[3]?.kill("SIGKILL")]);
-  await browser.shows(/The cluster has no quorum[\s\S]*carol \(\w{8}\)\s+2\s+\S+\s+not running/);
-  const { code, out } = await kv(["status", "--cluster", at("alice", "cluster.json")]);
-  expect([code, out.includes("NAME")]).toEqual([3, false]);
-  await openConsole(browser, at("alice", "cluster.json"), at("alice", "client.key"));
-  await browser.press("Record");
-  await browser.shows(/No quorum of replicas is responding/);
-});
+    await browser.press("Grants");
+    expect(
+      await browser.shows(
+        /5 clients[\s\S]*alice \(\w{8}\)\s+main client of alice\s+every key\s+"alice\/"[\s\S]*bob\/app/,
+      ),
+    ).toContain(escaped);
+    await isText();
+    await browser.type("#find-client", "bob/a");
+    expect(await browser.text()).toMatch(/Valid\s+bob\/app [^\n]*[\s\S]*until revoked\s+To propose a grant/);
+    expect(await browser.text()).not.toContain("carol (");
+
+    // More changes than fit on one page.
+    const signers = (["alice", "bob", "carol"] as const).flatMap((party) => ["--admin-key", at(party, "admin.key")]);
+    for (let limit = 1_001; limit <= 1_020; limit++) await as("alice", "client", "limit", String(limit), ...signers);
+    await browser.press("Record");
+    expect(await browser.shows(/at most 1020 clients[\s\S]*at most 1001 clients/)).not.toContain("bob/app");
+    await browser.press("Older");
+    await browser.shows(/bob\/app[\s\S]*signed by alice \(\w{8}\), bob \(\w{8}\), carol \(\w{8}\)/);
+    await isText();
+
+    // A client that may not read everything sees the parties, and learns why it sees no more.
+    await openConsole(browser, at("bob", "cluster.json"), at("bob", "app.key"));
+    await browser.press("Proposals");
+    await browser.shows(/Your key may not read this/);
+    await browser.press("Parties");
+    await browser.shows(/carol \(\w{8}\)\s+2/);
+
+    // Without a quorum the names stay, to show who is missing, and kv status shows none.
+    await Promise.all([servers[2]?.kill("SIGKILL"), servers[3]?.kill("SIGKILL")]);
+    await browser.shows(/The cluster has no quorum[\s\S]*carol \(\w{8}\)\s+2\s+\S+\s+not running/);
+    const { code, out } = await kv(["status", "--cluster", at("alice", "cluster.json")]);
+    expect([code, out.includes("NAME")]).toEqual([3, false]);
+    await openConsole(browser, at("alice", "cluster.json"), at("alice", "client.key"));
+    await browser.press("Record");
+    await browser.shows(/No quorum of replicas is responding/);
+  });
 
 test("the web console shows rules, owners, quotas and pending proposals, and offers only permitted edits", {
   timeout: 400_000,
@@ -206,7 +216,7 @@ test("below protocol level 7, the web console offers all edits and explains that
   timeout: 400_000,
 }, async ({ skip }) => {
   skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
-  const cluster = await TestCluster.start({ level: 6 });
+  const cluster = await TestCluster.start({ ...ANY_SIZE, level: 6 });
   const browser = await Browser.start();
   onTestFinished(() => browser.close());
   await openConsole(browser, cluster.clusterPath, join(cluster.clusterPath, "..", "client.key"));

@@ -2,7 +2,7 @@
 import { EtcdLockFailedError, type IKeyValue } from "etcd3";
 import { expect, test } from "vitest";
 import { op } from "../../../client/index.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { ANY_SIZE, TestCluster } from "../../support/cluster.ts";
 import {
   connectEtcd3,
   ETCDCTL_MISSING,
@@ -13,7 +13,7 @@ import {
 } from "../../support/etcd-api-server.ts";
 import { eventually } from "../../support/eventually.ts";
 
-const sharedCluster = TestCluster.shared();
+const sharedCluster = TestCluster.shared(ANY_SIZE);
 
 test("kv etcd serves npm's etcd3 client: reads, writes, transactions, watches, leases, locks and elections", async () => {
   const cluster = await sharedCluster();

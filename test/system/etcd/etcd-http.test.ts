@@ -10,12 +10,12 @@ import { expect, onTestFinished, test } from "vitest";
 import { WebSocket } from "ws";
 import { loadDefinitions } from "../../../apps/etcd/definitions/load.ts";
 import { frameOf } from "../../../apps/etcd/grpc-frames.ts";
-import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { ANY_SIZE, TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { connectEtcd3, issueCertificate, startApiServer } from "../../support/etcd-api-server.ts";
 import { eventually } from "../../support/eventually.ts";
 
 const key = Buffer.from("a").toString("base64");
-const sharedCluster = TestCluster.shared();
+const sharedCluster = TestCluster.shared(ANY_SIZE);
 
 function sessionWith(url: string, options: SecureClientSessionOptions = {}) {
   const session = connectHttp2(url, options).on("error", () => undefined);

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Etcd3 } from "etcd3";
 import { expect, onTestFinished, test } from "vitest";
-import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { ANY_SIZE, TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import {
   connectEtcd3,
   ETCDCTL_MISSING,
@@ -87,7 +87,7 @@ test(
     const watcher = running([...options, "watch", "config", "--rev", header.revision]);
     await watcher.line((line) => line === "old", 60_000);
 
-    const cluster = await TestCluster.start();
+    const cluster = await TestCluster.start(ANY_SIZE);
     const apiServer = await startApiServer(cluster);
     const moved = connectEtcd3(apiServer);
     const from = ["--timeout", "60s", "import", "--from-etcd", url];

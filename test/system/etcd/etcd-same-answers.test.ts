@@ -4,9 +4,8 @@
  */
 import { expect, onTestFinished, test } from "vitest";
 import { EtcdCluster, type EtcdPrograms, findEtcd } from "../../bench/etcd/etcd-cluster.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { ANY_SIZE, TestCluster } from "../../support/cluster.ts";
 import { startApiServer } from "../../support/etcd-api-server.ts";
-import { SOAK } from "../../support/soak.ts";
 
 const REQUESTS = 400;
 const TEST_MS_MAX = 400_000;
@@ -177,7 +176,7 @@ test(
     if (programs === null) return skip("etcd is not installed (Debian: etcd-server)");
     const etcd = await EtcdCluster.start(programs);
     onTestFinished(() => etcd.close());
-    const apiServer = await startApiServer(await TestCluster.start({ replicas: SOAK ? 4 : 1 }));
+    const apiServer = await startApiServer(await TestCluster.start(ANY_SIZE));
     const systems = [new System(etcd.urls[0] as string), new System(`http://${apiServer.address}`)] as const;
     await Promise.all(systems.map((system) => system.begin()));
     const requests = new Requests(1);

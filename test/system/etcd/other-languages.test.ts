@@ -1,4 +1,5 @@
 /** The examples of docs/guides/other-languages.md install their packages and run as printed, and also with a password. */
+
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -7,6 +8,7 @@ import { background, lacks } from "../../support/control-plane.ts";
 import { startApiServer } from "../../support/etcd-api-server.ts";
 import { eventually } from "../../support/eventually.ts";
 import { blocksOf, type Step, stepsOf } from "../../support/pages.ts";
+import { variants } from "../../support/soak.ts";
 
 const PAGE = "docs/guides/other-languages.md";
 const PIP = { PIP_CONSTRAINT: join(import.meta.dirname, "python-constraints.txt"), PIP_COMPILE: "0" };
@@ -44,10 +46,10 @@ test.skipIf(lacks("the example for curl", "curl"))("the curl example runs agains
   for (const step of STEPS.curl) await follow(step);
 });
 
-for (const [language, tool, file, option, credentials] of [
-  ["python", "python3", "example.py", "host=", 'username="root", password="any", '],
-  ["go", "go", "main.go", "Endpoints:", 'Username: "root", Password: "any", '],
-] as const) {
+for (const [language, tool, file, option, credentials] of variants(
+  [["go", "go", "main.go", "Endpoints:", 'Username: "root", Password: "any", ']],
+  [["python", "python3", "example.py", "host=", 'username="root", password="any", ']],
+)) {
   test.skipIf(lacks(`the example for ${language}`, tool))(
     `the ${language} example runs against kv etcd as documented`,
     LONG,

@@ -10,11 +10,9 @@ const BFT = { mode: "bft", replicas: 4 } as const;
 const CFT = { mode: "cft", replicas: 3 } as const;
 const ROUNDS = searched(3);
 const EXITS = variants(
+  [["SIGKILL", "in crash mode", CFT]],
   [
     ["SIGKILL", "in BFT mode", BFT],
-    ["SIGKILL", "in crash mode", CFT],
-  ],
-  [
     ["SIGTERM", "in BFT mode", BFT],
     ["SIGKILL", "behind a TCP proxy", { proxied: PROXY_WORKS }],
   ],
@@ -60,22 +58,23 @@ test("a paused leader is replaced, and votes as a follower after it resumes", as
   await conclude(cluster.ids.filter((id) => id !== follower));
 });
 
-test.for(variants([BFT], [CFT]))(
-  "in $mode mode, after all replicas are killed at once, service resumes with or without the old leader",
-  async (size) => {
-    const { cluster, load, conclude } = await underLoad(size);
-    await cluster.killAll("SIGKILL");
-    await cluster.startAll();
-    await load.progress(100);
-    const { leader } = await cluster.leadership();
-    const others = cluster.ids.filter((id) => id !== leader);
-    await cluster.killAll("SIGKILL");
-    await Promise.all(others.map((id) => cluster.startOne(id)));
-    await load.progress(100);
-    expect((await cluster.leadership({ ids: others })).leader).not.toBe(leader);
-    await conclude(others);
-  },
-);
+if (SOAK)
+  test.for(variants([BFT], [CFT]))(
+    "in $mode mode, after all replicas are killed at once, service resumes with or without the old leader",
+    async (size) => {
+      const { cluster, load, conclude } = await underLoad(size);
+      await cluster.killAll("SIGKILL");
+      await cluster.startAll();
+      await load.progress(100);
+      const { leader } = await cluster.leadership();
+      const others = cluster.ids.filter((id) => id !== leader);
+      await cluster.killAll("SIGKILL");
+      await Promise.all(others.map((id) => cluster.startOne(id)));
+      await load.progress(100);
+      expect((await cluster.leadership({ ids: others })).leader).not.toBe(leader);
+      await conclude(others);
+    },
+  );
 
 if (SOAK) {
   test.for([{ replicas: 7 }, { ...CFT, replicas: 5 }])(

@@ -113,19 +113,20 @@ test.runIf(PROXY_WORKS).for(
   await conclude();
 });
 
-test.runIf(PROXY_WORKS)(
-  "neither side of a two-against-two partition commits writes, and service resumes after healing",
-  async () => {
-    const { cluster, load, conclude } = await underLoad({ proxied: true });
-    cluster.proxy.cut([0, 1], [2, 3]);
-    await waitForPeers(cluster, 0, [1]);
-    await waitForPeers(cluster, 3, [2]);
-    const acknowledged = load.acknowledged;
-    await expect((await cluster.connect()).put("split", "1", { timeoutMs: 2_500 })).rejects.toThrow();
-    // What was decided just before the cut may still be answered; with no quorum on either side nothing else can.
-    expect(load.acknowledged - acknowledged).toBeLessThanOrEqual(10);
-    cluster.proxy.heal();
-    await load.progress(200);
-    await conclude();
-  },
-);
+if (SOAK)
+  test.runIf(PROXY_WORKS)(
+    "neither side of a two-against-two partition commits writes, and service resumes after healing",
+    async () => {
+      const { cluster, load, conclude } = await underLoad({ proxied: true });
+      cluster.proxy.cut([0, 1], [2, 3]);
+      await waitForPeers(cluster, 0, [1]);
+      await waitForPeers(cluster, 3, [2]);
+      const acknowledged = load.acknowledged;
+      await expect((await cluster.connect()).put("split", "1", { timeoutMs: 2_500 })).rejects.toThrow();
+      // What was decided just before the cut may still be answered; with no quorum on either side nothing else can.
+      expect(load.acknowledged - acknowledged).toBeLessThanOrEqual(10);
+      cluster.proxy.heal();
+      await load.progress(200);
+      await conclude();
+    },
+  );

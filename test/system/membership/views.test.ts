@@ -69,24 +69,25 @@ if (SOAK)
     expect(await run(compiled("cli/main"), init)).toMatchObject({ code: 0 });
   }, 240_000);
 
-test("a member serves its new ports after kv view set-address, also after a restart", async () => {
-  const cluster = await TestCluster.start(FAILOVER);
-  const port = await freeBasePort(1);
-  const ports = ["--client-port", `${port}`, "--peer-port", `${port + 1}`, "--admin-port", `${port + 2}`];
-  await change(cluster, ["set-address", "3", ...ports]);
-  const answers = () =>
-    fetch(`http://127.0.0.1:${port + 2}/readyz`).then(
-      ({ ok }) => ok || null,
-      () => null,
-    );
-  await eventually(answers, { what: "the admin port in its new place" });
-  const status = await cluster.kv(["status", "-o", "json", "--timeout", "10s"]);
-  expect(JSON.parse(status.stdout)).toMatchObject({ reachable: 4 });
-  await cluster.kill(3, "SIGKILL");
-  const ready = await cluster.launch(3).line((line) => line.startsWith("ready replica=3 "), 30_000);
-  expect(ready).toMatch(new RegExp(`:${port}/ peers=[^ ]*:${port + 1} http=[^ ]*:${port + 2}/`));
-  await eventually(answers, { what: "the admin port after a restart" });
-}, 120_000);
+if (SOAK)
+  test("a member serves its new ports after kv view set-address, also after a restart", async () => {
+    const cluster = await TestCluster.start(FAILOVER);
+    const port = await freeBasePort(1);
+    const ports = ["--client-port", `${port}`, "--peer-port", `${port + 1}`, "--admin-port", `${port + 2}`];
+    await change(cluster, ["set-address", "3", ...ports]);
+    const answers = () =>
+      fetch(`http://127.0.0.1:${port + 2}/readyz`).then(
+        ({ ok }) => ok || null,
+        () => null,
+      );
+    await eventually(answers, { what: "the admin port in its new place" });
+    const status = await cluster.kv(["status", "-o", "json", "--timeout", "10s"]);
+    expect(JSON.parse(status.stdout)).toMatchObject({ reachable: 4 });
+    await cluster.kill(3, "SIGKILL");
+    const ready = await cluster.launch(3).line((line) => line.startsWith("ready replica=3 "), 30_000);
+    expect(ready).toMatch(new RegExp(`:${port}/ peers=[^ ]*:${port + 1} http=[^ ]*:${port + 2}/`));
+    await eventually(answers, { what: "the admin port after a restart" });
+  }, 120_000);
 
 if (SOAK)
   test("a member that loses its data after a key rotation or an address change recovers and votes again", async () => {

@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { TestCluster } from "../../support/cluster.ts";
+import { ANY_SIZE, TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { CLOCK } from "../../support/shifted-clock.ts";
@@ -46,7 +46,7 @@ class Clocks {
 }
 
 test("kv reads, writes and sets correct expiry times although the client's clock is off by hours or years", async () => {
-  const cluster = await TestCluster.start({ clients: "listed" });
+  const cluster = await TestCluster.start({ ...ANY_SIZE, clients: "listed" });
   const clocks = new Clocks(cluster);
   const keys = (await cluster.kv(["id", "-o", "json"])).stdout;
   const { keys: hexKeys } = JSON.parse(keys) as { keys: string };
@@ -67,22 +67,23 @@ async function alarmsOf(cluster: TestCluster, replica: number): Promise<string[]
   return (await cluster.status(replica)).alarms.map(({ code }) => code);
 }
 
-test("after all clocks are set back by 10 minutes, writes succeed and the TIME_AHEAD alarm reports the offset", async () => {
-  const cluster = await TestCluster.create();
-  const clocks = new Clocks(cluster);
-  clocks.set(10 * MINUTE_S);
-  await clocks.startAll();
-  const kv = await cluster.connect();
-  await kv.put("a", "1");
-  clocks.set(0);
-  const alarm = await eventually(async () => {
-    await kv.put("a", "2");
-    return (await cluster.status(1)).alarms.find(({ code }) => code === "TIME_AHEAD") ?? null;
+if (SOAK)
+  test("after all clocks are set back by 10 minutes, writes succeed and the TIME_AHEAD alarm reports the offset", async () => {
+    const cluster = await TestCluster.create();
+    const clocks = new Clocks(cluster);
+    clocks.set(10 * MINUTE_S);
+    await clocks.startAll();
+    const kv = await cluster.connect();
+    await kv.put("a", "1");
+    clocks.set(0);
+    const alarm = await eventually(async () => {
+      await kv.put("a", "2");
+      return (await cluster.status(1)).alarms.find(({ code }) => code === "TIME_AHEAD") ?? null;
+    });
+    expect(alarm.detail).toMatch(/ 10 min ahead of the clocks/);
+    for (let count = 0; count < 20; count++) await kv.put("a", String(count));
+    expect((await cluster.kv(["status"])).stdout).toMatch(/ALARM TIME_AHEAD/);
   });
-  expect(alarm.detail).toMatch(/ 10 min ahead of the clocks/);
-  for (let count = 0; count < 20; count++) await kv.put("a", String(count));
-  expect((await cluster.kv(["status"])).stdout).toMatch(/ALARM TIME_AHEAD/);
-});
 
 if (SOAK)
   test("when the leader's clock jumps by a day in either direction, writes succeed and only the leader raises CLOCK_WRONG", async () => {

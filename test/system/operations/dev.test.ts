@@ -53,34 +53,35 @@ test("kv dev starts a cluster, stops every replica on Ctrl-C, and keeps the data
   await eventually(() => !second.pids.some(isRunning));
 });
 
-test("kv dev reports a removed replica as retired, and starts the current members on the next run", async () => {
-  const dir = join(temporaryFolder(), "dev");
-  const basePort = await freeBasePort(5);
-  const args = ["--dir", dir, "--base-port", String(basePort)];
-  const kv = (...words: string[]) =>
-    run(compiled("cli/main"), [...words, "--cluster", join(dir, "cluster.json"), "--timeout", "30s"]);
+if (SOAK)
+  test("kv dev reports a removed replica as retired, and starts the current members on the next run", async () => {
+    const dir = join(temporaryFolder(), "dev");
+    const basePort = await freeBasePort(5);
+    const args = ["--dir", dir, "--base-port", String(basePort)];
+    const kv = (...words: string[]) =>
+      run(compiled("cli/main"), [...words, "--cluster", join(dir, "cluster.json"), "--timeout", "30s"]);
 
-  const { dev } = await startDev(args);
-  const home = join(dir, "replica-4");
-  expect(await kv("init", "--join", "--dir", home, "--base-port", `${basePort + 40}`)).toMatchObject({ code: 0 });
-  const config = join(home, "node.yaml");
-  const joining = startReplica({ config, log: join(home, "server.log"), program: compiled("server/main") });
-  onTestFinished(async () => void (await joining.stop()));
-  const added = await kv("view", "add", join(home, "join.json"), "--yes");
-  expect(added, added.stderr).toMatchObject({ code: 0 });
-  expect(await kv("view", "remove", "0", "--yes")).toMatchObject({ code: 0 });
-  await dev.line((line) => /^replica 0 +retired: /.test(line), 60_000);
-  expect(dev.stdout).not.toContain("down");
-  await joining.stop();
-  expect(await dev.kill("SIGINT")).toEqual({ code: 0, signal: null });
+    const { dev } = await startDev(args);
+    const home = join(dir, "replica-4");
+    expect(await kv("init", "--join", "--dir", home, "--base-port", `${basePort + 40}`)).toMatchObject({ code: 0 });
+    const config = join(home, "node.yaml");
+    const joining = startReplica({ config, log: join(home, "server.log"), program: compiled("server/main") });
+    onTestFinished(async () => void (await joining.stop()));
+    const added = await kv("view", "add", join(home, "join.json"), "--yes");
+    expect(added, added.stderr).toMatchObject({ code: 0 });
+    expect(await kv("view", "remove", "0", "--yes")).toMatchObject({ code: 0 });
+    await dev.line((line) => /^replica 0 +retired: /.test(line), 60_000);
+    expect(dev.stdout).not.toContain("down");
+    await joining.stop();
+    expect(await dev.kill("SIGINT")).toEqual({ code: 0, signal: null });
 
-  renameSync(join(dir, "replica-3"), join(dir, "elsewhere"));
-  const second = await startDev(args);
-  expect(Object.keys(second.pids)).toEqual(["1", "2", "4"]);
-  expect(second.dev.stdout).toMatch(/^replica 3 +not started: .*replica-3\/node\.yaml does not exist/m);
-  expect(await kv("put", "kept", "by another view")).toMatchObject({ code: 0 });
-  expect(await second.dev.kill("SIGINT")).toEqual({ code: 0, signal: null });
-});
+    renameSync(join(dir, "replica-3"), join(dir, "elsewhere"));
+    const second = await startDev(args);
+    expect(Object.keys(second.pids)).toEqual(["1", "2", "4"]);
+    expect(second.dev.stdout).toMatch(/^replica 3 +not started: .*replica-3\/node\.yaml does not exist/m);
+    expect(await kv("put", "kept", "by another view")).toMatchObject({ code: 0 });
+    expect(await second.dev.kill("SIGINT")).toEqual({ code: 0, signal: null });
+  });
 
 if (SOAK)
   test("the kv dev controls freeze, stop, isolate, corrupt and restore a replica while the cluster keeps serving", async () => {

@@ -48,44 +48,47 @@ test.each(variants(["bft"], ["cft"]))(
   300_000,
 );
 
-test("paused or wiped replicas do not count towards readiness, and a lone surviving replica serves local reads", async () => {
-  const cluster = await TestCluster.start(FAILOVER);
-  const kv = await cluster.connect();
-  // The client stays open: closing it sends a request, and a replica whose requests wait for 10 s no longer counts as voting.
-  await kv.put("kept", "1");
-  await allReady(cluster);
+if (SOAK)
+  test("paused or wiped replicas do not count towards readiness, and a lone surviving replica serves local reads", async () => {
+    const cluster = await TestCluster.start(FAILOVER);
+    const kv = await cluster.connect();
+    // The client stays open: closing it sends a request, and a replica whose requests wait for 10 s no longer counts as voting.
+    await kv.put("kept", "1");
+    await allReady(cluster);
 
-  for (const replica of [2, 3]) cluster.signal(replica, "SIGSTOP");
-  await eventually(async () => expect(await readiness(cluster, [0, 1])).toEqual([503, 503]));
-  for (const replica of [2, 3]) cluster.signal(replica, "SIGCONT");
-  await allReady(cluster);
+    for (const replica of [2, 3]) cluster.signal(replica, "SIGSTOP");
+    await eventually(async () => expect(await readiness(cluster, [0, 1])).toEqual([503, 503]));
+    for (const replica of [2, 3]) cluster.signal(replica, "SIGCONT");
+    await allReady(cluster);
 
-  await Promise.all([2, 3].map((replica) => loseDisk(cluster, replica)));
-  await Promise.all([2, 3].map((replica) => cluster.startOne(replica)));
-  await eventually(async () => expect((await cluster.http(0, "/readyz")).text).toContain("4 of 4 connected, 2 voting"));
-  await eventually(async () => expect(await readiness(cluster)).toEqual([503, 503, 503, 503]));
-  expect(await cluster.metric(0, "quorate_ready")).toBe(0);
-  expect(await cluster.kv(["status", "--timeout", "3s"])).toMatchObject({
-    code: 3,
-    stderr: "kv: no quorum: 2 of 4 replicas vote, 3 are needed\n",
-  });
+    await Promise.all([2, 3].map((replica) => loseDisk(cluster, replica)));
+    await Promise.all([2, 3].map((replica) => cluster.startOne(replica)));
+    await eventually(async () =>
+      expect((await cluster.http(0, "/readyz")).text).toContain("4 of 4 connected, 2 voting"),
+    );
+    await eventually(async () => expect(await readiness(cluster)).toEqual([503, 503, 503, 503]));
+    expect(await cluster.metric(0, "quorate_ready")).toBe(0);
+    expect(await cluster.kv(["status", "--timeout", "3s"])).toMatchObject({
+      code: 3,
+      stderr: "kv: no quorum: 2 of 4 replicas vote, 3 are needed\n",
+    });
 
-  const local = (...args: string[]) => cluster.kv([...args, "--consistency", "local", "--timeout", "20s"]);
-  const exported = { code: 0, stdout: '{"key":"kept","value":"1"}\n' };
-  await Promise.all([cluster.kill(0, "SIGTERM"), cluster.kill(1, "SIGKILL")]);
-  await Promise.all([loseDisk(cluster, 2), cluster.kill(3, "SIGKILL")]);
-  await cluster.startOne(2);
-  // A replica without data must not say that the key is missing.
-  expect(await cluster.kv(["get", "kept", "--consistency", "local", "--timeout", "2s"])).toMatchObject({ code: 3 });
-  await cluster.kill(2, "SIGKILL");
-  for (const survivor of [0, 1]) {
-    await cluster.startOne(survivor);
-    expect(await local("get", "kept")).toMatchObject({ code: 0, stdout: "1\n" });
-    expect(await local("export")).toMatchObject(exported);
-    expect(await cluster.kv(["get", "kept", "--timeout", "1s"])).toMatchObject({ code: 3 });
-    await cluster.kill(survivor, "SIGKILL");
-  }
-}, 300_000);
+    const local = (...args: string[]) => cluster.kv([...args, "--consistency", "local", "--timeout", "20s"]);
+    const exported = { code: 0, stdout: '{"key":"kept","value":"1"}\n' };
+    await Promise.all([cluster.kill(0, "SIGTERM"), cluster.kill(1, "SIGKILL")]);
+    await Promise.all([loseDisk(cluster, 2), cluster.kill(3, "SIGKILL")]);
+    await cluster.startOne(2);
+    // A replica without data must not say that the key is missing.
+    expect(await cluster.kv(["get", "kept", "--consistency", "local", "--timeout", "2s"])).toMatchObject({ code: 3 });
+    await cluster.kill(2, "SIGKILL");
+    for (const survivor of [0, 1]) {
+      await cluster.startOne(survivor);
+      expect(await local("get", "kept")).toMatchObject({ code: 0, stdout: "1\n" });
+      expect(await local("export")).toMatchObject(exported);
+      expect(await cluster.kv(["get", "kept", "--timeout", "1s"])).toMatchObject({ code: 3 });
+      await cluster.kill(survivor, "SIGKILL");
+    }
+  }, 300_000);
 
 test("a removed member disappears from the metrics", async () => {
   const cluster = await TestCluster.start({ mode: "cft", replicas: 2 });

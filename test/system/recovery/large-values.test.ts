@@ -34,15 +34,16 @@ async function expectValues(filled: Filled): Promise<void> {
   await kv.close();
 }
 
-test("large values survive a crash of all replicas", async () => {
-  const filled = await clusterWithLargeValues();
-  const { cluster } = filled;
-  await cluster.killAll("SIGKILL");
-  expect(valueFiles(filled, 3, "journal")).toHaveLength(1);
-  await cluster.startAll();
-  expect(await cluster.metric(3, "quorate_repairs_total")).toBe(0);
-  await expectValues(filled);
-});
+if (SOAK)
+  test("large values survive a crash of all replicas", async () => {
+    const filled = await clusterWithLargeValues();
+    const { cluster } = filled;
+    await cluster.killAll("SIGKILL");
+    expect(valueFiles(filled, 3, "journal")).toHaveLength(1);
+    await cluster.startAll();
+    expect(await cluster.metric(3, "quorate_repairs_total")).toBe(0);
+    await expectValues(filled);
+  });
 
 function flipBit(file: string): void {
   const content = readFileSync(file);

@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 import { bytesOf, hex } from "../../../protocol/base/bytes.ts";
 import { clientIdOf, parseKeyFile } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { ANY_SIZE, TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { releasedPrograms } from "../../support/released.ts";
 import { MISSING } from "../../support/released-package.ts";
@@ -17,7 +17,7 @@ test.skipIf(MISSING !== null)(
   `replicas serve and list old clients that do not encrypt, but reject them while encryption is required${MISSING ? ` (skipped: ${MISSING})` : ""}`,
   async () => {
     const released = releasedPrograms();
-    const cluster = await TestCluster.start();
+    const cluster = await TestCluster.start(ANY_SIZE);
     const old = (...args: string[]) => cluster.kv([...LONG_TIMEOUT, ...args], { program: released.kv });
     const today = async (...args: string[]): Promise<string> => {
       const { code, stdout, stderr } = await cluster.kv([...LONG_TIMEOUT, ...args]);
@@ -36,7 +36,7 @@ test.skipIf(MISSING !== null)(
       expect(code).toBe(4);
       expect(stderr).toContain("accepts only encrypted connections");
     };
-    await eventually(async () => (await cluster.status(3)).clientsMustEncrypt);
+    await eventually(async () => (await cluster.status(cluster.ids.length - 1)).clientsMustEncrypt);
     await refused();
     expect(await today("get", "key")).toBe("in plain\n");
     // The setting is replicated state, so it survives restarts.

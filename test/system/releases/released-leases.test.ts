@@ -3,13 +3,13 @@
 import { expect, onTestFinished, test } from "vitest";
 import { fromHex } from "../../../protocol/base/bytes.ts";
 import { decodeStoreResult, encodeStoreCommand } from "../../../protocol/store/store-commands.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { ANY_SIZE, TestCluster } from "../../support/cluster.ts";
 import { MISSING, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 
 test.skipIf(MISSING)(
   `after the lease of an old SDK's lock is revoked, another client cannot create a lease with the same id${SKIPPED}`,
   async () => {
-    const cluster = await TestCluster.start();
+    const cluster = await TestCluster.start(ANY_SIZE);
     const sdk = releasedSdk("ec15e44a");
     const holder = await sdk.connect({ cluster: cluster.clusterPath });
     onTestFinished(() => holder.close());

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { connectAdministration, connectGovernance, newIdentity, op } from "../../../client/index.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
 import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { ANY_SIZE, TestCluster } from "../../support/cluster.ts";
 import { run } from "../../support/programs.ts";
 import { MISSING, releasedPrograms, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 import { id, jointWrite, keyOf, quota, rule } from "../../unit/service/rules/fixture.ts";
@@ -25,7 +25,7 @@ test.skipIf(MISSING)(
   `ownership rules, quotas and revocations also apply to the SDK of an older release${SKIPPED}`,
   { timeout: 300_000 },
   async () => {
-    const cluster = await TestCluster.start({ clients: "listed" });
+    const cluster = await TestCluster.start({ ...ANY_SIZE, clients: "listed" });
     const files = { cluster: cluster.clusterPath, timeoutMs: 60_000 };
     const keyFile = (party: string): string => join(cluster.folder, `${party}.key`);
     const parties = ["alice", "bob"];

@@ -3,7 +3,7 @@
 import { expect, onTestFinished, test } from "vitest";
 import { op } from "../../../client/index.ts";
 import { VALUE_BYTES_MAX } from "../../../protocol/base/limits.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { ANY_SIZE, TestCluster } from "../../support/cluster.ts";
 import { MISSING, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 
 const UNREADABLE = { code: "DECODE_FAILED", message: expect.stringContaining("more than 1 MiB") };
@@ -11,7 +11,7 @@ const UNREADABLE = { code: "DECODE_FAILED", message: expect.stringContaining("mo
 test.skipIf(MISSING)(
   `the current SDK reads a value over 1 MiB, and older SDKs get a clear DECODE_FAILED error${SKIPPED}`,
   async () => {
-    const cluster = await TestCluster.start();
+    const cluster = await TestCluster.start(ANY_SIZE);
     const kv = await cluster.connect();
     const large = "x".repeat(VALUE_BYTES_MAX);
     await kv.put("small", "value");

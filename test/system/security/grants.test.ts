@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { connect, connectAdministration, QuorateError } from "../../../client/index.ts";
-import { FAILOVER, TestCluster } from "../../support/cluster.ts";
+import { ANY_SIZE, FAILOVER, TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { compiled, type Ended, run } from "../../support/programs.ts";
 import { shiftableClock } from "../../support/shifted-clock.ts";
@@ -125,7 +125,7 @@ test("a client's prefix rights are enforced across restarts and a lost disk, unt
 
 test("an administrator can revoke the initial client, and a new client's rights end when its grant expires", async () => {
   const setAhead = shiftableClock();
-  const cluster = await TestCluster.start({ clients: "listed" });
+  const cluster = await TestCluster.start({ ...ANY_SIZE, clients: "listed" });
   const [founder] = [...(await states(cluster)).keys()];
   expect((await cluster.kv(["client", "revoke", founder as string])).code).toBe(0);
   expect(refusal(await cluster.kv(["put", "k", "v"]))).toBe(4);

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import type { TestModule, TestSpecification } from "vitest/node";
-import { EXTERNAL, GROUPS, SLOW_UNITS } from "../../runner/groups.ts";
+import { EXTERNAL, GROUPS, LEFT_OUT, SLOW_UNITS } from "../../runner/groups.ts";
 import { progressReporter } from "../../runner/progress.ts";
 
 const root = join(import.meta.dirname, "../../..");
@@ -14,9 +14,11 @@ const matches = (file: string) => (pattern: string) => file.startsWith(pattern.s
 const groupsOf = (file: string) =>
   GROUPS.filter(({ include, exclude }) => include.some(matches(file)) && !exclude.some(matches(file)));
 
-test("every test file is in exactly one of the test runner's groups, and every listed file exists", () => {
-  expect(FILES.filter((file) => groupsOf(file).length !== 1)).toEqual([]);
-  expect([...SLOW_UNITS, ...EXTERNAL].filter((pattern) => !FILES.some((file) => matches(file)(pattern)))).toEqual([]);
+test("every test file that is not left to the soak is in exactly one of the test runner's groups, and every listed file exists", () => {
+  expect(FILES.filter((file) => groupsOf(file).length !== (LEFT_OUT.includes(file) ? 0 : 1))).toEqual([]);
+  expect(
+    [...SLOW_UNITS, ...EXTERNAL, ...LEFT_OUT].filter((pattern) => !FILES.some((file) => matches(file)(pattern))),
+  ).toEqual([]);
 });
 
 test("every test that imports the support for old releases or a browser is in the external group", () => {
@@ -24,7 +26,7 @@ test("every test that imports the support for old releases or a browser is in th
     /from ".*\/support\/(?:released-package|chromium|control-plane)\.ts"/.test(readFileSync(join(root, file), "utf8")),
   );
   expect(needing.length).toBeGreaterThan(10);
-  expect(needing.filter((file) => groupsOf(file)[0]?.name !== "external")).toEqual([]);
+  expect(needing.filter((file) => !EXTERNAL.some(matches(file)))).toEqual([]);
 });
 
 test("the CI workflow runs every test group", () => {

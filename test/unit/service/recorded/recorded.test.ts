@@ -1,7 +1,9 @@
 /** Each release executes old levels exactly like the release that introduced them (protocol section 9). */
+
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { LEVEL_1, LEVEL_2, LEVEL_3, LEVEL_4, LEVEL_5, LEVEL_6, LEVEL_7 } from "../../../support/levels.ts";
+import { sampled } from "../../../support/soak.ts";
 import { firstView, Machine, type Recording } from "./execution.ts";
 import { linesOf } from "./recording.ts";
 import { Run } from "./script.ts";
@@ -27,7 +29,7 @@ test("the backward compatibility tests have recorded executions for protocol lev
   );
 });
 
-test.each(recordings)(
+test.each(sampled(3, recordings))(
   "random batches (seed $seed) at protocol level $level give the results and state recorded at that level's release",
   ({ level, seed, lines }) => {
     const run = new Run(level, seed);
