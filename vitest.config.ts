@@ -34,6 +34,8 @@ export default defineConfig({
     expect: { poll: { timeout: 60_000 } },
     // Modules are loaded once for all files of a process: a fifth of the time.
     isolate: false,
+    // Otherwise each group would transform the sources again.
+    experimental: { fsModuleCache: true },
     setupFiles: ["test/runner/threads.ts", "test/runner/seeds.ts", "test/runner/fast-keys.ts"],
     // Nearly all that tests allocate dies young, and no core is free for the threads of the garbage collector.
     execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=32", "--single-threaded-gc"],

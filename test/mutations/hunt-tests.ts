@@ -30,8 +30,8 @@ const reporter: Reporter = {
   },
 };
 
-// A thread cannot have V8 options.
-const { projects: _, execArgv: __, ...test } = config.test ?? {};
+// A thread cannot have V8 options, and planted code does not belong in the module cache.
+const { projects: _, execArgv: __, experimental: ___, ...test } = config.test ?? {};
 const vitest = await createVitest(
   "test",
   { root: ROOT, config: false, watch: false, pool: "threads", maxWorkers: 1, cache: false, bail: 1 },
