@@ -1,4 +1,5 @@
-/** Random requests for what level 7 adds: rules, quotas, added clients and space reports. The rule of commands.ts applies, too. */
+/** Random requests for rules, quotas, added clients and space reports (level 7), and for what level 8 adds. The rule of commands.ts applies, too. */
+
 import { bytesOf, type Digest, EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
@@ -10,10 +11,12 @@ import type { StatementType } from "../../../../protocol/ordering/administration
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { decodeRequest, type Request } from "../../../../protocol/ordering/request.ts";
 import { encodeSpaceReport } from "../../../../protocol/ordering/space-report.ts";
-import type { StoreCommand } from "../../../../protocol/store/store-commands.ts";
+import { KEY_COUNT_TARGET, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import type { Random } from "../../../simulation/random.ts";
+import { LEVEL_8 } from "../../../support/levels.ts";
 import { ALICE, BOB, CAROL, CLUSTER } from "../fixtures.ts";
-import { jointWrite, type Writes } from "../rules/fixture.ts";
+import { jointWrite, successor, type Writes } from "../rules/fixture.ts";
+import type { Known } from "./commands.ts";
 import { ADMINISTRATOR, identityOf } from "./identities.ts";
 import { idOf } from "./statements.ts";
 
@@ -60,8 +63,9 @@ export class Parties {
     this.#random = random;
   }
 
-  statement(): Unsigned {
+  statement(level: number): Unsigned {
     const random = this.#random;
+    if (level >= LEVEL_8 && random.chance(0.3)) return this.#statementOfLevel8();
     if (random.chance(0.04)) return { type: "revoke", body: encodePartyRevocation({ party: "bob", except: null }) };
     if (random.chance(0.1)) return { type: "grant", body: encodeNamedGrant(this.#grant(APPS[3]), "bob/app") };
     if (random.chance(0.1)) return { type: "apply", body: encodeJointWrite({ type: "compact", revision: 1 }) };
@@ -76,8 +80,32 @@ export class Parties {
     );
   }
 
-  command(client: Digest): StoreCommand {
+  /** Bob leaves and returns by the name of his administrator. */
+  #statementOfLevel8(): Unsigned {
     const random = this.#random;
+    if (random.chance(0.3)) return naming(BOBS_ADMINISTRATOR.signKey, random.pick(["bob", "robert"]));
+    return applying(successor(random.pick(PARTIES), random.pick([...PARTIES, "no party", null])));
+  }
+
+  #commandOfLevel8(client: Digest, { revision }: Known): StoreCommand {
+    const random = this.#random;
+    const id = Uint8Array.of(0, 0, 0, 0, 0, 0, 8, 1 + random.below(2));
+    const count = { target: KEY_COUNT_TARGET, relation: random.below(4), number: random.below(3), bytes: EMPTY };
+    const mark = Math.max(0, revision - random.below(20));
+    if (random.chance(0.02)) return { type: "revokeClient", client: bytesOf(client === BOB ? ALICE : BOB) };
+    return random.pick<StoreCommand>([
+      { type: "compactionMark" },
+      { type: "markCompaction", mark, revision: mark },
+      { type: "txn", conditions: [{ from: utf8("a/"), to: utf8("b/"), ...count }], success: [], failure: [] },
+      { type: "grantLease", id, seconds: 30 },
+      { type: "set", key: utf8(random.pick(KEYS)), value: utf8("leased"), lease: id, ifRevision: null },
+      { type: "revokeLease", id },
+    ]);
+  }
+
+  command(client: Digest, level: number, known: Known): StoreCommand {
+    const random = this.#random;
+    if (level >= LEVEL_8 && random.chance(0.4)) return this.#commandOfLevel8(client, known);
     const [key, app] = [random.pick(KEYS), random.pick(APPS)];
     const put = (name: string, value: string) =>
       ({ type: "set", key: utf8(name), value: utf8(value), lease: EMPTY, ifRevision: null }) as const;

@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { LEVEL_1, LEVEL_2, LEVEL_3, LEVEL_4, LEVEL_5, LEVEL_6, LEVEL_7 } from "../../../support/levels.ts";
+import { LEVEL_1, LEVEL_2, LEVEL_3, LEVEL_4, LEVEL_5, LEVEL_6, LEVEL_7, LEVEL_8 } from "../../../support/levels.ts";
 import { sampled } from "../../../support/soak.ts";
 import { firstView, Machine, type Recording } from "./execution.ts";
 import { linesOf } from "./recording.ts";
@@ -23,9 +23,9 @@ test("replaying recorded protocol level 0 batches produces the same results and 
   }
 });
 
-test("the backward compatibility tests have recorded executions for protocol levels 1 to 7", () => {
+test("the backward compatibility tests have recorded executions for protocol levels 1 to 8", () => {
   expect(recordings.map(({ level }) => level)).toEqual(
-    expect.arrayContaining([LEVEL_1, LEVEL_2, LEVEL_3, LEVEL_4, LEVEL_5, LEVEL_6, LEVEL_7]),
+    expect.arrayContaining([LEVEL_1, LEVEL_2, LEVEL_3, LEVEL_4, LEVEL_5, LEVEL_6, LEVEL_7, LEVEL_8]),
   );
 });
 

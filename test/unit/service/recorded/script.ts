@@ -131,7 +131,7 @@ export class Run implements Known {
 
   #requests(level: number): readonly Request[] {
     const random = this.#random;
-    if (level >= LEVEL_7 && (this.#partyBatches < 2 || random.chance(0.6))) return this.#ofParties();
+    if (level >= LEVEL_7 && (this.#partyBatches < 2 || random.chance(0.6))) return this.#ofParties(level);
     if (this.#ticks > 0) {
       this.#ticks -= 1;
       if (this.#crowds % 2 === 1 && random.chance(0.5)) return this.#from(ALICE, beyondLimits(this.#beyond++, level));
@@ -155,7 +155,7 @@ export class Run implements Known {
   }
 
   /** The first two batches create the parties. */
-  #ofParties(): readonly Request[] {
+  #ofParties(level: number): readonly Request[] {
     const [random, parties, { machine }] = [this.#random, this.#parties, this];
     const at = { instance: machine.instance + 1, nowMs: this.#nowMs };
     const signed = (statement: Unsigned) => this.#administer(this.#statements.valid(statement, at.nowMs));
@@ -164,9 +164,11 @@ export class Run implements Known {
       return [this.#administer(this.#statements.setAdministrators(machine.view, PARTY_ADMINISTRATORS, at))];
     if (step === 1) return FOUNDING.map(signed);
     const requests = Array.from({ length: 2 + random.below(8) }, (_, index) => {
-      if (random.chance(0.15)) return signed(parties.statement());
+      if (random.chance(0.15)) return signed(parties.statement(level));
       const client = random.pick(PARTY_CLIENTS);
-      const commands = Array.from({ length: 1 + random.below(3) }, () => encodeStoreCommand(parties.command(client)));
+      const commands = Array.from({ length: 1 + random.below(3) }, () =>
+        encodeStoreCommand(parties.command(client, level, this)),
+      );
       return request({ client, session: at.nowMs * 1_000 + at.instance, sequence: index + 1, commands });
     });
     const reports = step % 12 < 10 ? [] : parties.spaceReports(step % 12 === 10 ? 1 + random.below(3) : 0);
