@@ -94,7 +94,7 @@ test.each(
     { port: "is blocked by a firewall", rejects: true, ...sizes },
   ]),
 )(
-  "in mode $mode, a live leader whose peer links are reset is not taken for crashed if its client port $port",
+  "followers do not treat a live leader as crashed when its peer links are reset (mode $mode, client port $port)",
   ({ rejects, n, f, mode }) =>
     simulate(
       { n, f, mode },

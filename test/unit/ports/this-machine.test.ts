@@ -13,11 +13,11 @@ test.each([
     "2001:0DB8:0000:0000:0000:0000:0000:0001",
     true,
   ],
-  ["accepts an interface's link-local address with a zone", "fe80::1%eth0", true],
+  ["accepts an interface's link-local IPv6 address with a zone id", "fe80::1%eth0", true],
   ["rejects an IPv6 address that no interface has", "2001:db8::2", false],
   ["rejects an IPv6 address that only ends in an interface's IPv4 address", "::c000:201", false],
   ["rejects an empty address", "", false],
-])("the check for addresses of this machine %s", (_, address, expected) => {
+])("the check whether an address is local %s", (_, address, expected) => {
   const own = ["192.0.2.1", "2001:db8::1", "fe80::1"].map((each) => ({
     address: each,
     family: each.includes(":") ? "IPv6" : "IPv4",

@@ -198,7 +198,7 @@ describe("a server that finds a corrupt store at run time", () => {
     expect(world.repairs).toBe(1);
   });
 
-  it("raises a separate alarm for each of the two stores", async () => {
+  it("raises one alarm for the state store and one for the journal if both are corrupt", async () => {
     await world.start();
     await damage("state", "a bit has turned");
     await damage("journal", "a record is missing");

@@ -156,7 +156,7 @@ describe("a follower's reply to a client that asked for replies through the lead
     { executed: 2, status: "ACKED" },
   ];
   for (const expected of EXPIRIES) {
-    test(`is preceded, if it is SESSION_EXPIRED, by a report that the session executed ${expected.executed} requests`, () => {
+    test(`first tells a client whose session expired how many of its requests were executed (${expected.executed})`, () => {
       const batch = Array.from({ length: expected.executed }, () => ({ sent: client.send({ replier: COLLECTOR }) }));
       at(1).execute(batch);
       at(1).execute([{ sent: client.send(), status: "SESSION_EXPIRED" }]);

@@ -112,7 +112,7 @@ describe("against kv snapshot verify, an attacker with a quorum of a former view
 });
 
 describe("kv snapshot verify on a genuine snapshot", () => {
-  test("reports it as signed by current keys if it ends in the newest view, even if its log spans several", async () => {
+  test("reports it as signed by current keys if it ends in the newest membership, even if its log spans membership changes", async () => {
     await truth.writeSnapshot(path, { checkpoint: 2, end: 9, roots: { 1: 2, 3: 6 } });
     const { code, out, err } = await verify("--current");
     expect({ code, err }).toEqual({ code: 0, err: "" });

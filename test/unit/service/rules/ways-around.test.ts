@@ -248,7 +248,7 @@ test("a removed party's owned keys stay locked until an administrator-approved w
   expect(cluster.usage("dave")?.keys).toBe(1);
 });
 
-test("older clients' commands cannot bypass prefix rules, and LIST shows the effective rights of a party's added client", () => {
+test("the commands of older releases cannot bypass prefix rules, and the client list shows the effective rights of a client that a party added", () => {
   const cluster = registry();
   const cas: StoreCommand = { type: "cas", key: utf8("names/elm"), value: EMPTY, expect: 2 };
   const policy = [deleteRange("", null), remove(".quorate/rule/names/"), put(".quorate/quota/bob", "1")];

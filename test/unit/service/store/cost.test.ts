@@ -31,7 +31,7 @@ it.each<[string, StoreCommand, number]>([
     KEY_COST,
   ],
   ["a range read", { type: "rangeAt", ...PAGE, revision: 0 }, KEY_COST + ENTRY_COST],
-  ["the first release's range command", { type: "range", ...PAGE }, KEY_COST + ENTRY_COST],
+  ["the legacy range command", { type: "range", ...PAGE }, KEY_COST + ENTRY_COST],
 ])("%s is charged the same execution cost per key with and without consensus", (_, command, each) => {
   const service = filled();
   service.query(bytes(command));
