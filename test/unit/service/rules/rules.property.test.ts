@@ -8,6 +8,7 @@ import { bytesOf, latin1, prefixEnd } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { encodeNaming } from "../../../../protocol/governance/names.ts";
 import { encodePartyRevocation } from "../../../../protocol/governance/party-access.ts";
+import type { Statement } from "../../../../protocol/ordering/administration.ts";
 import type { Batch } from "../../../../protocol/ordering/batch.ts";
 import { encodeGrant, encodeRevocation } from "../../../../protocol/ordering/grants.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
@@ -194,6 +195,12 @@ class Script {
     return { request: this.#cluster.signed("apply", jointWrite(writes)), expected: this.#commit(JOINT, changes) };
   }
 
+  /** Numbered by the time, as `kv` does. A party's removal voids grants and names with older numbers, which the model leaves out. */
+  #signedNow(type: Statement["type"], body: Uint8Array): Request {
+    const { nowMs } = this.#cluster;
+    return this.#cluster.requestOf({ type, number: nowMs * 1_000 + this.#step, notAfterMs: nowMs + 1_000, body });
+  }
+
   #statement() {
     const [random, model] = [this.#random, this.model];
     const label = random.pick([...PARTIES, LONER, ...APPS]);
@@ -205,25 +212,25 @@ class Script {
       const name = random.pick(ofAdministrator ? [party, party, "erin"] : [party, `${party}/x`, "erin", ""]);
       if (name === "") model.names.delete(key);
       else model.names.set(key, name);
-      return { request: this.#cluster.signed("name", encodeNaming({ key: bytesOf(key), name })), expected: "ok" };
+      return { request: this.#signedNow("name", encodeNaming({ key: bytesOf(key), name })), expected: "ok" };
     }
     if (roll < 0.48) {
       const party = random.pick(PARTIES);
       const clients = [...model.grants.keys()].filter((client) => model.names.get(client)?.split("/")[0] === party);
       for (const client of clients) this.#revoke(client);
       return {
-        request: this.#cluster.signed("revoke", encodePartyRevocation({ party, except: null })),
+        request: this.#signedNow("revoke", encodePartyRevocation({ party, except: null })),
         expected: "ok",
       };
     }
     if (roll < 0.55) {
       const expected = model.grants.has(id(label)) ? this.#revoke(id(label)) : "INVALID_ARGUMENT";
-      return { request: this.#cluster.signed("revoke", encodeRevocation(id(label))), expected };
+      return { request: this.#signedNow("revoke", encodeRevocation(id(label))), expected };
     }
     const grant = grantOf(label, only(...random.pick(RIGHTS)));
     const isFinal = model.final.has(id(label));
     if (!isFinal) model.grants.set(id(label), grant);
-    return { request: this.#cluster.signed("grant", encodeGrant(grant)), expected: isFinal ? "REFUSED" : "ok" };
+    return { request: this.#signedNow("grant", encodeGrant(grant)), expected: isFinal ? "REFUSED" : "ok" };
   }
 
   #revoke(client: string): string {
