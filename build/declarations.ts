@@ -25,7 +25,8 @@ function programOf(root: string, entries: readonly string[]): ts.EmitAndSemantic
   const { config } = ts.readConfigFile(join(root, "tsconfig.json"), ts.sys.readFile) as { config: object };
   const { options } = ts.parseJsonConfigFileContent({ ...config, include: [], files: entries }, ts.sys, root);
   const outDir = join(root, "dist");
-  const emitted = { noEmit: false, sourceMap: false, emitDeclarationOnly: true, rootDir: root, outDir };
+  // `npm run check` checks the types, in a fraction of the time that this compiler would need.
+  const emitted = { noEmit: false, noCheck: true, sourceMap: false, emitDeclarationOnly: true, rootDir: root, outDir };
   return ts.createIncrementalProgram({
     rootNames: entries.map((entry) => join(root, entry)),
     options: { ...options, ...emitted, incremental: true, tsBuildInfoFile: join(outDir, ".tsbuildinfo") },
