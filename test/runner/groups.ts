@@ -14,7 +14,7 @@ export interface Group {
 const testsIn = (...folders: string[]): string[] => folders.map((folder) => `test/${folder}/**/*.test.ts`);
 const files = (...names: string[]): string[] => names.map((name) => `test/${name}.test.ts`);
 
-/** Unit tests that take more than about a second on a 2 GHz core. `QUORATE_TEST_SLOWEST=20 npm test` shows candidates. */
+/** Unit tests that take more than about 0.8 s on a 2 GHz core. `QUORATE_TEST_SLOWEST=20 npm test` shows candidates. */
 export const SLOW_UNITS: string[] = readFileSync(new URL("slow-units.txt", import.meta.url), "utf8")
   .split(/\s+/)
   .flatMap((name) => (name === "" ? [] : files(`unit/${name}`)));

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { runSeed } from "../simulation/run.ts";
 import { replayOf } from "../simulation/totals.ts";
 
-/** The simulation group begins with seed 1. */
+/** The soak begins with seed 1. */
 test.each([101, 102, 103])("a simulated cluster with random faults keeps every guarantee: seed %i", async (seed) => {
   const report = await runSeed({ seed });
   expect(report.failure, replayOf(report)).toBeNull();
