@@ -17,7 +17,7 @@ import { BUILD, versionText } from "../../files/version.ts";
 import { commandOf, startProgram } from "./benchmarks.ts";
 import { sitesIn } from "./harness/sites.ts";
 
-/** The most important first. Rounds are shorter and data is smaller than by default, so that all fit into half an hour on two cores. */
+/** The most important first. Rounds are shorter and data is smaller than by default, so that all fit into 35 minutes on two cores. */
 const PARTS = [
   "peers --clients 1000,100 --value-bytes 100 --seconds 3 --warmup 3 --rounds 3",
   // One client needs long to make Node.js optimize the path of a put.
