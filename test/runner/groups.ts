@@ -35,7 +35,7 @@ export const EXTERNAL: string[] = [
   ),
 ];
 
-/** Real clusters that only the soak runs, like those in `test/soak/`. The gate tests the same logic in process, or with another release. */
+/** Real clusters that only the soak runs, like those in `test/soak/`. For most, the gate tests the same logic in process or with another release. */
 const SOAK_ONLY: string[] = files(
   "system/byzantine/leaders-in-turn",
   "system/capacity/heap-full",
