@@ -12,7 +12,8 @@ import { run } from "../../support/programs.ts";
 import { randomBytes } from "../../support/random.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
 import { type Release, SAMPLES } from "../../support/released-cache.ts";
-import { releasedSdk } from "../../support/released-package.ts";
+import { RELEASES, releasedSdk } from "../../support/released-package.ts";
+import { SOAK } from "../../support/soak.ts";
 
 const CHECKPOINT_PERIOD = 128;
 
@@ -91,3 +92,6 @@ export async function writtenCluster(release: Release, mode: Mode): Promise<Test
   await cluster.killAll("SIGTERM");
   return cluster;
 }
+
+/** The gate opens the data of the oldest and the newest release. */
+export const CHECKED_RELEASES = RELEASES.filter((_, at) => SOAK || at === 0 || at === RELEASES.length - 1);

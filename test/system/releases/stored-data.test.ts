@@ -2,12 +2,12 @@
 
 import { test } from "vitest";
 import { SAMPLES } from "../../support/released-cache.ts";
-import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";
-import { sampled, variants } from "../../support/soak.ts";
-import { storedCluster } from "./old-data.ts";
+import { MISSING, SKIPPED } from "../../support/released-package.ts";
+import { variants } from "../../support/soak.ts";
+import { CHECKED_RELEASES, storedCluster } from "./old-data.ts";
 import { checkOldData } from "./old-data-checks.ts";
 
-const CASES = sampled(3, RELEASES).flatMap((release) => variants(["bft"], ["cft"]).map((mode) => ({ release, mode })));
+const CASES = CHECKED_RELEASES.flatMap((release) => variants(["bft"], ["cft"]).map((mode) => ({ release, mode })));
 
 test.skipIf(MISSING || SAMPLES.missing).for(CASES)(
   `replicas open archived $mode-mode data directories of release $release with all data intact${SKIPPED}${SAMPLES.skipped}`,
