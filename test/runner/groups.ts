@@ -55,6 +55,15 @@ const SOAK_ONLY: string[] = files(
 );
 export const LEFT_OUT: string[] = SOAK ? [] : SOAK_ONLY;
 
+/** The soak runs these alone: the model's large bounds take several GB, and each call that times out slows etcd's validators down. */
+export const SOAK_GROUPS: readonly Group[] = SOAK
+  ? [
+      { name: "model", include: testsIn("model"), exclude: [], order: 4, maxWorkers: 1 },
+      { name: "etcd", include: files("soak/etcd-robustness"), exclude: [], order: 5, maxWorkers: 1 },
+    ]
+  : [];
+const ELSEWHERE = [...LEFT_OUT, ...SOAK_GROUPS.flatMap(({ include }) => include)];
+
 /** Tests that often wait get a third worker. */
 export const GROUPS: readonly Group[] = [
   { name: "smoke", include: testsIn("smoke"), exclude: [], order: 1, maxWorkers: 2 },
@@ -65,11 +74,11 @@ export const GROUPS: readonly Group[] = [
   {
     name: "system",
     include: testsIn("system", ...(SOAK ? ["soak"] : [])),
-    exclude: [...EXTERNAL, ...LEFT_OUT],
+    exclude: [...EXTERNAL, ...ELSEWHERE],
     order: 2,
     maxWorkers: 3,
   },
-  { name: "external", include: EXTERNAL, exclude: LEFT_OUT, order: 2, maxWorkers: 3 },
+  { name: "external", include: EXTERNAL, exclude: ELSEWHERE, order: 2, maxWorkers: 3 },
   // `npm run test:deploy` builds the image for these, and gives them a network.
   ...(process.env.QUORATE_TEST_IMAGE
     ? [{ name: "deploy", include: testsIn("deploy"), exclude: [], order: 3, maxWorkers: 3 }]

@@ -4,18 +4,15 @@ import { randomInt } from "node:crypto";
 
 const seed = process.env.QUORATE_TEST_SEED ?? String(randomInt(1_000_000_000));
 const tier = (...groups: string[]): string => `npx vitest run ${groups.map((name) => `--project ${name}`).join(" ")}`;
-/** Runs alone, because each call that times out makes the validation slower. */
-const ETCD_ROBUSTNESS = "test/soak/etcd-robustness.test.ts";
-const MODEL = "test/model/consensus.test.ts";
 
 const STAGES: Readonly<Record<string, string>> = {
   unit: tier("smoke", "unit", "slow-unit"),
   component: tier("component"),
   simulation: tier("simulation"),
-  system: `${tier("system")} --exclude ${ETCD_ROBUSTNESS}`,
-  external: `${tier("external")} --exclude ${MODEL}`,
-  model: `${tier("external")} ${MODEL}`,
-  etcd: `${tier("system")} ${ETCD_ROBUSTNESS}`,
+  system: tier("system"),
+  external: tier("external"),
+  model: tier("model"),
+  etcd: tier("etcd"),
   seeds: `npm run sim -- --from ${seed} --seeds 300`,
   distant: `npm run sim -- --from ${seed} --seeds 50 --distant`,
   cores: `npm run sim -- --core --from ${seed} --seeds 300`,

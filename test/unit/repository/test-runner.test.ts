@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import type { TestModule, TestSpecification } from "vitest/node";
-import { EXTERNAL, GROUPS, LEFT_OUT, SLOW_UNITS } from "../../runner/groups.ts";
+import { EXTERNAL, GROUPS, LEFT_OUT, SLOW_UNITS, SOAK_GROUPS } from "../../runner/groups.ts";
 import { progressReporter } from "../../runner/progress.ts";
 
 const root = join(import.meta.dirname, "../../..");
@@ -12,7 +12,9 @@ const FILES = readdirSync(join(root, "test"), { recursive: true, encoding: "utf8
 
 const matches = (file: string) => (pattern: string) => file.startsWith(pattern.split("**")[0] ?? "");
 const groupsOf = (file: string) =>
-  GROUPS.filter(({ include, exclude }) => include.some(matches(file)) && !exclude.some(matches(file)));
+  [...GROUPS, ...SOAK_GROUPS].filter(
+    ({ include, exclude }) => include.some(matches(file)) && !exclude.some(matches(file)),
+  );
 
 test("every test file that is not left to the soak is in exactly one of the test runner's groups, and every listed file exists", () => {
   expect(FILES.filter((file) => groupsOf(file).length !== (LEFT_OUT.includes(file) ? 0 : 1))).toEqual([]);
