@@ -267,6 +267,7 @@ function successorSteps({ view, names }: StepContext, { leaves, successor }: Par
   const others = [...view.administrators.map((key) => partyOfKey(names, hex(key))), joins?.name].filter(
     (party) => party && party !== leaves,
   );
+  if (others.length === 0) throw invalid("the successor must be another party, but no other administrator has a name");
   if (!others.includes(successor))
     throw invalid(`the successor must be one of the other parties: ${[...new Set(others)].sort().join(", ")}`);
   return [jointStep({ type: "successor", party: leaves, successor })];

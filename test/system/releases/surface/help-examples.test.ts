@@ -83,7 +83,7 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
   [/^kv party found/, { place: "empty", before: PARTIES }],
   [/^kv party init.*--join/, { place: "alone" }],
   [/^kv party init/, { place: "empty" }],
-  [/^kv party remove/, { ...CHANGE, before: "kv name set 3=dave", options: "--yes --force" }],
+  [/^kv party remove/, { ...CHANGE, before: "kv name set 3=dave admin.key=alice", options: "--yes --force" }],
   [
     /^kv party (add|replace)/,
     { ...CHANGE, before: `kv name set 3=dave; ${ERIN}`, options: "--yes --drop-old-clients" },
@@ -92,6 +92,7 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
   [/^kv client add/, { place: "alone", before: MAIN_CLIENT, options: AS_ALICE }],
   [/^kv client revoke alice/, { place: "alone", before: SHOP, options: AS_ALICE }],
   [/^kv client revoke bob/, { before: `${ALICE}; kv client grant --key-file alice.pub --read a --name bob/app` }],
+  [/^kv client grant ops/, { before: `${ALICE}; kv client grant --key-file alice.pub --read a --name ops/contractor` }],
   [/^kv client grant alice/, { place: "alone", before: MAIN_CLIENT }],
   [/--identity shop/, { place: "alone", before: SHOP }],
   [

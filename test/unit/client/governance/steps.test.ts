@@ -86,3 +86,10 @@ it("a proposal to upgrade the protocol level has one step per level", () => {
   expect([levels(), levels(4)]).toEqual([[4, 5, 6, 7, 8], [4]]);
   expect(() => levels(3)).toThrow("level 3 is in force");
 });
+
+it("a departing party's successor must be another party, and the error lists them or says that there is none", () => {
+  const change = { type: "removeParty", name: "dave", successor: "erin" } as const;
+  expect(() => steps(change)).toThrow("one of the other parties: alice, bob, carol");
+  const onlyDave = new Map([...names].filter(([, name]) => name === "dave"));
+  expect(() => steps(change, { names: onlyDave })).toThrow("no other administrator has a name");
+});
