@@ -40,7 +40,9 @@ describe("seeded simulator runs", () => {
         for (const name of Object.keys(report.counts)) happened.add(name);
       }
       expect(digests.size).toBe(FIXED_SEEDS);
-      expect(RECURRING.filter((kind) => !happened.has(`fault: ${kind}`))).toEqual([]);
+      // A crash during a state transfer needs two faults in a row, so it has its own test below.
+      const missing = RECURRING.filter((kind) => kind !== "transfer-ambush" && !happened.has(`fault: ${kind}`));
+      expect(missing).toEqual([]);
       expect(happened).toContain(`seeds by level: ${LEVEL_NEWEST} from the start`);
       expect(totals.lines(1).join("\n")).toMatch(/[1-9]\d* instances decided, [1-9]\d* regency changes/);
     });
@@ -51,6 +53,23 @@ describe("seeded simulator runs", () => {
       expect(explained(report)).toBe("clean");
       expect(report.counts).toHaveProperty(["seeds by bandwidth: saturated, without faults"]);
     });
+
+  it("pass all checks when replicas lose their disks and crash during the state transfer", {
+    timeout: SEARCH_MS_MAX,
+  }, async () => {
+    const everyUs = new Map([
+      ["lost-disk", 1_000_000],
+      ["transfer-ambush", 300_000],
+    ] as const);
+    let crashes = 0;
+    for (const seed of variants([5], [1, 2, 4, 7, 8, 9])) {
+      const plan = { ...drawPlan(seed), checkpointPeriod: 16, byzantine: 0, deadAtLast: 0, everyUs };
+      const report = await runSeed({ seed, plan });
+      expect(explained(report), `seed ${seed}`).toBe("clean");
+      crashes += report.counts["fault: transfer-ambush"] ?? 0;
+    }
+    expect(crashes).toBeGreaterThan(SOAK ? 20 : 0);
+  });
 
   it("are deterministic: the same seed gives the same trace", async () => {
     for (const seed of variants([3], [11, 17])) {
