@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/anishathalye/porcupine"
 	"go.etcd.io/etcd/tests/v3/robustness/model"
 	"go.etcd.io/etcd/tests/v3/robustness/report"
 )
@@ -15,6 +16,8 @@ type changes = []model.EtcdOperation
 // callers, independently of any watch. Watch events supply only revoked leases and writes whose reply was lost.
 type history struct {
 	acknowledged, observed map[int64]changes
+	// When a watch delivered each revision, which is after it took effect.
+	seenAt map[int64]int64
 	// By key and value, which the traffic makes unique. Watch events have no lease.
 	leaseOfPut map[model.PutOptions]int64
 	revoked    map[int64]bool
@@ -23,9 +26,9 @@ type history struct {
 	uncertain []model.EtcdRequest
 }
 
-func rebuildLog(reports []report.ClientReport) ([]model.EtcdRequest, error) {
+func historyOf(reports []report.ClientReport) history {
 	h := history{
-		acknowledged: map[int64]changes{}, observed: map[int64]changes{},
+		acknowledged: map[int64]changes{}, observed: map[int64]changes{}, seenAt: map[int64]int64{},
 		leaseOfPut: map[model.PutOptions]int64{}, revoked: map[int64]bool{},
 	}
 	for _, caller := range reports {
@@ -40,18 +43,30 @@ func rebuildLog(reports []report.ClientReport) ([]model.EtcdRequest, error) {
 			}
 		}
 	}
+	return h
+}
 
+func (h *history) changesAt(revision int64) changes {
+	if written, isAcknowledged := h.acknowledged[revision]; isAcknowledged {
+		return written
+	}
+	return h.observed[revision]
+}
+
+func (h *history) lastRevision() int64 {
+	return slices.Max(slices.Collect(maps.Keys(h.acknowledged)))
+}
+
+func (h *history) log() ([]model.EtcdRequest, error) {
 	requests, leaseOfKey := h.grants, map[string]int64{}
-	for revision := int64(2); revision <= slices.Max(slices.Collect(maps.Keys(h.acknowledged))); revision++ {
-		written, isAcknowledged := h.acknowledged[revision]
-		if !isAcknowledged {
-			written = h.observed[revision]
-		}
+	for revision := int64(2); revision <= h.lastRevision(); revision++ {
+		written, isAcknowledged := h.changesAt(revision), h.acknowledged[revision] != nil
 		if written == nil {
 			return nil, fmt.Errorf("no client saw revision %d", revision)
 		}
 		request := model.EtcdRequest{Type: model.Txn, Txn: &model.TxnRequest{OperationsOnSuccess: written}}
-		if lease := leaseOfKey[written[0].Delete.Key]; !isAcknowledged && h.revoked[lease] && emptied(lease, leaseOfKey, written) {
+		lease := leaseOfKey[written[0].Delete.Key]
+		if !isAcknowledged && h.revoked[lease] && emptied(lease, leaseOfKey, written) && !h.usedAfter(lease, revision) {
 			request = model.EtcdRequest{Type: model.LeaseRevoke, LeaseRevoke: &model.LeaseRevokeRequest{LeaseID: lease}}
 		}
 		requests = append(requests, request)
@@ -60,6 +75,69 @@ func rebuildLog(reports []report.ClientReport) ([]model.EtcdRequest, error) {
 		}
 	}
 	return append(requests, h.uncertain...), nil
+}
+
+// usedAfter tells a revocation from the deletion of a lease's only key, which looks the same to a watch.
+func (h *history) usedAfter(lease, revision int64) bool {
+	uses := func(change model.EtcdOperation) bool { return change.Put.LeaseID == lease }
+	for later, last := revision+1, h.lastRevision(); later <= last; later++ {
+		if slices.ContainsFunc(h.changesAt(later), uses) {
+			return true
+		}
+	}
+	return false
+}
+
+// withDeletesSettled gives each unanswered conditional delete its outcome, which the validator derives only for puts. An
+// open delete may take effect at any later time, so a few of them make the search for a legal order too long.
+func (h *history) withDeletesSettled(reports []report.ClientReport) []report.ClientReport {
+	type version struct {
+		key      string
+		revision int64
+	}
+	deletedAt, latest := map[version]int64{}, map[string]int64{}
+	for revision, last := int64(2), h.lastRevision(); revision <= last; revision++ {
+		for _, change := range h.changesAt(revision) {
+			key := change.Put.Key + change.Delete.Key
+			if h.acknowledged[revision] == nil && change.Type == model.DeleteOperation {
+				deletedAt[version{key, latest[key]}] = revision
+			}
+			latest[key] = revision
+		}
+	}
+	targetOf := func(call porcupine.Operation) (version, bool) {
+		txn := call.Input.(model.EtcdRequest).Txn
+		if txn == nil || call.Output.(model.MaybeEtcdResponse).Error == "" || len(txn.Conditions) != 1 {
+			return version{}, false
+		}
+		isDelete := len(txn.OperationsOnSuccess) == 1 && txn.OperationsOnSuccess[0].Type == model.DeleteOperation
+		return version{txn.Conditions[0].Key, txn.Conditions[0].ExpectedRevision}, isDelete && txn.Conditions[0].ExpectedRevision > 0
+	}
+	// Of several calls for one version, the earliest can take effect whenever a later one can.
+	firstCall := map[version]int64{}
+	for _, caller := range reports {
+		for _, call := range caller.KeyValue {
+			if target, isOpen := targetOf(call); isOpen && (firstCall[target] == 0 || call.Call < firstCall[target]) {
+				firstCall[target] = call.Call
+			}
+		}
+	}
+	settled := slices.Clone(reports)
+	for at, caller := range reports {
+		settled[at].KeyValue = nil
+		for _, call := range caller.KeyValue {
+			if target, isOpen := targetOf(call); isOpen {
+				revision := deletedAt[target]
+				if revision == 0 || call.Call != firstCall[target] {
+					continue
+				}
+				call.Output = model.MaybeEtcdResponse{Persisted: true, PersistedRevision: revision}
+				call.Return = h.seenAt[revision]
+			}
+			settled[at].KeyValue = append(settled[at].KeyValue, call)
+		}
+	}
+	return settled
 }
 
 // emptied tells whether the changes delete exactly the keys of the lease.
@@ -107,6 +185,7 @@ func (h *history) addWatch(watch model.WatchOperation) {
 				change.Delete.Key = event.Key
 			}
 			seen[event.Revision] = append(seen[event.Revision], change)
+			h.seenAt[event.Revision] = response.Time.Nanoseconds()
 		}
 	}
 	maps.Copy(h.observed, seen)

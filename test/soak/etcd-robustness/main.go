@@ -51,10 +51,13 @@ func main() {
 	reports := record(logger, chosen, os.Args[2:], start)
 
 	config := validate.Config{ExpectRevisionUnique: chosen.ExpectUniqueRevision()}
-	result := validate.ValidateAndReturnVisualize(logger, config, reports, must(rebuildLog(reports)), 5*time.Minute)
+	history := historyOf(reports)
+	validated := history.withDeletesSettled(reports)
+	// A search usually takes seconds. One that does not end grows by several GB a minute.
+	result := validate.ValidateAndReturnVisualize(logger, config, validated, must(history.log()), time.Minute)
 	check(result.Assumptions.Error())
 	if result.Linearization.Status == validate.Failure {
-		explain(result.Linearization, reports)
+		explain(result.Linearization, validated)
 	}
 	calls := traffic.CalculateStats(reports, 0, time.Since(start))
 	check(json.NewEncoder(os.Stdout).Encode(verdict{
