@@ -59,7 +59,7 @@ func (h *history) lastRevision() int64 {
 
 func (h *history) log() ([]model.EtcdRequest, error) {
 	requests, leaseOfKey := h.grants, map[string]int64{}
-	for revision := int64(2); revision <= h.lastRevision(); revision++ {
+	for revision, last := int64(2), h.lastRevision(); revision <= last; revision++ {
 		written, isAcknowledged := h.changesAt(revision), h.acknowledged[revision] != nil
 		if written == nil {
 			return nil, fmt.Errorf("no client saw revision %d", revision)
