@@ -36,7 +36,12 @@ export default defineConfig({
     isolate: false,
     // Otherwise each group would transform the sources again.
     experimental: { fsModuleCache: true },
-    setupFiles: ["test/runner/threads.ts", "test/runner/seeds.ts", "test/runner/fast-keys.ts"],
+    setupFiles: [
+      "test/runner/threads.ts",
+      "test/runner/seeds.ts",
+      "test/runner/fast-keys.ts",
+      "test/runner/children.ts",
+    ],
     // Nearly all that tests allocate dies young, and no core is free for the threads of the garbage collector.
     execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=32", "--single-threaded-gc"],
     // Node.js parses this file at each start, which doubles the time of one. Tests reach only loopback.

@@ -1,12 +1,10 @@
-/**
- * The programs under test, as users run them, and child processes that never outlive a test: each is ended by its own pid
- * when the test file's process ends, however that happens.
- */
+/** The programs under test, as users run them. Any that still run at the end of a test file or benchmark are killed. */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { programCommand } from "../../cli/local/replica-process.ts";
+import { running } from "./children.ts";
 
 /** The compiled package: `dist` beside the sources unless `QUORATE_DIST` names another folder (an absolute path). */
 const DIST = process.env.QUORATE_DIST ?? fileURLToPath(new URL("../../dist", import.meta.url));
@@ -27,11 +25,6 @@ export interface Ended extends Exit {
   readonly stdout: string;
   readonly stderr: string;
 }
-
-const running = new Set<ChildProcess>();
-process.on("exit", () => {
-  for (const child of running) child.kill("SIGKILL");
-});
 
 /** False also for a process that has ended, and that nobody has waited for. */
 export function isRunning(pid: number): boolean {
