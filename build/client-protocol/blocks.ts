@@ -300,8 +300,8 @@ function changes(): string {
 
 function views(): Record<string, string> {
   const { place, signed } = example;
-  const chain = followLinks(crypto, ViewChain.of(view), [example.link]);
-  requireEqual(chain instanceof ViewChain ? chain.newest.digest : "", example.nextView.digest);
+  const chain = followLinks(crypto, ViewChain.of(view), [example.link, example.secondLink]);
+  requireEqual(chain instanceof ViewChain ? chain.newest.digest : "", example.grownView.digest);
   const members = view.members.map((member) => [
     u32(member.id),
     fixed(member.signKey, ""),
@@ -384,6 +384,16 @@ function views(): Record<string, string> {
         variable("rest", EMPTY, "empty, or a READY"),
       ],
       example.statement,
+    ),
+    "administrators' input": layout(
+      [
+        tag("quorate/administer/1", cluster),
+        u8(1, "1, for RECONFIGURE"),
+        u53(signed.number, "number"),
+        u53(signed.notAfterMs, "expiry"),
+        sized(example.body, "the two digests and the change"),
+      ],
+      example.administratorInput,
     ),
     "history digest": hashed(
       [
@@ -468,6 +478,8 @@ function vectors(): string {
     "digest of view 0": view.digest,
     "view link": example.link,
     "digest of view 1": example.nextView.digest,
+    "second view link": example.secondLink,
+    "digest of view 2": example.grownView.digest,
   };
   const lines = Object.entries(values).flatMap(([name, value]) => [
     `# ${name}`,

@@ -27,9 +27,9 @@ import {
   handshakePrologue,
   nonceAt,
 } from "../../protocol/gateway/client-handshake.ts";
-import { encodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
-import { decidedBy, encodeLink } from "../../protocol/membership/view-chain.ts";
-import { encodeSignedStatement, signStatement } from "../../protocol/ordering/administration.ts";
+import { encodeReconfiguration, readyStatement, withReady } from "../../protocol/membership/reconfiguration.ts";
+import { decidedBy, encodeLink, type LinkVote } from "../../protocol/membership/view-chain.ts";
+import { encodeSignedStatement, signStatement, statementBytes } from "../../protocol/ordering/administration.ts";
 import { encodeBatch } from "../../protocol/ordering/batch.ts";
 import { acceptStatement } from "../../protocol/ordering/messages.ts";
 import {
@@ -45,6 +45,11 @@ import { encodeCommand, encodeResult, encodeResults } from "../../protocol/store
 const filled = (byte: number, length = 32): Uint8Array => new Uint8Array(length).fill(byte);
 const identityOf = (byte: number): Identity => identityFrom(filled(byte), filled(byte + 0x10));
 
+function memberFor({ signKey, boxKey }: Identity, id: number): Member {
+  const clientPort = 7_000 + 10 * id;
+  return { id, signKey, boxKey, host: "127.0.0.1", clientPort, peerPort: clientPort + 1, adminPort: clientPort + 2 };
+}
+
 export const cluster = latin1(filled(0xc1));
 export const timeMs = 1_800_000_000_000;
 export const session = 1_000 * timeMs;
@@ -54,10 +59,7 @@ export const clientKeys = publicKeysBytes(client);
 export const gateway = identityOf(0x20);
 export const administrator = identityOf(0x40);
 const replicas = [0, 1, 2, 3].map((id) => identityOf(0x20 + id));
-export const members: readonly Member[] = replicas.map(({ signKey, boxKey }, id) => {
-  const clientPort = 7_000 + 10 * id;
-  return { id, signKey, boxKey, host: "127.0.0.1", clientPort, peerPort: clientPort + 1, adminPort: clientPort + 2 };
-});
+export const members: readonly Member[] = replicas.map(memberFor);
 export const view = viewOf(crypto, {
   id: 0,
   cluster,
@@ -143,18 +145,47 @@ export const body = encodeReconfiguration({
   resulting: nextView.digest,
   change: { type: "setAddress", id: 3, address },
 });
+const signers = [{ signKey: administrator.signKey, sign: crypto.signer(administrator.signSeed) }];
 export const signed = signStatement(
   cluster,
   { type: "reconfigure", number: session, notAfterMs: timeMs + 60_000, body },
-  [{ signKey: administrator.signKey, sign: crypto.signer(administrator.signSeed) }],
+  signers,
 );
+export const administratorInput = statementBytes(cluster, signed);
 export const statement = encodeSignedStatement(signed);
 export const administering = encodeRequest({ ...numbers, sequence: 2, kind: "administer", commands: [statement] });
 export const batch = encodeBatch({ instance: instance + 1, timestampMs: timeMs, requests: [administering] });
 export const place = { instance: instance + 1, regency: 0, previous: latin1(filled(0xbb)), batch };
 export const historyDigest = decidedBy(crypto, cluster, { ...place, votes: [] });
 export const acceptInput = acceptStatement(cluster, { view: view.id, ...place, digest: historyDigest });
-export const votes = replicas
-  .slice(0, view.quorum)
-  .map(({ signSeed }, replica) => ({ replica, signature: crypto.signer(signSeed)(acceptInput) }));
+const votesOn = (input: Uint8Array): LinkVote[] =>
+  replicas
+    .slice(0, view.quorum)
+    .map(({ signSeed }, replica) => ({ replica, signature: crypto.signer(signSeed)(input) }));
+export const votes = votesOn(acceptInput);
 export const link = encodeLink({ ...place, votes });
+
+// ---- a second view link: replica 4 joins, and its READY follows the signatures
+
+const joiner = identityOf(0x24);
+const member = memberFor(joiner, 4);
+export const grownView = viewOf(crypto, { ...nextView, id: 2, members: [...moved, member], idsBelow: 5 });
+
+function joiningLink(): Uint8Array {
+  const change = { type: "add", member, ready: null } as const;
+  const body = encodeReconfiguration({ expected: nextView.digest, resulting: grownView.digest, change });
+  const approved = signStatement(cluster, { ...signed, number: signed.number + 1, body }, signers);
+  const state = { instance: place.instance, root: latin1(filled(0xdd)) };
+  const claim = readyStatement(cluster, { view: nextView.digest, member, ...state });
+  const command = encodeSignedStatement(
+    withReady(approved, { ...state, signature: crypto.signer(joiner.signSeed)(claim) }),
+  );
+  const requests = [encodeRequest({ ...numbers, sequence: 3, kind: "administer", commands: [command] })];
+  const instance = place.instance + 1;
+  const batch = encodeBatch({ instance, timestampMs: timeMs, requests, attaches: true });
+  const at = { instance, regency: 0, previous: historyDigest, batch };
+  const digest = decidedBy(crypto, cluster, { ...at, votes: [] });
+  return encodeLink({ ...at, votes: votesOn(acceptStatement(cluster, { view: nextView.id, ...at, digest })) });
+}
+
+export const secondLink = joiningLink();
