@@ -6,7 +6,7 @@
 import { strictEqual } from "node:assert";
 import type { Kv } from "../../client/kv/kv.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import { Administrator, addressAt } from "../simulation/administration.ts";
 import type { SimulatedClient } from "../simulation/client.ts";
@@ -182,7 +182,7 @@ class Run {
     world.onSample = () => {
       for (const machine of world.machines) machine.start();
       // The user belongs to no party, so a rule or a default quota may refuse its write.
-      if (this.#level === LEVEL_NEWEST && !this.#user.finished)
+      if (this.#level >= SINCE.rules && !this.#user.finished)
         this.#clients.send(this.#inputs.policyRemoval(Math.floor(this.#user.clock.wallMs())));
     };
     this.#user.write();
