@@ -18,7 +18,7 @@ const STAGES: Readonly<Record<string, string>> = {
   cores: `npm run sim -- --core --from ${seed} --seeds 300`,
   progress: `npm run sim -- --progress --from ${seed} --seeds 300 --mutate 120`,
   memory: "npm run bench -- long-run",
-  fuzz: "npm run fuzz -- 60",
+  fuzz: `npm run fuzz -- 60 ${seed}`,
   "planted-bugs": "npm run planted-bugs",
 };
 
