@@ -349,6 +349,7 @@ export class VoteRecovery implements Listener {
   #remember(): void {
     const forgotten = this.#forgotten;
     if (!forgotten || this.#journaling || !this.testifies || this.#regency.number < forgotten.regency) return;
+    if (!this.current) return;
     this.#journaling = true;
     this.#context.journal([{ type: "remembered" }], () => {
       this.#journaling = false;
