@@ -174,7 +174,6 @@ export class Core {
     if (start.eraseCleanStop) this.#context.journal([{ type: "started" }], () => this.#onCleanStopErased());
     this.#ordering.resume(start);
     this.#voteRecovery.resume();
-    this.#synchronization.resume(start.resend);
   }
 
   get state(): CoreState {
@@ -353,12 +352,10 @@ export class Core {
    */
   #stop(): void {
     this.#stopped = true;
-    const votes = this.#ordering.stop();
-    const syncs = this.#synchronization.stop();
-    const messages = votes && !this.#context.holdsJournal ? [...syncs, ...votes] : null;
-    // Also record no clean shutdown if the messages contain an UPGRADE, which release 0.1.0 could not read after a downgrade.
+    const messages = this.#context.holdsJournal ? null : this.#ordering.stop();
+    // After a downgrade, release 0.1.0 could not read an UPGRADE in the record, and releases up to 0.4.0 would send a second SYNC.
     const upgrades = messages?.some((message) => "batch" in message && holdsUpgrade(message.batch));
-    this.#context.emit({ type: "stopping", messages: upgrades ? null : messages });
+    this.#context.emit({ type: "stopping", messages: upgrades || this.#synchronization.hidesSync ? null : messages });
   }
 
   #receive(from: ReplicaId, message: MessageFor<"core">): Rejection | null {
@@ -513,7 +510,6 @@ export class Core {
   #onCleanStopErased(): void {
     this.#ordering.permission.cleanStopErased();
     this.#ordering.progress();
-    this.#synchronization.progress();
   }
 
   #status(): MessageOf<"STATUS"> {

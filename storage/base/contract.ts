@@ -49,7 +49,7 @@ export type JournalRecord =
   /** The regency that the replica requests. Synced before its STOP is sent. */
   | { readonly type: "wanted"; readonly view: number; readonly regency: number }
   /**
-   * Written at a clean stop: the replica's still-valid PROPOSE, WRITE and SYNC messages, to be resent unchanged after a restart. Valid only
+   * Written at a clean stop: the replica's still-valid PROPOSE and WRITE messages, to be resent unchanged after a restart. Valid only
    * as the newest record.
    */
   | { readonly type: "cleanStop"; readonly messages: readonly Uint8Array[] }

@@ -91,10 +91,6 @@ export class StopDataCollector {
     return this.#ownSync;
   }
 
-  restore(sync: MessageOf<"SYNC">): void {
-    this.#ownSync = sync;
-  }
-
   regencyInstalled(): void {
     this.#ownSync = null;
     this.#gathered = null;

@@ -8,8 +8,7 @@
  * 1. A regency is installed after Q STOPs, W signed STATUS that report it, or a SYNC with n-f valid STOPDATAs.
  * 2. The regency is on disk before a STOPDATA, SYNC or vote is sent in it.
  * 3. Only one SYNC of a regency is acted on, and only with n-f valid STOPDATAs and the batch that they select.
- * 4. After a crash a replica sends no SYNC for the regency in which it stopped: it may have sent another one. After a
- *    clean stop it sends none before the clean-stop record is erased.
+ * 4. No SYNC is sent in the regency in which this process started: an earlier process may have sent another one.
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { assert, isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
@@ -98,23 +97,9 @@ export class Synchronization implements Listener {
     return synchronizerOf(this.#context.view, this.#regency.number);
   }
 
-  /** A SYNC that was sent before a clean stop still counts, and is sent again. */
-  resume(messages: readonly Message[]): void {
-    for (const message of messages) {
-      if (message.type !== "SYNC" || message.regency !== this.#regency.number) continue;
-      this.#collector.restore(message);
-      this.#context.broadcast(message);
-      this.#verify(this.#context.self, message);
-    }
-    const { number, isSynced } = this.#regency;
-    if (number > 0 && !isSynced && !this.#ordering.permission.forgetful) this.#onDisk();
-  }
-
-  /** Returns the messages to save at a clean shutdown. The SYNC is omitted if an accept record of its regency already proves it. */
-  stop(): readonly Message[] {
-    const accepted = this.#ordering.chain.newestAccepted?.regency === this.#regency.number;
-    const { ownSync } = this.#collector;
-    return ownSync && !accepted ? [ownSync] : [];
+  /** True if this replica has sent a SYNC that its journal does not show. */
+  get hidesSync(): boolean {
+    return this.#collector.ownSync !== null && this.#ordering.chain.newestAccepted?.regency !== this.#regency.number;
   }
 
   // ---- STOP

@@ -5,7 +5,7 @@
  * Invariants
  * 1. No vote is sent in instance i+1 before the journal has i with the decided digest, and before i is executed if it
  *    is an UPGRADE. Nor is a proposal, except an *early* one, which follows the leader's ACCEPT for its own batch i.
- * 2. After a crash a replica *abstains*: in the regency in which it stopped, it sends no PROPOSE, SYNC or WRITE up to
+ * 2. After a crash a replica *abstains*: in the regency in which it stopped, it sends no PROPOSE or WRITE up to
  *    the first instance after its journal. It may have sent another message there and forgotten it.
  * 3. It may send ACCEPTs there, because an ACCEPT is on disk before it is sent. In cft mode there is no WRITE, so only
  *    a leader abstains, and the cluster need not decide more instances before the replica votes again.
@@ -13,6 +13,8 @@
  * 5. Nothing is sent in a regency before it is in the journal, or after a higher one is installed.
  * 6. An early PROPOSE is one instance ahead of all votes, so no other member's answer shows it. A leader that may have
  *    forgotten messages therefore proposes nothing in the instance after them either.
+ * 7. No SYNC is sent in the regency in which this process started, however the last one ended. A SYNC can be for any instance, so
+ *    abstaining does not cover it.
  */
 
 import { SINCE } from "../../../protocol/base/levels.ts";
@@ -114,7 +116,7 @@ export class Permission {
   }
 
   get maySync(): boolean {
-    return this.mayTestify && this.#started && !this.forgetful;
+    return this.mayTestify && !this.#mayHaveSynced;
   }
 
   isOpen(round: VotingRound): boolean {
@@ -123,8 +125,12 @@ export class Permission {
 
   // ---- what may be forgotten
 
-  /** True if this replica may have forgotten a PROPOSE or SYNC of this regency. */
-  get forgetful(): boolean {
+  get #mayHaveSynced(): boolean {
+    return this.#regency.number === this.#startRegency;
+  }
+
+  /** True if this replica may have forgotten a PROPOSE of this regency. */
+  get #mayHaveProposed(): boolean {
     return this.#forgetful && this.#regency.number === this.#startRegency;
   }
 
@@ -132,7 +138,8 @@ export class Permission {
    * True if this replica cannot act in this instance, so that the others would wait in vain. With a lost journal, this applies only once it has caught up.
    */
   obstructs(running: RunningInstance): boolean {
-    if (this.forgetful && running.instance <= this.#until) return true;
+    if (this.#mayHaveSynced && !this.#regency.isSynced) return true;
+    if (this.#mayHaveProposed && running.instance <= this.#until) return true;
     if (this.#mayHaveProposedEarly(running)) return true;
     const { forgotten, heard } = this.#voteRecovery;
     const until = forgotten?.until ?? Number.POSITIVE_INFINITY;
@@ -154,7 +161,7 @@ export class Permission {
   /** Also applies after a crash, because a disk that was rolled back by one instance looks like a crash. */
   #mayHaveProposedEarly({ instance }: RunningInstance): boolean {
     const isNext =
-      (this.forgetful && this.#until === instance - 1) || this.#voteRecovery.forgotten?.until === instance - 1;
+      (this.#mayHaveProposed && this.#until === instance - 1) || this.#voteRecovery.forgotten?.until === instance - 1;
     return isNext && this.#leadsEarly;
   }
 

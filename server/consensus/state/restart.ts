@@ -50,7 +50,7 @@ export interface Start {
   readonly forgotten: Forgotten | null;
   readonly hear: number;
   /**
-   * In `regency`, no new PROPOSE, SYNC or WRITE is sent up to this instance. If i0 is the newest one in the journal:
+   * In `regency`, no new PROPOSE or WRITE is sent up to this instance. If i0 is the newest one in the journal:
    * - after a crash i0 + 1, where a vote may be forgotten;
    * - after a clean stop i0. The clean-stop record has the messages for i0 + 1, but none for a decided i0.
    */

@@ -326,7 +326,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "4: an early PROPOSE is the only one of its instance, also after a restart",
     foundBy: "test/unit/consensus/ordering/early-proposals.test.ts",
     file: "server/consensus/ordering/permission.ts",
-    find: "this.forgetful && this.#until === instance - 1",
+    find: "this.#mayHaveProposed && this.#until === instance - 1",
     replace: "false",
   },
   {

@@ -87,8 +87,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, restart rules: a stop before the others were heard leaves the record of an earlier one as it is",
     foundBy: "test/unit/consensus/ordering/vote-recovery.test.ts",
     file: "server/replica/core.ts",
-    find: "votes && !this.#context.holdsJournal",
-    replace: "votes",
+    find: "this.#context.holdsJournal ? null : this.#ordering.stop()",
+    replace: "this.#ordering.stop()",
   },
   {
     name: "held-journal-lost",

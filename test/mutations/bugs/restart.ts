@@ -75,27 +75,18 @@ export const BUGS: readonly Mutation[] = [
   {
     name: "restarted-synchronizer-sends-sync",
     breaks: "safety",
-    rule: "4, restart rules: after a crash no SYNC for the regency of before",
+    rule: "4, restart rules: no SYNC in the regency in which the process started",
     foundBy: { suite: "targeted", seed: 2 },
     file: "server/consensus/ordering/permission.ts",
-    find: "this.#started && !this.forgetful;",
-    replace: "this.#started;",
+    find: "return this.#regency.number === this.#startRegency;",
+    replace: "return false;",
     also: [
       {
-        file: "server/consensus/leader-change/synchronization.ts",
-        find: "!isSynced && !this.#ordering.permission.forgetful)",
-        replace: "!isSynced)",
+        file: "server/consensus/leader-change/stop-data-collector.ts",
+        find: "this.#onGathered = onGathered;",
+        replace: "this.#onGathered = onGathered; this.begin();",
       },
     ],
-  },
-  {
-    name: "sync-before-record-is-erased",
-    breaks: "safety",
-    rule: "4, restart rules: no SYNC leaves before the clean-stop record is erased",
-    foundBy: { suite: "targeted", seed: 5 },
-    file: "server/consensus/ordering/permission.ts",
-    find: "this.mayTestify && this.#started",
-    replace: "this.mayTestify",
   },
   {
     name: "regency-forgotten",

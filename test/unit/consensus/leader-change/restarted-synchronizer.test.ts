@@ -26,7 +26,7 @@ function work(cluster: CoreCluster, options: { lost?: MessageType; journals?: bo
   deliver();
 }
 
-it("a new leader that restarts during a leader change sends no SYNC until its clean-shutdown marker is erased from disk", () => {
+it("a new leader that restarts during a leader change sends no SYNC in that term, and the next leader completes the change", () => {
   const syncs: string[] = [];
   const cluster = new CoreCluster({
     n: 4,
@@ -46,6 +46,6 @@ it("a new leader that restarts during a leader change sends no SYNC until its cl
   cluster.crash(1, 0);
   cluster.restart(1);
   for (let pass = 0; pass < 10; pass++) work(cluster, {});
-  expect(syncs).toContain("1>2");
+  expect(syncs).toEqual(["2>1", "2>3"]);
   expect(cluster.heights().slice(1)).toEqual([1, 1, 1]);
 });

@@ -33,3 +33,45 @@ it.each([
     expect(cores.core(LOST).current).toBe(true);
   },
 );
+
+it("in crash mode, a new leader that crashes after its SYNC sends no second one after a later clean restart", () => {
+  const [OLD_LEADER, SYNCHRONIZER, THIRD] = [0, 1, 2];
+  const cores = afterOneDecision(3);
+  const { cluster } = cores;
+  cores.connect([OLD_LEADER, THIRD]);
+  cluster.request({ to: [OLD_LEADER] });
+  cores.run(500);
+  // Only the third replica accepts instance 3.
+  cores.holdsWrite = (id) => id === OLD_LEADER;
+  cluster.request({ to: [OLD_LEADER] });
+  cores.run(500, () => cores.replica(THIRD).disk.instances.has(3));
+  cores.crash(OLD_LEADER);
+
+  // The SYNC is for instance 3, and leaves before instance 2 is on the synchronizer's disk.
+  cores.holdsWrite = (id, records) => id === SYNCHRONIZER && records.some(({ type }) => type === "instance");
+  cores.connect([SYNCHRONIZER, THIRD]);
+  cores.suspectLeader(SYNCHRONIZER, THIRD);
+  expect(cores.run(500, () => cores.replica(THIRD).disk.instances.get(3)?.regency === 1)).toBe(true);
+  cores.crash(SYNCHRONIZER);
+
+  // It catches up beyond the instances in which it abstains, but its STOP does not leave.
+  cores.holdsWrite = (id) => id === SYNCHRONIZER;
+  cores.restart(OLD_LEADER);
+  cores.restart(SYNCHRONIZER);
+  cores.connect([OLD_LEADER, THIRD]);
+  cores.run(1_000, () => cores.core(OLD_LEADER).lastDecided === 2);
+  cores.connect([OLD_LEADER, SYNCHRONIZER]);
+  const caughtUp = () => cores.core(SYNCHRONIZER).lastDecided === 2 && cores.core(SYNCHRONIZER).state.heard;
+  expect(cores.run(900, caughtUp)).toBe(true);
+  cores.connect();
+  cores.holdsWrite = () => false;
+  cores.stop(SYNCHRONIZER);
+  cores.restart(SYNCHRONIZER);
+
+  cores.connect([OLD_LEADER, SYNCHRONIZER], [OLD_LEADER, THIRD]);
+  cores.drops = (from, to) => from === THIRD || to === THIRD;
+  cluster.request({ to: [OLD_LEADER, SYNCHRONIZER] });
+  expect(cores.run(30_000, () => cores.core(SYNCHRONIZER).lastDecided > 2)).toBe(true);
+  const syncs = cores.sent.filter(({ message }) => message.type === "SYNC" && message.regency === 1);
+  expect(new Set(syncs.map(({ message }) => message)).size).toBe(1);
+});
