@@ -23,7 +23,7 @@ import { certificateChecksAt, type SignatureCheck, type ViewAt } from "../../pro
 import type { Certificate, Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import { leaderOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { Claims, type Status } from "./claims.ts";
+import { abstentionIn, Claims, type Status } from "./claims.ts";
 import { Lag } from "./lag.ts";
 import { type CatchUpRun, GapPace, type LogProgress } from "./log-progress.ts";
 import { LogRequests, RANGE_INSTANCES } from "./log-requests.ts";
@@ -182,6 +182,12 @@ export class CatchUp {
 
   statusOf(replica: ReplicaId): Status | undefined {
     return this.#claims.statuses.get(replica);
+  }
+
+  /** By the member's last STATUS, which is an unverified claim. */
+  abstains(member: ReplicaId): boolean {
+    const status = this.statusOf(member);
+    return status !== undefined && abstentionIn(status) > 0;
   }
 
   countUpTo(instance: number, sinceUs: number): number {

@@ -4,7 +4,8 @@
  *
  * Invariants
  * 0. A STOP is sent only once its regency is in the journal. So Q members remember an installed regency even after a
- *    crash, and can tell a replica that lost its journal (vote-recovery.ts).
+ *    crash, and can tell a replica that lost its journal (vote-recovery.ts). A STOP is within `reachFrom` the installed regency, unless
+ *    it joins W members or the journal already covers it. That bounds the STOPs which a replica can lose with its journal.
  * 1. A regency is installed after Q STOPs, W signed STATUS that report it, or a SYNC with n-f valid STOPDATAs.
  * 2. The regency is on disk before a STOPDATA, SYNC or vote is sent in it.
  * 3. Only one SYNC of a regency is acted on, and only with n-f valid STOPDATAs and the batch that they select.
@@ -22,7 +23,7 @@ import type { Ordering } from "../ordering/ordering.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
-import type { Regency } from "../state/regency.ts";
+import { type Regency, reachFrom } from "../state/regency.ts";
 import type { Start } from "../state/restart.ts";
 import { checkable, selected, synchronizerOf } from "../state/selection.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
@@ -37,13 +38,17 @@ import {
 /** SYNCs are costly to verify, so a member that sent an invalid one is ignored for this long. */
 const INVALID_SYNC_PAUSE_US = 1_000_000;
 
+interface Abstentions {
+  abstains(member: ReplicaId): boolean;
+}
+
 export class Synchronization implements Listener {
   readonly #context: CoreContext;
   readonly #regency: Regency;
   readonly #ordering: Ordering;
   readonly #queue: RequestQueue;
   readonly #caution: Caution;
-  readonly #history: HistorySource;
+  readonly #history: HistorySource & Abstentions;
   readonly #suspicion: Suspicion;
   readonly #stops = new Stops();
   #wanted = 0;
@@ -64,7 +69,7 @@ export class Synchronization implements Listener {
     regency: Regency,
     ordering: Ordering,
     caution: Caution,
-    history: HistorySource,
+    history: HistorySource & Abstentions,
     suspicion: Suspicion,
     start: Pick<Start, "wanted">,
   ) {
@@ -110,11 +115,15 @@ export class Synchronization implements Listener {
   }
 
   askFor(regency: number): void {
-    this.#want(regency);
+    this.#want(Math.min(regency, reachFrom(this.#context.view, this.#regency.number)));
   }
 
   onFloor(regency: number): void {
-    this.#want(regency);
+    this.askFor(regency);
+  }
+
+  onRecovered(wanted: number): void {
+    this.#askedFor = Math.max(this.#askedFor, wanted);
   }
 
   /** Called when vote recovery lifts a restriction. Sends the STOPDATA, which the synchronizer may be waiting for. */
@@ -166,8 +175,9 @@ export class Synchronization implements Listener {
     // may have sent the first before its turn.
     const idle = this.#ordering.proposedSinceUs === null;
     if ((news || idle) && this.#ordering.acts(from)) this.leaveRegency();
-    // The sender may still need a STOP that this replica sent before a restart.
-    this.#want(Math.min(message.regency, this.#askedFor));
+    // The sender may still need a STOP that this replica sent before a restart. A lower STOP is joined only to help a member reach its
+    // regency floor. Otherwise any one member and a recovered replica could replace the leader.
+    if (regency >= this.#askedFor || this.#history.abstains(from)) this.#want(Math.min(regency, this.#askedFor));
     if (news) this.#countStops();
   }
 

@@ -35,7 +35,7 @@ import { memberOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
 import type { Milestones } from "../state/milestones.ts";
-import type { Regency } from "../state/regency.ts";
+import { type Regency, reachFrom } from "../state/regency.ts";
 import type { Forgotten, Start } from "../state/restart.ts";
 import { isNewer } from "../state/selection.ts";
 
@@ -160,10 +160,7 @@ export class VoteRecovery implements Listener {
    */
   factsFor(peer: ReplicaId): Pick<Offer, "newest" | "yourWrite"> | null {
     const newest = this.#milestones.newestAccepted;
-    const until = this.#forgotten?.until;
-    // A certificate at or above `until` makes the lost records unnecessary.
-    const known = Math.min(this.#milestones.executedUpTo, newest?.instance ?? 0);
-    if (until !== undefined && (until === null || known < until)) return null;
+    if (this.#forgotten) return null;
     let yourWrite = this.#votes.get(peer) ?? null;
     const vote = newest?.votes.find(({ replica }) => replica === peer);
     if (newest && vote && isNewer(newest, yourWrite)) {
@@ -351,13 +348,16 @@ export class VoteRecovery implements Listener {
     if (!forgotten || this.#journaling || !this.testifies || this.#regency.number < forgotten.regency) return;
     if (!this.current) return;
     this.#journaling = true;
-    this.#context.journal([{ type: "remembered" }], () => {
+    const { view } = this.#context;
+    const wanted = reachFrom(view, forgotten.regency);
+    this.#context.journal([{ type: "wanted", view: view.id, regency: wanted }, { type: "remembered" }], () => {
       this.#journaling = false;
       if (this.#forgotten !== forgotten) return;
       // Members may still report votes up to `until`, which are not new evidence.
       this.accountFor({ instance: forgotten.until ?? 0, regency: forgotten.regency });
       this.#forgotten = null;
       this.#context.emit({ type: "remembered" });
+      this.#context.tell((part) => part.onRecovered?.(wanted));
       this.#context.tell((part) => part.onAllowed?.());
     });
   }

@@ -41,6 +41,8 @@ export interface Listener {
   onAllowed?(): void;
   /** Called when a replica that lost its journal may vote only from this regency on, and so must request it. */
   onFloor?(regency: number): void;
+  /** Recovery from a lost journal is complete. The journal now says that `wanted` was requested, which covers every lost STOP. */
+  onRecovered?(wanted: number): void;
   /** The last instance of the view is decided, and its view link complete. */
   onViewLink?(): void;
 }

@@ -7,7 +7,16 @@
  * 3. In a regency above 0, a PROPOSE counts only above `syncInstance`, where the SYNC takes its place.
  */
 import { assert } from "../../../protocol/base/errors.ts";
+import type { View } from "../../../protocol/ordering/view.ts";
 import type { Start } from "./restart.ts";
+
+/**
+ * The highest regency that a correct replica may be the first to request while `installed` is the highest installed one. A MOVE skips at most
+ * n-1 regencies. With n, the leader of both regencies is the same.
+ */
+export function reachFrom(view: View, installed: number): number {
+  return installed + view.n;
+}
 
 export class Regency {
   #number: number;

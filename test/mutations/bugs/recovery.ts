@@ -105,8 +105,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, lost journal: the silence of one that forgot is no memory",
     foundBy: "test/unit/consensus/ordering/vote-recovery.test.ts",
     file: "server/consensus/ordering/vote-recovery.ts",
-    find: "if (until !== undefined && (until === null || known < until)) return null;",
-    replace: "void [until, known];",
+    find: "if (this.#forgotten) return null;",
+    replace: "",
   },
   {
     name: "no-witnesses",
@@ -368,15 +368,6 @@ export const BUGS: readonly Mutation[] = [
     file: "server/consensus/leader-change/synchronization.ts",
     find: "this.#askedFor = start.wanted;",
     replace: "this.#askedFor = 0 * start.wanted;",
-  },
-  {
-    name: "forgotten-accept-unsaid",
-    breaks: "safety",
-    rule: "4, lost journal: who forgot bounds the votes of others only with a certificate that covers what it forgot",
-    foundBy: "test/unit/consensus/ordering/vote-recovery.test.ts",
-    file: "server/consensus/ordering/vote-recovery.ts",
-    find: "Math.min(this.#milestones.executedUpTo, newest?.instance ?? 0);",
-    replace: "this.#milestones.executedUpTo;",
   },
   {
     name: "log-buffer-without-bound",

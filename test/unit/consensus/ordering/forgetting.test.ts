@@ -75,3 +75,54 @@ it("in crash mode, a new leader that crashes after its SYNC sends no second one 
   const syncs = cores.sent.filter(({ message }) => message.type === "SYNC" && message.regency === 1);
   expect(new Set(syncs.map(({ message }) => message)).size).toBe(1);
 });
+
+function loseDiskAndRecover(cores: DirectedCores, id: number, among: readonly number[]): void {
+  cores.loseDisk(id);
+  cores.connect(among);
+  cores.restart(id);
+  expect(cores.run(60_000, () => cores.core(id).forgotten === null)).toBe(true);
+  cores.run(300);
+}
+
+it("in crash mode, a STOP that its sender has lost cannot make a second replica with a lost disk vote below its STOPDATA", () => {
+  const [LEADER, SYNCHRONIZER, FIRST, SECOND, OTHER] = [0, 1, 2, 3, 4];
+  const cores = afterOneDecision(5);
+  cores.connect([FIRST, SECOND], [FIRST, SYNCHRONIZER], [LEADER, OTHER]);
+  cores.suspectLeader(SECOND, SYNCHRONIZER);
+  cores.run(10);
+  cores.connect([FIRST, SECOND], [LEADER, OTHER]);
+  cores.suspectLeader(FIRST);
+  cores.run(10);
+  loseDiskAndRecover(cores, FIRST, [LEADER, SYNCHRONIZER, FIRST, OTHER]);
+
+  cores.connect([SECOND, SYNCHRONIZER], [LEADER, FIRST, OTHER]);
+  cores.run(500);
+  const promises = cores.sent.filter(({ from, message }) => from === SECOND && message.type === "STOPDATA");
+  expect(promises[0]?.message.regency, "the lost STOP has completed a quorum").toBe(1);
+
+  loseDiskAndRecover(cores, SECOND, [LEADER, FIRST, SECOND, OTHER]);
+  expect(cores.core(SECOND).regency).toBeGreaterThanOrEqual(1);
+});
+
+it("after a replica has recovered from a lost disk, one other follower's STOP still replaces no leader", () => {
+  const cores = afterOneDecision(4, "bft");
+  loseDiskAndRecover(cores, 3, [0, 1, 2, 3]);
+  cores.suspectLeader(2);
+  cores.run(5_000);
+  expect([0, 1, 2, 3].map((id) => cores.core(id).state.wantedRegency)).toEqual([0, 0, 1, 0]);
+});
+
+it.each([
+  ["cft", 3],
+  ["cft", 5],
+  ["bft", 4],
+  ["bft", 7],
+] as const)(
+  "in %s mode, %i replicas recover from losing their disks one after the other, and keep their leader",
+  (mode, n) => {
+    const cores = afterOneDecision(n, mode);
+    const all = cores.cluster.replicas.map(({ id }) => id);
+    for (const id of [...all.slice(1), ...all.slice(1)]) loseDiskAndRecover(cores, id, all);
+    expect(all.map((id) => cores.core(id).leader)).toEqual(all.map(() => 0));
+  },
+);

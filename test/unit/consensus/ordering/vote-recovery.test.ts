@@ -332,10 +332,9 @@ describe("recovery from a lost or rolled-back disk", () => {
     expect(heartbeat()).toEqual([1]);
   });
 
-  it("a recovering replica answers peers' recovery queries only once it has a certificate that covers its lost votes", () => {
+  it("a recovering replica answers peers' recovery queries only once it has recovered", () => {
     const at = { forgotten: { until: 5, regency: 0 }, executed: 9 };
-    expect(alone({ ...at, certified: 4 }).voteRecovery.factsFor(0)).toBeNull();
-    expect(alone({ ...at, certified: 5 }).voteRecovery.factsFor(0)).toMatchObject({ newest: { instance: 5 } });
+    expect(alone({ ...at, certified: 5 }).voteRecovery.factsFor(0)).toBeNull();
     expect(alone({ ...at, forgotten: null, certified: 4 }).voteRecovery.factsFor(0)).not.toBeNull();
   });
 
