@@ -326,10 +326,11 @@ export class VoteRecovery implements Listener {
   #floorOf(testimonies: readonly Testimony[]): number {
     const wanted = testimonies.map((testimony) => testimony.wanted).sort((a, b) => a - b);
     if (this.#crashOnly) return wanted.at(-1) ?? 0;
-    return wanted[this.#needed - 1] ?? 0;
+    return wanted[this.#context.view.rememberers - 1] ?? 0;
   }
 
   #lowerFloor(testimonies: readonly Testimony[]): void {
+    if (testimonies.length < this.#context.view.rememberers) return;
     const forgotten = this.#forgotten;
     const regency = this.#floorOf(testimonies);
     if (!forgotten || forgotten.until === null || regency >= forgotten.regency) return;

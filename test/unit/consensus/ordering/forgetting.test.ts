@@ -126,3 +126,36 @@ it.each([
     expect(all.map((id) => cores.core(id).leader)).toEqual(all.map(() => 0));
   },
 );
+
+it("in crash mode, a replica that restarts during its recovery does not take its regency floor from a single answer", () => {
+  const [LEADER, SYNCHRONIZER, LOST] = [0, 1, 2];
+  const cores = afterOneDecision(3);
+  cores.connect([SYNCHRONIZER, LOST]);
+  cores.drops = (from, _, { type }) => from === LOST && (type === "STOP" || type === "STATUS");
+  cores.suspectLeader(SYNCHRONIZER, LOST);
+  cores.run(100);
+  expect([cores.core(LOST).regency, cores.core(SYNCHRONIZER).regency]).toEqual([1, 0]);
+
+  cores.loseDisk(LOST);
+  cores.drops = (_from, _to, { type }) => type === "STOP";
+  cores.connect([LEADER, LOST], [SYNCHRONIZER, LOST]);
+  cores.restart(LOST);
+  expect(cores.run(3_000, () => cores.core(LOST).state.heard)).toBe(true);
+  cores.crash(LOST);
+  cores.connect([LEADER, LOST]);
+  cores.restart(LOST);
+  cores.run(3_000);
+
+  // The second member takes part again, but its answer does not arrive.
+  const before = cores.sent.length;
+  cores.drops = (from, _, { type }) => type === "STOP" || (from === SYNCHRONIZER && type === "OFFER");
+  cores.connect([LEADER, SYNCHRONIZER, LOST]);
+  for (let request = 0; request < 4; request++) {
+    cores.cluster.request();
+    cores.run(500);
+  }
+  expect(cores.core(LEADER).lastDecided).toBeGreaterThan(3);
+  expect(cores.sent.slice(before).filter(({ from, message }) => from === LOST && message.type === "ACCEPT")).toEqual(
+    [],
+  );
+});
