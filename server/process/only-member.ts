@@ -26,7 +26,7 @@ export async function requireOtherMembers(options: {
   const { parts, views, journal, interruption } = options;
   const { self, openLinks, clock, logger } = parts;
   for (let view = views.chain.newest; view.n === 1 && memberOf(view, self); view = views.chain.newest) {
-    const { forgotten } = journal.summary;
+    const { forgotten } = await journal.summarize();
     if (!forgotten) return;
     if (forgotten.until !== null && forgotten.until < views.chain.firstInstanceOf(view.id)) {
       // The lost votes belong to earlier views and no longer matter. A crash prevented recording this, so record it now.

@@ -59,7 +59,7 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
   const recovered = await (kept ? continued(kept, storage) : opened(parts, storage, trees));
   const { executor } = recovered;
   const { view } = executor;
-  const reached = Math.max(view.id, storage.journal.summary.regency.view);
+  const reached = Math.max(view.id, storage.journal.atOpen.regency.view);
   if (views.chain.newest.id < reached && !(await linksFetched(options, view, reached))) return { type: "stopped" };
   await views.store(storage.state);
   if (views.chain.newest.id > view.id + 1 && transfersWithoutCheckpoint === 0) {
@@ -132,7 +132,8 @@ async function opened(parts: HostParts, storage: Storage, trees: Trees): Promise
 async function continued({ executor, forgotten }: Kept, { journal, state }: Storage): Promise<Recovered> {
   const { view, applied } = executor;
   const newest = await journal.read(journal.last);
-  const { last, regency } = journal.summary;
+  // An earlier process can have entered this view only if the end of the previous one was already in its journal.
+  const { last, regency } = journal.atOpen;
   const returning = applied.instance <= last ? regenciesIn(view.id, regency) : null;
   const start = startInView({ lastDecided: applied, newest, hear: view.consulted, forgotten, returning });
   return { executor, start, settledFrom: settledFrom(state), replayed: 0 };

@@ -11,7 +11,7 @@ import { decodeBatch } from "../../protocol/ordering/batch.ts";
 import { certificateChecks, isVerified } from "../../protocol/ordering/certificate.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
 import type { View } from "../../protocol/ordering/view.ts";
-import type { InstanceRecord, Storage } from "../../storage/base/contract.ts";
+import type { InstanceRecord, Journal, JournalSummary, Storage } from "../../storage/base/contract.ts";
 import { decidedInstance, regenciesIn, type Start, startOf } from "../consensus/state/restart.ts";
 import type { Executor } from "../service/executor.ts";
 import { type IndexUse, type LoadOptions, loadWithSavedIndex } from "./load.ts";
@@ -32,7 +32,7 @@ export interface Recovered {
 export async function recover(options: LoadOptions): Promise<Recovered> {
   const { crypto, storage } = options;
   const { journal, state } = storage;
-  const { summary } = journal;
+  const summary = await journal.summarize();
   const { applied } = state;
   const { executor, savedIndex } = await loadWithSavedIndex(options);
   const newest = summary.last > 0 ? await journal.read(summary.last) : null;
@@ -41,7 +41,7 @@ export async function recover(options: LoadOptions): Promise<Recovered> {
   const lastDecided: Position = executor.applied;
   const { view } = executor;
   const regencies = regenciesIn(view.id, summary.regency);
-  const { keptCertificate, newestAccepted } = await acceptedIn({ crypto, view, storage });
+  const { keptCertificate, newestAccepted } = await acceptedIn({ crypto, view, journal, summary });
   const lastRecord = lastDecided.instance > 0 ? await journal.read(lastDecided.instance) : null;
   const { cleanStop, forgotten } = summary;
   const base = summary.base.instance;
@@ -61,21 +61,26 @@ export async function recover(options: LoadOptions): Promise<Recovered> {
   return { executor, start, settledFrom: settledFrom(state), replayed: decided - applied.instance, savedIndex };
 }
 
+interface AcceptedOptions {
+  readonly crypto: Crypto;
+  readonly view: View;
+  readonly journal: Journal;
+  readonly summary: JournalSummary;
+}
+
 /** The journal's newest accept records, ignoring those with invalid certificates. */
-export async function acceptedIn(options: {
-  crypto: Crypto;
-  view: View;
-  storage: Storage;
-}): Promise<{ keptCertificate: Certificate | null; newestAccepted: InstanceRecord | null }> {
-  const { crypto, view, storage } = options;
-  const kept = storage.journal.summary.keptCertificate;
+export async function acceptedIn(
+  options: AcceptedOptions,
+): Promise<{ keptCertificate: Certificate | null; newestAccepted: InstanceRecord | null }> {
+  const { crypto, view, summary } = options;
+  const kept = summary.keptCertificate;
   const keptCertificate = kept && certified(crypto, view, kept) ? kept : null;
-  return { keptCertificate, newestAccepted: await newestValid(crypto, view, storage) };
+  return { keptCertificate, newestAccepted: await newestValid(options) };
 }
 
 /** A record is journaled while its certificate is still being verified, so the newest may be invalid. */
-async function newestValid(crypto: Crypto, view: View, { journal }: Storage): Promise<InstanceRecord | null> {
-  let record = journal.summary.newestAccepted;
+async function newestValid({ crypto, view, journal, summary }: AcceptedOptions): Promise<InstanceRecord | null> {
+  let record = summary.newestAccepted;
   while (record && !isValid(crypto, view, record)) {
     let { instance } = record;
     if ((record.certificate?.view ?? 0) < view.id) return null;

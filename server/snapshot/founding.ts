@@ -85,8 +85,8 @@ export async function foundOrigin(options: OriginOptions): Promise<"ready" | "in
 }
 
 /** Whether the cluster is known to have one member. Without its journal, a replica cannot know whether the cluster has grown. */
-function isAlone({ view }: Cluster, { journal: { summary } }: Storage): boolean {
-  return view.n === 1 && summary.regency.view === 0 && summary.forgotten === null;
+function isAlone({ view }: Cluster, { journal: { atOpen } }: Storage): boolean {
+  return view.n === 1 && atOpen.regency.view === 0 && atOpen.forgotten === null;
 }
 
 function withTodo({ code, message, detail, cause }: QuorateError): QuorateError {
@@ -105,7 +105,7 @@ function isInvalid(error: unknown): error is QuorateError {
 
 /** Whether the replica has run before, even if its data is now lost or damaged. */
 function hasRun({ journal, repairs }: Storage): boolean {
-  const { last, forgotten } = journal.summary;
+  const { last, forgotten } = journal.atOpen;
   return last > 0 || forgotten !== null || repairs.length > 0;
 }
 

@@ -14,17 +14,23 @@ import { acceptedIn } from "../replica/recover.ts";
 
 export type Memory = (asker: ReplicaId) => MessageOf<"OFFER">;
 
-/** Null if this replica has lost its own journal. @throws QuorateError STORAGE_DAMAGED */
+/**
+ * Null if this replica has lost its own journal, or if that is in a later view than the known one, because the view links were lost with the
+ * state. Its records of the known view may then be truncated.
+ * @throws QuorateError STORAGE_DAMAGED
+ */
 export async function memoryOf(options: {
   crypto: Crypto;
   cluster: Cluster;
   storage: Storage;
 }): Promise<Memory | null> {
   const { crypto, cluster, storage } = options;
-  const { summary } = storage.journal;
-  if (summary.forgotten) return null;
+  const { journal } = storage;
   const { view } = cluster;
-  const { keptCertificate, newestAccepted } = await acceptedIn({ crypto, view, storage });
+  const summary = await journal.summarize();
+  const views = [summary.regency.view, summary.newestAccepted?.view ?? 0, summary.keptCertificate?.view ?? 0];
+  if (summary.forgotten || Math.max(...views) > view.id) return null;
+  const { keptCertificate, newestAccepted } = await acceptedIn({ crypto, view, journal, summary });
   const accepted = newestAccepted?.certificate ?? null;
   const newest = keptCertificate && isNewer(keptCertificate, accepted) ? keptCertificate : accepted;
   const { regency, wanted } = regenciesIn(view.id, summary.regency);

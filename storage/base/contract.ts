@@ -56,7 +56,7 @@ export type JournalRecord =
   /** Invalidates the clean-stop record. Synced before any new vote is sent. */
   | { readonly type: "started" };
 
-/** The journal's contents at open, as far as startup needs them. Batches are not included. */
+/** The journal's contents, as far as the restart rules need them. Batches are not included. */
 export interface JournalSummary {
   readonly founding: Founding;
   /** The instance before the first record. In a new journal, this is instance 0 with the genesis digest. */
@@ -89,7 +89,10 @@ export interface JournalBase {
 }
 
 export interface Journal {
-  readonly summary: JournalSummary;
+  /** Does not follow later writes. */
+  readonly atOpen: JournalSummary;
+  /** Waits for earlier appends, and must not overlap with later ones. @throws like `append` and `read` */
+  summarize(): Promise<JournalSummary>;
   /** The instance before the first record that is on disk. */
   readonly base: JournalBase;
   /** The newest instance with a record on disk, or `base.instance`. */

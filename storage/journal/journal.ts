@@ -42,7 +42,7 @@ import {
   JOURNAL_FORMAT_FILES,
   newerCertificate,
 } from "./records.ts";
-import { orDamaged, readRecord, type Scan } from "./scan.ts";
+import { orDamaged, readRecord, type Scan, summaryOf } from "./scan.ts";
 
 const GROUP_BYTES_MAX = 8 * 1024 * 1024;
 /** From this size on, a record is encoded in a reused buffer, because large allocations are slow. */
@@ -172,7 +172,7 @@ function* dropping(options: {
 }
 
 export class StoredJournal implements Journal {
-  readonly summary: JournalSummary;
+  readonly atOpen: JournalSummary;
   readonly #store: ByteStore;
   readonly #crypto: Crypto;
   readonly #queue: WriteQueue<Waiting>;
@@ -196,7 +196,7 @@ export class StoredJournal implements Journal {
 
   constructor(store: ByteStore, crypto: Crypto, scan: Scan) {
     const { summary, held, control } = scan;
-    this.summary = summary;
+    this.atOpen = summary;
     this.#store = store;
     this.#crypto = crypto;
     this.#held = held;
@@ -228,6 +228,12 @@ export class StoredJournal implements Journal {
 
   get logBytes(): number {
     return this.#held.bytes;
+  }
+
+  async summarize(): Promise<JournalSummary> {
+    await this.append([]);
+    const contents = { control: this.#control, controls: this.#controls, write: this.#write, held: this.#held };
+    return summaryOf(this.#store, this.#crypto, this.atOpen.founding, contents);
   }
 
   tailFrom(bytesMax: number): number {
@@ -339,7 +345,7 @@ export class StoredJournal implements Journal {
   #raiseFormat(group: Group, format: number): void {
     if (format <= this.#format) return;
     this.#format = format;
-    group.changes.push([FOUNDING_KEY, encodeFounding(this.#crypto, this.summary.founding, format)]);
+    group.changes.push([FOUNDING_KEY, encodeFounding(this.#crypto, this.atOpen.founding, format)]);
   }
 
   /** The earlier writes whose records this write removes, for its control record (invariant 2). */

@@ -166,30 +166,37 @@ class Pass {
   async end(store: ByteStore, format: number): Promise<Scan> {
     const instances = this.#instancePass();
     const control = this.#control as ControlRecord;
-    const { held, accepted } = instances;
-    const write = instances.end();
-    const { view, regency, wanted, base, keptCertificate, forgotten } = control;
-    const empty = held.last === base.instance;
-    const summary: JournalSummary = {
-      founding: this.#founding,
-      base,
-      first: empty ? 0 : held.first,
-      last: empty ? 0 : held.last,
-      newestAccepted: accepted > 0 ? await readRecord(store, this.#crypto, accepted) : null,
-      keptCertificate,
-      forgotten,
-      regency: { view, regency, wanted },
-      // A later write invalidates the clean stop, because the replica may have voted since.
-      cleanStop: this.#controls.has(write) ? control.cleanStop : null,
-    };
-    return { summary, format, write, control, controls: this.#controls, stop: this.#stop, held };
+    const contents = { write: instances.end(), control, controls: this.#controls, held: instances.held };
+    const summary = await summaryOf(store, this.#crypto, this.#founding, contents);
+    return { summary, format, stop: this.#stop, ...contents };
   }
+}
+
+export async function summaryOf(
+  store: ByteStore,
+  crypto: Crypto,
+  founding: Founding,
+  { write, control, controls, held }: Pick<Scan, "write" | "control" | "controls" | "held">,
+): Promise<JournalSummary> {
+  const { view, regency, wanted, base, keptCertificate, forgotten } = control;
+  const empty = held.last === base.instance;
+  const accepted = held.newestAccepted(held.last + 1);
+  return {
+    founding,
+    base,
+    first: empty ? 0 : held.first,
+    last: empty ? 0 : held.last,
+    newestAccepted: accepted > 0 ? await readRecord(store, crypto, accepted) : null,
+    keptCertificate,
+    forgotten,
+    regency: { view, regency, wanted },
+    // A later write invalidates the clean stop, because the replica may have voted since.
+    cleanStop: controls.has(write) ? control.cleanStop : null,
+  };
 }
 
 class InstancePass {
   readonly held: HeldRecords;
-  /** The highest instance with a certificate, or 0. */
-  accepted = 0;
   readonly #crypto: Crypto;
   readonly #founding: Founding;
   readonly #writes: WriteSet;
@@ -251,7 +258,6 @@ class InstancePass {
     }
     this.#digest = raw.digest;
     const accepted = raw.certificateBytes.length > 0;
-    if (accepted) this.accepted = instance;
     this.held.set(instance, { write: raw.write, bytes: key.length + value.length, accepted });
   }
 

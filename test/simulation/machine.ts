@@ -545,7 +545,7 @@ export class Machine {
 
   async #open(founding: Founding): Promise<Storage> {
     const storage = await this.disk.open({ founding });
-    const { forgotten } = storage.journal.summary;
+    const { forgotten } = storage.journal.atOpen;
     if (forgotten?.until === null) this.aware = true;
     // A process that learned of the rollback but could not write that down has taken the knowledge with it.
     else if (forgotten === null && this.#opened !== this.#process) this.aware = false;

@@ -7,7 +7,7 @@ import { openStorage } from "../../../storage/directory/on-disk.ts";
 import { asAppend, FOUNDING, historyOf } from "../../unit/storage/history.ts";
 
 const storage = await openStorage({ directory: process.argv[2] ?? "", founding: FOUNDING });
-const { last } = storage.journal.summary;
+const { last } = storage.journal.atOpen;
 const records = historyOf({ count: last + 20_000, bytes: 300 }).slice(last);
 const applied = { ...storage.state.applied };
 

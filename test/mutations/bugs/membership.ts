@@ -515,7 +515,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, 7: a replica that lost its state first fetches the view links up to the view in its journal",
     foundBy: "test/simulation/tests/recovery-across-views.test.ts",
     file: "server/process/replica-stage.ts",
-    find: "Math.max(view.id, storage.journal.summary.regency.view)",
+    find: "Math.max(view.id, storage.journal.atOpen.regency.view)",
     replace: "view.id",
   },
   {

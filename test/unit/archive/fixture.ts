@@ -206,7 +206,11 @@ export class MemoryJournal implements Journal {
     }
   }
 
-  get summary(): Journal["summary"] {
+  async summarize() {
+    return this.atOpen;
+  }
+
+  get atOpen(): Journal["atOpen"] {
     throw new Error("not asked for");
   }
 

@@ -45,7 +45,7 @@ test("all replicas have equal Merkle roots for a mirrored prefix after a restart
     await sleep(15);
     await write(30);
     await expectHeads();
-    expect(fetched.storage?.journal.summary.base.instance).toBeGreaterThan(100);
+    expect(fetched.storage?.journal.atOpen.base.instance).toBeGreaterThan(100);
 
     const administrator = new Administrator(world);
     administrator.order({ type: "setAddress", id: 2, address: addressAt("elsewhere") });

@@ -68,8 +68,8 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
           regency: { view: 0, regency: 0, wanted: 0 },
           cleanStop: [],
         };
-        expect(storage.journal.summary).toEqual(empty);
-        expect((await reopen()).journal.summary).toEqual(empty);
+        expect(storage.journal.atOpen).toEqual(empty);
+        expect((await reopen()).journal.atOpen).toEqual(empty);
         expect(await storage.journal.read(1)).toBeNull();
       });
 
@@ -83,7 +83,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
           expect(await opened.journal.read(0)).toBeNull();
           expect(await opened.journal.read(21)).toBeNull();
         }
-        const { summary } = storage.journal;
+        const summary = storage.journal.atOpen;
         expect([summary.first, summary.last]).toEqual([1, 20]);
         expect(plain(summary.newestAccepted)).toEqual(plain(at(records, 20)));
       });
@@ -91,7 +91,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
       it("reports the highest instance that has a quorum certificate as the newest accepted one", async () => {
         const records = historyOf({ count: 5, accepted: (instance) => instance <= 3 });
         await appendAll(storage, records);
-        const { summary } = (await reopen()).journal;
+        const summary = (await reopen()).journal.atOpen;
         expect(summary.last).toBe(5);
         expect(plain(summary.newestAccepted)).toEqual(plain(at(records, 3)));
       });
@@ -114,9 +114,9 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         const lower = { ...at(records, 2), regency: 1 };
         await storage.journal.append([asAppend(lower)]);
         const { journal } = await reopen();
-        expect(plain(journal.summary.newestAccepted)).toEqual(plain(replacement));
+        expect(plain(journal.atOpen.newestAccepted)).toEqual(plain(replacement));
         expect(plain(await journal.read(2))).toEqual(plain(lower));
-        expect(journal.summary.regency).toEqual({ view: 0, regency: 3, wanted: 3 });
+        expect(journal.atOpen.regency).toEqual({ view: 0, regency: 3, wanted: 3 });
       });
 
       it("writes concurrent appends in call order", async () => {
@@ -132,7 +132,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         const twice = [at(records, 300), { ...at(records, 300), regency: 9 }];
         await appendAll(storage, twice);
         expect((await storage.journal.read(300))?.regency).toBe(9);
-        expect((await reopen()).journal.summary.newestAccepted?.regency).toBe(9);
+        expect((await reopen()).journal.atOpen.newestAccepted?.regency).toBe(9);
       });
 
       it("completes in-flight appends when it is closed", async () => {
@@ -140,7 +140,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         await storage.close();
         await appends;
         storage = await harness.open();
-        expect(storage.journal.summary.last).toBe(50);
+        expect(storage.journal.atOpen.last).toBe(50);
       });
 
       it("remembers the highest regency (leader term) of the newest view after reopening", async () => {
@@ -151,10 +151,10 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         ] as const) {
           await storage.journal.append([{ type: "regency", view, regency }]);
         }
-        expect((await reopen()).journal.summary.regency).toEqual({ view: 0, regency: 5, wanted: 5 });
+        expect((await reopen()).journal.atOpen.regency).toEqual({ view: 0, regency: 5, wanted: 5 });
         await storage.journal.append([{ type: "regency", view: 2, regency: 1 }]);
         await storage.journal.append([{ type: "regency", view: 1, regency: 7 }]);
-        expect((await reopen()).journal.summary.regency).toEqual({ view: 2, regency: 1, wanted: 1 });
+        expect((await reopen()).journal.atOpen.regency).toEqual({ view: 2, regency: 1, wanted: 1 });
       });
 
       it("returns a range of records in order, within the requested record and byte limits", async () => {
@@ -181,7 +181,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         await appendAll(storage, records.slice(0, 3));
         expect(() => storage.journal.append([asAppend(at(records, 5))])).toThrow(InvariantViolation);
         await appendAll(storage, records.slice(3));
-        expect((await reopen()).journal.summary.last).toBe(9);
+        expect((await reopen()).journal.atOpen.last).toBe(9);
       });
 
       it("fails with STORAGE_FAILED on a write after close, as does the state store", async () => {
@@ -199,13 +199,13 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
       it("returns the messages saved in it on every reopen until something else is written", async () => {
         await appendAll(storage, historyOf({ count: 3 }));
         await storage.journal.append([{ type: "cleanStop", messages }]);
-        expect(hexes((await reopen()).journal.summary.cleanStop)).toEqual(hexes(messages));
-        expect(hexes((await reopen()).journal.summary.cleanStop)).toEqual(hexes(messages));
+        expect(hexes((await reopen()).journal.atOpen.cleanStop)).toEqual(hexes(messages));
+        expect(hexes((await reopen()).journal.atOpen.cleanStop)).toEqual(hexes(messages));
       });
 
       it("is read back as an empty list, not as null, if it has no saved messages", async () => {
         await storage.journal.append([{ type: "cleanStop", messages: [] }]);
-        expect((await reopen()).journal.summary.cleanStop).toEqual([]);
+        expect((await reopen()).journal.atOpen.cleanStop).toEqual([]);
       });
 
       it("is erased when the replica records its next start", async () => {
@@ -215,9 +215,9 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         const { journalBytes } = await storage.diskUse();
         await storage.journal.append([{ type: "started" }]);
         expect(journalBytes).toBeGreaterThan(100_000);
-        expect((await reopen()).journal.summary).toMatchObject({ cleanStop: null, regency: { view: 0, regency: 4 } });
+        expect((await reopen()).journal.atOpen).toMatchObject({ cleanStop: null, regency: { view: 0, regency: 4 } });
         await storage.journal.append([{ type: "cleanStop", messages: [] }]);
-        expect((await reopen()).journal.summary.cleanStop).toEqual([]);
+        expect((await reopen()).journal.atOpen.cleanStop).toEqual([]);
       });
 
       it.each([
@@ -232,15 +232,15 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         await appendAll(storage, records.slice(0, 3));
         await storage.journal.append([{ type: "cleanStop", messages }]);
         await storage.journal.append([later(records)]);
-        expect((await reopen()).journal.summary.cleanStop).toBeNull();
+        expect((await reopen()).journal.atOpen.cleanStop).toBeNull();
         await storage.journal.append([{ type: "regency", view: 0, regency: 2 }]);
-        expect((await reopen()).journal.summary).toMatchObject({ cleanStop: null, regency: { view: 0, regency: 2 } });
+        expect((await reopen()).journal.atOpen).toMatchObject({ cleanStop: null, regency: { view: 0, regency: 2 } });
       });
 
       it("is ignored if a consensus instance follows it in the same write", async () => {
         const [first] = historyOf({ count: 1 });
         await storage.journal.append([{ type: "cleanStop", messages }, asAppend(first as InstanceRecord)]);
-        expect((await reopen()).journal.summary).toMatchObject({ cleanStop: null, last: 1 });
+        expect((await reopen()).journal.atOpen).toMatchObject({ cleanStop: null, last: 1 });
       });
     });
 
@@ -336,7 +336,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
       it("fails with STORAGE_LOCKED while the directory is already open", async () => {
         expect((await codeOf(harness.open())).code).toBe("STORAGE_LOCKED");
         await appendAll(storage, historyOf({ count: 1 }));
-        expect((await reopen()).journal.summary.last).toBe(1);
+        expect((await reopen()).journal.atOpen.last).toBe(1);
       });
 
       it.each(["cluster", "replica", "genesis"] as const)(
@@ -354,7 +354,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         storage = await harness.open();
         expect(storage.repairs).toMatchObject([{ store: "journal", setAside: null }]);
         for (let attempt = 0; attempt < 2; attempt++) {
-          expect(storage.journal.summary).toMatchObject({
+          expect(storage.journal.atOpen).toMatchObject({
             base: { instance: 0, digest: FOUNDING.genesis },
             forgotten: { until: null, regency: 0 },
             cleanStop: null,
@@ -364,9 +364,9 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         }
         await storage.journal.append([{ type: "forgotten", until: 7, regency: 3 }]);
         await appendAll(storage, historyOf({ count: 7 }));
-        expect((await reopen()).journal.summary).toMatchObject({ forgotten: { until: 7, regency: 3 }, last: 7 });
+        expect((await reopen()).journal.atOpen).toMatchObject({ forgotten: { until: 7, regency: 3 }, last: 7 });
         await storage.journal.append([{ type: "remembered" }]);
-        expect((await reopen()).journal.summary).toMatchObject({ forgotten: null, last: 7 });
+        expect((await reopen()).journal.atOpen).toMatchObject({ forgotten: null, last: 7 });
       });
 
       it("quarantines a journal with a batch that does not match its digest", async () => {
@@ -389,7 +389,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         const [, second] = historyOf({ count: 2 });
         await appendAll(storage, [{ ...(second as InstanceRecord), instance: 1 }]);
         expect(await repairsOfReopening()).toMatchObject([{ store: "journal", setAside: "aside/journal-1" }]);
-        expect(storage.journal.summary).toMatchObject({ last: 0, forgotten: { until: null, regency: 0 } });
+        expect(storage.journal.atOpen).toMatchObject({ last: 0, forgotten: { until: null, regency: 0 } });
       });
 
       it("quarantines a journal that ends before the last instance applied to the state store", async () => {
@@ -400,7 +400,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(await repairsOfReopening()).toMatchObject([{ store: "journal", setAside: "aside/journal-1" }]);
         expect(storage.repairs[0]?.reason).toContain("the end of the journal was lost");
         expect(storage.state.applied).toEqual(applied);
-        expect(storage.journal.summary).toMatchObject({
+        expect(storage.journal.atOpen).toMatchObject({
           base: { instance: 5, digest: applied.digest },
           first: 0,
           last: 0,
@@ -419,7 +419,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         await storage.state.write({ changes: new Map(), applied });
         expect(await repairsOfReopening()).toMatchObject([{ store: "state", setAside: "aside/state-1" }]);
         expect(storage.state.applied).toEqual({ instance: 0, digest: FOUNDING.genesis, timestampMs: 0 });
-        expect(storage.journal.summary).toMatchObject({ last: 5, forgotten: null });
+        expect(storage.journal.atOpen).toMatchObject({ last: 5, forgotten: null });
       });
     });
 

@@ -85,7 +85,7 @@ function stateAt(instance: number): Map<string, string> {
 
 /** Checks that both stores hold an exact prefix of what `fill` wrote. @throws QuorateError STORAGE_DAMAGED */
 export async function expectPrefix(storage: Storage, records: readonly InstanceRecord[]): Promise<void> {
-  const { base, last, regency, newestAccepted, forgotten } = storage.journal.summary;
+  const { base, last, regency, newestAccepted, forgotten } = storage.journal.atOpen;
   const end = Math.max(base.instance, last);
   expect(base.digest).toBe(records[base.instance - 1]?.digest ?? FOUNDING.genesis);
   const range = { from: base.instance + 1, to: end, maxRecords: end, maxBytes: 1e9 };

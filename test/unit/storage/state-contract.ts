@@ -202,7 +202,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
         expect(storage().repairs).toEqual([]);
         expect(storage().state.applied).toEqual(appliedAt(21));
         expect(await stateOf(storage().state)).toEqual(entries());
-        expect(storage().journal.summary).toMatchObject({
+        expect(storage().journal.atOpen).toMatchObject({
           base: { instance: 21, digest: at(records, 21).digest },
           first: 0,
           last: 0,
@@ -216,7 +216,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
         expect(await storage().diskUse()).toMatchObject({ stagingBytes: 0, asideBytes: 0 });
       }
       await appendAll(storage(), records.slice(21));
-      expect((await reopen()).journal.summary).toMatchObject({ first: 22, last: 25 });
+      expect((await reopen()).journal.atOpen).toMatchObject({ first: 22, last: 25 });
     });
 
     it.each([
@@ -228,7 +228,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       await appendAll(storage(), records);
       await completed();
       await storage().install(given > 0 ? at(historyOf({ count: given }), given).certificate : null);
-      const { summary } = (await reopen()).journal;
+      const summary = (await reopen()).journal.atOpen;
       expect(summary.keptCertificate?.instance ?? null).toBe(kept);
     });
 
@@ -239,7 +239,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       await storage().install(null);
       await reopen();
       expect(storage().repairs).toEqual([]);
-      expect(storage().journal.summary).toMatchObject({ first: 23, last: 25, base: { instance: 22 } });
+      expect(storage().journal.atOpen).toMatchObject({ first: 23, last: 25, base: { instance: 22 } });
       expect(storage().state.applied.instance).toBe(21);
     });
 
@@ -253,7 +253,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
         await reopen();
         expect(storage().repairs).toEqual([]);
         expect(storage().state.applied).toEqual(appliedAt(21));
-        expect(storage().journal.summary).toMatchObject({
+        expect(storage().journal.atOpen).toMatchObject({
           base: { instance: 21, digest: at(records, 21).digest },
           last: 0,
           newestAccepted: null,
@@ -261,14 +261,14 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
         });
       }
       await appendAll(storage(), records.slice(21));
-      expect((await reopen()).journal.summary).toMatchObject({ first: 22, last: 23 });
+      expect((await reopen()).journal.atOpen).toMatchObject({ first: 22, last: 23 });
     });
 
     it("keeps the journal if it ends with the same instance and batch as the state", async () => {
       await appendAll(storage(), historyOf({ count: 21 }));
       await completed();
       await storage().install(null);
-      expect((await reopen()).journal.summary).toMatchObject({ first: 1, last: 21, newestAccepted: { instance: 21 } });
+      expect((await reopen()).journal.atOpen).toMatchObject({ first: 1, last: 21, newestAccepted: { instance: 21 } });
       expect(storage().repairs).toEqual([]);
     });
 
@@ -290,7 +290,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       await storage().install(null);
       await reopen();
       expect(storage().repairs).toMatchObject([{ store: "state", setAside: "aside/state-1" }]);
-      expect(storage().journal.summary).toMatchObject({ first: 1, last: 25 });
+      expect(storage().journal.atOpen).toMatchObject({ first: 1, last: 25 });
     });
   });
 
@@ -301,7 +301,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect(await storage().condemn("state")).toBe("aside/state-1");
       await reopen();
       expect(storage().state.applied).toEqual({ instance: 0, digest: FOUNDING.genesis, timestampMs: 0 });
-      expect(storage().journal.summary).toMatchObject({ last: 9, forgotten: null });
+      expect(storage().journal.atOpen).toMatchObject({ last: 9, forgotten: null });
       expect(storage().repairs).toMatchObject([{ store: "state" }]);
       expect((await storage().diskUse()).asideBytes).toBeGreaterThan(0);
     });
@@ -312,13 +312,13 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect(await storage().condemn("journal")).toBe("aside/journal-1");
       await reopen();
       expect(await stateOf(storage().state)).toEqual({ a: "1" });
-      expect(storage().journal.summary).toMatchObject({
+      expect(storage().journal.atOpen).toMatchObject({
         base: { instance: 4, digest: appliedAt(4).digest },
         forgotten: { until: null, regency: 0 },
       });
       expect(storage().repairs).toMatchObject([{ store: "journal" }]);
       await storage().journal.append([asAppend(at(historyOf({ count: 5 }), 5))]);
-      expect((await reopen()).journal.summary).toMatchObject({ first: 5, last: 5 });
+      expect((await reopen()).journal.atOpen).toMatchObject({ first: 5, last: 5 });
     });
   });
 
@@ -332,7 +332,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       await reopen();
       expect(await storage().keptHistory()).toEqual(kept);
       expect(storage().state.applied.instance).toBe(0);
-      expect(storage().journal.summary).toMatchObject({ last: 0, forgotten: { until: null, regency: 0 } });
+      expect(storage().journal.atOpen).toMatchObject({ last: 0, forgotten: { until: null, regency: 0 } });
       // A second call keeps the first note.
       const later = await storage().setHistoryAside({ detail: "again", sinceMs: 8 });
       expect(later.stores).toEqual(["aside/journal-2", "aside/state-2"]);

@@ -28,12 +28,12 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
         expect(await journal.digestAt(25)).toBe(at(records, 25).digest);
         expect([await journal.digestAt(9), await journal.digestAt(26)]).toEqual([null, null]);
       }
-      const { summary } = journal();
+      const summary = journal().atOpen;
       expect(summary).toMatchObject({ first: 11, last: 25, base: { instance: 10 } });
       expect(plain(summary.newestAccepted)).toEqual(plain(at(records, 25)));
       expect(journal().logBytes / before).toBeCloseTo(15 / 25, 1);
       await appendAll(storage(), records.slice(25));
-      expect((await reopen()).journal.summary).toMatchObject({ first: 11, last: 30 });
+      expect((await reopen()).journal.atOpen).toMatchObject({ first: 11, last: 30 });
       expect(storage().repairs).toEqual([]);
     });
 
@@ -41,16 +41,29 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
       const records = historyOf({ count: 40, accepted: (instance) => instance === 3 || instance === 7 });
       await appendAll(storage(), records);
       await journal().truncate(5);
-      expect((await reopen()).journal.summary.keptCertificate).toMatchObject({ instance: 3 });
-      expect(journal().summary.newestAccepted?.instance).toBe(7);
+      expect((await reopen()).journal.atOpen.keptCertificate).toMatchObject({ instance: 3 });
+      expect(journal().atOpen.newestAccepted?.instance).toBe(7);
       await journal().truncate(20);
       await journal().truncate(30);
-      const { summary } = (await reopen()).journal;
+      const summary = (await reopen()).journal.atOpen;
       expect(summary.newestAccepted).toBeNull();
       expect(summary.keptCertificate).toMatchObject({ instance: 7, digest: at(records, 7).digest });
       expect(summary.keptCertificate?.votes.map(({ signature }) => Buffer.from(signature))).toEqual(
         at(records, 7).certificate?.votes.map(({ signature }) => signature),
       );
+    });
+
+    it("is reflected in the summary, like all appends since opening", async () => {
+      await appendAll(storage(), historyOf({ count: 20, accepted: (instance) => instance === 3 || instance === 17 }));
+      await journal().truncate(8);
+      void journal().append([
+        { type: "wanted", view: 0, regency: 2 },
+        { type: "forgotten", until: 21, regency: 1 },
+      ]);
+      const { newestAccepted, keptCertificate, ...summary } = await journal().summarize();
+      expect([newestAccepted?.instance, keptCertificate?.instance]).toEqual([17, 3]);
+      expect(summary).toMatchObject({ last: 20, regency: { wanted: 2 }, forgotten: { until: 21 }, cleanStop: null });
+      expect((await reopen()).journal.atOpen).toMatchObject(summary);
     });
 
     it("is applied in call order with concurrent appends", async () => {
@@ -64,7 +77,7 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
         journal().append([asAppend({ ...at(records, 17), regency: 2 })]),
         regency,
       ]);
-      expect((await reopen()).journal.summary).toMatchObject({ first: 15, last: 20, regency: { view: 0, regency: 2 } });
+      expect((await reopen()).journal.atOpen).toMatchObject({ first: 15, last: 20, regency: { view: 0, regency: 2 } });
       expect((await journal().read(17))?.regency).toBe(2);
       expect(storage().repairs).toEqual([]);
     });
@@ -85,7 +98,7 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
       await journal().append([{ type: "forgotten", until: 20, regency: 5 }]);
       await journal().append([{ type: "cleanStop", messages: [Buffer.from("word")] }]);
       await journal().truncate(9);
-      expect((await reopen()).journal.summary).toMatchObject({
+      expect((await reopen()).journal.atOpen).toMatchObject({
         regency: { view: 1, regency: 4 },
         forgotten: { until: 20, regency: 5 },
         cleanStop: null,
@@ -103,7 +116,7 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
         if (from % 60 === 0) await reopen();
         expect(storage().repairs).toEqual([]);
       }
-      expect((await reopen()).journal.summary).toMatchObject({ first: 180, last: 200, founding: FOUNDING });
+      expect((await reopen()).journal.atOpen).toMatchObject({ first: 180, last: 200, founding: FOUNDING });
     });
 
     it("does not make a concurrent range read fail or return wrong records", async () => {

@@ -405,7 +405,7 @@ describe("a replica of a cluster founded from a snapshot, whose copy of it is da
     truncateSync(`${directory}/snapshot`, 1_000);
     const { last = 0, lost = false } = journal;
     const storage = {
-      journal: { summary: { last, forgotten: lost ? { until: null, regency: 0 } : null } },
+      journal: { atOpen: { last, forgotten: lost ? { until: null, regency: 0 } : null } },
       state: { applied: { instance: 0, digest: founded.genesis, timestampMs: 0 }, note: () => null },
       repairs: [],
       unstage: async () => {},

@@ -49,7 +49,7 @@ async function openWithLostJournal(): Promise<Storage> {
   const storage = await open();
   expect(storage.repairs).toMatchObject([{ store: "journal", setAside: null }]);
   expect(storage.repairs[0]?.reason).toContain("missing");
-  expect(storage.journal.summary).toMatchObject({ forgotten: { until: null, regency: 0 }, cleanStop: null });
+  expect(storage.journal.atOpen).toMatchObject({ forgotten: { until: null, regency: 0 }, cleanStop: null });
   return storage;
 }
 
@@ -85,7 +85,7 @@ describe("initializing a data directory", () => {
     await (await openWithLostJournal()).close();
     expect((await stat(directory)).mode & 0o777).toBe(0o700);
     const storage = await open();
-    expect([storage.repairs, storage.journal.summary.forgotten]).toEqual([[], { until: null, regency: 0 }]);
+    expect([storage.repairs, storage.journal.atOpen.forgotten]).toEqual([[], { until: null, regency: 0 }]);
     await storage.close();
     await rm(directory, { recursive: true });
     await mkdir(directory);
@@ -115,7 +115,7 @@ describe("initializing a data directory", () => {
       await withLevel("journal", (level) => level.del(FOUNDING_KEY as Buffer));
       const storage = await open();
       expect(storage.repairs).toMatchObject([{ store: "journal", setAside: `aside/journal-${attempt}` }]);
-      expect(storage.journal.summary).toMatchObject({ forgotten: { until: null, regency: 0 }, base: { instance: 2 } });
+      expect(storage.journal.atOpen).toMatchObject({ forgotten: { until: null, regency: 0 }, base: { instance: 2 } });
       await storage.close();
       expect(await names()).toEqual(["aside", "journal", "state"]);
       await writeFile(join(directory, FOUNDING_MARKER), JSON.stringify({ format: 1, clusterId: CLUSTER_ID }));
@@ -135,7 +135,7 @@ describe("initializing a data directory", () => {
     await fill(directory, { perSession: 2, sessions: 1, bytes: 10 });
     await writeFile(join(directory, FOUNDING_MARKER), JSON.stringify({ format: 1, clusterId: CLUSTER_ID }));
     const storage = await open();
-    expect(storage.journal.summary.last).toBe(2);
+    expect(storage.journal.atOpen.last).toBe(2);
     await storage.close();
     expect(await names()).toEqual(["journal", "state"]);
   });
@@ -238,7 +238,7 @@ describe("opening a data directory", () => {
       const opened = await open();
       expect(opened.repairs).toEqual([]);
       expect(opened.journal.base.instance).toBe(6 + start);
-      expect(opened.journal.summary.last).toBe(12);
+      expect(opened.journal.atOpen.last).toBe(12);
       expect(await opened.journal.read(3)).toBeNull();
       await opened.journal.append([{ type: "regency", view: 0, regency: 20 + start }]);
       await opened.journal.truncate(8 + start);
@@ -263,7 +263,7 @@ describe("opening a data directory", () => {
     await withLevel("state", (level) => level.put(...(leftBehind as [Buffer, Buffer])));
     const repaired = await open();
     expect(repaired.repairs).toMatchObject([{ store: "state", setAside: "aside/state-1" }]);
-    expect([repaired.state.applied.instance, repaired.journal.summary.last]).toEqual([0, 4]);
+    expect([repaired.state.applied.instance, repaired.journal.atOpen.last]).toEqual([0, 4]);
     await repaired.close();
   });
 
@@ -273,7 +273,7 @@ describe("opening a data directory", () => {
     const storage = await open();
     expect(storage.repairs).toMatchObject([{ store: "state", setAside: null }]);
     expect(storage.state.applied.instance).toBe(0);
-    expect(storage.journal.summary.last).toBe(6);
+    expect(storage.journal.atOpen.last).toBe(6);
     await storage.close();
   });
 
@@ -305,7 +305,7 @@ describe("opening a data directory", () => {
     await rm(join(directory, "journal", table ?? ""));
     const storage = await open();
     expect(storage.repairs).toMatchObject([{ store: "journal", setAside: "aside/journal-1" }]);
-    expect(storage.journal.summary.base.instance).toBe(9);
+    expect(storage.journal.atOpen.base.instance).toBe(9);
     await storage.close();
   });
 
@@ -333,7 +333,7 @@ describe("replica storage whose files are deleted while it is open", () => {
     expect(await storage.condemn(lost)).toBe(path === "state/CURRENT" ? "aside/state-1" : null);
     const anew = await open();
     expect(anew.repairs).toMatchObject([{ store: lost, setAside: null }]);
-    expect(anew.journal.summary.forgotten === null).toBe(lost === "state");
+    expect(anew.journal.atOpen.forgotten === null).toBe(lost === "state");
     expect(await anew.lost()).toBeNull();
     await anew.close();
   });
@@ -348,7 +348,7 @@ describe("replica storage whose files are deleted while it is open", () => {
     await storage.condemn("journal");
     expect(await names(join(directory, "aside"))).toEqual(["journal-1"]);
     const anew = await open();
-    expect(anew.journal.summary).toMatchObject({ base: { instance: 6 }, forgotten: { until: null } });
+    expect(anew.journal.atOpen).toMatchObject({ base: { instance: 6 }, forgotten: { until: null } });
     await anew.close();
   });
 
@@ -444,7 +444,7 @@ describe("the journal of a process killed with SIGKILL", () => {
       expect(await exited).toBe("SIGKILL");
       const storage = await open();
       try {
-        const { last } = storage.journal.summary;
+        const { last } = storage.journal.atOpen;
         expect(acknowledged).toBeGreaterThanOrEqual(150 * round);
         expect(last).toBeGreaterThanOrEqual(acknowledged);
         const found = await storage.journal.range({ from: 1, to: last, maxRecords: last, maxBytes: 1e9 });

@@ -85,7 +85,7 @@ export class Parties {
       complete: async () => ({ writeNote: nothing }),
     };
     const storage = {
-      journal: { summary: { last: hasRun ? 7 : 0, forgotten: null, regency: { view: 0 } } },
+      journal: { atOpen: { last: hasRun ? 7 : 0, forgotten: null, regency: { view: 0 } } },
       state: { applied, note: () => null },
       repairs: [],
       ...{ unstage: nothing, install: nothing, stage: async () => staged },

@@ -105,7 +105,7 @@ describe(`a flipped bit in a LevelDB file (seed ${SEED})`, () => {
         });
         const storage = await open(copy);
         expect(storage.repairs).toMatchObject([{ store: "state", setAside: "aside/state-1" }]);
-        expect(storage.journal.summary).toMatchObject({ last: 40, forgotten: null });
+        expect(storage.journal.atOpen).toMatchObject({ last: 40, forgotten: null });
         await storage.close();
         await rm(copy, { recursive: true });
         checked++;

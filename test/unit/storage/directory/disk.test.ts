@@ -83,7 +83,7 @@ describe("a crash of the simulated disk", () => {
     expect(() => storage.state.get("k")).toThrow(/crashed/);
     holding.on = false;
     const again = await disk.open({ founding: FOUNDING });
-    expect(again.journal.summary.last).toBe(last);
+    expect(again.journal.atOpen.last).toBe(last);
   });
 
   it("during initialization leaves a usable empty journal, whether or not the write survives", async () => {
@@ -95,7 +95,7 @@ describe("a crash of the simulated disk", () => {
       expect(disk.pendingWrites).toBe(1);
       disk.crash({ keep });
       holding.on = false;
-      expect((await disk.open({ founding: FOUNDING })).journal.summary.last).toBe(0);
+      expect((await disk.open({ founding: FOUNDING })).journal.atOpen.last).toBe(0);
     }
   });
 });
@@ -120,7 +120,7 @@ describe("a failed disk write in replica storage", () => {
     expect(refusal.cause).toMatchObject({ code: expected });
     expect(disk.writes).toBe(writes);
     await storage.close();
-    expect((await disk.open({ founding: FOUNDING })).journal.summary.last).toBe(1);
+    expect((await disk.open({ founding: FOUNDING })).journal.atOpen.last).toBe(1);
   });
 
   it("may have reached the disk anyway, and is then visible after reopening", async () => {
@@ -129,7 +129,7 @@ describe("a failed disk write in replica storage", () => {
     disk.failWrite({ nth: 1, code: "EIO", reachesDisk: true });
     await codeOf(storage.journal.append(historyOf({ count: 1 }).map(asAppend)));
     await storage.close();
-    expect((await disk.open({ founding: FOUNDING })).journal.summary.last).toBe(1);
+    expect((await disk.open({ founding: FOUNDING })).journal.atOpen.last).toBe(1);
   });
 
   it("blocks later state writes, but not journal appends, if it hit the state store", async () => {
@@ -174,7 +174,7 @@ describe("the messages saved in the journal at a clean shutdown", () => {
     expect(before.journalBytes - after.journalBytes).toBeGreaterThan(9_000);
     await storage.close();
     storage = await disk.open({ founding: FOUNDING });
-    expect(storage.journal.summary).toMatchObject({ last: 2, cleanStop: null });
+    expect(storage.journal.atOpen).toMatchObject({ last: 2, cleanStop: null });
   });
 });
 
@@ -242,7 +242,7 @@ describe("corruption on the simulated disk", () => {
       disk.dropRecord({ store: "journal", record });
       if (isNewest) {
         // The clean stop is the newest write. Without it, the journal is valid as it was just before.
-        expect((await disk.open({ founding: FOUNDING })).journal.summary.cleanStop).toBeNull();
+        expect((await disk.open({ founding: FOUNDING })).journal.atOpen.cleanStop).toBeNull();
         newest.push(record);
       } else expect([record, await damagedStores(disk)]).toEqual([record, ["journal"]]);
       disk.restore(before);
@@ -263,7 +263,7 @@ describe("corruption on the simulated disk", () => {
     disk.flipByte({ store: "journal", record: 3, byte: 3 });
     const storage = await disk.open({ founding: FOUNDING });
     expect(storage.repairs.map(({ setAside }) => setAside)).toEqual(["aside/journal-1", "aside/state-1"]);
-    expect(storage.journal.summary).toMatchObject({ base: { instance: 0 }, forgotten: { until: null, regency: 0 } });
+    expect(storage.journal.atOpen).toMatchObject({ base: { instance: 0 }, forgotten: { until: null, regency: 0 } });
   });
 
   it("a corrupt journal with a leftover new-replica marker is never treated as new, even after a crash", async () => {
@@ -283,7 +283,7 @@ describe("corruption on the simulated disk", () => {
       crashing.flipByte({ store: "journal", record: 1, byte: 30 });
       await crashAfter(crashing, { holding, held, writes: crashAt, keep: "all" });
       const { journal } = await crashing.open({ founding: FOUNDING });
-      expect(journal.summary).toMatchObject({ forgotten: { until: null, regency: 0 }, cleanStop: null });
+      expect(journal.atOpen).toMatchObject({ forgotten: { until: null, regency: 0 }, cleanStop: null });
     }
   });
 
@@ -293,7 +293,7 @@ describe("corruption on the simulated disk", () => {
     const storage = await disk.open({ founding: FOUNDING });
     expect(storage.repairs).toMatchObject([{ store: "state", setAside: null }]);
     expect(storage.state.applied).toEqual({ instance: 0, digest: FOUNDING.genesis, timestampMs: 0 });
-    expect(storage.journal.summary.last).toBe(8);
+    expect(storage.journal.atOpen.last).toBe(8);
   });
 });
 
@@ -313,7 +313,7 @@ describe("installing a transferred state", () => {
   /** Checks for either the old state with the old journal, or the new state with a journal that starts after it. */
   async function oldOrNew(storage: Storage): Promise<"old" | "new"> {
     expect(storage.repairs).toEqual([]);
-    const { summary } = storage.journal;
+    const summary = storage.journal.atOpen;
     expect(summary.forgotten).toBeNull();
     if (storage.state.applied.instance === 4) {
       expect(await stateOf(storage.state)).toEqual({ old: "old" });
@@ -365,7 +365,7 @@ describe("installing a transferred state", () => {
     const again = await disk.open({ founding: FOUNDING });
     expect(again.repairs).toMatchObject([{ store: "journal", setAside: "aside/journal-1" }]);
     expect(again.state.applied).toEqual(appliedAt(20));
-    expect(again.journal.summary).toMatchObject({
+    expect(again.journal.atOpen).toMatchObject({
       base: appliedBase(20),
       keptCertificate: { instance: 22 },
       forgotten: { until: null, regency: 0 },
@@ -404,7 +404,7 @@ describe("the simulated disk", () => {
     disk.repair();
     storage = await disk.open({ founding: FOUNDING });
     expect(storage.repairs).toEqual([]);
-    expect(storage.journal.summary).toMatchObject({ first: 1, last: 2 });
+    expect(storage.journal.atOpen).toMatchObject({ first: 1, last: 2 });
     await appendAll(storage, records.slice(2));
   });
 
@@ -421,7 +421,7 @@ describe("the simulated disk", () => {
       disk.restore(copy);
       expect(() => storage.state.get("a")).toThrow(/crashed/);
       const again = await disk.open({ founding: FOUNDING });
-      expect([again.journal.summary.last, again.state.applied, again.repairs]).toEqual([5, appliedAt(3), []]);
+      expect([again.journal.atOpen.last, again.state.applied, again.repairs]).toEqual([5, appliedAt(3), []]);
       expect(await stateOf(again.state)).toEqual({ a: "1" });
       await appendAll(again, records.slice(5));
     }
@@ -466,7 +466,7 @@ describe("an acknowledged journal write that the disk loses", () => {
     await storage.close();
     const writes = disk.writes - founded;
     const opened = storage.repairs.length > 0 ? storage : await disk.open({ founding: FOUNDING });
-    return { writes, summary: opened.journal.summary, damaged: opened.repairs.length > 0 };
+    return { writes, summary: opened.journal.atOpen, damaged: opened.repairs.length > 0 };
   }
 
   it("is detected on reopening, unless later writes had superseded it", { timeout: 60_000 }, async () => {

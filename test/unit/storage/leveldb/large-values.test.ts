@@ -100,7 +100,7 @@ describe("separate files for large values, outside LevelDB", () => {
     await corrupt(join(directory, store, "000001.values"));
     storage = await open();
     expect(storage.repairs).toEqual([{ store, reason: expect.stringContaining(reason), setAside: `aside/${store}-1` }]);
-    expect(storage.journal.summary.forgotten !== null).toBe(store === "journal");
+    expect(storage.journal.atOpen.forgotten !== null).toBe(store === "journal");
   });
 
   it("cause STORAGE_DAMAGED on a state read if one has a flipped bit", async () => {
