@@ -3,7 +3,7 @@
  * write that records it may fail, and the peer may be gone later, so the next stage writes the record first.
  */
 import type { Storage } from "../../storage/base/contract.ts";
-import type { Forgotten } from "../consensus/state/restart.ts";
+import { type Forgotten, UNBOUNDED } from "../consensus/state/restart.ts";
 import type { LastingAlarms } from "../health/lasting-alarms.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
@@ -41,8 +41,7 @@ export class Rollback {
    */
   async write({ journal }: Storage, known: Forgotten | null): Promise<Forgotten | null> {
     if (!this.#unwritten || known?.until === null) return known;
-    const older: Forgotten = { until: null, regency: known?.regency ?? 0 };
-    await journal.append([{ type: "forgotten", ...older }]);
-    return older;
+    await journal.append([{ type: "forgotten", ...UNBOUNDED }]);
+    return UNBOUNDED;
   }
 }

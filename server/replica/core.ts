@@ -226,7 +226,7 @@ export class Core {
 
   /** True if the state is at least as new as it was before any journal loss. */
   get current(): boolean {
-    return this.#voteRecovery.current;
+    return this.#voteRecovery.active;
   }
 
   /** The member's last STATUS, which is an unverified claim. */
@@ -491,8 +491,7 @@ export class Core {
 
   get #waiting(): boolean {
     const { proposedSinceUs, permission } = this.#ordering;
-    const { heard, forgotten } = this.#voteRecovery;
-    const recalling = !heard || forgotten !== null;
+    const recalling = !this.#voteRecovery.active;
     const unfinished =
       !this.#regency.isSynced || proposedSinceUs !== null || permission.abstainingUntil > 0 || recalling;
     return unfinished || this.queue.pending > 0 || this.#forwarding.missing.size > 0;

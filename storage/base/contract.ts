@@ -39,8 +39,8 @@ export interface InstanceRecord {
 export type JournalRecord =
   | ({ readonly type: "instance" } & InstanceRecord)
   /**
-   * The journal was lost, and with it the replica's own votes (protocol section 4, "Lost journal"). It must not vote or
-   * propose in instances up to `until` (null while unknown), nor in regencies below `regency`.
+   * The journal was lost, and with it the replica's own votes (protocol section 4, "Lost journal"). They reach at most up to instance
+   * `until` (null while unknown) and to `regency`.
    */
   | { readonly type: "forgotten"; readonly until: number | null; readonly regency: number }
   /** Ends `forgotten`: the forgotten votes can no longer influence a decision. */

@@ -4,8 +4,7 @@
  * Invariants
  * 1. At most one SYNC is sent in a regency, and only with n-f valid STOPDATAs and the batch that they select.
  * 2. None is sent if another one may have been sent before a restart (`Permission.maySync`).
- * 3. None is sent once votes show that the regency has had a SYNC, which a lost journal hides. This replica may have proposed since, and a
- *    second SYNC could select another batch for that instance.
+ * 3. None is sent once votes show that the regency has had a SYNC, which a disk that was restored unnoticed can hide.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, type Rejection, reject } from "../../../protocol/base/errors.ts";

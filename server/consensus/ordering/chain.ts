@@ -52,8 +52,8 @@ export interface LearnedBatch {
 export interface ChainPort {
   /** Called once the next instance is running. `below` is the history digest before `decided`. */
   onDecided(decided: RunningInstance, candidate: Candidate, below: Digest): void;
-  /** Called when an accept record is on disk and its certificate is valid. */
-  onAccepted(certificate: Certificate): void;
+  /** Called when a decided batch is on disk with a valid certificate from a peer. */
+  onLearned(certificate: Certificate): void;
   progress(): void;
 }
 
@@ -381,7 +381,7 @@ export class Chain {
 
   #onDecisionJournaled(running: RunningInstance, record: LastRecord, certificate: Certificate | null): void {
     record.durable = true;
-    if (certificate) this.#port.onAccepted(certificate);
+    if (certificate) this.#port.onLearned(certificate);
     this.journaled(running);
   }
 

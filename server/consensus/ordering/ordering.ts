@@ -104,7 +104,7 @@ export class Ordering implements Listener {
     this.chain = new Chain(context, queue, regency, milestones, this.#viewEnd, start, {
       progress,
       onDecided: (decided, candidate, below) => this.#onDecided(decided, candidate, below),
-      onAccepted: (certificate) => this.#onAccepted(certificate),
+      onLearned: (certificate) => this.#onAccepted(certificate, true),
     });
     this.#quorumFirst = new QuorumFirst(context, this.chain);
     this.permission = new Permission(context, regency, this.chain, this.#viewEnd, voteRecovery, start);
@@ -433,8 +433,8 @@ export class Ordering implements Listener {
     this.progress();
   }
 
-  #onAccepted(certificate: Certificate): void {
-    this.#milestones.accepted(certificate);
+  #onAccepted(certificate: Certificate, isDecided?: boolean): void {
+    this.#milestones.accepted(certificate, isDecided);
     if (certificate.regency === this.#regency.number) this.#markSynced(certificate.instance);
   }
 

@@ -5,7 +5,7 @@
  * Invariants
  * 1. The *clean-stop record*, written to the journal at a clean stop, has every PROPOSE and WRITE of these rounds,
  *    and the early PROPOSE.
- * 2. An ACCEPT is sent again after a restart only if its record is on disk and no vote up to its instance is forgotten.
+ * 2. An ACCEPT is sent again after a restart only if its record is on disk and the journal was not lost.
  * 3. An early PROPOSE becomes the proposal of its instance, so the leader makes no second one.
  */
 import { EMPTY } from "../../../protocol/base/bytes.ts";
@@ -166,9 +166,8 @@ export class OwnMessages {
       const certified = newestAccepted?.instance === newest.instance;
       running.lastRecord = { digest: newest.digest, certification: null, certified, durable: true };
     }
-    if (!newestAccepted || newestAccepted.regency !== installed) return;
+    if (forgotten || !newestAccepted || newestAccepted.regency !== installed) return;
     const { instance, digest, regency } = newestAccepted;
-    if (forgotten && instance <= (forgotten.until ?? instance)) return;
     const plain = acceptMessage(this.#context.view.id, regency, newestAccepted);
     const endsView = (this.#chain.candidate(instance, digest)?.next ?? null) !== null;
     const accept = endsView ? this.#viewEnd.sign(plain) : plain;

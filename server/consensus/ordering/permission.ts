@@ -9,12 +9,13 @@
  *    the first instance after its journal. It may have sent another message there and forgotten it.
  * 3. It may send ACCEPTs there, because an ACCEPT is on disk before it is sent. In cft mode there is no WRITE, so only
  *    a leader abstains, and the cluster need not decide more instances before the replica votes again.
- * 4. A replica whose journal is lost sends no vote, proposal or SYNC while vote-recovery.ts forbids it.
+ * 4. A replica whose journal is lost sends none of these messages until it has recovered (vote-recovery.ts). It still journals accept
+ *    records, because it needs one to recover.
  * 5. Nothing is sent in a regency before it is in the journal, or after a higher one is installed.
- * 6. An early PROPOSE is one instance ahead of all votes, so no other member's answer shows it. A leader that may have
- *    forgotten messages therefore proposes nothing in the instance after them either.
- * 7. No SYNC is sent in the regency in which this process started, however the last one ended. A SYNC can be for any instance, so
- *    abstaining does not cover it.
+ * 6. An early PROPOSE is one instance ahead of all votes, so no other member's answer shows it. After a crash, a leader therefore
+ *    proposes nothing in the instance after those in which it abstains either.
+ * 7. No SYNC is sent in the regency in which this process started, however the last one ended, nor in the one in which it recovered its
+ *    journal. A SYNC can be for any instance, so abstaining does not cover it.
  */
 
 import { SINCE } from "../../../protocol/base/levels.ts";
@@ -101,18 +102,17 @@ export class Permission {
     return !this.#abstains(running) && !(this.#viewEnd.ended && running === this.#chain.running);
   }
 
-  /** Cft mode's counterpart of `mayWrite`. */
+  /** Whether to journal a proposal in cft mode, which has no WRITE. */
   mayAdopt(running: RunningInstance): boolean {
-    if (!this.isOpen(running.round) || !this.mayVote || this.#chain.executionLags) return false;
-    return !this.#context.observes && !this.#silent(running);
+    return this.isOpen(running.round) && this.mayVote && !this.#chain.executionLags && !this.#context.observes;
   }
 
-  mayAccept(running: RunningInstance, round: VotingRound): boolean {
-    return this.isOpen(round) && !this.#context.observes && !this.#silent(running);
+  mayAccept(round: VotingRound): boolean {
+    return this.isOpen(round) && this.mayTestify;
   }
 
   get mayTestify(): boolean {
-    return this.#voteRecovery.testifies && !this.#context.observes;
+    return this.#voteRecovery.active && !this.#context.observes;
   }
 
   get maySync(): boolean {
@@ -126,7 +126,7 @@ export class Permission {
   // ---- what may be forgotten
 
   get #mayHaveSynced(): boolean {
-    return this.#regency.number === this.#startRegency;
+    return this.#regency.number <= Math.max(this.#startRegency, this.#voteRecovery.recoveredIn);
   }
 
   /** True if this replica may have forgotten a PROPOSE of this regency. */
@@ -142,8 +142,7 @@ export class Permission {
     if (this.#mayHaveProposed && running.instance <= this.#until) return true;
     if (this.#mayHaveProposedEarly(running)) return true;
     const { forgotten, heard } = this.#voteRecovery;
-    const until = forgotten?.until ?? Number.POSITIVE_INFINITY;
-    return heard && running.instance >= until - 1 && this.#silent(running);
+    return heard && running.instance >= (forgotten?.until ?? Number.POSITIVE_INFINITY) - 1;
   }
 
   /** The last instance in which this replica abstains, or 0. STATUS reports it. */
@@ -160,18 +159,11 @@ export class Permission {
 
   /** Also applies after a crash, because a disk that was rolled back by one instance looks like a crash. */
   #mayHaveProposedEarly({ instance }: RunningInstance): boolean {
-    const isNext =
-      (this.#mayHaveProposed && this.#until === instance - 1) || this.#voteRecovery.forgotten?.until === instance - 1;
-    return isNext && this.#leadsEarly;
+    return this.#mayHaveProposed && this.#until === instance - 1 && this.#leadsEarly;
   }
 
   #abstains(running: RunningInstance): boolean {
-    if (this.#silent(running)) return true;
+    if (!this.#voteRecovery.active) return true;
     return running.round.regency === this.#startRegency && running.instance <= this.#until;
-  }
-
-  /** True if an accept record may be lost, so that not even an ACCEPT may be sent. */
-  #silent(running: RunningInstance): boolean {
-    return this.#voteRecovery.silent(running.instance, running.round.regency);
   }
 }

@@ -205,7 +205,7 @@ export class Voting {
   accept(running: RunningInstance, round: VotingRound): void {
     const { certification } = round;
     if (!certification?.verified || !certification.journaled || round.ownAccept) return;
-    if (!this.#permission.mayAccept(running, round)) return;
+    if (!this.#permission.mayAccept(round)) return;
     const { digest } = certification;
     const accept = acceptMessage(this.#context.view.id, round.regency, certification);
     // The batch is known, because it was certified here.

@@ -39,7 +39,7 @@ export interface Listener {
   onRegency?(failed: ReplicaId): void;
   /** Vote recovery has lifted a restriction on sending. */
   onAllowed?(): void;
-  /** Called when a replica that lost its journal may vote only from this regency on, and so must request it. */
+  /** Called when a replica that lost its journal can recover only in this regency or a higher one, and so must request it. */
   onFloor?(regency: number): void;
   /** Recovery from a lost journal is complete. The journal now says that `wanted` was requested, which covers every lost STOP. */
   onRecovered?(wanted: number): void;

@@ -19,17 +19,25 @@ export class Milestones {
   readonly #executing = new Map<number, readonly Request[]>();
 
   #newestAccepted: Certificate | null;
+  #certifiedUpTo = 0;
 
   constructor({ lastDecided, newestCertificate }: Pick<Start, "lastDecided" | "newestCertificate">) {
     this.#decided = lastDecided;
     this.#durableUpTo = lastDecided.instance;
     this.#executedUpTo = lastDecided.instance;
     this.#newestAccepted = newestCertificate;
+    if (newestCertificate && newestCertificate.instance <= lastDecided.instance)
+      this.#certifiedUpTo = newestCertificate.instance;
   }
 
   /** The newest accepted certificate in any regency of this view. A STOPDATA reports it. */
   get newestAccepted(): Certificate | null {
     return this.#newestAccepted;
+  }
+
+  /** The journal keeps a certificate for this instance or a later one. That of an undecided batch can still be overwritten. */
+  get certifiedUpTo(): number {
+    return this.#certifiedUpTo;
   }
 
   get lastDecided(): Position {
@@ -54,13 +62,15 @@ export class Milestones {
   }
 
   /** Call when the accept record is on disk and its certificate is valid. */
-  accepted(certificate: Certificate): void {
+  accepted(certificate: Certificate, isDecided = certificate.digest === this.#decided.digest): void {
     if (isNewer(certificate, this.#newestAccepted)) this.#newestAccepted = certificate;
+    if (isDecided) this.#certifiedUpTo = Math.max(this.#certifiedUpTo, certificate.instance);
   }
 
   decide(position: Position, requests: readonly Request[]): void {
     assert(position.instance === this.#decided.instance + 1, "decisions are in order");
     this.#decided = position;
+    if (this.#newestAccepted?.digest === position.digest) this.#certifiedUpTo = position.instance;
     this.#executing.set(position.instance, requests);
   }
 

@@ -7,11 +7,14 @@ import { type Certificate, decodeMessage, type Message } from "../../../protocol
 import type { JournaledInstance } from "./contract.ts";
 import { isNewer } from "./selection.ts";
 
-/** The range in which a replica that lost its journal sends no vote, proposal or SYNC, because it might contradict a forgotten one. */
+/**
+ * The journal was lost, and the replica has not recovered yet. The numbers are the bounds that the others gave at some start. Each start asks
+ * again, and uses `until` only to tell whether the loss reaches into a later view.
+ */
 export interface Forgotten {
-  /** The last instance of the range. Null until peers have reported it, which means all instances. */
+  /** The last instance in which a vote may be forgotten. Null until peers have reported it. */
   readonly until: number | null;
-  /** The range also covers all regencies below this one. */
+  /** The regency floor. Only releases up to 0.4.0 read it. */
   readonly regency: number;
 }
 
@@ -109,7 +112,7 @@ export function startInView(at: {
   };
 }
 
-const UNBOUNDED: Forgotten = { until: null, regency: 0 };
+export const UNBOUNDED: Forgotten = { until: null, regency: 0 };
 
 /**
  * Carries a lost journal's voting restriction into the next view: dropped if `until` is at most `end`, otherwise unbounded until

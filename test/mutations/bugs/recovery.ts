@@ -8,8 +8,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, lost journal: we may have voted in the instance above the newest certificate",
     foundBy: "test/unit/consensus/ordering/vote-recovery.test.ts",
     file: "server/consensus/ordering/vote-recovery.ts",
-    find: "this.#certifiedBy(testimonies) + 1;",
-    replace: "this.#certifiedBy(testimonies);",
+    find: "own, ...shown) + 1;",
+    replace: "own, ...shown);",
   },
   {
     name: "forgetful-testimony",
@@ -17,8 +17,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, lost journal: no STOPDATA before a certificate above what was forgotten is held",
     foundBy: "test/unit/consensus/ordering/vote-recovery.test.ts",
     file: "server/consensus/ordering/vote-recovery.ts",
-    find: "(until !== null && (this.#milestones.newestAccepted?.instance ?? 0) > until);",
-    replace: "until !== null;",
+    find: "Math.min(certifiedUpTo, executedUpTo) > until",
+    replace: "executedUpTo > until",
   },
   {
     name: "floor-ignored",
@@ -26,8 +26,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, lost journal: no vote in a regency below the one that others may have heard of",
     foundBy: "test/unit/consensus/ordering/vote-recovery.test.ts",
     file: "server/consensus/ordering/vote-recovery.ts",
-    find: " || regency < forgotten.regency;",
-    replace: ";",
+    find: "this.#regency.number < floor",
+    replace: "this.#regency.number < 0",
   },
   {
     name: "accept-while-silent",
@@ -35,7 +35,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, lost journal: no ACCEPT either up to what was forgotten",
     foundBy: "test/unit/consensus/ordering/vote-recovery.test.ts",
     file: "server/consensus/ordering/permission.ts",
-    find: "this.isOpen(round) && !this.#context.observes && !this.#silent(running);",
+    find: "this.isOpen(round) && this.mayTestify;",
     replace: "this.isOpen(round);",
   },
   {
@@ -76,7 +76,7 @@ export const BUGS: readonly Mutation[] = [
     also: [
       {
         file: "server/consensus/ordering/vote-recovery.ts",
-        find: 'this.#context.holdJournal(); this.#context.journalNow([{ type: "forgotten", ...forgotten }], () => undefined);',
+        find: 'this.#context.holdJournal(); this.#context.journalNow([{ type: "forgotten", ...UNBOUNDED }], () => undefined);',
         replace: "",
       },
     ],

@@ -78,8 +78,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, restart rules: no SYNC in the regency in which the process started",
     foundBy: { suite: "targeted", seed: 2 },
     file: "server/consensus/ordering/permission.ts",
-    find: "return this.#regency.number === this.#startRegency;",
-    replace: "return false;",
+    find: "Math.max(this.#startRegency, this.#voteRecovery.recoveredIn)",
+    replace: "this.#voteRecovery.recoveredIn",
     also: [
       {
         file: "server/consensus/leader-change/stop-data-collector.ts",

@@ -4,17 +4,13 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
-import { VoteRecovery } from "../../../server/consensus/ordering/vote-recovery.ts";
-import { CoreContext } from "../../../server/consensus/state/context.ts";
 import type { ConsensusOptions } from "../../../server/consensus/state/contract.ts";
 import { acceptRecord } from "../../../server/consensus/state/records.ts";
-import { decidedInstance, startOf } from "../../../server/consensus/state/restart.ts";
+import { decidedInstance } from "../../../server/consensus/state/restart.ts";
 import { keepersOf, selected, stopDataChecks } from "../../../server/consensus/state/selection.ts";
 import { CoreCluster, copyOfDisk, type SimulatedReplica } from "../../simulation/core-cluster.ts";
-import { coreView, GENESIS, signerOf } from "../../simulation/core-replica.ts";
-import { fastCrypto } from "../../simulation/fast-crypto.ts";
+import { coreView, GENESIS } from "../../simulation/core-replica.ts";
 import { searched } from "../../support/soak.ts";
 
 const SIZES = [
@@ -23,7 +19,7 @@ const SIZES = [
   { n: 7, quorum: 4 },
 ] as const;
 
-const OPTIONS: ConsensusOptions = {
+const _OPTIONS: ConsensusOptions = {
   batchRequestsMax: 8,
   batchBytesMax: 1_000_000,
   batchWaitUs: 1_000,
@@ -310,55 +306,6 @@ describe("restarts in crash mode", () => {
       expect(new Set(cluster.heights()).size).toBe(1);
     },
   );
-
-  it("a replica with a lost journal does not vote below the highest leader term that any peer has requested", () => {
-    const view = coreView(5, undefined, "cft");
-    const context = new CoreContext({
-      view,
-      self: 4,
-      crypto: fastCrypto,
-      signer: signerOf(4),
-      authenticate: () => "authentic",
-      settled: () => false,
-      levelNewest: LEVEL_NEWEST,
-      level: () => LEVEL_NEWEST,
-      firstInstance: 1,
-      viewAt: () => view,
-      options: OPTIONS,
-    });
-    const durable = {
-      regency: 0,
-      wanted: 0,
-      newest: null,
-      newestAccepted: null,
-      lastRecord: null,
-      cleanStop: null,
-      base: 0,
-    };
-    const lost = { forgotten: { until: null, regency: 0 }, keptCertificate: null, hear: view.consulted };
-    const start = startOf({ ...durable, ...lost }, { instance: 0, digest: GENESIS, timestampMs: 0 });
-    const asked: number[] = [];
-    const milestones = { executedUpTo: 0, newestAccepted: null };
-    const voteRecovery = new VoteRecovery(context, milestones, { number: 0 }, start);
-    context.listeners = [{ onFloor: (regency) => asked.push(regency) }];
-    const facts = { view: 0, regency: 0, decided: 0, newest: null, yourWrite: null };
-    const nothing = { logFirst: 0, logBytes: 0, checkpoints: [], roots: [] };
-    for (const [from, wanted] of [
-      [0, 0],
-      [1, 3],
-      [2, 0],
-      [3, 0],
-    ] as const) {
-      voteRecovery.onOffer(from, { type: "OFFER", ...facts, ...nothing, wanted });
-      for (const effect of context.takeEffects()) if (effect.type === "verify") context.verified(effect.ticket, []);
-    }
-    context.nowUs = 5_000_000;
-    voteRecovery.onTimers();
-    for (const effect of context.takeEffects()) if (effect.type === "journal") context.journaled(effect.ticket);
-    voteRecovery.onTimers();
-    expect(voteRecovery.forgotten).toEqual({ until: 1, regency: 3 });
-    expect(asked).toContain(3);
-  });
 });
 
 describe("leader change in crash mode", () => {

@@ -30,7 +30,12 @@ function detectsRollback(returning: Parameters<typeof startInView>[0]["returning
   });
   const lastDecided = { instance: END, digest: GENESIS, timestampMs: 0 };
   const start = startInView({ lastDecided, newest: null, hear: 1, forgotten: null, returning });
-  const recovery = new VoteRecovery(context, { executedUpTo: END, newestAccepted: null }, { number: 0 }, start);
+  const recovery = new VoteRecovery(
+    context,
+    { executedUpTo: END, certifiedUpTo: 0, newestAccepted: null },
+    { number: 0 },
+    start,
+  );
   const place = { view: view.id, regency: 0 };
   const write = { ...place, instance: END + 1, digest: GENESIS };
   const yourWrite = { ...write, signature: signerOf(SELF)(writeStatement(CLUSTER, write)) };

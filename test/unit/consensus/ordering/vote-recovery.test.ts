@@ -10,8 +10,8 @@ import { type Message, type MessageOf, writeStatement } from "../../../../protoc
 import type { Mode } from "../../../../protocol/ordering/view.ts";
 import { VoteRecovery } from "../../../../server/consensus/ordering/vote-recovery.ts";
 import { type ContextOptions, CoreContext } from "../../../../server/consensus/state/context.ts";
-import type { Input } from "../../../../server/consensus/state/contract.ts";
-import { type Forgotten, type Start, startOf } from "../../../../server/consensus/state/restart.ts";
+import type { CoreRecord, Input } from "../../../../server/consensus/state/contract.ts";
+import { type Forgotten, type Start, startOf, UNBOUNDED } from "../../../../server/consensus/state/restart.ts";
 import { Core } from "../../../../server/replica/core.ts";
 import { CoreCluster, copyOfDisk, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { CLUSTER, GENESIS, signerOf } from "../../../simulation/core-replica.ts";
@@ -268,20 +268,31 @@ describe("recovery from a lost or rolled-back disk", () => {
     expect(effects.find(({ type }) => type === "stopping")).toEqual({ type: "stopping", messages: null });
   });
 
-  it("a recovering replica does not vote in any instance or leader term in which it may have voted before", () => {
-    const forgotten = { until: 5, regency: 3 };
-    const start = startOf({ ...NOTHING, forgotten, hear: 0 }, { instance: 0, digest: GENESIS, timestampMs: 0 });
-    const milestones = { executedUpTo: 9, newestAccepted: null };
-    const voteRecovery = new VoteRecovery(new CoreContext(optionsOf()), milestones, { number: 2 }, start);
-    const silent = (instance: number, regency: number) => voteRecovery.silent(instance, regency);
-    expect([silent(5, 3), silent(6, 2), silent(6, 3)]).toEqual([true, true, false]);
+  it.each([
+    ["recovers once certificate, state and leader term are beyond what it lost", {}, true],
+    ["does not recover without a certificate beyond its lost votes", { certified: 5 }, false],
+    ["does not recover before it has executed beyond its lost votes", { executed: 5 }, false],
+    ["does not recover in a lower leader term than it may have reached", { regency: 2 }, false],
+  ])("a replica that lost its journal %s", (_, short, recovers) => {
+    const { voteRecovery } = recovering({ certified: 6, executed: 6, regency: 3, ...short });
+    expect(voteRecovery.active).toBe(recovers);
+  });
+
+  it("a recovered replica reports the highest leader term that it can have requested before the loss", () => {
+    const { records } = recovering({ certified: 6, executed: 6, regency: 3 });
+    expect(records.slice(-2)).toEqual([{ type: "wanted", view: 0, regency: 3 + 4 }, { type: "remembered" }]);
+  });
+
+  it("a restarted replica does not trust the bounds of its lost votes that it has stored", () => {
+    const { context, voteRecovery } = alone({ forgotten: { until: 5, regency: 0 }, certified: 9 });
+    voteRecovery.onTimers();
+    completeWrites(context);
+    expect([voteRecovery.heard, voteRecovery.active]).toEqual([false, false]);
   });
 
   it("a recovered replica does not start over when shown an old vote from the range that it has already skipped", () => {
-    const at = { forgotten: { until: 5, regency: 0 }, certified: 6 };
-    const { context, voteRecovery } = alone(at);
-    voteRecovery.onTimers();
-    completeWrites(context);
+    const at = { certified: 6 };
+    const { context, voteRecovery } = recovering({ ...at, executed: 6, regency: 3 });
     expect(voteRecovery.forgotten).toBeNull();
     expect(
       detectsRollback(alone({ ...at, forgotten: null }), 5),
@@ -528,9 +539,28 @@ function alone(at: {
   const context = new CoreContext({ ...optionsOf(self), firstInstance });
   const start = startOf({ ...NOTHING, forgotten, hear }, { instance: 0, digest: GENESIS, timestampMs: 0 });
   const newest = { ...PLACE, instance: certified, digest: GENESIS, votes: [] };
-  const milestones = { executedUpTo: executed, newestAccepted: newest };
+  const milestones = { executedUpTo: executed, certifiedUpTo: certified, newestAccepted: newest };
   const voteRecovery = new VoteRecovery(context, milestones, { number: 0 }, start);
   return { context, voteRecovery };
+}
+
+/** A replica whose lost votes reach up to instance 5 and leader term 3, and which has since come this far. */
+function recovering(at: { certified: number; executed: number; regency: number }): Alone & { records: CoreRecord[] } {
+  const context = new CoreContext(optionsOf());
+  const start = startOf(
+    { ...NOTHING, forgotten: UNBOUNDED, hear: 2 },
+    { instance: 0, digest: GENESIS, timestampMs: 0 },
+  );
+  const certificate = (instance: number) => ({ ...PLACE, instance, digest: GENESIS, votes: [] });
+  const milestones = { executedUpTo: 0, certifiedUpTo: 0, newestAccepted: certificate(4) };
+  const voteRecovery = new VoteRecovery(context, milestones, { number: at.regency }, start);
+  for (const from of OTHERS) voteRecovery.onOffer(from, { ...offered(3, 1), yourWrite: null, wanted: 3 });
+  completeChecks(context);
+  const records = completeWrites(context);
+  const { executed: executedUpTo, certified: certifiedUpTo } = at;
+  Object.assign(milestones, { executedUpTo, certifiedUpTo, newestAccepted: certificate(certifiedUpTo) });
+  voteRecovery.onTimers();
+  return { context, voteRecovery, records: [...records, ...completeWrites(context)] };
 }
 
 /** Replica 0 shows `self` its vote, signed with its key. */
@@ -557,8 +587,10 @@ function completeChecks(context: CoreContext): void {
   }
 }
 
-function completeWrites(context: CoreContext): void {
-  for (const effect of context.takeEffects()) if (effect.type === "journal") context.journaled(effect.ticket);
+function completeWrites(context: CoreContext): CoreRecord[] {
+  const writes = context.takeEffects().filter((effect) => effect.type === "journal");
+  for (const { ticket } of writes) context.journaled(ticket);
+  return writes.flatMap(({ records }) => records);
 }
 
 function optionsOf(self = 3): ContextOptions {
