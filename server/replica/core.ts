@@ -347,12 +347,13 @@ export class Core {
   }
 
   /**
-   * Records no clean shutdown while journal writes are suspended: the journal may lack the regency of the new messages, and the previous
-   * record must stay valid.
+   * Records no clean shutdown
+   * - while journal writes are suspended: the journal may lack the regency of the new messages, and the previous record must stay valid;
+   * - at the end of a view: the next start may be in the next view, where an earlier process may have voted.
    */
   #stop(): void {
     this.#stopped = true;
-    const messages = this.#context.holdsJournal ? null : this.#ordering.stop();
+    const messages = this.#context.holdsJournal || this.ending ? null : this.#ordering.stop();
     // After a downgrade, release 0.1.0 could not read an UPGRADE in the record, and releases up to 0.4.0 would send a second SYNC.
     const upgrades = messages?.some((message) => "batch" in message && holdsUpgrade(message.batch));
     this.#context.emit({ type: "stopping", messages: upgrades || this.#synchronization.hidesSync ? null : messages });

@@ -87,8 +87,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, restart rules: a stop before the others were heard leaves the record of an earlier one as it is",
     foundBy: "test/unit/consensus/ordering/vote-recovery.test.ts",
     file: "server/replica/core.ts",
-    find: "this.#context.holdsJournal ? null : this.#ordering.stop()",
-    replace: "this.#ordering.stop()",
+    find: "this.#context.holdsJournal || this.ending",
+    replace: "this.ending",
   },
   {
     name: "held-journal-lost",

@@ -74,3 +74,18 @@ describe("recovery after a membership (view) change", () => {
     await runUntil(world, () => machine.replica?.core.state.view === 1);
   });
 });
+
+it("a replica that is stopped cleanly while it replays the end of a view abstains in the next one, where it may have voted", async () => {
+  const { world, machine, end } = await afterViewChange();
+  machine.stop(0);
+  await runUntil(world, () => machine.state === "down");
+  machine.disk.loseState();
+  world.onEffects = (at, effects) => {
+    if (at === machine && effects.some(({ type }) => type === "decide")) machine.stop(0);
+  };
+  machine.start();
+  await runUntil(world, () => machine.state === "down");
+  world.onEffects = () => undefined;
+  expect([...(await restart(world, machine)).keys()]).toEqual([1]);
+  expect(machine.replica?.core.state.abstainingUntil).toBe(end + 1);
+});

@@ -5,7 +5,6 @@
 
 import { describe, expect, it } from "vitest";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
-import type { ConsensusOptions } from "../../../server/consensus/state/contract.ts";
 import { acceptRecord } from "../../../server/consensus/state/records.ts";
 import { decidedInstance } from "../../../server/consensus/state/restart.ts";
 import { keepersOf, selected, stopDataChecks } from "../../../server/consensus/state/selection.ts";
@@ -18,18 +17,6 @@ const SIZES = [
   { n: 5, quorum: 3 },
   { n: 7, quorum: 4 },
 ] as const;
-
-const _OPTIONS: ConsensusOptions = {
-  batchRequestsMax: 8,
-  batchBytesMax: 1_000_000,
-  batchWaitUs: 1_000,
-  farUs: Number.POSITIVE_INFINITY,
-  clockDriftMs: 5_000,
-  requestTimeoutMs: 1_000,
-  statusIntervalMs: 250,
-  executionLagMax: 16,
-  emptyLagMax: 16,
-};
 
 function replica(cluster: CoreCluster, id: number): SimulatedReplica {
   return cluster.replicas[id] as SimulatedReplica;
