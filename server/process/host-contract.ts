@@ -11,7 +11,7 @@ import type { Request } from "../../protocol/ordering/request.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { OpenStorage, Storage } from "../../storage/base/contract.ts";
 import type { ConsensusOptions } from "../consensus/state/contract.ts";
-import type { Forgotten } from "../consensus/state/restart.ts";
+import type { Forgotten, Start } from "../consensus/state/restart.ts";
 import type { Gateway, Links } from "../network/base/contract.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
@@ -90,5 +90,5 @@ export interface HostParts {
   readonly heap?: Omit<Heap, "bytesMax" | "look" | "close">;
   /** If unset, garbage collection is left to V8. */
   readonly garbage?: Pick<GcTrigger, "passed" | "read" | "collect">;
-  readonly incarnated?: (replica: Driver, executor: Executor) => void;
+  readonly incarnated?: (replica: Driver, executor: Executor, start: Start) => void;
 }

@@ -66,8 +66,9 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
     return { type: "transfer", reason: "the newest view has different members than this replica's view" };
   }
   const forgotten = await options.rollback.write(storage, recovered.start.forgotten);
-  const replica = driverOf(options, recovered, startIn(options, recovered, forgotten), trees);
-  parts.incarnated?.(replica, executor);
+  const start = startIn(options, recovered, forgotten);
+  const replica = driverOf(options, recovered, start, trees);
+  parts.incarnated?.(replica, executor, start);
   replica.space.diskLow = options.disk.low;
   heap?.guard(replica, replica.heldBytes);
   let links: Links | null = null;

@@ -47,8 +47,8 @@ export interface SimulationObserver {
     readonly digest: Digest;
     readonly root: Digest;
   }): void;
-  /** A correct replica's vote left it: WRITE, ACCEPT, PROPOSE, SYNC or STOPDATA. */
-  voted?(event: { readonly replica: ReplicaId; readonly message: Message }): void;
+  /** A message left a correct replica. `to` is one of its receivers. */
+  voted?(event: { readonly replica: ReplicaId; readonly message: Message; readonly to?: ReplicaId }): void;
   /** How much a correct replica holds in memory, sampled. */
   memory?(event: { readonly replica: ReplicaId; readonly counts: Readonly<Record<string, number>> }): void;
 }

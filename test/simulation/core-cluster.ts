@@ -2,7 +2,7 @@
  * A cluster of real cores under one seeded scheduler: messages are delivered in any order between links and in order on
  * each, links are cut and come back, journals complete late, replicas crash and restart with exactly what was synced. Some
  * lie: through a `liar` hook, through attackers (byzantine/), or because two slots play one member. Checks agreement and
- * "nobody votes twice" at every step.
+ * every message of a correct replica (checkers/votes.ts) at every step.
  */
 
 import { type Digest, utf8 } from "../../protocol/base/bytes.ts";
@@ -22,7 +22,8 @@ import type {
   ResultCosts,
   SignatureCheck,
 } from "../../server/consensus/state/contract.ts";
-import type { RunObserver } from "./checkers/events.ts";
+import { bootedOf, type RunObserver } from "./checkers/events.ts";
+import { VotesChecker } from "./checkers/votes.ts";
 import { type Attacker, type Outgoing, Violation } from "./contract.ts";
 import {
   boot,
@@ -113,7 +114,9 @@ export class CoreCluster {
   /** What attackers hold back. */
   #delayed: { readonly from: number; readonly to: number; readonly message: Message; readonly atUs: number }[] = [];
   #idleAtUs = 0;
-  readonly #votes = new Map<string, Digest>();
+  readonly #observers: readonly RunObserver[];
+  /** Replicas whose disk went back, and which do not know that. Their answers may be outdated. */
+  readonly #unaware = new Set<number>();
   readonly #options: ClusterOptions;
   nowUs = 1_000_000;
   /** What the execution of a batch takes. */
@@ -125,6 +128,7 @@ export class CoreCluster {
 
   constructor(options: ClusterOptions) {
     this.#options = options;
+    this.#observers = [new VotesChecker(fastCrypto), ...(options.observers ?? [])];
     this.level = options.level ?? LEVEL_NEWEST;
     this.random = options.random ?? seeded(options.seed);
     this.view = coreView(options.n, options.f, options.mode, options.rotation, options.administrators);
@@ -134,6 +138,11 @@ export class CoreCluster {
       this.replicas.push(this.#boot(id, slot, emptyDisk()));
       if (twins.includes(id) || options.attackers?.has(slot)) this.#untrusted.add(slot);
     });
+    for (const replica of this.replicas) this.#booted(replica);
+  }
+
+  #booted({ id, slot, start }: SimulatedReplica): void {
+    this.#observe(slot, (observer) => observer.booted?.(bootedOf(id, this.view, start)));
   }
 
   #boot(id: number, slot: number, disk: Disk): SimulatedReplica {
@@ -180,8 +189,16 @@ export class CoreCluster {
   input(replica: SimulatedReplica, input: Input): void {
     if (!replica.up) return;
     this.#options.probe?.input?.(replica.slot, input);
-    if (this.trusted(replica.slot)) this.#performAll(replica, replica.core.step(input));
-    else this.#risk(replica, input);
+    if (!this.trusted(replica.slot)) {
+      this.#risk(replica, input);
+      return;
+    }
+    const { id, slot, core, start } = replica;
+    const effects = core.step(input);
+    const answersReads = (): boolean =>
+      core.current && replica.executedUpTo >= start.journaledUpTo && !this.#unaware.has(slot);
+    this.#observe(slot, (observer) => observer.stepped?.({ replica: id, input, effects, answersReads }));
+    this.#performAll(replica, effects);
   }
 
   /** A liar's own core may fail an assertion because of its lies. That ends its process, not the run. */
@@ -215,15 +232,13 @@ export class CoreCluster {
 
   #observe(slot: number, report: (observer: RunObserver) => void): void {
     if (!this.trusted(slot)) return;
-    for (const observer of this.#options.observers ?? []) report(observer);
+    for (const observer of this.#observers) report(observer);
   }
 
   /** A message to a member reaches every slot that plays it. */
   #postTo(from: SimulatedReplica, to: (id: number) => boolean, message: Message): void {
-    if (!this.#options.liar) {
-      this.#checkVote(from.slot, message);
+    if (!this.#options.liar && !(message.type === "OFFER" && this.#unaware.has(from.slot)))
       this.#observe(from.slot, (observer) => observer.voted?.({ replica: from.id, message }));
-    }
     for (const { id, slot } of this.replicas) if (id !== from.id && to(id)) this.#post(from.slot, slot, message);
   }
 
@@ -285,8 +300,10 @@ export class CoreCluster {
       case "offer":
         this.#offer(replica, effect.to, effect.facts);
         return;
-      case "equivocated":
       case "forgotten":
+        this.#unaware.delete(replica.slot);
+        return;
+      case "equivocated":
       case "remembered":
       case "root":
       case "serveImage":
@@ -401,15 +418,6 @@ export class CoreCluster {
     const queue = this.links.get(name);
     if (queue) queue.push(message);
     else this.links.set(name, [message]);
-  }
-
-  /** Nobody may vote twice in one (instance, regency): across restarts, for WRITE and for ACCEPT. */
-  #checkVote(from: number, message: Message): void {
-    if ((message.type !== "WRITE" && message.type !== "ACCEPT") || !this.trusted(from)) return;
-    const name = `${message.type} ${from} ${message.instance} ${message.regency}`;
-    const earlier = this.#votes.get(name);
-    if (earlier !== undefined && earlier !== message.digest) throw new Violation("votes", `${name} twice`);
-    this.#votes.set(name, message.digest);
   }
 
   // ---- events
@@ -557,6 +565,7 @@ export class CoreCluster {
     const replica = this.#boot(old.id, old.slot, old.disk);
     replica.skewMs = old.skewMs;
     this.replicas[id] = replica;
+    this.#booted(replica);
     this.#observe(id, (observer) =>
       observer.restarted?.({ replica: old.id, newestInstance: Math.max(0, ...old.disk.instances.keys()) }),
     );
@@ -569,6 +578,7 @@ export class CoreCluster {
     const replica = this.replicas[id] as SimulatedReplica;
     const lost = { ...emptyDisk(), cleanStop: null, forgotten: { until: null, regency: 0 } };
     this.replicas[id] = { ...replica, disk: disk ?? lost };
+    if (disk && !disk.forgotten) this.#unaware.add(id);
   }
 
   stopCleanly(id: number): void {

@@ -11,7 +11,7 @@ import { certificateChecks } from "../../protocol/ordering/certificate.ts";
 import { encodeEnvelope, type Request } from "../../protocol/ordering/request.ts";
 import { faultsTolerated, type Mode, type View, viewOf } from "../../protocol/ordering/view.ts";
 import type { Authentication, CoreRecord, JournaledInstance } from "../../server/consensus/state/contract.ts";
-import { decidedInstance, type Forgotten, startOf } from "../../server/consensus/state/restart.ts";
+import { decidedInstance, type Forgotten, type Start, startOf } from "../../server/consensus/state/restart.ts";
 import { Core } from "../../server/replica/core.ts";
 import { fastCrypto, fastPublicKey } from "./fast-crypto.ts";
 
@@ -92,6 +92,7 @@ export interface SimulatedReplica {
   /** Its place in the cluster: the id, but for the second one of twins. */
   readonly slot: number;
   core: Core;
+  readonly start: Start;
   up: boolean;
   readonly disk: Disk;
   /** Synced writes under way, in order. */
@@ -207,6 +208,7 @@ export function boot(options: BootOptions): SimulatedReplica {
     id,
     slot,
     core,
+    start,
     up: true,
     disk,
     journaling: [],

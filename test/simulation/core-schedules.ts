@@ -12,7 +12,6 @@ import { AgreementChecker } from "./checkers/agreement.ts";
 import type { RunObserver } from "./checkers/events.ts";
 import { MemoryChecker } from "./checkers/memory.ts";
 import { ValidityChecker } from "./checkers/validity.ts";
-import { VotesChecker } from "./checkers/votes.ts";
 import { type Attacker, Stall } from "./contract.ts";
 import { CoreClients } from "./core-clients.ts";
 import { type ClusterProbe, CoreCluster } from "./core-cluster.ts";
@@ -101,7 +100,6 @@ class ScheduleRun {
     const observers: readonly RunObserver[] = [
       new AgreementChecker({ crypto: fastCrypto, cluster: CLUSTER, genesis: GENESIS }),
       new ValidityChecker(),
-      new VotesChecker(fastCrypto),
       this.#memory,
     ];
     this.#clients = new CoreClients(this.#random, observers, view.faultModel);

@@ -11,11 +11,12 @@ import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { encodeReply, type Reply } from "../../protocol/gateway/client-frames.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
-import { decodeMessage, encodeMessage, type Message, type MessageOf } from "../../protocol/ordering/messages.ts";
+import { decodeMessage, encodeMessage, type Message } from "../../protocol/ordering/messages.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import { spaceReportIn } from "../../protocol/ordering/space-report.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { ConsensusOptions, Effect, SignatureCheck } from "../../server/consensus/state/contract.ts";
+import type { Start } from "../../server/consensus/state/restart.ts";
 import type { Gateway, Links } from "../../server/network/base/contract.ts";
 import { VOCABULARY } from "../../server/network/links/vocabulary.ts";
 import type { Clock } from "../../server/ports/clock.ts";
@@ -27,6 +28,7 @@ import type { Executor } from "../../server/service/executor.ts";
 import type { StoreHistory } from "../../server/service/store/contract.ts";
 import type { Founding, Storage } from "../../storage/base/contract.ts";
 import { LEVEL_3 } from "../support/levels.ts";
+import { type Booted, bootedOf, type Stepped } from "./checkers/events.ts";
 import type { Answer, Attacker, Outgoing } from "./contract.ts";
 import { identityOf, identityOfMember } from "./crypto.ts";
 import { SimulatedDisk } from "./disk.ts";
@@ -42,12 +44,12 @@ import { brief, short } from "./words.ts";
 export interface MachineWatcher {
   effects(machine: Machine, effects: readonly Effect[]): void;
   executed(machine: Machine, event: Parameters<Executor["execute"]>[0], digest: string, root: string): void;
-  voted(machine: Machine, message: Message): void;
+  voted(machine: Machine, message: Message, to: ReplicaId): void;
   /** Also of a machine that is not correct. */
   signed(machine: Machine, data: Uint8Array, signature: Uint8Array): void;
   reportedSpace(report: Request): void;
-  /** What another replica promised reached one that may use it. */
-  promised(to: Machine, from: ReplicaId, message: MessageOf<"STOPDATA">): void;
+  booted(event: Booted): void;
+  stepped(event: Stepped): void;
   regency(machine: Machine, installed: { regency: number; leader: ReplicaId }): void;
   started(machine: Machine, at: { newestInstance: number; executedInstance: number }): void;
   /** A write of its disk was completed, or is about to be. */
@@ -100,10 +102,7 @@ export class Machine {
   trusted = true;
   /** Its disk was rolled back, and it does not know yet: it may contradict its earlier votes. */
   forgetful = false;
-  /**
-   * It has learned of the rollback, and this process or its disk remembers that. A mark of an earlier loss in the
-   * restored copy does not count.
-   */
+  /** It has learned of the rollback, and this process or its disk remembers that. */
   aware = false;
   /** Its keys are erased: no process starts here any more. */
   retired = false;
@@ -248,8 +247,8 @@ export class Machine {
         checkpoint: () => trace.count("checkpoints"),
         rootMismatch: () => trace.count("roots that differ"),
       },
-      incarnated: (replica, executor) => {
-        if (process === this.#process) this.#listen(replica, executor);
+      incarnated: (replica, executor, start) => {
+        if (process === this.#process) this.#listen(replica, executor, start);
       },
     });
     this.host = host;
@@ -508,7 +507,7 @@ export class Machine {
       // A broadcast is the same bytes for everybody.
       if (reported === payload) return;
       reported = payload;
-      if (this.trusted) this.#report(payload);
+      if (this.trusted) this.#report(payload, peer);
     };
     links.attach({
       machine: this.number,
@@ -546,18 +545,18 @@ export class Machine {
   async #open(founding: Founding): Promise<Storage> {
     const storage = await this.disk.open({ founding });
     const { forgotten } = storage.journal.atOpen;
-    if (forgotten?.until === null) this.aware = true;
+    if (forgotten) this.aware = true;
     // A process that learned of the rollback but could not write that down has taken the knowledge with it.
-    else if (forgotten === null && this.#opened !== this.#process) this.aware = false;
+    else if (this.#opened !== this.#process) this.aware = false;
     this.#opened = this.#process;
     return storage;
   }
 
-  #report(payload: Uint8Array): void {
+  #report(payload: Uint8Array, to: ReplicaId): void {
     const message = decodeMessage(payload);
     if (isRejection(message)) throw new Error(`replica ${this.self} encodes what nobody can decode: ${message.code}`);
     if (this.forgetful && !this.aware) return;
-    this.parts.watcher.voted(this, message);
+    this.parts.watcher.voted(this, message, to);
   }
 
   #leave(peer: ReplicaId, payloads: readonly Uint8Array[]): void {
@@ -608,20 +607,22 @@ export class Machine {
   }
 
   /** The seams of the driver that reports need: effects as they are performed, batches as they execute. */
-  #listen(replica: Driver, executor: Executor): void {
+  #listen(replica: Driver, executor: Executor, start: Start): void {
     const { watcher, crypto } = this.parts;
     const { core } = replica;
     const service = this.#service;
     const { instance: executedInstance } = executor.applied;
     watcher.started(this, { newestInstance: replica.newestAtStart, executedInstance });
     this.corruptReplica?.(replica, this.#signer(this.#identityIn(executor.view).signSeed));
+    const process = this.#process;
+    const answersReads = (): boolean => replica.answersReads && (!this.forgetful || this.aware);
+    if (this.trusted) watcher.booted(bootedOf(this.self, executor.view, start));
     const step = core.step.bind(core);
     core.step = (input) => {
-      if (input.type === "message" && input.message.type === "STOPDATA") {
-        watcher.promised(this, input.from, input.message);
-      }
       if (input.type === "request" && spaceReportIn(input.request) !== null) watcher.reportedSpace(input.request);
       const effects = step(input);
+      if (this.trusted && process === this.#process)
+        watcher.stepped({ replica: this.self, input, effects, answersReads });
       watcher.effects(this, effects);
       return effects;
     };

@@ -11,7 +11,6 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { allowsEarly } from "../../server/consensus/ordering/proposal.ts";
 import { AgreementChecker } from "./checkers/agreement.ts";
 import type { RunObserver } from "./checkers/events.ts";
-import { VotesChecker } from "./checkers/votes.ts";
 import { Stall } from "./contract.ts";
 import { CoreCluster } from "./core-cluster.ts";
 import { CLUSTER, ENVELOPE, GENESIS, type SimulatedReplica } from "./core-replica.ts";
@@ -134,7 +133,6 @@ class TwinsRun {
     this.#trace = new CoreTrace(listener);
     const observers: readonly RunObserver[] = [
       new AgreementChecker({ crypto: fastCrypto, cluster: CLUSTER, genesis: GENESIS }),
-      new VotesChecker(fastCrypto),
     ];
     this.#cluster = new CoreCluster({
       n: REPLICAS,

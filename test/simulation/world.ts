@@ -16,9 +16,11 @@ import type { Mode, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { NOTE_FIRST_LINE } from "../../protocol/proofs/note.ts";
 import type { ConsensusOptions, Effect } from "../../server/consensus/state/contract.ts";
 import type { RunObserver } from "./checkers/events.ts";
+import { VotesChecker } from "./checkers/votes.ts";
 import { type CallRecord, SimulatedClient, simulatedClientId, type Workload } from "./client.ts";
 import { type Attacker, Stall, Violation } from "./contract.ts";
 import { identityOf, worldCrypto } from "./crypto.ts";
+import { fastCrypto } from "./fast-crypto.ts";
 import { GatewayHub } from "./gateway.ts";
 import { LinkHub } from "./links.ts";
 import { Machine, type MachineParts, type MachineWatcher, WALL_START_MS } from "./machine.ts";
@@ -75,6 +77,9 @@ export interface WorldOptions {
   readonly entryNames?: MachineParts["entryNames"];
   /** Clients use what level 2 brings, as soon as it is in force. */
   readonly store?: boolean;
+  /** More than f replicas will forget their votes, so that none can be held to them. */
+  readonly exceedsFaultBound?: boolean;
+  /** Besides `VotesChecker`, which every other world has. */
   readonly observers: (world: World) => readonly RunObserver[];
   readonly listener?: (line: string) => void;
 }
@@ -171,7 +176,10 @@ export class World {
       (self, number) => new Machine({ ...shared, number, self, picky: self === options.picky }),
     );
     for (const machine of this.machines) if (twins.includes(machine.self)) machine.trusted = false;
-    this.#observers = options.observers(this);
+    this.#observers = [
+      ...(options.exceedsFaultBound ? [] : [new VotesChecker(fastCrypto)]),
+      ...options.observers(this),
+    ];
     if (options.released) this.#found();
     this.clients = Array.from({ length: options.clients }, (_, number) => {
       return new SimulatedClient({
@@ -404,11 +412,12 @@ export class World {
         );
         this.#told((observer) => observer.executed?.({ replica: machine.self, instance, digest, root }));
       },
-      voted: (machine, message) => this.#told((observer) => observer.voted?.({ replica: machine.self, message })),
+      voted: (machine, message, to) =>
+        this.#told((observer) => observer.voted?.({ replica: machine.self, message, to })),
       signed: (machine, data, signature) => this.#signed(machine, data, signature),
       reportedSpace: (report) => this.issue(report),
-      promised: (_, from, { view, regency }) =>
-        this.#told((observer) => observer.promised?.({ replica: from, view, regency })),
+      booted: (event) => this.#told((observer) => observer.booted?.(event)),
+      stepped: (event) => this.#told((observer) => observer.stepped?.(event)),
       wrote: (machine) => this.onWrote(machine),
       started: (machine, at) => {
         const { newestInstance } = at;

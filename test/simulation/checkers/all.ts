@@ -37,7 +37,6 @@ import { StateRootsChecker } from "./state-roots.ts";
 import { StatementsChecker } from "./statements.ts";
 import { TransactionsChecker } from "./transactions.ts";
 import { ValidityChecker } from "./validity.ts";
-import { VotesChecker } from "./votes.ts";
 import { WatchesChecker } from "./watches.ts";
 
 export interface CheckersOptions extends ReplayOptions {
@@ -95,7 +94,6 @@ export class Checkers implements RunObserver {
       new ValidityChecker(),
       new StateRootsChecker(),
       new ImagesChecker(options),
-      new VotesChecker(crypto),
       exactlyOnce,
       callsOnce,
       durability,
@@ -129,10 +127,6 @@ export class Checkers implements RunObserver {
 
   voted(event: { readonly replica: ReplicaId; readonly message: Message }): void {
     for (const checker of this.#all) checker.voted?.(event);
-  }
-
-  promised(event: { readonly replica: ReplicaId; readonly view: number; readonly regency: number }): void {
-    for (const checker of this.#all) checker.promised?.(event);
   }
 
   memory(event: { readonly replica: ReplicaId; readonly counts: Readonly<Record<string, number>> }): void {

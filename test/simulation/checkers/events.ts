@@ -4,7 +4,9 @@
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Equivocation } from "../../../protocol/ordering/messages.ts";
-import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
+import type { Effect, Input } from "../../../server/consensus/state/contract.ts";
+import type { Start } from "../../../server/consensus/state/restart.ts";
 import type { SimulationObserver } from "../contract.ts";
 
 /** A correct client's caller gave this command to the SDK, encoded as on the wire. */
@@ -67,6 +69,35 @@ export interface SignedWriteEvent {
   readonly forgetful: boolean;
 }
 
+/** A core of a correct replica starts: in a new process, after a transfer, or in the next view. */
+export interface Booted {
+  readonly replica: ReplicaId;
+  readonly view: View;
+  readonly regency: number;
+  readonly executed: number;
+  /** The newest instance in its journal or state. */
+  readonly newest: number;
+  /** Its journal says that it was lost. */
+  readonly forgotten: boolean;
+  /** Its journal ends with a clean-stop record. */
+  readonly cleanStop: boolean;
+}
+
+export function bootedOf(replica: ReplicaId, view: View, start: Start): Booted {
+  const { regency, lastDecided, journaledUpTo, forgotten, eraseCleanStop: cleanStop } = start;
+  const executed = lastDecided.instance;
+  const newest = Math.max(journaledUpTo, executed, start.newest?.instance ?? 0);
+  return { replica, view, regency, executed, newest, forgotten: forgotten !== null, cleanStop };
+}
+
+export interface Stepped {
+  readonly replica: ReplicaId;
+  readonly input: Input;
+  readonly effects: readonly Effect[];
+  /** False also if its disk went back and it does not know that. */
+  answersReads(): boolean;
+}
+
 export interface RunObserver extends SimulationObserver {
   /**
    * A correct replica runs again, after a crash, a clean stop or a transfer. `newestInstance`: the newest instance that its
@@ -79,8 +110,9 @@ export interface RunObserver extends SimulationObserver {
   }): void;
   /** The disk of a correct replica is gone, damaged, or as it was some time ago: it holds nothing for certain. */
   lost?(event: { readonly replica: ReplicaId }): void;
-  /** This replica's STOPDATA has reached one that may use it. */
-  promised?(event: { readonly replica: ReplicaId; readonly view: number; readonly regency: number }): void;
+  booted?(event: Booted): void;
+  /** Reported before the effects are performed. */
+  stepped?(event: Stepped): void;
   /** An older disk was put back without the replica ever noticing, and by now its forgotten votes cannot matter. */
   unnoticed?(event: { readonly replica: ReplicaId }): void;
   signedNote?(event: SignedNoteEvent): void;

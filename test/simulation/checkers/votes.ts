@@ -3,36 +3,42 @@
  * 1. one WRITE and one ACCEPT per (view, regency, instance);
  * 2. one batch per (view, regency, instance) by PROPOSE or SYNC, and one SYNC per (view, regency);
  * 3. after STOPDATA for a regency no vote and no proposal of a lower one that had not left before;
- * 4. STOPDATA names an accept record at least as new as the newest ACCEPT of a lower regency that ever left.
+ * 4. STOPDATA names an accept record at least as new as the newest ACCEPT of a lower regency that ever left;
+ * 5. a SYNC has n-f STOPDATAs and the instance of their newest record, and its regency has no PROPOSE up to there and no vote below;
+ * 6. a STOP is at most n above a regency that a correct replica has installed;
+ * 7. every message passes the model's guards (journal-guards.ts, recovery-guards.ts). So a forbidden message fails a run even if no
+ *    disagreement follows.
  *
  * What was sent once may be sent again: the network could have delayed it as well. Envelopes of a proposal lie outside its
  * digest and may differ, and so may the STOPDATAs that prove a SYNC. A lost disk changes nothing: whoever forgot what it
- * said is silent until that cannot matter. A STOPDATA that nobody took, and its sender has forgotten, cannot.
+ * said is silent until that cannot matter.
  */
 import { type Digest, hex } from "../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { Reader } from "../../../protocol/base/layout.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
-import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { memberOf, type ReplicaId, type View } from "../../../protocol/ordering/view.ts";
 import { Violation } from "../contract.ts";
-import type { RunObserver } from "./events.ts";
+import type { Booted, RunObserver, Stepped } from "./events.ts";
+import { JournalGuards } from "./journal-guards.ts";
+import { RecoveryGuards } from "./recovery-guards.ts";
+import { type Accepted, Said } from "./said.ts";
 
-interface Accepted {
-  readonly instance: number;
-  readonly regency: number;
-  readonly digest: Digest;
+/** What is known of one view, from the time a correct replica starts in it. */
+interface InView {
+  readonly view: View;
+  /** The highest regency that a correct replica has installed. */
+  installed: number;
+  /** The instance of each correct synchronizer's SYNC, by regency. */
+  readonly synced: Map<number, number>;
 }
 
-/** What left one replica in one view. */
-interface Said {
-  /** Digest by kind and place. */
-  readonly statements: Map<string, Digest>;
-  /** The newest ACCEPT of each regency. */
-  readonly accepted: Map<number, Accepted>;
-  /** The highest regency of a STOPDATA that left, and of one that anybody has taken, or -1. */
-  stopped: number;
-  promised: number;
+interface Guards {
+  readonly journal: JournalGuards;
+  readonly recovery: RecoveryGuards;
+  /** The view of its running core. */
+  inView: InView;
 }
 
 interface Place {
@@ -59,40 +65,105 @@ function newer(a: Place, b: Place): boolean {
 export class VotesChecker implements RunObserver {
   readonly #crypto: Crypto;
   readonly #said = new Map<string, Said>();
-  /** Replicas that lost a disk, and with it what they said and nobody received. */
-  readonly #lost = new Set<ReplicaId>();
   readonly #decided = new Map<string, Digest>();
+  readonly #views = new Map<number, InView>();
+  readonly #guards = new Map<ReplicaId, Guards>();
 
   constructor(crypto: Crypto) {
     this.#crypto = crypto;
   }
 
-  voted(event: { readonly replica: ReplicaId; readonly message: Message }): void {
-    const { replica, message } = event;
+  booted(event: Booted): void {
+    const { replica, view, regency } = event;
+    const inView = this.#views.get(view.id) ?? { view, installed: 0, synced: new Map() };
+    this.#views.set(view.id, inView);
+    inView.installed = Math.max(inView.installed, regency);
+    const guards = this.#guards.get(replica) ?? {
+      journal: new JournalGuards(),
+      recovery: new RecoveryGuards(),
+      inView,
+    };
+    this.#guards.set(replica, guards);
+    guards.inView = inView;
+    guards.journal.booted(event);
+    guards.recovery.booted(event, this.#of(replica, view.id));
+  }
+
+  stepped(event: Stepped): void {
+    const guards = this.#guards.get(event.replica);
+    if (!guards) return;
+    const { inView } = guards;
+    for (const effect of event.effects)
+      if (effect.type === "regency") inView.installed = Math.max(inView.installed, effect.regency);
+    guards.journal.stepped(event);
+    const broken = guards.recovery.stepped(event);
+    if (broken) throw violation(event.replica, `breaks the rule ${broken}`);
+  }
+
+  voted(event: { readonly replica: ReplicaId; readonly message: Message; readonly to?: ReplicaId }): void {
+    const { replica, message, to } = event;
+    // A removed member gets empty answers.
+    const view = message.type === "OFFER" ? this.#views.get(message.view)?.view : undefined;
+    if (view && to !== undefined && !memberOf(view, to)) return;
     const said = this.#of(replica, message.view);
+    if (!this.#record(replica, said, message)) return;
+    const guards = this.#guards.get(replica);
+    if (!guards) return;
+    const broken =
+      guards.recovery.sent(message, said) ??
+      (message.type === "OFFER" ? null : (guards.journal.sent(message, said) ?? this.#judgeInView(message)));
+    if (!broken) return;
+    const instance = "instance" in message ? `, instance ${message.instance}` : "";
+    throw violation(
+      replica,
+      `sends ${message.type} (regency ${message.regency}${instance}) against the rule ${broken}`,
+    );
+  }
+
+  /** False if the message commits its sender to nothing new. */
+  #record(replica: ReplicaId, said: Said, message: Message): boolean {
     switch (message.type) {
       case "PROPOSE":
-        this.#propose(replica, said, { regency: message.regency, instance: message.instance }, message.batch);
-        return;
+        return this.#propose(replica, said, { regency: message.regency, instance: message.instance }, message.batch);
       case "SYNC":
-        this.#sync(replica, said, message);
-        return;
+        return this.#sync(replica, said, message);
       case "WRITE":
-        this.#state(replica, said, "WRITE", message, message.digest);
-        return;
+        return this.#state(replica, said, "WRITE", message, message.digest);
       case "ACCEPT":
-        this.#state(replica, said, "ACCEPT", message, message.digest);
+      case "SIGNED_ACCEPT": {
+        const isNew = this.#state(replica, said, "ACCEPT", message, message.digest);
         // One that was said before may be sent again after its instance went to another batch.
-        if ((this.#decided.get(`${replica} ${message.instance}`) ?? message.digest) !== message.digest) return;
-        this.#remember(said, message);
-        return;
+        const decided = this.#decided.get(`${replica} ${message.instance}`) ?? message.digest;
+        if (decided === message.digest) this.#remember(said, message);
+        return isNew;
+      }
       case "STOPDATA":
         this.#stopData(replica, said, message);
-        return;
+        return true;
+      case "STOP":
+        if (message.regency <= said.requested) return false;
+        said.requested = message.regency;
+        return true;
       default:
-        // The other messages commit their sender to nothing.
-        return;
+        return message.type === "OFFER";
     }
+  }
+
+  #judgeInView(message: Message): string | null {
+    const inView = this.#views.get(message.view);
+    if (!inView) return null;
+    const { view, installed, synced } = inView;
+    if (message.type === "STOP") return message.regency > installed + view.n ? "BOUNDED_STOP" : null;
+    if (message.type === "SYNC") {
+      const instance = instanceOf(message.batch) ?? 0;
+      synced.set(message.regency, instance);
+      if (new Set(message.stopData.map(({ replica }) => replica)).size < view.reachable) return "ENOUGH_STOPDATA";
+      const newest = Math.max(0, ...message.stopData.map(({ record }) => record?.instance ?? 0));
+      return newest > 0 && instance !== newest ? "NEWEST_INSTANCE" : null;
+    }
+    if (!("instance" in message)) return null;
+    const lowest = (synced.get(message.regency) ?? 0) + (message.type === "PROPOSE" ? 1 : 0);
+    return message.instance < lowest ? "ABOVE_SYNC" : null;
   }
 
   /** An accepted batch need not be reported once another was decided in its instance. */
@@ -106,23 +177,6 @@ export class VotesChecker implements RunObserver {
     }
   }
 
-  lost({ replica }: { readonly replica: ReplicaId }): void {
-    this.#lost.add(replica);
-  }
-
-  promised({
-    replica,
-    view,
-    regency,
-  }: {
-    readonly replica: ReplicaId;
-    readonly view: number;
-    readonly regency: number;
-  }) {
-    const said = this.#of(replica, view);
-    said.promised = Math.max(said.promised, regency);
-  }
-
   unnoticed({ replica }: { readonly replica: ReplicaId }): void {
     for (const [name, { accepted }] of this.#said) if (name.startsWith(`${replica} `)) accepted.clear();
   }
@@ -131,22 +185,22 @@ export class VotesChecker implements RunObserver {
     const name = `${replica} ${view}`;
     let said = this.#said.get(name);
     if (!said) {
-      said = { statements: new Map(), accepted: new Map(), stopped: -1, promised: -1 };
+      said = new Said();
       this.#said.set(name, said);
     }
     return said;
   }
 
-  #propose(replica: ReplicaId, said: Said, place: Place, batch: Uint8Array): void {
+  #propose(replica: ReplicaId, said: Said, place: Place, batch: Uint8Array): boolean {
     if (instanceOf(batch) !== place.instance) {
       const { regency, instance } = place;
       throw violation(replica, `proposes, for instance ${instance} in regency ${regency}, a batch of another instance`);
     }
-    this.#state(replica, said, "PROPOSE", place, this.#crypto.sha256(batch));
+    return this.#state(replica, said, "PROPOSE", place, this.#crypto.sha256(batch));
   }
 
   /** The PROPOSE of its batch's instance, and the only SYNC of its regency. */
-  #sync(replica: ReplicaId, said: Said, { regency, batch }: MessageOf<"SYNC">): void {
+  #sync(replica: ReplicaId, said: Said, { regency, batch }: MessageOf<"SYNC">): boolean {
     const instance = instanceOf(batch);
     if (instance === null) throw violation(replica, `sends a SYNC of regency ${regency} without a batch`);
     const digest = this.#crypto.sha256(batch);
@@ -154,26 +208,30 @@ export class VotesChecker implements RunObserver {
     if (known !== undefined && known !== digest) throw violation(replica, `sends two SYNCs in regency ${regency}`);
     this.#state(replica, said, "PROPOSE", { regency, instance }, digest);
     said.statements.set(`SYNC ${regency}`, digest);
+    return known === undefined;
   }
 
-  #state(replica: ReplicaId, said: Said, kind: "PROPOSE" | "WRITE" | "ACCEPT", place: Place, digest: Digest): void {
+  #state(replica: ReplicaId, said: Said, kind: "PROPOSE" | "WRITE" | "ACCEPT", place: Place, digest: Digest): boolean {
     const { regency, instance } = place;
     const name = `${kind} ${regency} ${instance}`;
     const known = said.statements.get(name);
-    if (known === digest) return;
+    if (known === digest) return false;
     if (known !== undefined) {
       throw violation(
         replica,
         `says ${kind} in regency ${regency}, instance ${instance}, for ${short(known)} and for ${short(digest)}`,
       );
     }
-    if (regency < (this.#lost.has(replica) ? said.promised : said.stopped)) {
+    if (regency < said.stopped) {
       throw violation(
         replica,
         `says ${kind} in regency ${regency}, instance ${instance}, after its STOPDATA for regency ${said.stopped}`,
       );
     }
     said.statements.set(name, digest);
+    said.regency = Math.max(said.regency, regency);
+    said.instance = Math.max(said.instance, instance);
+    return true;
   }
 
   #remember(said: Said, { regency, instance, digest }: Accepted): void {
@@ -183,6 +241,7 @@ export class VotesChecker implements RunObserver {
 
   #stopData(replica: ReplicaId, said: Said, { regency, record }: MessageOf<"STOPDATA">): void {
     said.stopped = Math.max(said.stopped, regency);
+    said.regency = Math.max(said.regency, regency);
     for (const accepted of said.accepted.values()) {
       if (accepted.regency >= regency) continue;
       if (record && newer(record, accepted)) continue;

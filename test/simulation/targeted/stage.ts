@@ -12,7 +12,6 @@ import { Guild, type KnownBatch } from "../byzantine/guild.ts";
 import { AgreementChecker } from "../checkers/agreement.ts";
 import type { RunObserver } from "../checkers/events.ts";
 import { ValidityChecker } from "../checkers/validity.ts";
-import { VotesChecker } from "../checkers/votes.ts";
 import { type Attacker, Stall, Violation } from "../contract.ts";
 import { CoreCluster } from "../core-cluster.ts";
 import { levelAndDistanceOf } from "../core-plan.ts";
@@ -80,7 +79,6 @@ export class Stage {
       observers: [
         new AgreementChecker({ crypto: fastCrypto, cluster: CLUSTER, genesis: GENESIS }),
         this.#validity,
-        new VotesChecker(fastCrypto),
         new TimeChecker(),
       ],
       probe: { sent: (from, _to, message) => this.guild.see(from, message) },

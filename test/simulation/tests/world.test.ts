@@ -21,10 +21,17 @@ function faultFreePlan(seed: number): Plan {
   return { ...drawOddPlan(seed), n: 4, f: 1, clients: 2, safetyUs: 6 * SECOND_US, ...faultFree };
 }
 
-function worldOf(options: { twins?: readonly ReplicaId[]; observer?: RunObserver; commands?: number } = {}): World {
+function worldOf(
+  options: {
+    twins?: readonly ReplicaId[];
+    observer?: RunObserver;
+    commands?: number;
+    exceedsFaultBound?: boolean;
+  } = {},
+): World {
   const { seed, n, f, clients, workload, consensus } = faultFreePlan(9);
-  const { twins = [], observer = {}, commands = workload.commands } = options;
-  const sizes = { seed, n, f, clients, workload: { ...workload, commands }, consensus, twins };
+  const { twins = [], observer = {}, commands = workload.commands, exceedsFaultBound = false } = options;
+  const sizes = { seed, n, f, clients, workload: { ...workload, commands }, consensus, twins, exceedsFaultBound };
   return new World({ ...sizes, checkpointPeriod: 1_000, signedRequests: false, observers: () => [observer] });
 }
 
@@ -174,7 +181,7 @@ describe("a simulated replica", () => {
   });
 
   it("raises OTHER_HISTORY if its peers were rolled back, keeps its own history as evidence, and adopts theirs", async () => {
-    const world = worldOf();
+    const world = worldOf({ exceedsFaultBound: true });
     world.start();
     const others = world.machines.slice(0, 3);
     const alone = world.machines[3] as Machine;
@@ -205,7 +212,7 @@ describe("a simulated replica", () => {
   });
 
   it("raises OTHER_HISTORY while it is still ahead of its rolled-back peers", async () => {
-    const world = worldOf({ commands: 2_000 });
+    const world = worldOf({ commands: 2_000, exceedsFaultBound: true });
     world.start();
     const others = world.machines.slice(0, 3);
     const alone = world.machines[3] as Machine;

@@ -224,11 +224,6 @@ describe("the simulator's combined invariant checkers", () => {
     expect(run((all) => all.decided({ replica: 2, ...entry, digest: wrong }))).toBe("agreement");
     expect(run((all) => all.executed({ replica: 2, instance, digest, root: wrong }))).toBe("state-roots");
     expect(run((all) => all.executed({ replica: 0, instance, digest, root: digestOf(1) }))).toBe("exactly-once");
-    expect(
-      run((all) =>
-        all.voted({ replica: 0, message: { type: "ACCEPT", view: 0, regency: 0, instance, digest: wrong } }),
-      ),
-    ).toBe("votes");
     expect(run((all) => all.memory({ replica: 0, counts: { pending: 11 } }))).toBe("memory");
     expect(run((all) => all.restarted({ replica: 0, newestInstance: 0 }))).toBe("durability");
     expect(run((all) => all.acknowledged({ client: BOB, command: only(write.commands), result }))).toBe("durability");

@@ -1,8 +1,6 @@
 import { expect, it } from "vitest";
 import type { MessageType } from "../../../../protocol/ordering/messages.ts";
-import { VotesChecker } from "../../../simulation/checkers/votes.ts";
 import { CoreCluster } from "../../../simulation/core-cluster.ts";
-import { fastCrypto } from "../../../simulation/fast-crypto.ts";
 
 /** Completes all pending work, except that messages of type `lost` are dropped and journal writes may be held. */
 function work(cluster: CoreCluster, options: { lost?: MessageType; journals?: boolean }): void {
@@ -31,7 +29,6 @@ it("a new leader that restarts during a leader change sends no SYNC in that term
   const cluster = new CoreCluster({
     n: 4,
     seed: 1,
-    observers: [new VotesChecker(fastCrypto)],
     probe: { sent: (from, to, message) => message.type === "SYNC" && syncs.push(`${from}>${to}`) },
   });
   for (const other of [1, 2, 3]) cluster.cut(0, other);

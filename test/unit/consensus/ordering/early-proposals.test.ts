@@ -10,7 +10,6 @@ import {
 } from "../../../../protocol/ordering/batch.ts";
 import type { Message, MessageOf } from "../../../../protocol/ordering/messages.ts";
 import { Permission } from "../../../../server/consensus/ordering/permission.ts";
-import { VotesChecker } from "../../../simulation/checkers/votes.ts";
 import {
   CLUSTER,
   type ClusterOptions,
@@ -26,7 +25,6 @@ function running(options: Partial<ClusterOptions> = {}) {
   const said: { from: number; message: Message }[] = [];
   const cluster = new CoreCluster({
     ...{ n: 4, seed: 1, far: true, level: LEVEL_6, recoversVotes: true },
-    observers: [new VotesChecker(fastCrypto)],
     tap: (from, effect) => effect.type === "broadcast" && said.push({ from, message: effect.message }),
     ...options,
   });
