@@ -4,7 +4,8 @@
  * so losses move from one replica to the next (protocol section 4, "Lost journal", and section 6).
  *
  * A rolled-back disk is recovering like a lost one. The replica learns of the rollback only if others heard its newer
- * votes; until then, what it says is not checked.
+ * votes; until then, what it says is not checked. Crash mode does not tolerate a rollback that goes unnoticed, so there the disk is
+ * then lost altogether.
  */
 import { Violation } from "./contract.ts";
 import type { DiskCopy } from "./disk.ts";
@@ -15,12 +16,12 @@ import type { World } from "./world.ts";
 interface Mark {
   /** It has executed this instance. */
   readonly instance: number;
-  /** It is in this view and regency, or above; counts while nothing made it ask. */
+  /** It is in this view and regency, or above, which covers its STOPs; counts while nothing made it ask. */
   readonly view: number;
   readonly regency: number;
 }
 
-export type DiskFault = "state-damage" | "journal-damage" | "lost-disk" | "rollback";
+export type DiskFault = "state-damage" | "lost-state" | "journal-damage" | "lost-disk" | "rollback";
 
 export class DiskFaults {
   readonly #world: World;
@@ -32,10 +33,19 @@ export class DiskFaults {
   readonly #copies = new Map<Machine, DiskCopy>();
   /** Replicas whose journal was damaged unnoticed: they go on until they read there, perhaps through several starts. */
   readonly #latent = new Set<Machine>();
+  /** The highest regency that each replica has requested, by replica and view. */
+  readonly #requested = new Map<string, number>();
 
   constructor(world: World, crash: (machine: Machine) => void) {
     this.#world = world;
     this.#crash = crash;
+    world.effectWatchers.push(({ self }, effect) => {
+      for (const record of effect.type === "journal" ? effect.records : []) {
+        if (record.type !== "wanted") continue;
+        const name = `${self} ${record.view}`;
+        this.#requested.set(name, Math.max(this.#requested.get(name) ?? 0, record.regency));
+      }
+    });
   }
 
   /** Notes who has recovered. Crashes alone must damage no store: a repair would hide a missing sync. */
@@ -56,16 +66,19 @@ export class DiskFaults {
     return new Set(this.#recovering.keys());
   }
 
-  /** Damages a disk within the atlas. @returns the victim, which has to be started again when it is down; null: none fits */
-  inject(kind: DiskFault): Machine | null {
-    const victim = this.#inject(kind);
+  /**
+   * Damages a disk within the atlas, that of `only` if given.
+   * @returns the victim, which has to be started again when it is down; null: none fits
+   */
+  inject(kind: DiskFault, only?: Machine): Machine | null {
+    const victim = this.#inject(kind, only);
     if (victim) this.#harmed.add(victim);
     return victim;
   }
 
-  #inject(kind: DiskFault): Machine | null {
-    if (kind === "state-damage") return this.#damageState();
-    const candidates = this.#mayForget();
+  #inject(kind: DiskFault, only?: Machine): Machine | null {
+    if (kind === "state-damage" || kind === "lost-state") return this.#damageState(kind);
+    const candidates = this.#mayForget().filter((machine) => (only ?? machine) === machine);
     if (candidates.length === 0) return null;
     const machine = this.#world.scheduler.random.pick(candidates);
     if (kind === "rollback") return this.#rollBack(machine);
@@ -83,7 +96,9 @@ export class DiskFaults {
     const { recovering } = this;
     const { machines, options } = this.#world;
     const liars = new Set(machines.filter((machine) => !machine.trusted).map((machine) => machine.self));
-    const room = options.f - liars.size - recovering.size;
+    // In crash mode every answer is believed, also that of a replica which has not noticed its rollback yet.
+    const misleads = options.mode === "cft" && [...recovering].some(({ forgetful, aware }) => forgetful && !aware);
+    const room = misleads ? 0 : options.f - liars.size - recovering.size;
     const stateless = this.#withoutState();
     return this.#trusted.filter((machine) => {
       const mayForget = room > 0 || recovering.has(machine);
@@ -125,7 +140,7 @@ export class DiskFaults {
     this.#recovering.set(machine, {
       instance: decided + 1,
       view: view.id,
-      regency: regencies.get(view.id) ?? 0,
+      regency: Math.max(regencies.get(view.id) ?? 0, this.#requested.get(`${machine.self} ${view.id}`) ?? 0),
     });
     this.#world.tell((observer) => observer.lost?.({ replica: machine.self }));
   }
@@ -138,6 +153,16 @@ export class DiskFaults {
   /** What the replica had forgotten does not matter any more; nor does a rollback of its disk, if it knew of that. */
   remembered(machine: Machine): void {
     if (machine.aware) machine.forgetful = false;
+  }
+
+  /** Call after each step of a core, before its effects. True if the machine has lost its disk for this, and is down. */
+  missedRollback(machine: Machine): boolean {
+    const { forgetful, aware, replica } = machine;
+    if (!forgetful || aware || this.#world.options.mode !== "cft" || !this.#copies.has(machine)) return false;
+    if (!replica?.core.state.heard) return false;
+    this.#world.trace.count("rolled back unnoticed, and lost");
+    this.#lose(machine);
+    return true;
   }
 
   #rolledBack(machine: Machine): void {
@@ -195,7 +220,7 @@ export class DiskFaults {
     return machine;
   }
 
-  #damageState(): Machine | null {
+  #damageState(kind: "state-damage" | "lost-state"): Machine | null {
     const stateless = this.#withoutState();
     const { machines, options, scheduler, decided } = this.#world;
     const { random } = scheduler;
@@ -207,6 +232,12 @@ export class DiskFaults {
     });
     if (candidates.length === 0) return null;
     const machine = random.pick(candidates);
+    if (kind === "lost-state") {
+      this.#crash(machine);
+      machine.disk.loseState();
+      this.#stateless.set(machine, decided);
+      return machine;
+    }
     if (random.chance(0.5)) this.#crash(machine);
     // With the crash the only writes may have gone.
     const records = machine.disk.records("state");
@@ -225,6 +256,8 @@ export class DiskFaults {
       if (machine.disk.sound) this.#copies.set(machine, machine.disk.copy());
       return null;
     }
+    const others = [...this.#recovering.keys()].filter((other) => other !== machine);
+    if (this.#world.options.mode === "cft" && others.length > 0) return null;
     this.#crash(machine);
     machine.disk.restore(copy);
     this.#rolledBack(machine);

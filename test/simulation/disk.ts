@@ -135,12 +135,12 @@ export interface SimulatedDiskOptions {
   /** Must be the one that the replica's history digests come from. */
   readonly crypto?: Crypto;
   /** Called with the completion of each write; by default it runs as a microtask. */
-  readonly schedule?: (complete: () => void) => void;
+  readonly schedule?: (complete: () => void, store: StoreName) => void;
 }
 
 export class SimulatedDisk {
   readonly #crypto: Crypto;
-  readonly #schedule: (complete: () => void) => void;
+  readonly #schedule: (complete: () => void, store: StoreName) => void;
   /** By place; what was set aside by its path. */
   #media = new Map<string, Medium>();
   #marked = true;
@@ -157,7 +157,7 @@ export class SimulatedDisk {
 
   constructor(options: SimulatedDiskOptions = {}) {
     this.#crypto = options.crypto ?? nodeCrypto;
-    this.#schedule = options.schedule ?? queueMicrotask;
+    this.#schedule = options.schedule ?? ((complete) => queueMicrotask(complete));
   }
 
   /** As `OpenStorage`; a new disk is prepared for whatever it is founded for first. */
@@ -430,7 +430,7 @@ export class SimulatedDisk {
         if (!fault) resolve();
         else if (fault.code === "EIO") reject(failed(store, "could not be written (EIO)"));
         else reject(new QuorateError("STORAGE_FULL", `the disk under the ${store} store is full`, { store }));
-      });
+      }, store);
     });
   }
 }

@@ -10,6 +10,7 @@ import { ClockFaults } from "./clock-faults.ts";
 import { type DiskFault, DiskFaults } from "./disk-faults.ts";
 import { HEALTHY_DISK_US, type Machine } from "./machine.ts";
 import type { Plan, Recurring } from "./plan.ts";
+import { Ambushes } from "./recovery/ambushes.ts";
 import { WireFaults } from "./wire-faults.ts";
 import type { World } from "./world.ts";
 
@@ -27,6 +28,7 @@ export class Faults {
   readonly #wires: WireFaults;
   readonly #disks: DiskFaults;
   readonly #clocks: ClockFaults | null;
+  readonly #ambushes: Ambushes | undefined;
   readonly #ambushed = new Set<Machine>();
   /** Writes that a machine may still complete while it fetches a state. */
   readonly #transferAmbushed = new Map<Machine, number>();
@@ -41,9 +43,14 @@ export class Faults {
     this.#wires = new WireFaults(world, plan.troubleUs);
     this.#clocks = plan.clockJumps && new ClockFaults(world, plan.clockJumps);
     this.#disks = new DiskFaults(world, (machine) => this.#crash(machine));
+    this.#ambushes =
+      plan.ambushes && new Ambushes(world, plan.ambushes, this.#disks, (machine) => this.#startOnceDown(machine));
     world.onFailed = (machine, error) => this.#onFailed(machine, error);
     world.onEffects = (machine, effects) => this.#onEffects(machine, effects);
-    world.onWrote = (machine) => this.#onWrote(machine);
+    world.onWrote = (machine, store) => {
+      this.#onWrote(machine);
+      this.#ambushes?.onWrite(machine, store);
+    };
     world.onStarted = (machine) => this.#disks.started(machine);
     world.onSample = () => this.#disks.look();
   }
@@ -55,6 +62,7 @@ export class Faults {
     for (const machine of machines) machine.clockRate = 1 + scheduler.between(-drift, drift);
     for (const [kind, meanUs] of this.#plan.everyUs) this.#again(kind, meanUs);
     this.#clocks?.start();
+    this.#ambushes?.start();
   }
 
   /**
@@ -69,6 +77,7 @@ export class Faults {
     const world = this.#world;
     this.#wires.heal();
     this.#clocks?.heal();
+    this.#ambushes?.stop();
     for (const client of world.clients) if (!this.#clocks) client.skewMs = 0;
     for (const machine of world.machines) {
       if (!this.#clocks) machine.skewMs = 0;
@@ -208,6 +217,7 @@ export class Faults {
   #onEffects(machine: Machine, effects: readonly Effect[]): void {
     if (effects.some((effect) => effect.type === "forgotten")) machine.aware = true;
     if (effects.some((effect) => effect.type === "remembered")) this.#disks.remembered(machine);
+    if (this.#disks.missedRollback(machine)) this.#restartSoon(machine);
     if (!this.#ambushed.has(machine) || !effects.some(matters)) return;
     this.#ambushed.delete(machine);
     const { scheduler } = this.#world;

@@ -26,6 +26,7 @@ import type { Driver } from "../../server/replica/driver.ts";
 import { RequestHooks, type RequestToVerify } from "../../server/requests/request-hooks.ts";
 import type { Executor } from "../../server/service/executor.ts";
 import type { StoreHistory } from "../../server/service/store/contract.ts";
+import type { StoreName } from "../../storage/base/byte-store.ts";
 import type { Founding, Storage } from "../../storage/base/contract.ts";
 import { LEVEL_3 } from "../support/levels.ts";
 import { type Booted, bootedOf, type Stepped } from "./checkers/events.ts";
@@ -36,6 +37,7 @@ import type { GatewayHub, SimulatedGateway } from "./gateway.ts";
 import type { LinkHub } from "./links.ts";
 import { RELEASED_VOCABULARY } from "./release.ts";
 import type { Scheduler } from "./scheduler.ts";
+import { stallingHeap } from "./stalling-heap.ts";
 import { RootedService, rootOf } from "./state-root.ts";
 import { fingerprint, type Trace } from "./trace.ts";
 import { brief, short } from "./words.ts";
@@ -53,7 +55,7 @@ export interface MachineWatcher {
   regency(machine: Machine, installed: { regency: number; leader: ReplicaId }): void;
   started(machine: Machine, at: { newestInstance: number; executedInstance: number }): void;
   /** A write of its disk was completed, or is about to be. */
-  wrote(machine: Machine): void;
+  wrote(machine: Machine, store: StoreName): void;
   /** The replica is no member any more, and the others can do without it. */
   retired(machine: Machine): void;
   /** The process halted by itself, or could not start. */
@@ -122,6 +124,9 @@ export class Machine {
   clockRate = 1;
   /** How long a write to disk takes. */
   diskUs = HEALTHY_DISK_US;
+  /** Until then its state store completes no write. Execution waits for it, if the process started with `mayStall`. */
+  stalledUntilUs = 0;
+  mayStall = false;
   host: Host | null = null;
   #service: RootedService | null = null;
   #executor: Executor | null = null;
@@ -142,11 +147,12 @@ export class Machine {
     const { scheduler, crypto } = parts;
     this.disk = new SimulatedDisk({
       crypto,
-      schedule: (complete) => {
+      schedule: (complete, store) => {
         const process = this.#process;
-        scheduler.after(scheduler.between(this.diskUs.min, this.diskUs.max), () => {
+        const stallUs = store === "state" && this.replica ? Math.max(0, this.stalledUntilUs - scheduler.nowUs) : 0;
+        scheduler.after(stallUs + scheduler.between(this.diskUs.min, this.diskUs.max), () => {
           this.#enter(process, () => {
-            parts.watcher.wrote(this);
+            parts.watcher.wrote(this, store);
             if (process === this.#process) complete();
           });
         });
@@ -227,6 +233,7 @@ export class Machine {
       verifier: (checks, then) => this.#verify(process, checks, then),
       logger,
       hooks: new RequestHooks({ logger, verifier: picky ? (request) => this.#refusal(request) : undefined }),
+      ...(this.mayStall ? { heap: stallingHeap(() => this.stalledUntilUs > this.parts.scheduler.nowUs) } : {}),
       hasSpace: async () => !this.disk.full,
       retired: () => {
         this.retired = true;

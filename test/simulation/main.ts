@@ -21,6 +21,7 @@ const USAGE = `npm run sim -- [options]
   --keep-going   run all seeds, whatever fails
   --distant      machines and clients stand at sites with long and uneven delays
   --rules        every seed has parties with rules, quotas, added clients and joint writes
+  --recovery     short runs full of lost disks, restarts and interrupted recoveries; even seeds in crash mode
   --seed S       one seed alone
   --trace        what happens in it, line by line
   --odd          that seed with odd settings, as drawOddPlan draws them
@@ -46,6 +47,7 @@ interface Task {
   readonly seed: number;
   readonly distant: boolean;
   readonly rules: boolean;
+  readonly recovery: boolean;
 }
 
 interface Batch {
@@ -55,6 +57,7 @@ interface Batch {
   readonly keepGoing: boolean;
   readonly distant: boolean;
   readonly rules: boolean;
+  readonly recovery: boolean;
 }
 
 async function main(args: readonly string[]): Promise<number> {
@@ -71,6 +74,7 @@ async function main(args: readonly string[]): Promise<number> {
       "keep-going": { type: "boolean", default: false },
       distant: { type: "boolean", default: false },
       rules: { type: "boolean", default: false },
+      recovery: { type: "boolean", default: false },
       odd: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
     },
@@ -87,6 +91,7 @@ async function main(args: readonly string[]): Promise<number> {
     keepGoing: values["keep-going"],
     distant: values.distant,
     rules: values.rules,
+    recovery: values.recovery,
   });
 }
 
@@ -98,7 +103,7 @@ function numberOf(text: string): number {
 
 async function one(
   seed: number,
-  { trace, odd, distant, rules }: Record<"trace" | "odd" | "distant" | "rules", boolean>,
+  { trace, odd, distant, rules, recovery }: Record<"trace" | "odd" | "distant" | "rules" | "recovery", boolean>,
 ): Promise<number> {
   const startedMs = performance.now();
   const observers = () => planted(process.env.QUORATE_SIM_PLANT);
@@ -107,6 +112,7 @@ async function one(
     seed,
     distant,
     rules,
+    recovery,
     observers,
     ...listener,
     ...(odd ? { plan: drawOddPlan(seed) } : {}),
@@ -115,7 +121,7 @@ async function one(
   totals.add(report);
   for (const line of totals.lines((performance.now() - startedMs) / 1000)) console.log(line);
   console.log(`trace digest ${report.digest}`);
-  for (const line of failureLines(report, { distant, rules })) console.log(line);
+  for (const line of failureLines(report, { distant, rules, recovery })) console.log(line);
   return report.failure?.exit ?? 0;
 }
 
@@ -131,10 +137,10 @@ async function many(batch: Batch): Promise<number> {
   }, PROGRESS_MS);
   let next = batch.from;
   const end = batch.from + batch.seeds;
-  const { distant, rules } = batch;
+  const { distant, rules, recovery } = batch;
   const take = (): Task | null => {
     if (next >= end || (totals.failures.length > 0 && !batch.keepGoing)) return null;
-    return { seed: next++, distant, rules };
+    return { seed: next++, distant, rules, recovery };
   };
   const report = (done: Report): void => {
     totals.add(done);

@@ -16,6 +16,7 @@ import { type Profile, RELIABLE } from "./network.ts";
 import { type PartiesPlan, withParties } from "./parties/plan.ts";
 import { type ProofsPlan, withProofs } from "./proofs/plan.ts";
 import { type Random, seeded } from "./random.ts";
+import type { AmbushPlan } from "./recovery/plan.ts";
 import { RELEASE_CONSENSUS, RELEASE_PERIODS } from "./release.ts";
 import { drawShortages, type ShortagesPlan } from "./shortages.ts";
 
@@ -99,6 +100,7 @@ export interface Plan {
   /** How many sessions of one client replicas remember. Null: as many as in a release. */
   readonly sessionsMax: number | null;
   readonly leases?: LeasePlan;
+  readonly ambushes?: AmbushPlan;
   /** Do clients ask for receipts and heads? */
   readonly proofs?: ProofsPlan;
   /** Are approved steps sent in any order and many times? */

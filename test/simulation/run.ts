@@ -30,6 +30,7 @@ import { drawPlan, type Plan } from "./plan.ts";
 import { Askers } from "./proofs/askers.ts";
 import { MIRRORED } from "./proofs/plan.ts";
 import { Reconfigurer } from "./reconfigurer.ts";
+import { drawRecoveryPlan } from "./recovery/plan.ts";
 import { REGISTRAR_ENDPOINTS, Registrar } from "./registrar.ts";
 import { drawServicePlan, isServiceSeed, judgeService, kindsOfService, serviceWorld } from "./service/judge.ts";
 import { drawLimitedWrites, isLimitedSeed, judgeLimitedWrites } from "./service/limited-seeds.ts";
@@ -76,6 +77,8 @@ export interface RunOptions {
   readonly distant?: boolean;
   /** Adds parties with rules and quotas. */
   readonly rules?: boolean;
+  /** Draws from recovery/plan.ts. */
+  readonly recovery?: boolean;
 }
 
 export interface Failure {
@@ -100,11 +103,11 @@ export interface Report {
 }
 
 export async function runSeed(options: RunOptions): Promise<Report> {
-  const { seed, listener, distant, rules = false } = options;
-  const free = !options.plan && !options.attackers && !distant && !rules;
+  const { seed, listener, distant, rules = false, recovery } = options;
+  const free = !options.plan && !options.attackers && !distant && !rules && !recovery;
   if (free && isServiceSeed(seed)) return runService(options);
   if (free && isLimitedSeed(seed)) return runLimited(options);
-  const near = options.plan ?? drawPlan(seed, { rules });
+  const near = options.plan ?? (recovery ? drawRecoveryPlan(seed) : drawPlan(seed, { rules }));
   const plan = distant ? withDistances(near) : near;
   const { n, f, mode, clients, workload, consensus, checkpointPeriod, signedRequests, rights, rotation } = plan;
   const store = new DecidedStore();
@@ -212,6 +215,7 @@ function kindsOf(plan: Plan, level: number, tactics: ReadonlySet<string>): strin
   return [
     `level: ${level} ${!plan.released ? "at the end" : level > foundedLevelOf(plan) ? "after one upgrade" : "from the start"}`,
     `settings: ${settings}, ${liars}`,
+    ...(plan.ambushes ? [`recovery: ${plan.mode}, ${plan.n} replicas`] : []),
     ...(plan.steps ? [`approved steps: ${plan.released ? "from the start" : "across the upgrades"}`] : []),
     ...(plan.distances ? ["delays: long and uneven"] : []),
     ...(plan.siteMbit ? ["bandwidth: limited, with faults"] : []),

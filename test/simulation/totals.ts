@@ -62,8 +62,8 @@ function seconds(us: number): string {
 }
 
 /** The one command that runs a seed again. */
-export function replayOf(report: Report, { distant = false, rules = false } = {}): string {
-  return `npm run sim -- --seed ${report.seed}${distant ? " --distant" : ""}${rules ? " --rules" : ""} --trace`;
+export function replayOf(report: Report, { distant = false, rules = false, recovery = false } = {}): string {
+  return `npm run sim -- --seed ${report.seed}${distant ? " --distant" : ""}${rules ? " --rules" : ""}${recovery ? " --recovery" : ""} --trace`;
 }
 
 export function failureLines(report: Report, flags: Parameters<typeof replayOf>[1] = {}): string[] {

@@ -15,6 +15,7 @@ import { decodeRequest, type Request } from "../../protocol/ordering/request.ts"
 import type { Mode, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { NOTE_FIRST_LINE } from "../../protocol/proofs/note.ts";
 import type { ConsensusOptions, Effect } from "../../server/consensus/state/contract.ts";
+import type { StoreName } from "../../storage/base/byte-store.ts";
 import type { RunObserver } from "./checkers/events.ts";
 import { VotesChecker } from "./checkers/votes.ts";
 import { type CallRecord, SimulatedClient, simulatedClientId, type Workload } from "./client.ts";
@@ -122,7 +123,7 @@ export class World {
   onRetired: (machine: Machine) => void = () => undefined;
   onEffects: (machine: Machine, effects: readonly Effect[]) => void = () => undefined;
   readonly effectWatchers: ((machine: Machine, effect: Effect) => void)[] = [];
-  onWrote: (machine: Machine) => void = () => undefined;
+  onWrote: (machine: Machine, store: StoreName) => void = () => undefined;
   /** A client sends this request for the first time. */
   onRequest: (endpoint: number, request: Request) => void = () => undefined;
   onSample: () => void = () => undefined;
@@ -418,7 +419,7 @@ export class World {
       reportedSpace: (report) => this.issue(report),
       booted: (event) => this.#told((observer) => observer.booted?.(event)),
       stepped: (event) => this.#told((observer) => observer.stepped?.(event)),
-      wrote: (machine) => this.onWrote(machine),
+      wrote: (machine, store) => this.onWrote(machine, store),
       started: (machine, at) => {
         const { newestInstance } = at;
         this.onStarted(machine);

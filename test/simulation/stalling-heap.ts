@@ -1,0 +1,18 @@
+import type { HostParts } from "../../server/process/host-contract.ts";
+
+/** A heap without limits, except that it has no room for unwritten state while `stalls`. Execution then waits for the state store. */
+export function stallingHeap(stalls: () => boolean): NonNullable<HostParts["heap"]> {
+  const ignore = (): void => undefined;
+  return {
+    get unwrittenBytesMax() {
+      return stalls() ? 0 : Number.POSITIVE_INFINITY;
+    },
+    cacheBytesMax: 1024 * 1024,
+    inFlightBytesMax: Number.POSITIVE_INFINITY,
+    alarm: null,
+    passed: ignore,
+    executed: ignore,
+    guard: ignore,
+    require: ignore,
+  };
+}
