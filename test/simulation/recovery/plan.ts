@@ -1,4 +1,5 @@
 /** `npm run sim -- --recovery`: short runs with few clients, in which replicas forget as often as the fault bound allows. */
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { faultsTolerated } from "../../../protocol/ordering/view.ts";
 import { leastPeriod } from "../../../server/archive/checkpoints.ts";
 import { RELIABLE } from "../network.ts";
@@ -60,7 +61,8 @@ export function drawRecoveryPlan(seed: number): Plan {
       ...RELEASE_CONSENSUS,
       requestTimeoutMs: random.pick([300, 1_000]),
       ...(far ? { batchWaitUs: 0, farUs: 0 } : {}),
-      emptyLagMax: random.pick([0, 0, 1_000]),
+      // The founding UPGRADEs take one instance each, and precede the faults.
+      emptyLagMax: random.pick([LEVEL_NEWEST, LEVEL_NEWEST, 1_000]),
     },
     checkpointPeriod: random.chance(0.7) ? leastPeriod(n + joining) : 100_000,
     safetyUs: (5 + random.next() * 7) * SECOND_US,
