@@ -17,6 +17,7 @@ import { stampsOptionOf } from "./old-data.ts";
 const SOON_AFTER_THE_STOP: Partial<Record<Release, string>> = {
   b39d6f0e: "2026-12-27T15:00:00Z",
   c5c64f63: "2026-12-29T15:00:00Z",
+  "57dc4726": "2026-12-30T20:00:00Z",
 };
 
 /** True for the samples since b39d6f0e, which several parties founded. */

@@ -23,6 +23,7 @@ const LOCK_PORT: Readonly<Record<Release, Record<Mode, number>>> = {
   ec15e44a: { bft: 31_699, cft: 31_799 },
   b39d6f0e: { bft: 31_499, cft: 31_599 },
   c5c64f63: { bft: 31_299, cft: 31_399 },
+  "57dc4726": { bft: 31_099, cft: 31_199 },
 };
 
 export const stampsOptionOf = (release: Release): string[] =>

@@ -95,6 +95,12 @@ async function refusesRollback(cluster: TestCluster, program: URL, error: string
   await cluster.isBack(0);
 }
 
+async function losesDisk(cluster: TestCluster, id: number, program: URL): Promise<void> {
+  await cluster.wipe(id);
+  await cluster.startOne(id, { program });
+  await cluster.isBack(id);
+}
+
 export function testRollingUpgrade(release: Release, level: number, modes: readonly Mode[]): void {
   test.skipIf(MISSING !== null).for(modes)(
     `in %s mode, a rolling upgrade from release ${release} loses no write, and can be rolled back until the protocol level is raised${SKIPPED}`,
@@ -123,7 +129,7 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
       const sdks = release === RELEASES.at(-1) ? RELEASES : [release];
       const oldClients = sdks.map((sdk) => new ReleasedClient(releasedPrograms(sdk), cluster, sdk));
       const pace = SOAK ? { readers: 1, pauseMs: needsBusyLeader ? 0 : 10 } : { pauseMs: 200 };
-      const strict = release === RELEASES.at(-1);
+      const strict = level >= 7;
       const load = new Load({ connections: [kv], writers: 8, busy: needsBusyLeader, strict, ...pace });
       if (needsBusyLeader && mode === "bft") {
         await annotate(`the upgrade begins with ${(await hasPassiveMember(cluster)) ? "a" : "no"} passive member`);
@@ -139,6 +145,10 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
           await cluster.isBack(id);
         }
         expect(await notEncrypted(cluster)).toEqual(cluster.ids.filter((other) => !encrypts && other > id));
+        // Among members of both releases, each kind recovers a lost disk with the answers of the other.
+        if (release === RELEASES.at(-1) && id === order[0]) await losesDisk(cluster, id, today);
+        if (release === RELEASES.at(-1) && id === order[1])
+          await losesDisk(cluster, order[2] as number, released.server);
       }
       await everydayCommands(cluster, released.kv, "released-on-today");
       await backup(cluster, "released-on-today", { saves: released.kv });

@@ -32,6 +32,7 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
     "Uploads.onCapabilities is gone",
     "Uploads.progresses is gone",
   ],
+  "57dc4726": [],
 };
 
 const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];
