@@ -6,14 +6,17 @@ import { howFailed, type Report, type SeedSearch } from "./finding.ts";
 const SUITES: Readonly<Record<SeedSearch["suite"], () => Promise<(seed: number) => unknown>>> = {
   core: async () => (await import("../simulation/core-schedules.ts")).runCoreSchedule,
   targeted: async () => (await import("../simulation/targeted/all.ts")).runTargeted,
-  async world() {
-    const { runSeed } = await import("../simulation/run.ts");
-    return async (seed) => {
-      const { failure } = await runSeed({ seed });
-      if (failure) throw new Error(failure.message);
-    };
-  },
+  world: () => worlds({}),
+  recovery: () => worlds({ recovery: true }),
 };
+
+async function worlds(options: { readonly recovery?: boolean }): Promise<(seed: number) => Promise<void>> {
+  const { runSeed } = await import("../simulation/run.ts");
+  return async (seed) => {
+    const { failure } = await runSeed({ seed, ...options });
+    if (failure) throw new Error(failure.message);
+  };
+}
 
 function say(report: Report): Promise<unknown> {
   return new Promise((resolve) => process.send?.(report, resolve));

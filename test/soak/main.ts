@@ -15,6 +15,7 @@ const STAGES: Readonly<Record<string, string>> = {
   etcd: tier("etcd"),
   seeds: `npm run sim -- --from ${seed} --seeds 300`,
   distant: `npm run sim -- --from ${seed} --seeds 50 --distant`,
+  recovery: `npm run sim -- --recovery --from ${seed} --seeds 1000`,
   cores: `npm run sim -- --core --from ${seed} --seeds 300`,
   progress: `npm run sim -- --progress --from ${seed} --seeds 300 --mutate 120`,
   memory: "npm run bench -- long-run",

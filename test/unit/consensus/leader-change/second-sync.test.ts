@@ -1,6 +1,6 @@
 /**
- * A synchronizer that lost its journal does not know that it has sent a SYNC. Votes in its regency show that it has, and it may then propose.
- * A second SYNC could select another batch for the instance of that proposal (`SYNC_FIRST` in test/model/consensus.pml).
+ * A synchronizer whose disk was restored may not know that it has sent a SYNC. Votes in its regency show that it has, and it may then propose.
+ * A second SYNC could select another batch for the instance of that proposal.
  */
 import { expect, it } from "vitest";
 import type { Message, MessageOf } from "../../../../protocol/ordering/messages.ts";
