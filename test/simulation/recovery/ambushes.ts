@@ -12,6 +12,7 @@ export const ACTIONS = ["crash before", "crash after", "clean stop", "lost disk"
 /** Followed by phase, write and action. */
 export const AMBUSHED = "ambushed: ";
 const STALL_US = 2_000_000;
+const COPY_AGE_US = 500_000;
 /** That a replica which has been ambushed is also ambushed at its first write after the restart. */
 const AGAIN_CHANCE = 0.3;
 /** That another disk is lost soon after a recovery. */
@@ -59,15 +60,15 @@ export class Ambushes {
     });
   }
 
-  #happen(occasion: Occasion): void {
-    const machine = this.#stopped ? null : this.#cause(occasion);
+  #happen(occasion: Occasion, only?: Machine): void {
+    const machine = this.#stopped ? null : this.#cause(occasion, only);
     if (!machine) return;
     this.#note(`fault: ${occasion}`, machine);
     if (machine.state !== "up") this.#startLater(machine);
   }
 
   /** Returns the machine that it happened to. */
-  #cause(occasion: Occasion): Machine | null {
+  #cause(occasion: Occasion, only?: Machine): Machine | null {
     const { machines, scheduler } = this.#world;
     const { random } = scheduler;
     const machine = random.pick(machines);
@@ -84,6 +85,10 @@ export class Ambushes {
         stalled.stalledUntilUs = scheduler.nowUs + scheduler.exponential(STALL_US);
         return stalled;
       }
+      case "rollback":
+        // The first injection takes the copy.
+        if (!only) scheduler.after(scheduler.exponential(COPY_AGE_US), () => this.#happen(occasion, machine));
+        return this.#disks.inject(occasion, only ?? machine);
       default:
         return this.#disks.inject(occasion);
     }
