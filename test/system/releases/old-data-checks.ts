@@ -96,12 +96,12 @@ export async function checkOldData(cluster: TestCluster, release: Release): Prom
   const date = SOON_AFTER_THE_STOP[release];
   if (hasParties && date) setDateOfPrograms(date);
   const stamps = stampsOptionOf(release);
+  // Since 0.4.0, JSON escapes characters outside ASCII unless `--utf8` is given.
+  const saved = (name: string): string => readFileSync(file(name), "utf8").replaceAll("\\u00e9", "é");
   const isWhole = async (): Promise<void> => {
-    expect(await printed(cluster, "range", ...stamps)).toBe(readFileSync(file("entries.jsonl"), "utf8"));
+    expect(await printed(cluster, "range", ...stamps)).toBe(saved("entries.jsonl"));
     if (release === "3b6550c") return;
-    expect(await printed(cluster, "history", "user/7", ...stamps)).toBe(
-      readFileSync(file("history-user-7.jsonl"), "utf8"),
-    );
+    expect(await printed(cluster, "history", "user/7", ...stamps)).toBe(saved("history-user-7.jsonl"));
   };
   await cluster.startAll();
   await isWhole();
