@@ -95,6 +95,12 @@ export function holdsUpgrade(bytes: Uint8Array): boolean {
   return magicOf(bytes) === UPGRADE_MAGIC;
 }
 
+/** Whether the batch may end its view. False for malformed bytes. */
+export function holdsReconfiguration(crypto: Crypto, bytes: Uint8Array): boolean {
+  const batch = isOutlined(bytes) ? null : decoded(() => decodeBatch(crypto, bytes));
+  return batch !== null && !isRejection(batch) && batch.requests.some(reconfigures);
+}
+
 /** True for "QBT3" and "QBT4" batches, whose digest releases below level 5 compute incorrectly. */
 export function isOutlined(bytes: Uint8Array): boolean {
   const magic = magicOf(bytes);

@@ -5,9 +5,12 @@
  * Invariants, in addition to those of log-requests.ts
  * 1. The donor is busy sending chunks, so it is asked only for log that no other member sends in time.
  * 2. A member whose segment contradicts its own proof is not asked again.
+ * 3. The last batch of a view is taken only with a certificate of a later one. Without the view link, this replica could not run in the
+ *    next view, and the others may need its vote to complete the link.
  */
 
 import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { holdsReconfiguration } from "../../protocol/ordering/batch.ts";
 import { certificateChecksAt, type ViewAt } from "../../protocol/ordering/certificate.ts";
 import type { Certificate, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
@@ -162,14 +165,16 @@ export class LogFetch {
    * the first batch still proves the history digest below it.
    */
   #checkStatuses(from: ReplicaId, segment: Segment, proven: number, certificate: Certificate | null): void {
-    const { offers, port, view } = this.#options;
+    const { offers, port, view, crypto } = this.#options;
     for (let count = segment.batches.length; count > proven; count--) {
-      const { checks } = statusChecks(view, offers.statuses, segment.batches[count - 1] as ProvenBatch);
+      const last = segment.batches[count - 1] as ProvenBatch;
+      const { checks } = statusChecks(view, offers.statuses, last);
       if (checks.length < view.weakQuorum) continue;
+      const usable = holdsReconfiguration(crypto, last.bytes) ? count - 1 : count;
       this.#checking.set(from, rangeOf(segment));
       port.verify(checks, (valid) => {
         this.#checking.delete(from);
-        if (valid.filter((ok) => ok).length >= view.weakQuorum) this.#add(from, prefix(segment, count));
+        if (valid.filter((ok) => ok).length >= view.weakQuorum) this.#add(from, prefix(segment, usable));
         else this.#requests.avoid(from, NOTHING_NEW_US);
       });
       return;

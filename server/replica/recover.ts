@@ -7,7 +7,7 @@ import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.t
 import { HISTORY_BATCHES_MAX } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decodeBatch } from "../../protocol/ordering/batch.ts";
+import { decodeBatch, holdsReconfiguration } from "../../protocol/ordering/batch.ts";
 import { certificateChecks, isVerified } from "../../protocol/ordering/certificate.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -36,7 +36,9 @@ export async function recover(options: LoadOptions): Promise<Recovered> {
   const { applied } = state;
   const { executor, savedIndex } = await loadWithSavedIndex(options);
   const newest = summary.last > 0 ? await journal.read(summary.last) : null;
-  const decided = decidedInstance({ applied: applied.instance, newest });
+  // Only the core leaves a view, because it waits for the view link. The others may need its vote to complete that.
+  const endsView = newest !== null && newest.instance > applied.instance && holdsReconfiguration(crypto, newest.batch);
+  const decided = endsView ? newest.instance - 1 : decidedInstance({ applied: applied.instance, newest });
   await replay(crypto, storage, executor, decided);
   const lastDecided: Position = executor.applied;
   const { view } = executor;

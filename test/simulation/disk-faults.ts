@@ -48,10 +48,13 @@ export class DiskFaults {
     });
   }
 
-  /** Notes who has recovered. Crashes alone must damage no store: a repair would hide a missing sync. */
+  /** Notes who has recovered. Crashes alone must damage no store: a repair would hide a missing sync. Nor may they lose a view link. */
   look(): void {
     for (const machine of this.#world.machines) {
-      const [aside] = machine.trusted && !this.#harmed.has(machine) ? machine.disk.aside : [];
+      if (!machine.trusted || this.#harmed.has(machine)) continue;
+      if (machine.awaitedLinks)
+        this.#world.scheduler.fail(new Violation("views", `${machine.name} has left a view without its link`));
+      const [aside] = machine.disk.aside;
       if (aside)
         this.#world.scheduler.fail(
           new Violation("storage", `${machine.name} has set a store aside (${aside}) that nobody damaged`),

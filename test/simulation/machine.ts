@@ -127,6 +127,8 @@ export class Machine {
   /** Until then its state store completes no write. Execution waits for it, if the process started with `mayStall`. */
   stalledUntilUs = 0;
   mayStall = false;
+  /** A start found its data in a view whose link it lacked, and waited for the others. */
+  awaitedLinks = false;
   host: Host | null = null;
   #service: RootedService | null = null;
   #executor: Executor | null = null;
@@ -294,6 +296,7 @@ export class Machine {
 
   #log(process: number, message: string, detail: object): void {
     if (process !== this.#process) return;
+    this.awaitedLinks ||= message.startsWith("requesting the membership changes");
     this.parts.trace.count(`log: ${message.split(":")[0]}`);
     const { trace } = this.parts;
     if ("savedIndex" in detail && detail.savedIndex && this.parts.entryNames)
