@@ -52,6 +52,7 @@ export class VoteRecovery implements Listener {
   /** During recovery, once enough members have answered: the last instance in which a vote may be forgotten. */
   #bound: { readonly until: number; readonly sinceUs: number } | null = null;
   #heard: boolean;
+  #over = false;
   #recoveredIn = 0;
   #journaling = false;
   #askedUs = Number.NEGATIVE_INFINITY;
@@ -86,7 +87,7 @@ export class VoteRecovery implements Listener {
   }
 
   get active(): boolean {
-    return this.#heard && this.#forgotten === null;
+    return this.#heard && this.#forgotten === null && !this.#over;
   }
 
   /** The regency that was installed when this core completed a recovery, or 0. */
@@ -134,8 +135,9 @@ export class VoteRecovery implements Listener {
     if (!this.#heard) this.viewOver();
   }
 
-  /** Call when nothing more will be sent in this view, so earlier votes no longer matter. */
+  /** Call when nothing more will be sent in this view, so earlier votes no longer matter. The next view may have newer writes. */
   viewOver(): void {
+    this.#over = true;
     this.#context.viewOver();
     if (!this.#heard) this.#hear();
   }

@@ -12,6 +12,7 @@ export const ACTIONS = ["crash before", "crash after", "clean stop", "lost disk"
 /** Followed by phase, write and action. */
 export const AMBUSHED = "ambushed: ";
 const STALL_US = 2_000_000;
+const STALLED_RECOVERY_CHANCE = 0.25;
 const COPY_AGE_US = 500_000;
 /** That a replica which has been ambushed is also ambushed at its first write after the restart. */
 const AGAIN_CHANCE = 0.3;
@@ -80,11 +81,8 @@ export class Ambushes {
         if (random.chance(0.5)) leader?.stop(0);
         else leader?.crash({ keep: "none", linger: false });
         return leader;
-      case "stall": {
-        const stalled = random.pick([machine, ...this.#disks.recovering]);
-        stalled.stalledUntilUs = scheduler.nowUs + scheduler.exponential(STALL_US);
-        return stalled;
-      }
+      case "stall":
+        return this.#stall(machine);
       case "rollback":
         // The first injection takes the copy.
         if (!only) scheduler.after(scheduler.exponential(COPY_AGE_US), () => this.#happen(occasion, machine));
@@ -92,6 +90,12 @@ export class Ambushes {
       default:
         return this.#disks.inject(occasion);
     }
+  }
+
+  #stall(machine: Machine): Machine {
+    const { scheduler } = this.#world;
+    machine.stalledUntilUs = scheduler.nowUs + scheduler.exponential(STALL_US);
+    return machine;
   }
 
   /** Some members find the leader's port closed. Their STOPs reach only some others for a while, so that they may never add up. */
@@ -118,6 +122,8 @@ export class Ambushes {
     if (effect.type !== "journal" || this.#armed.has(machine)) return;
     const phase = phaseOf(machine);
     if (!phase) return;
+    if (effect.records[0]?.type === "forgotten" && scheduler.random.chance(STALLED_RECOVERY_CHANCE))
+      this.#stall(machine);
     const write = `${phase}, ${effect.records.at(-1)?.type}`;
     if (scheduler.random.chance(this.#plan.chance * (RARE.test(write) ? RARE_TIMES : 1)))
       this.#armed.set(machine, write);
