@@ -16,7 +16,7 @@ const STALLED_RECOVERY_CHANCE = 0.25;
 const COPY_AGE_US = 500_000;
 /** That a replica which has been ambushed is also ambushed at its first write after the restart. */
 const AGAIN_CHANCE = 0.3;
-/** That another disk is lost soon after a recovery. */
+/** That a disk is lost soon after a recovery, or after a suspicion at its replica. */
 const NEXT_LOSS_CHANCE = 0.6;
 const NEXT_LOSS_US = 200_000;
 /** Writes that occur once in a phase, or in a short one, are ambushed more often. */
@@ -88,7 +88,7 @@ export class Ambushes {
         if (!only) scheduler.after(scheduler.exponential(COPY_AGE_US), () => this.#happen(occasion, machine));
         return this.#disks.inject(occasion, only ?? machine);
       default:
-        return this.#disks.inject(occasion);
+        return this.#disks.inject(occasion, only);
     }
   }
 
@@ -111,6 +111,8 @@ export class Ambushes {
       const untilUs = scheduler.nowUs + scheduler.exponential(STALL_US);
       for (const { number } of machines) if (random.chance(0.7)) network.clog(machine.number, number, untilUs);
     });
+    if (random.chance(NEXT_LOSS_CHANCE))
+      scheduler.after(scheduler.exponential(NEXT_LOSS_US), () => this.#happen("lost-disk", machine));
     return machine;
   }
 
