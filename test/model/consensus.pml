@@ -73,7 +73,7 @@ hidden byte secondRecovery, decisionWithLiar;
 /* A replica votes for no other batch than the one that it knows to be decided. */
 #define OPEN_TO(i, v) (decided[i] == v + 1 || i >= INSTANCE_OF(record[p]) && i > learned[p])
 /* Early proposals are allowed in both modes, although the code has them only in mode bft. */
-#define EARLY(i) (i > 1 && EXACT(i) && (record[p] / 2 == RECORD(i - 1, R, 0) / 2 || !HAS(EARLY_AFTER_ACCEPT) && proposed[p] == i - 1))
+#define EARLY(i) (i > 1 && (record[p] / 2 == RECORD(i - 1, R, 0) / 2 || !HAS(EARLY_AFTER_ACCEPT) && proposed[p] == i - 1))
 
 /* Instances beyond the focus only serve to end a recovery. */
 #define MATTERS(i) (EXACT(i) || !decided[i] && (i < focus || losses < LOSSES || recovering))

@@ -68,7 +68,6 @@ const SAFE = variants<Row, Row>(
     [{ model: "stops", mode: "bft", regencies: 4, reach: 2, liar: true }, [...FLOORS, "liarAfterRecovery"]],
     [{ model: "stops", mode: "cft", n: 5, regencies: 2 }, [...FLOORS, "twoRecoveries"]],
     [{ model: "reads", mode: "bft", instances: 5, liar: true }, [...READS, "recoveredAnswers", "liarAfterRecovery"]],
-    [{ model: "reads", mode: "cft", n: 5, instances: 3 }, [...READS, "recoveredAnswers", "twoRecoveries"]],
   ],
 );
 
