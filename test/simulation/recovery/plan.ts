@@ -22,6 +22,8 @@ const SALT = 0x4ec0;
 const SECOND_US = 1_000_000;
 const SIZES = { cft: [3, 3, 3, 4, 5, 5, 5, 7], bft: [4, 4, 4, 4, 4, 5, 7, 7] } as const;
 const BACKGROUND: readonly Recurring[] = ["partial", "isolate", "one-way", "clog", "crash", "restart", "slow-disk"];
+/** Runs in which the leader mostly stays, so that a lone STOP outlasts the recovery of its sender. */
+const CALM_SHARE = 0.12;
 const EVENTS_MAX = 7_000;
 
 /** Even seeds are in crash mode, odd ones in mode bft. */
@@ -37,7 +39,7 @@ export function drawRecoveryPlan(seed: number): Plan {
       kinds.filter(() => random.chance(share)).map((kind) => [kind, (0.3 + random.next() * seconds) * SECOND_US]),
     );
   const far = random.chance(0.25);
-  return {
+  const plan: Plan = {
     ...drawOddPlan(seed),
     released: true,
     mode,
@@ -86,4 +88,7 @@ export function drawRecoveryPlan(seed: number): Plan {
     crowded: false,
     rights: false,
   };
+  if (!random.chance(CALM_SHARE)) return plan;
+  const ambushes = { everyUs: new Map([["suspicion", SECOND_US]] as const), chance: 0 };
+  return { ...plan, ambushes, everyUs: new Map([["restart", 2 * SECOND_US]]) };
 }
