@@ -139,11 +139,12 @@ export class Voting {
   }
 
   /**
-   * Whether the journal record may be replaced. Rechecked after verification, because a later regency or another decision may have been
-   * journaled meanwhile.
+   * Whether the journal record may be replaced. Rechecked after verification, because a later regency may have been journaled meanwhile,
+   * or another batch decided.
    */
-  #mayReplace(replaced: LastRecord, { lastRecord }: RunningInstance, round: VotingRound, digest: Digest): boolean {
-    return this.#permission.isOpen(round) && (lastRecord === replaced || lastRecord?.digest === digest);
+  #mayReplace(replaced: LastRecord, running: RunningInstance, round: VotingRound, digest: Digest): boolean {
+    const isUndecided = running === this.#chain.running && running.lastRecord === replaced;
+    return this.#permission.isOpen(round) && (isUndecided || running.lastRecord?.digest === digest);
   }
 
   #verifyWrites(

@@ -121,8 +121,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "4.3: a certificate whose regency is gone by the time it has verified is not journaled",
     foundBy: { suite: "targeted", seed: 1 },
     file: "server/consensus/ordering/voting.ts",
-    find: "this.#permission.isOpen(round) && (lastRecord === replaced || lastRecord?.digest === digest);",
-    replace: "lastRecord === replaced || lastRecord?.digest === digest;",
+    find: "this.#permission.isOpen(round) && (isUndecided",
+    replace: "(isUndecided",
   },
   {
     name: "certificate-replaces-decided-record",

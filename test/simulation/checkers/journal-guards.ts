@@ -4,6 +4,7 @@
  *
  * A write that was unfinished at a restart may be on disk, so it counts from then on. A lost disk erases nothing here: recovery-guards.ts judges it.
  */
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import type { CoreRecord } from "../../../server/consensus/state/contract.ts";
 import type { Booted, Stepped } from "./events.ts";
@@ -18,6 +19,8 @@ export class JournalGuards {
   readonly #acceptRecords = new Set<string>();
   #journaledUpTo = 0;
   #decided = 0;
+  /** What this core has decided, by instance. */
+  readonly #decisions = new Map<number, Digest>();
   /** Regencies up to this one were installed before this core started or recovered. */
   #inheritedUpTo = 0;
   #installed = 0;
@@ -30,6 +33,7 @@ export class JournalGuards {
     for (const records of this.#unfinished.values()) this.#reachDisk(records);
     this.#unfinished.clear();
     this.#decided = executed;
+    this.#decisions.clear();
     this.#journaledUpTo = newest;
     this.#installed = regency;
     this.#inheritedUpTo = regency;
@@ -37,19 +41,29 @@ export class JournalGuards {
     if (this.#unrecorded) this.#abstention = { ...this.#unrecorded, until: newest + 1 };
   }
 
-  stepped({ input, effects }: Stepped): void {
+  stepped({ input, effects }: Stepped): string | null {
     if (input.type === "journaled") {
       this.#reachDisk(this.#unfinished.get(input.ticket) ?? []);
       this.#unfinished.delete(input.ticket);
       this.#cleanStopOnDisk = false;
     }
     for (const effect of effects) {
-      if (effect.type === "journal") this.#unfinished.set(effect.ticket, effect.records);
-      else if (effect.type === "decide") this.#decided = effect.decision.instance;
-      else if (effect.type === "regency") this.#installed = effect.regency;
+      if (effect.type === "journal") {
+        this.#unfinished.set(effect.ticket, effect.records);
+        if (effect.records.some((record) => this.#contradicts(record)))
+          return "JOURNAL_DECISION, by replacing a decided batch";
+      } else if (effect.type === "decide") {
+        this.#decided = effect.decision.instance;
+        this.#decisions.set(this.#decided, effect.decision.digest);
+      } else if (effect.type === "regency") this.#installed = effect.regency;
       else if (effect.type === "remembered") this.#inheritedUpTo = this.#installed;
       else if (effect.type === "stopping" && effect.messages) this.#unrecorded = null;
     }
+    return null;
+  }
+
+  #contradicts(record: CoreRecord): boolean {
+    return record.type === "instance" && (this.#decisions.get(record.instance) ?? record.digest) !== record.digest;
   }
 
   #reachDisk(records: readonly CoreRecord[]): void {

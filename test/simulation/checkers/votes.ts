@@ -95,8 +95,7 @@ export class VotesChecker implements RunObserver {
     const { inView } = guards;
     for (const effect of event.effects)
       if (effect.type === "regency") inView.installed = Math.max(inView.installed, effect.regency);
-    guards.journal.stepped(event);
-    const broken = guards.recovery.stepped(event);
+    const broken = guards.journal.stepped(event) ?? guards.recovery.stepped(event);
     if (broken) throw violation(event.replica, `breaks the rule ${broken}`);
   }
 
