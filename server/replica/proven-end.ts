@@ -27,11 +27,15 @@ export class ProvenEnd implements Listener {
   take(link: Link): void {
     const { crypto, cluster, view, self } = this.#context;
     const { instance } = link;
-    if (this.#ordering.chain.lastDecided.instance >= instance) {
-      this.#ordering.takeViewLink(link);
+    const digest = decidedBy(crypto, cluster, link);
+    const { lastDecided } = this.#ordering.chain;
+    if (lastDecided.instance >= instance) {
+      if (lastDecided.digest === digest) this.#ordering.takeViewLink(link);
+      // Nothing follows a view's last batch, so this replica decided something else there.
+      else this.#context.emit({ type: "otherHistory", instance, replicas: link.votes.map(({ replica }) => replica) });
       return;
     }
-    this.#catchUp.endsAt({ instance, digest: decidedBy(crypto, cluster, link) });
+    this.#catchUp.endsAt({ instance, digest });
     this.#link = link;
     const others = view.members.map(({ id }) => id).filter((id) => id !== self);
     this.#catchUp.historyAt(instance + 1, others);
