@@ -252,6 +252,7 @@ export class Host implements HostView {
     let next = await this.#firstStage(storage);
     while (next.type !== "close") {
       const { journal } = storage;
+      await this.#rollback.write(storage);
       await requireOtherMembers({ parts: this.#parts, views: this.#views, journal, interruption: this.#interruption });
       const ending = await (next.type === "transfer" ? this.#transfer(storage) : this.#replicate(storage, next.kept));
       this.#stage = { type: "opening" };

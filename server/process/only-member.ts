@@ -6,7 +6,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import type { Storage } from "../../storage/base/contract.ts";
-import { type Forgotten, forgottenFrom } from "../consensus/state/restart.ts";
+import { type Forgotten, forgottenFrom, recoveredBy } from "../consensus/state/restart.ts";
 import type { Views } from "../membership/views.ts";
 import type { HostParts } from "./host-contract.ts";
 import type { Interruption } from "./interruption.ts";
@@ -38,7 +38,7 @@ export async function requireOtherMembers(options: {
     if (!forgotten) return;
     if (endsBefore(views.chain, view, forgotten)) {
       // The lost votes belong to earlier views and no longer matter. A crash prevented recording this, so record it now.
-      await journal.append([{ type: "remembered" }]);
+      await journal.append(recoveredBy(view.id));
       return;
     }
     logger.warn({ view: view.id }, "the only member has lost its journal; waiting for members of a later view");

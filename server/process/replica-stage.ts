@@ -3,13 +3,13 @@
  * just ended. However it ends, the links, the gateway and the intake are closed.
  */
 import type { Cluster } from "../../protocol/membership/cluster.ts";
-import type { View } from "../../protocol/ordering/view.ts";
+import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import type { Storage } from "../../storage/base/contract.ts";
 import type { ConsensusOptions } from "../consensus/state/contract.ts";
 import {
-  type Forgotten,
   forgottenAfter,
   forgottenFrom,
+  recoveredBy,
   regenciesIn,
   type Start,
   startInView,
@@ -65,8 +65,7 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
   if (views.chain.newest.id > view.id + 1 && transfersWithoutCheckpoint === 0) {
     return { type: "transfer", reason: "the newest view has different members than this replica's view" };
   }
-  const forgotten = await options.rollback.write(storage, recovered.start.forgotten);
-  const start = startIn(options, recovered, forgotten);
+  const start = startIn(options, recovered);
   const replica = driverOf(options, recovered, start, trees);
   parts.incarnated?.(replica, executor, start);
   replica.space.diskLow = options.disk.low;
@@ -102,8 +101,10 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
     const ending = await replica.ended;
     if (ending.type !== "view") return ending;
     const { forgotten: before, cautiousUntilUs } = replica.core;
-    const after = forgottenAfter(executor.applied.instance, before);
-    if (before && !after) await storage.journal.append([{ type: "remembered" }]);
+    const next = executor.view;
+    const isMember = memberOf(next, self) !== undefined;
+    const after = forgottenAfter(executor.applied.instance, before, { f: next.f, isMember });
+    if (before && !after) await storage.journal.append(recoveredBy(next.id));
     return { type: "view", kept: { executor, trees, forgotten: after, cautiousUntilUs } };
   } finally {
     await gateway?.close();
@@ -155,10 +156,9 @@ function linksFetched(
 function startIn(
   { parts, views }: ReplicaStageOptions,
   { executor, start: found, replayed, savedIndex }: Recovered,
-  known: Forgotten | null,
 ): Start {
   const { view } = executor;
-  const forgotten = forgottenFrom(views.chain.firstInstanceOf(view.id), known);
+  const forgotten = forgottenFrom(views.chain.firstInstanceOf(view.id), found.forgotten);
   // The clean-stop record is for the view in which the replica stopped, but the stored state may be in an earlier view.
   const resend = found.resend.filter((message) => message.view === view.id);
   const start: Start = { ...found, forgotten, resend };

@@ -3,7 +3,7 @@
  * write that records it may fail, and the peer may be gone later, so the next stage writes the record first.
  */
 import type { Storage } from "../../storage/base/contract.ts";
-import { type Forgotten, UNBOUNDED } from "../consensus/state/restart.ts";
+import { UNBOUNDED } from "../consensus/state/restart.ts";
 import type { LastingAlarms } from "../health/lasting-alarms.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
@@ -36,12 +36,8 @@ export class Rollback {
     this.#unwritten = false;
   }
 
-  /**
-   * Writes the rollback record at the start of a stage, if it may be missing. `known` is the journal's record. Returns the effective record.
-   */
-  async write({ journal }: Storage, known: Forgotten | null): Promise<Forgotten | null> {
-    if (!this.#unwritten || known?.until === null) return known;
-    await journal.append([{ type: "forgotten", ...UNBOUNDED }]);
-    return UNBOUNDED;
+  /** Call before each stage. Writes the rollback record, if it may be missing. */
+  async write({ journal }: Storage): Promise<void> {
+    if (this.#unwritten) await journal.append([{ type: "forgotten", ...UNBOUNDED }]);
   }
 }

@@ -260,8 +260,9 @@ export class VoteRecovery implements Listener {
     return wanted[this.#context.view.rememberers - 1] ?? null;
   }
 
+  /** A non-member does not count towards the view's f, so the answers that it gets bound nothing. It recovers once it has joined. */
   #recover(): void {
-    if (!this.#bound || this.#journaling) return;
+    if (!this.#bound || this.#journaling || this.#context.observes) return;
     const { until, sinceUs } = this.#bound;
     const floor = this.#floor ?? Number.POSITIVE_INFINITY;
     const { executedUpTo, certifiedUpTo } = this.#milestones;

@@ -4,7 +4,7 @@
 import { assert, isRejection } from "../../../protocol/base/errors.ts";
 import type { Position } from "../../../protocol/base/position.ts";
 import { type Certificate, decodeMessage, type Message } from "../../../protocol/ordering/messages.ts";
-import type { JournaledInstance } from "./contract.ts";
+import type { CoreRecord, JournaledInstance } from "./contract.ts";
 import { isNewer } from "./selection.ts";
 
 /**
@@ -115,12 +115,22 @@ export function startInView(at: {
 export const UNBOUNDED: Forgotten = { until: null, regency: 0 };
 
 /**
- * Carries a lost journal's voting restriction into the next view: dropped if `until` is at most `end`, otherwise unbounded until
- * peers answer.
+ * A recovery that is unfinished at the end of a view starts over with the members of the next one. But a view with f = 0 may need every member
+ * to decide, so there a member has recovered if its lost votes end with the old view, at instance `end`.
  */
-export function forgottenAfter(end: number, forgotten: Forgotten | null): Forgotten | null {
-  const bounded = forgotten === null || (forgotten.until !== null && forgotten.until <= end);
-  return bounded ? null : UNBOUNDED;
+export function forgottenAfter(
+  end: number,
+  forgotten: Forgotten | null,
+  next: { readonly f: number; readonly isMember: boolean },
+): Forgotten | null {
+  if (forgotten === null) return null;
+  const bounded = forgotten.until !== null && forgotten.until <= end;
+  return bounded && next.f === 0 && next.isMember ? null : UNBOUNDED;
+}
+
+/** Ends a recovery in `view`. The journal names that view, so that a replica which loses its view links cannot vote in an earlier one. */
+export function recoveredBy(view: number): CoreRecord[] {
+  return [{ type: "regency", view, regency: 0 }, { type: "remembered" }];
 }
 
 /** Resets a lost journal's `until` if it came from an earlier view's members, so that this view's members are asked. */

@@ -296,7 +296,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, 7: a journal may have been lost in a later view than the one that ends",
     foundBy: "test/unit/consensus/ordering/next-view-start.test.ts",
     file: "server/consensus/state/restart.ts",
-    find: "return bounded ? null : UNBOUNDED;",
+    find: "return bounded && next.f === 0 && next.isMember ? null : UNBOUNDED;",
     replace: "return null;",
   },
   {
@@ -506,8 +506,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, 7: startup discards an abstention bound from an earlier view",
     foundBy: "test/simulation/tests/recovery-across-views.test.ts",
     file: "server/process/replica-stage.ts",
-    find: "forgottenFrom(views.chain.firstInstanceOf(view.id), known)",
-    replace: "known",
+    find: "forgottenFrom(views.chain.firstInstanceOf(view.id), found.forgotten)",
+    replace: "found.forgotten",
   },
   {
     name: "journaled-view-ignored",

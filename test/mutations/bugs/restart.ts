@@ -8,8 +8,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "4: that the journal is older than a vote shown is known to the process until it is written down",
     foundBy: "test/unit/process/host.test.ts",
     file: "server/process/rollback.ts",
-    find: "if (!this.#unwritten || known?.until === null) return",
-    replace: "return",
+    find: "if (this.#unwritten) await",
+    replace: "if (false) await",
   },
   {
     name: "no-abstention",

@@ -27,7 +27,7 @@ async function start(until: number | null): Promise<unknown[]> {
 it.each([9, 11, 19])(
   "the only member starts if its lost votes end at instance %i, within an earlier view",
   async (until) => {
-    expect(await start(until)).toEqual([{ type: "remembered" }]);
+    expect(await start(until)).toEqual([{ type: "regency", view: 2, regency: 0 }, { type: "remembered" }]);
   },
 );
 

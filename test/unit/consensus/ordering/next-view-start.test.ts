@@ -7,14 +7,18 @@ const LAST = { instance: 9, digest: GENESIS, timestampMs: 0 };
 const UNBOUNDED = { until: null, regency: 0 };
 
 describe("a replica that lost its journal, at a membership change", () => {
-  it("may vote again if its forgotten votes cannot be beyond the old view's last instance", () => {
-    expect(forgottenAfter(9, { until: 9, regency: 4 })).toBeNull();
-    expect(forgottenAfter(9, null)).toBeNull();
+  const NEEDED = { f: 0, isMember: true };
+
+  it("may vote at once in a view that tolerates no fault, if its forgotten votes cannot be beyond the old view's last instance", () => {
+    expect(forgottenAfter(9, { until: 9, regency: 4 }, NEEDED)).toBeNull();
+    expect(forgottenAfter(9, null, NEEDED)).toBeNull();
   });
 
-  it("must ask the new view's members about its forgotten votes if they may be beyond the old view's end", () => {
-    expect(forgottenAfter(9, { until: 10, regency: 4 })).toEqual(UNBOUNDED);
-    expect(forgottenAfter(9, UNBOUNDED)).toEqual(UNBOUNDED);
+  it("must ask the new view's members about its forgotten votes in every other case", () => {
+    expect(forgottenAfter(9, { until: 10, regency: 4 }, NEEDED)).toEqual(UNBOUNDED);
+    expect(forgottenAfter(9, UNBOUNDED, NEEDED)).toEqual(UNBOUNDED);
+    expect(forgottenAfter(9, { until: 9, regency: 4 }, { f: 1, isMember: true })).toEqual(UNBOUNDED);
+    expect(forgottenAfter(9, { until: 9, regency: 4 }, { f: 0, isMember: false })).toEqual(UNBOUNDED);
   });
 });
 

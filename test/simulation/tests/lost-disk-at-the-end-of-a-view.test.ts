@@ -1,0 +1,88 @@
+/** A replica that passes the end of a view with a lost journal must never vote in that view again (protocol section 4, "Lost journal"). */
+import { expect, it } from "vitest";
+import { Administrator, addressAt } from "../administration.ts";
+import { HEALTHY_DISK_US, type Machine } from "../machine.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+
+it.each([
+  ["is still recovering", { type: "setAddress", id: 1, address: addressAt("elsewhere") }, false],
+  ["has recovered, because the next view tolerates no fault", { type: "setF", f: 0 }, true],
+] as const)(
+  "a replica that loses its disk at the end of a view and then its state does not vote there again, if it %s",
+  async (_, change, recovers) => {
+    const world = new FaultFreeWorld({ mode: "cft", n: 3, f: 1 });
+    const [x, a, b] = world.machines as [Machine, Machine, Machine];
+    const standing = () => world.machines.map((machine) => world.standing(machine)).join("; ");
+    const until = async (done: () => boolean): Promise<void> => {
+      await world.run({ untilUs: world.nowUs + 30 * SECOND_US, done });
+      expect(done(), standing()).toBe(true);
+    };
+    const cut = (p: Machine, q: Machine) =>
+      world.network.block(
+        [
+          [p.number, q.number],
+          [q.number, p.number],
+        ],
+        1_000,
+      );
+    const kv = await world.play(10, async () => {
+      const kv = await world.connect("writer", 0);
+      await kv.put("k", "0");
+      await world.scheduler.sleep(SECOND_US);
+      return kv;
+    });
+    const end = world.decided + 1;
+    const client = world.endpointOf(0);
+    world.network.block(
+      [
+        [client, a.number],
+        [a.number, client],
+      ],
+      1_000,
+    );
+
+    // 1. Leader X proposes and signs the view's last batch. Only A gets it, and A's sync is slow.
+    cut(a, b);
+    const healXB = cut(x, b);
+    a.diskUs = { min: 800_000, max: 800_000 };
+    b.pause();
+    new Administrator(world).order(change);
+    b.resume();
+    await world.run({ untilUs: world.nowUs + 30_000 });
+    a.diskUs = HEALTHY_DISK_US;
+    expect(x.storage?.journal.last).toBe(end);
+
+    // 2. X loses its disk. A and B answer truthfully: their newest records are for end-1.
+    x.crash({ keep: "none", linger: false });
+    x.disk.lose();
+    const healClient = world.network.block(
+      [
+        [client, x.number],
+        [x.number, client],
+      ],
+      1_000,
+    );
+    healXB();
+    x.start();
+    await until(() => x.replica?.core.state.heard === true);
+    expect(x.replica?.core.forgotten?.until).toBe(end);
+    const healAgain = cut(x, b);
+    // Its resignation is delayed until A's sync is over.
+    world.network.clog(x.number, a.number, world.nowUs + SECOND_US);
+
+    // 3. A's sync ends, so it decides, with X's ACCEPT from before the loss. X follows the link.
+    await until(() => [x, a].every(({ replica }) => replica?.core.state.view === 1));
+    expect(x.replica?.core.forgotten === null).toBe(recovers);
+
+    // 4. X loses its state store, and with it the link. It reaches only B, which is still in view 0.
+    x.crash({ keep: "all", linger: false });
+    x.disk.loseState();
+    cut(x, a);
+    healAgain();
+    healClient();
+    x.start();
+    void kv.put("k", "1").catch(() => undefined);
+    await world.run({ untilUs: world.nowUs + 20 * SECOND_US });
+    expect(b.replica?.core.lastDecided, standing()).toBe(end - 1);
+  },
+);
