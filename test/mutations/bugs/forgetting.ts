@@ -1,4 +1,4 @@
-/** Bugs in recovery that the seeded search must find by itself, besides their directed tests. */
+/** Bugs of replicas that have forgotten something. Those with a seed also have a directed test, which the search must not need. */
 import type { Mutation } from "../mutation.ts";
 
 const RECOVERY = "server/consensus/ordering/vote-recovery.ts";
@@ -8,7 +8,7 @@ export const BUGS: readonly Mutation[] = [
     name: "recovered-before-execution",
     breaks: "safety",
     rule: "4, lost journal: recovery ends only after the forgotten instances are executed",
-    foundBy: { suite: "recovery", seed: 1 },
+    foundBy: { suite: "recovery", seed: 52 },
     file: RECOVERY,
     find: "Math.min(certifiedUpTo, executedUpTo) > until",
     replace: "certifiedUpTo > until",
@@ -17,7 +17,7 @@ export const BUGS: readonly Mutation[] = [
     name: "sync-after-a-clean-restart",
     breaks: "safety",
     rule: "4, restart rules: a clean stop permits no SYNC in its regency",
-    foundBy: { suite: "recovery", seed: 1 },
+    foundBy: { suite: "recovery", seed: 37 },
     file: "server/consensus/ordering/permission.ts",
     find: "Math.max(this.#startRegency, this.#voteRecovery.recoveredIn)",
     replace: "Math.max(this.#forgetful ? this.#startRegency : 0, this.#voteRecovery.recoveredIn)",
@@ -33,7 +33,7 @@ export const BUGS: readonly Mutation[] = [
     name: "lost-stops-unclaimed",
     breaks: "safety",
     rule: "4, lost journal: a recovered replica claims every regency that it may have requested",
-    foundBy: { suite: "recovery", seed: 1 },
+    foundBy: { suite: "recovery", seed: 159 },
     file: RECOVERY,
     find: "const wanted = reachFrom(view, floor);",
     replace: "const wanted = floor;",
@@ -42,7 +42,7 @@ export const BUGS: readonly Mutation[] = [
     name: "floor-from-few-answers-after-a-restart",
     breaks: "safety",
     rule: "4, lost journal: after a restart, the floor again needs all the answers of a lost journal",
-    foundBy: { suite: "recovery", seed: 1 },
+    foundBy: { suite: "recovery", seed: 112 },
     file: RECOVERY,
     find: "wanted[this.#context.view.rememberers - 1]",
     replace: "wanted[(this.#restarted ? this.#consulted : this.#context.view.rememberers) - 1]",
@@ -59,7 +59,7 @@ export const BUGS: readonly Mutation[] = [
     name: "transfer-answers-from-its-start",
     breaks: "safety",
     rule: "4, lost journal: during a transfer, answers come from the current journal",
-    foundBy: { suite: "recovery", seed: 1 },
+    foundBy: { suite: "recovery", seed: 48 },
     file: "server/transfer/memory.ts",
     find: "await journal.summarize()",
     replace: "journal.atOpen",
@@ -77,7 +77,7 @@ export const BUGS: readonly Mutation[] = [
     name: "start-leaves-a-view-without-its-link",
     breaks: "availability",
     rule: "7: a start does not execute the last batch of a view",
-    foundBy: { suite: "recovery", seed: 1 },
+    foundBy: { suite: "recovery", seed: 102 },
     file: "server/replica/recover.ts",
     find: "const decided = endsView ?",
     replace: "const decided = endsView && false ?",

@@ -76,7 +76,9 @@ export class Ambushes {
     const leader = machines.find(({ self }) => self === machine.replica?.core.leader) ?? null;
     switch (occasion) {
       case "suspicion":
-        return leader && this.#suspect(machine, leader);
+        return leader && this.#suspect(machine, leader, 0.4);
+      case "lone-stop":
+        return leader && this.#suspect(machine, leader, 0);
       case "leader-down":
         if (random.chance(0.5)) leader?.stop(0);
         else leader?.crash({ keep: "none", linger: false });
@@ -99,10 +101,10 @@ export class Ambushes {
   }
 
   /** Some members find the leader's port closed. Their STOPs reach only some others for a while, so that they may never add up. */
-  #suspect(machine: Machine, leader: Machine): Machine {
+  #suspect(machine: Machine, leader: Machine, othersChance: number): Machine {
     const { machines, scheduler, network } = this.#world;
     const { random } = scheduler;
-    for (const each of machines.filter((other) => other === machine || random.chance(0.4))) {
+    for (const each of machines.filter((other) => other === machine || random.chance(othersChance))) {
       if (each === leader || each.paused) continue;
       for (const type of ["disconnected", "refused"] as const) each.replica?.input({ type, peer: leader.self });
     }

@@ -8,8 +8,8 @@ import { seeded } from "../random.ts";
 import { RELEASE_CONSENSUS } from "../release.ts";
 
 /** What starts a recovery, a transfer or a leader change, or delays execution. */
-export const OCCASIONS = ["lost-disk", "lost-state", "rollback", "suspicion", "leader-down", "stall"] as const;
-export type Occasion = (typeof OCCASIONS)[number];
+const OCCASIONS = ["lost-disk", "lost-state", "rollback", "suspicion", "leader-down", "stall"] as const;
+export type Occasion = (typeof OCCASIONS)[number] | "lone-stop";
 
 export interface AmbushPlan {
   /** Mean virtual time between two of each enabled kind. */
@@ -89,6 +89,6 @@ export function drawRecoveryPlan(seed: number): Plan {
     rights: false,
   };
   if (!random.chance(CALM_SHARE)) return plan;
-  const ambushes = { everyUs: new Map([["suspicion", SECOND_US]] as const), chance: 0 };
+  const ambushes = { everyUs: new Map([["lone-stop", 3 * SECOND_US]] as const), chance: 0 };
   return { ...plan, ambushes, everyUs: new Map([["restart", 2 * SECOND_US]]) };
 }
