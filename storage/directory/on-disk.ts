@@ -146,7 +146,7 @@ class DataDirectory implements Directory {
 
   async #open(place: "journal" | "state" | "staging", onClosed?: () => void): Promise<ByteStore> {
     const path = join(this.#path, place);
-    const damage = await this.#try("read", () => damageIn(path));
+    const damage = await this.#try("read", () => damageIn(path, { needsLastWrites: place === "journal" }));
     if (damage) await this.#refuseLocked(place);
     if (damage) throw damaged(place, damage);
     // See older-versions.ts. The journal needs no check: it is read in ranges, which always give the newest version.

@@ -2,7 +2,7 @@
  * Looks for damage in a closed LevelDB directory. It must be found before LevelDB opens it:
  * - A compaction can begin at once, and copies unchecked blocks into new ones with correct checksums.
  * - Tables are mapped into memory, so an unreadable part crashes the process (SIGBUS).
- * - LevelDB silently skips unreadable writes in its log files.
+ * - LevelDB silently skips unreadable and damaged writes in its log files.
  */
 import { closeSync, fstatSync, openSync, read as readWithCallback } from "node:fs";
 import { readdir } from "node:fs/promises";
@@ -11,6 +11,7 @@ import { promisify } from "node:util";
 import { isMissing } from "../base/files.ts";
 import { isUnreadable } from "./errors.ts";
 import { fileListIn } from "./file-list.ts";
+import { hasDamagedRecord } from "./log-format.ts";
 import { tableIntact, tableName } from "./tables.ts";
 
 const HOLDS_DATA = /\.(ldb|log|values)$/;
@@ -43,13 +44,19 @@ class FileBuffer {
   }
 }
 
-/** Describes the damage, or returns null. At most two files are in memory at a time. */
-export async function damageIn(directory: string): Promise<string | null> {
+/**
+ * Describes the damage, or returns null. At most two files are in memory at a time. Without `needsLastWrites`, a log may end early because of
+ * a damaged record: a state that loses its last writes only lags behind the journal.
+ */
+export async function damageIn(directory: string, { needsLastWrites = false } = {}): Promise<string | null> {
   try {
     const names = await namesIn(directory);
     if (names.includes("CURRENT")) {
       await checkTables(directory);
-      for (const name of names) if (name.endsWith(".log")) await read(directory, name);
+      for (const name of names.filter((each) => each.endsWith(".log"))) {
+        const log = await read(directory, name);
+        if (needsLastWrites && log && hasDamagedRecord(log)) return `a record of ${name} does not match its checksum`;
+      }
     } else if (names.some((name) => HOLDS_DATA.test(name))) {
       // CURRENT names the file list. Without it, LevelDB begins a new store and deletes the files.
       return "its file CURRENT is missing";

@@ -2,20 +2,13 @@
  * Reads the *file list* of a closed store (LevelDB's file MANIFEST) and its log files, which have the newest writes,
  * without opening it. Files that a crash left incomplete are not on the list.
  *
- * @see https://github.com/google/leveldb/blob/main/doc/log_format.md and db/version_edit.cc there
+ * @see https://github.com/google/leveldb/blob/main/db/version_edit.cc
  */
 import { readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { latin1 } from "../../protocol/base/bytes.ts";
-import { Cursor, checksumHolds } from "./tables.ts";
-
-const BLOCK_BYTES = 32 * 1024;
-/** A record is cut into *fragments* at block boundaries. Each has this header: u32 checksum, u16 length, u8 type. */
-const HEADER_BYTES = 7;
-/** A record is one whole fragment, or a first, any number of middle ones and a last. */
-const WHOLE = 1;
-const FIRST = 2;
-const LAST = 4;
+import { recordsIn } from "./log-format.ts";
+import { Cursor } from "./tables.ts";
 
 /** A write in a log file begins with a u64 sequence number and a u32 count. Its changes follow, each with its type. */
 const WRITE_HEADER_BYTES = 12;
@@ -37,25 +30,6 @@ export interface FileList {
   readonly tables: Map<number, { readonly level: number; readonly smallest: Buffer }>;
   /** The log files from this number on have the writes that are not in a table yet. */
   logFrom: number;
-}
-
-/** The records of a log file or a file list, up to the first incomplete or damaged one. */
-function* recordsIn(log: Buffer): Iterable<Buffer> {
-  let parts: Buffer[] = [];
-  for (let at = 0; at + HEADER_BYTES <= log.length; ) {
-    const left = BLOCK_BYTES - (at % BLOCK_BYTES);
-    if (left < HEADER_BYTES) {
-      at += left;
-      continue;
-    }
-    const end = at + HEADER_BYTES + log.readUInt16LE(at + 4);
-    const type = log.readUInt8(at + 6);
-    if (end > log.length || !checksumHolds(log.readUInt32LE(at), log.subarray(at + 6, end))) return;
-    if (type === WHOLE || type === FIRST) parts = [];
-    parts.push(log.subarray(at + HEADER_BYTES, end));
-    if (type === WHOLE || type === LAST) yield Buffer.concat(parts);
-    at = end;
-  }
 }
 
 /** @throws RangeError if the record is invalid */
