@@ -70,12 +70,10 @@ describe.skipIf(SPIN_MISSING)(
     });
 
     // The members that accepted the instance beyond `until` have a newer record than any lost one, and meet every quorum.
-    test.runIf(SOAK)(
-      "keep their properties without the rule NEWER_RECORD, which EXECUTED makes redundant",
-      async () => {
+    if (SOAK)
+      test("keep their properties without the rule NEWER_RECORD, which EXECUTED makes redundant", async () => {
         const search = { without: "NEWER_RECORD", strict: true, optimized: true, timeoutMs: SEARCH_MS_MAX };
         expect(await refute({ ...CFT, instances: 4, losses: 2, focus: "any" }, search)).toBeNull();
-      },
-    );
+      });
   },
 );
