@@ -11,7 +11,7 @@ import type { Request } from "../../protocol/ordering/request.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { OpenStorage, Storage } from "../../storage/base/contract.ts";
 import type { ConsensusOptions } from "../consensus/state/contract.ts";
-import type { Forgotten, Start } from "../consensus/state/restart.ts";
+import type { Start } from "../consensus/state/restart.ts";
 import type { Gateway, Links } from "../network/base/contract.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
@@ -44,8 +44,6 @@ export interface LinkListener {
 export interface Kept {
   readonly executor: Executor;
   readonly trees: Trees;
-  /** Records that this replica may have lost its votes in the old view; null if they cannot affect the next view. */
-  readonly forgotten: Forgotten | null;
   readonly cautiousUntilUs: number;
 }
 

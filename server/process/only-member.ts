@@ -3,26 +3,19 @@
  * It first waits for members of a later view, in case the cluster has grown and the view links were lost too.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
-import type { ViewChain } from "../../protocol/membership/view-chain.ts";
-import { memberOf, type View } from "../../protocol/ordering/view.ts";
+import { memberOf } from "../../protocol/ordering/view.ts";
 import type { Storage } from "../../storage/base/contract.ts";
-import { type Forgotten, forgottenFrom, recoveredBy } from "../consensus/state/restart.ts";
 import type { Views } from "../membership/views.ts";
 import type { HostParts } from "./host-contract.ts";
 import type { Interruption } from "./interruption.ts";
 import { fetchLinks } from "./link-search.ts";
+import { forgottenIn } from "./unfinished-recovery.ts";
 
 /** How long to wait for members of a later view: several times their maximum reconnect delay. */
 const LATER_VIEW_US = 10_000_000;
 
 const ALONE =
   "the only replica has lost its journal, and no other replica has its data; restore the data directory or, if the cluster now has more members, start them first";
-
-/** A bound at the first instance of a view came from the members of the previous one, who could not see further. */
-function endsBefore(chain: ViewChain, view: View, forgotten: Forgotten): boolean {
-  const bounding = chain.at(forgotten.until ?? 1);
-  return bounding.id < view.id && forgottenFrom(chain.firstInstanceOf(bounding.id), forgotten)?.until !== null;
-}
 
 /** @throws QuorateError STORAGE_UNFOUNDED if this replica has lost its journal and is the only member of the newest view */
 export async function requireOtherMembers(options: {
@@ -34,13 +27,7 @@ export async function requireOtherMembers(options: {
   const { parts, views, journal, interruption } = options;
   const { self, openLinks, clock, logger } = parts;
   for (let view = views.chain.newest; view.n === 1 && memberOf(view, self); view = views.chain.newest) {
-    const { forgotten } = await journal.summarize();
-    if (!forgotten) return;
-    if (endsBefore(views.chain, view, forgotten)) {
-      // The lost votes belong to earlier views and no longer matter. A crash prevented recording this, so record it now.
-      await journal.append(recoveredBy(view.id));
-      return;
-    }
+    if (!(await forgottenIn(view, { journal, chain: views.chain, self }))) return;
     logger.warn({ view: view.id }, "the only member has lost its journal; waiting for members of a later view");
     const cancel = clock.at(clock.nowUs() + LATER_VIEW_US, () => interruption.now());
     const asked = { openLinks, clock, views, view, upTo: view.id + 1 };

@@ -3,17 +3,10 @@
  * just ended. However it ends, the links, the gateway and the intake are closed.
  */
 import type { Cluster } from "../../protocol/membership/cluster.ts";
-import { memberOf, type View } from "../../protocol/ordering/view.ts";
+import type { View } from "../../protocol/ordering/view.ts";
 import type { Storage } from "../../storage/base/contract.ts";
 import type { ConsensusOptions } from "../consensus/state/contract.ts";
-import {
-  forgottenAfter,
-  forgottenFrom,
-  recoveredBy,
-  regenciesIn,
-  type Start,
-  startInView,
-} from "../consensus/state/restart.ts";
+import { type Forgotten, regenciesIn, type Start, startInView } from "../consensus/state/restart.ts";
 import type { DiskWatch } from "../health/disk-watch.ts";
 import type { Stage } from "../health/host-view.ts";
 import { removalsUpTo, retireWhenDone } from "../membership/retirement.ts";
@@ -30,6 +23,7 @@ import type { HostParts, Kept, Peers, StageEnding } from "./host-contract.ts";
 import type { Interruption } from "./interruption.ts";
 import { fetchLinks } from "./link-search.ts";
 import type { Rollback } from "./rollback.ts";
+import { forgottenIn } from "./unfinished-recovery.ts";
 
 /** How long the missing log may be unavailable before a checkpoint is requested again. Doubles with every attempt. */
 const OUT_OF_REACH_MS = 5_000;
@@ -65,7 +59,8 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
   if (views.chain.newest.id > view.id + 1 && transfersWithoutCheckpoint === 0) {
     return { type: "transfer", reason: "the newest view has different members than this replica's view" };
   }
-  const start = startIn(options, recovered);
+  const forgotten = await forgottenIn(view, { journal: storage.journal, chain: views.chain, self });
+  const start = startIn(parts, recovered, forgotten);
   const replica = driverOf(options, recovered, start, trees);
   parts.incarnated?.(replica, executor, start);
   replica.space.diskLow = options.disk.low;
@@ -100,12 +95,7 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
     if (removalsUpTo(views.chain, view).has(self)) retireWhenDone(replica, view, clock);
     const ending = await replica.ended;
     if (ending.type !== "view") return ending;
-    const { forgotten: before, cautiousUntilUs } = replica.core;
-    const next = executor.view;
-    const isMember = memberOf(next, self) !== undefined;
-    const after = forgottenAfter(executor.applied.instance, before, { f: next.f, isMember });
-    if (before && !after) await storage.journal.append(recoveredBy(next.id));
-    return { type: "view", kept: { executor, trees, forgotten: after, cautiousUntilUs } };
+    return { type: "view", kept: { executor, trees, cautiousUntilUs: replica.core.cautiousUntilUs } };
   } finally {
     await gateway?.close();
     await links?.close();
@@ -131,13 +121,13 @@ async function opened(parts: HostParts, storage: Storage, trees: Trees): Promise
   return recovered;
 }
 
-async function continued({ executor, forgotten }: Kept, { journal, state }: Storage): Promise<Recovered> {
+async function continued({ executor }: Kept, { journal, state }: Storage): Promise<Recovered> {
   const { view, applied } = executor;
   const newest = await journal.read(journal.last);
   // An earlier process can have entered this view only if the end of the previous one was already in its journal.
   const { last, regency } = journal.atOpen;
   const returning = applied.instance <= last ? regenciesIn(view.id, regency) : null;
-  const start = startInView({ lastDecided: applied, newest, hear: view.consulted, forgotten, returning });
+  const start = startInView({ lastDecided: applied, newest, hear: view.consulted, returning });
   return { executor, start, settledFrom: settledFrom(state), replayed: 0 };
 }
 
@@ -154,11 +144,11 @@ function linksFetched(
 }
 
 function startIn(
-  { parts, views }: ReplicaStageOptions,
+  parts: HostParts,
   { executor, start: found, replayed, savedIndex }: Recovered,
+  forgotten: Forgotten | null,
 ): Start {
   const { view } = executor;
-  const forgotten = forgottenFrom(views.chain.firstInstanceOf(view.id), found.forgotten);
   // The clean-stop record is for the view in which the replica stopped, but the stored state may be in an earlier view.
   const resend = found.resend.filter((message) => message.view === view.id);
   const start: Start = { ...found, forgotten, resend };

@@ -219,12 +219,14 @@ export class VoteRecovery implements Listener {
     }
     const floor = this.#floor;
     if (!this.#forgotten || this.#heard || this.#journaling || floor === null) return;
-    const forgotten = { until: this.#until, regency: floor };
+    const until = this.#until;
+    // An earlier bound in the journal is still true, because this replica has been passive since, and may be lower.
+    const forgotten = { until: Math.min(until, this.#forgotten.until ?? until), regency: floor };
     this.#journaling = true;
     this.#context.journalNow([{ type: "forgotten", ...forgotten }], () => {
       this.#journaling = false;
       this.#forgotten = forgotten;
-      this.#bound = { until: forgotten.until, sinceUs: this.#context.nowUs };
+      this.#bound = { until, sinceUs: this.#context.nowUs };
       this.#hear();
     });
   }

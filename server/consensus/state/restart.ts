@@ -4,7 +4,7 @@
 import { assert, isRejection } from "../../../protocol/base/errors.ts";
 import type { Position } from "../../../protocol/base/position.ts";
 import { type Certificate, decodeMessage, type Message } from "../../../protocol/ordering/messages.ts";
-import type { CoreRecord, JournaledInstance } from "./contract.ts";
+import type { JournaledInstance } from "./contract.ts";
 import { isNewer } from "./selection.ts";
 
 /**
@@ -84,16 +84,15 @@ export function regenciesIn(
 
 /**
  * The start state for a view that this process has just reached. `returning` is set if the journal already had the end of the previous view
- * at startup: the replica may have voted in the new view, so it starts as after a crash.
+ * at startup: the replica may have voted in the new view, so it starts as after a crash. The caller adds an unfinished recovery.
  */
 export function startInView(at: {
   lastDecided: Position;
   newest: JournaledInstance | null;
   hear: number;
-  forgotten: Forgotten | null;
   returning: { readonly regency: number; readonly wanted: number } | null;
 }): Start {
-  const { lastDecided, newest, hear, forgotten, returning } = at;
+  const { lastDecided, newest, hear, returning } = at;
   return {
     lastDecided,
     regency: returning?.regency ?? 0,
@@ -104,7 +103,7 @@ export function startInView(at: {
     newestCertificate: null,
     journaledUpTo: lastDecided.instance,
     fresh: returning === null,
-    forgotten,
+    forgotten: null,
     hear,
     abstainUntil: returning ? lastDecided.instance + 1 : lastDecided.instance,
     resend: [],
@@ -114,26 +113,7 @@ export function startInView(at: {
 
 export const UNBOUNDED: Forgotten = { until: null, regency: 0 };
 
-/**
- * A recovery that is unfinished at the end of a view starts over with the members of the next one. But a view with f = 0 may need every member
- * to decide, so there a member has recovered if its lost votes end with the old view, at instance `end`.
- */
-export function forgottenAfter(
-  end: number,
-  forgotten: Forgotten | null,
-  next: { readonly f: number; readonly isMember: boolean },
-): Forgotten | null {
-  if (forgotten === null) return null;
-  const bounded = forgotten.until !== null && forgotten.until <= end;
-  return bounded && next.f === 0 && next.isMember ? null : UNBOUNDED;
-}
-
-/** Ends a recovery in `view`. The journal names that view, so that a replica which loses its view links cannot vote in an earlier one. */
-export function recoveredBy(view: number): CoreRecord[] {
-  return [{ type: "regency", view, regency: 0 }, { type: "remembered" }];
-}
-
-/** Resets a lost journal's `until` if it came from an earlier view's members, so that this view's members are asked. */
+/** Resets a lost journal's `until` if it may have come from the members of an earlier view, who could not see beyond `firstInstance`. */
 export function forgottenFrom(firstInstance: number, forgotten: Forgotten | null): Forgotten | null {
   const earlier = firstInstance > 1 && forgotten?.until != null && forgotten.until <= firstInstance;
   return earlier ? UNBOUNDED : forgotten;

@@ -114,8 +114,8 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "4, 7: a journal that has recovered by the end of a view names the next one",
     foundBy: "test/simulation/tests/lost-disk-at-the-end-of-a-view.test.ts",
-    file: "server/consensus/state/restart.ts",
-    find: '{ type: "regency", view, regency: 0 }, ',
+    file: "server/process/unfinished-recovery.ts",
+    find: '{ type: "regency", view: view.id, regency: 0 }, ',
     replace: "",
   },
   {
@@ -126,5 +126,14 @@ export const BUGS: readonly Mutation[] = [
     file: "server/replica/proven-end.ts",
     find: "lastDecided.digest === digest",
     replace: "true",
+  },
+  {
+    name: "damaged-log-taken-for-its-end",
+    breaks: "durability",
+    rule: "6: a damaged write that others follow is not the end of the journal",
+    foundBy: "test/unit/storage/leveldb/log-format.test.ts",
+    file: "storage/leveldb/damaged-files.ts",
+    find: "log && hasDamagedRecord(log)",
+    replace: "log && false",
   },
 ];

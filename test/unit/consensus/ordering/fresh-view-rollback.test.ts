@@ -29,7 +29,7 @@ function detectsRollback(returning: Parameters<typeof startInView>[0]["returning
     options: RELEASE_CONSENSUS,
   });
   const lastDecided = { instance: END, digest: GENESIS, timestampMs: 0 };
-  const start = startInView({ lastDecided, newest: null, hear: 1, forgotten: null, returning });
+  const start = startInView({ lastDecided, newest: null, hear: 1, returning });
   const recovery = new VoteRecovery(
     context,
     { executedUpTo: END, certifiedUpTo: 0, newestAccepted: null },

@@ -1,26 +1,10 @@
 /** What a start in a later view remembers of the ones before (protocol sections 4 and 7). */
 import { describe, expect, it } from "vitest";
-import { forgottenAfter, forgottenFrom, startInView } from "../../../../server/consensus/state/restart.ts";
+import { forgottenFrom, startInView } from "../../../../server/consensus/state/restart.ts";
 import { GENESIS } from "../../../simulation/core-replica.ts";
 
 const LAST = { instance: 9, digest: GENESIS, timestampMs: 0 };
 const UNBOUNDED = { until: null, regency: 0 };
-
-describe("a replica that lost its journal, at a membership change", () => {
-  const NEEDED = { f: 0, isMember: true };
-
-  it("may vote at once in a view that tolerates no fault, if its forgotten votes cannot be beyond the old view's last instance", () => {
-    expect(forgottenAfter(9, { until: 9, regency: 4 }, NEEDED)).toBeNull();
-    expect(forgottenAfter(9, null, NEEDED)).toBeNull();
-  });
-
-  it("must ask the new view's members about its forgotten votes in every other case", () => {
-    expect(forgottenAfter(9, { until: 10, regency: 4 }, NEEDED)).toEqual(UNBOUNDED);
-    expect(forgottenAfter(9, UNBOUNDED, NEEDED)).toEqual(UNBOUNDED);
-    expect(forgottenAfter(9, { until: 9, regency: 4 }, { f: 1, isMember: true })).toEqual(UNBOUNDED);
-    expect(forgottenAfter(9, { until: 9, regency: 4 }, { f: 0, isMember: false })).toEqual(UNBOUNDED);
-  });
-});
 
 describe("a starting replica's stored upper bound on the votes that it lost with its journal", () => {
   it("is discarded if it may have come from an earlier view's members", () => {
@@ -36,7 +20,7 @@ describe("a starting replica's stored upper bound on the votes that it lost with
 });
 
 describe("a replica that enters the next view after a membership change", () => {
-  const at = { lastDecided: LAST, newest: null, hear: 2, forgotten: null };
+  const at = { lastDecided: LAST, newest: null, hear: 2 };
 
   it("votes at once if it has not restarted since the previous view ended", () => {
     expect(startInView({ ...at, returning: null })).toMatchObject({ regency: 0, abstainUntil: 9, fresh: true });

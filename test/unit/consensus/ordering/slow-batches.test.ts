@@ -39,7 +39,7 @@ class Follower {
 
   constructor({ roundTripMs }: { readonly roundTripMs: number }) {
     const lastDecided = { instance: 0, digest: GENESIS, timestampMs: 0 };
-    const start = startInView({ lastDecided, newest: null, hear: 0, forgotten: null, returning: null });
+    const start = startInView({ lastDecided, newest: null, hear: 0, returning: null });
     this.#core = new Core(optionsAt(roundTripMs), start);
     this.tickAt(0);
   }
