@@ -5,8 +5,9 @@
  * Invariants
  * 1. The *clean-stop record*, written to the journal at a clean stop, has every PROPOSE and WRITE of these rounds,
  *    and the early PROPOSE.
- * 2. An ACCEPT is sent again after a restart only if its record is on disk and the journal was not lost.
+ * 2. An ACCEPT is sent and counted after a restart only by a member, and only if its record is on disk and from the installed regency.
  * 3. An early PROPOSE becomes the proposal of its instance, so the leader makes no second one.
+ * 4. Nothing is repeated while the journal is known to be lost or restored.
  */
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { assert, isRejection } from "../../../protocol/base/errors.ts";
@@ -102,6 +103,7 @@ export class OwnMessages {
   }
 
   resend(to: ReplicaId, voted: readonly RunningInstance[]): void {
+    if (this.#voteRecovery.forgotten) return;
     for (const message of this.#lastVotes) this.#context.send(to, message);
     if (this.#lastAccept) this.#context.send(to, this.#lastAccept);
     for (const { round } of voted) {
@@ -144,6 +146,7 @@ export class OwnMessages {
    * decision.
    */
   resumeSent(): void {
+    if (this.#voteRecovery.forgotten) return;
     const { round, instance } = this.#chain.running;
     for (const message of this.#restored) {
       if (message.instance !== instance || message.regency !== round.regency) continue;
@@ -166,7 +169,7 @@ export class OwnMessages {
       const certified = newestAccepted?.instance === newest.instance;
       running.lastRecord = { digest: newest.digest, certification: null, certified, durable: true };
     }
-    if (forgotten || !newestAccepted || newestAccepted.regency !== installed) return;
+    if (forgotten || this.#context.observes || !newestAccepted || newestAccepted.regency !== installed) return;
     const { instance, digest, regency } = newestAccepted;
     const plain = acceptMessage(this.#context.view.id, regency, newestAccepted);
     const endsView = (this.#chain.candidate(instance, digest)?.next ?? null) !== null;

@@ -163,7 +163,7 @@ export class Permission {
   }
 
   #abstains(running: RunningInstance): boolean {
-    if (!this.#voteRecovery.active) return true;
+    if (!this.mayTestify) return true;
     return running.round.regency === this.#startRegency && running.instance <= this.#until;
   }
 }

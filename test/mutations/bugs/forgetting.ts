@@ -136,4 +136,13 @@ export const BUGS: readonly Mutation[] = [
     find: "log && hasDamagedRecord(log)",
     replace: "log && false",
   },
+  {
+    name: "non-member-counts-its-own-accept",
+    breaks: "safety",
+    rule: "4.4: only the ACCEPTs of members count, also after a restart",
+    foundBy: "test/unit/consensus/ordering/forgetting.test.ts",
+    file: "server/consensus/ordering/own-messages.ts",
+    find: "this.#context.observes || ",
+    replace: "",
+  },
 ];

@@ -1,6 +1,8 @@
 /** Schedules in which a replica that has forgotten something could break agreement or serve a stale read (protocol section 4, "Restart rules"). */
 import { expect, it } from "vitest";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import type { Mode } from "../../../../protocol/ordering/view.ts";
+import { boot, copyOfDisk } from "../../../simulation/core-replica.ts";
 import { DirectedCores } from "../../../simulation/directed-cores.ts";
 
 function afterOneDecision(n: number, mode: Mode = "cft"): DirectedCores {
@@ -158,4 +160,49 @@ it("in crash mode, a replica that restarts during its recovery does not take its
   expect(cores.sent.slice(before).filter(({ from, message }) => from === LOST && message.type === "ACCEPT")).toEqual(
     [],
   );
+});
+
+it("a joining replica does not count its own accept record towards a quorum after a restart", () => {
+  const cores = new DirectedCores(4, "bft");
+  cores.drops = (_from, _to, { type }) => type === "ACCEPT";
+  cores.cluster.request();
+  cores.run(300);
+  const accepts = cores.sent.filter(({ message }) => message.type === "ACCEPT");
+  const { core } = boot({
+    view: cores.cluster.view,
+    id: 9,
+    slot: 9,
+    disk: copyOfDisk(cores.replica(3).disk),
+    authenticate: () => "authentic",
+    requestTimeoutMs: 1_000,
+    hear: 0,
+    levelNewest: LEVEL_NEWEST,
+    level: LEVEL_NEWEST,
+    wakeMs: () => null,
+    foundingUpgrades: [],
+  });
+  const decidedAfterEach = accepts.slice(0, 3).map(({ from, message }) => {
+    if (message.type === "ACCEPT") core.step({ type: "message", from, message });
+    return core.lastDecided;
+  });
+  expect(decidedAfterEach).toEqual([0, 0, 1]);
+});
+
+it("a replica repeats no vote from a restored journal once it knows of the restore", () => {
+  const RESTORED = 3;
+  const cores = afterOneDecision(4, "bft");
+  const copy = copyOfDisk(cores.replica(RESTORED).disk);
+  for (let request = 0; request < 3; request++) {
+    cores.cluster.request();
+    cores.run(300);
+  }
+  cores.crash(RESTORED);
+  cores.cluster.replaceDisk(RESTORED, copy);
+  cores.restart(RESTORED);
+  expect(cores.run(1_000, () => cores.core(RESTORED).forgotten !== null)).toBe(true);
+  const before = cores.sent.length;
+  cores.connect();
+  cores.connect([0, 1, 2, RESTORED]);
+  const resent = cores.sent.slice(before).filter(({ from }) => from === RESTORED);
+  expect(resent.map(({ message }) => message.type)).not.toContain("ACCEPT");
 });
