@@ -76,8 +76,6 @@ export class Permission {
     if (!this.mayVote || this.#viewEnd.ended || this.#chain.executionLags) return false;
     if (this.#abstains(running)) return false;
     if (this.#mayHaveProposedEarly(running)) return false;
-    // A certificate without a proposal may be for an early PROPOSE that this leader sent before losing its journal.
-    if (running.round.certification && !running.round.proposal) return false;
     // In the instance of a SYNC, the SYNC is the proposal.
     return journaled && syncInstance !== null && (number === 0 || running.instance > syncInstance);
   }
