@@ -77,7 +77,7 @@ export const BUGS: readonly Mutation[] = [
     name: "start-leaves-a-view-without-its-link",
     breaks: "availability",
     rule: "7: a start does not execute the last batch of a view",
-    foundBy: { suite: "recovery", seed: 102 },
+    foundBy: { suite: "recovery", seed: 13 },
     file: "server/replica/recover.ts",
     find: "const decided = endsView ?",
     replace: "const decided = endsView && false ?",

@@ -110,7 +110,7 @@ export const BUGS: readonly Mutation[] = [
     name: "unverified-record-counts-at-start",
     breaks: "safety",
     rule: "4.3: at start a record counts as accepted only when its certificate verifies",
-    foundBy: { suite: "world", seed: 52 },
+    foundBy: { suite: "world", seed: 18 },
     file: "server/replica/recover.ts",
     find: "!isValid(crypto, view, record))",
     replace: "!record.certificate)",
