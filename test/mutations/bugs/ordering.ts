@@ -131,7 +131,7 @@ export const BUGS: readonly Mutation[] = [
     foundBy: "test/unit/consensus/ordering/late-certificate.test.ts",
     file: "server/consensus/ordering/voting.ts",
     find: "lastRecord?.digest === digest);",
-    replace: "digest !== undefined);",
+    replace: "lastRecord !== null);",
   },
   {
     name: "decided-record-replaces-accept-record",
