@@ -4,6 +4,7 @@ import { isRejection } from "../../../protocol/base/errors.ts";
 import { decodeMessage, type MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Machine } from "../machine.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+import { cut } from "../service/steps.ts";
 
 const [LOST, BEHIND] = [2, 3];
 
@@ -23,8 +24,7 @@ it("a replica in a state transfer reports the leader changes and votes of its wh
     const { wanted, newest } = behind.replica?.core.offerFacts ?? expect.unreachable();
     expect(wanted).toBeGreaterThan(0);
 
-    const paths = [0, 1, 2].flatMap((id) => [[id, BEHIND] as const, [BEHIND, id] as const]);
-    const heal = world.network.block(paths, 1_000);
+    const heal = cut(world, BEHIND, 0, 1, 2);
     for (let put = 0; put < 400; put++) await kv.put("k", "v");
     await world.scheduler.sleep(SECOND_US);
     heal();

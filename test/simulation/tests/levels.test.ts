@@ -1,4 +1,5 @@
 /** The level rises while clients write (protocol section 9): whole replicas of two releases, on a virtual clock. */
+
 import { describe, expect, it } from "vitest";
 import { fromHex } from "../../../protocol/base/bytes.ts";
 import type { QuorateError } from "../../../protocol/base/errors.ts";
@@ -11,6 +12,7 @@ import { AgreementChecker } from "../checkers/agreement.ts";
 import { StateRootsChecker } from "../checkers/state-roots.ts";
 import type { Machine } from "../machine.ts";
 import { drawOddPlan } from "../plan.ts";
+import { runUntil } from "../service/steps.ts";
 import { World } from "../world.ts";
 
 const SECOND_US = 1_000_000;
@@ -45,10 +47,7 @@ type At = ReturnType<typeof worldOf>;
 const machineOf = ({ world }: At, id: number): Machine => world.machines[id] as Machine;
 const levels = ({ world }: At) => world.machines.map(({ executor }) => executor?.level ?? null);
 
-async function until({ world }: At, done: () => boolean, seconds = 30): Promise<void> {
-  await world.run({ untilUs: world.nowUs + seconds * SECOND_US, done });
-  expect(done(), world.machines.map((machine) => world.standing(machine)).join("; ")).toBe(true);
-}
+const until = ({ world }: At, done: () => boolean, seconds = 30) => runUntil(world, seconds, done);
 
 /** Waits until more instances are decided. */
 function progress(at: At, instances = 5): Promise<void> {

@@ -3,6 +3,7 @@ import { expect, it } from "vitest";
 import { Administrator, addressAt } from "../administration.ts";
 import { HEALTHY_DISK_US, type Machine } from "../machine.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+import { cut, describeMachines, stepsIn } from "../service/steps.ts";
 
 it.each([
   ["is still recovering", { type: "setAddress", id: 1, address: addressAt("elsewhere") }, false],
@@ -12,19 +13,7 @@ it.each([
   async (_, change, recovers) => {
     const world = new FaultFreeWorld({ mode: "cft", n: 3, f: 1 });
     const [x, a, b] = world.machines as [Machine, Machine, Machine];
-    const standing = () => world.machines.map((machine) => world.standing(machine)).join("; ");
-    const until = async (done: () => boolean): Promise<void> => {
-      await world.run({ untilUs: world.nowUs + 30 * SECOND_US, done });
-      expect(done(), standing()).toBe(true);
-    };
-    const cut = (p: Machine, q: Machine) =>
-      world.network.block(
-        [
-          [p.number, q.number],
-          [q.number, p.number],
-        ],
-        1_000,
-      );
+    const { until } = stepsIn(world, 30);
     const kv = await world.play(10, async () => {
       const kv = await world.connect("writer", 0);
       await kv.put("k", "0");
@@ -33,17 +22,11 @@ it.each([
     });
     const end = world.decided + 1;
     const client = world.endpointOf(0);
-    world.network.block(
-      [
-        [client, a.number],
-        [a.number, client],
-      ],
-      1_000,
-    );
+    cut(world, client, a.number);
 
     // 1. Leader X proposes and signs the view's last batch. Only A gets it, and A's sync is slow.
-    cut(a, b);
-    const healXB = cut(x, b);
+    cut(world, a.number, b.number);
+    const healXB = cut(world, x.number, b.number);
     a.diskUs = { min: 800_000, max: 800_000 };
     b.pause();
     new Administrator(world).order(change);
@@ -55,18 +38,12 @@ it.each([
     // 2. X loses its disk. A and B answer truthfully: their newest records are for end-1.
     x.crash({ keep: "none", linger: false });
     x.disk.lose();
-    const healClient = world.network.block(
-      [
-        [client, x.number],
-        [x.number, client],
-      ],
-      1_000,
-    );
+    const healClient = cut(world, client, x.number);
     healXB();
     x.start();
     await until(() => x.replica?.core.state.heard === true);
     expect(x.replica?.core.forgotten?.until).toBe(end);
-    const healAgain = cut(x, b);
+    const healAgain = cut(world, x.number, b.number);
     // Its resignation is delayed until A's sync is over.
     world.network.clog(x.number, a.number, world.nowUs + SECOND_US);
 
@@ -77,12 +54,12 @@ it.each([
     // 4. X loses its state store, and with it the link. It reaches only B, which is still in view 0.
     x.crash({ keep: "all", linger: false });
     x.disk.loseState();
-    cut(x, a);
+    cut(world, x.number, a.number);
     healAgain();
     healClient();
     x.start();
     void kv.put("k", "1").catch(() => undefined);
     await world.run({ untilUs: world.nowUs + 20 * SECOND_US });
-    expect(b.replica?.core.lastDecided, standing()).toBe(end - 1);
+    expect(b.replica?.core.lastDecided, describeMachines(world)).toBe(end - 1);
   },
 );

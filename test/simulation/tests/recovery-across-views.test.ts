@@ -1,17 +1,14 @@
 /** A replica that loses data after a view change must not contradict its votes in the new view (protocol sections 4 and 7). */
+
 import { describe, expect, it } from "vitest";
 import type { Forgotten } from "../../../server/consensus/state/restart.ts";
 import type { JournalRecord, Storage } from "../../../storage/base/contract.ts";
 import { Administrator, addressAt } from "../administration.ts";
 import type { Machine } from "../machine.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+import { runUntil } from "../service/steps.ts";
 
 const SELF = 3;
-
-async function runUntil(world: FaultFreeWorld, done: () => boolean): Promise<void> {
-  await world.run({ untilUs: world.nowUs + 20 * SECOND_US, done });
-  expect(done(), world.machines.map((machine) => world.standing(machine)).join("; ")).toBe(true);
-}
 
 /** An idle cluster in view 1, in which nothing is decided yet. `end` is the last instance of view 0. */
 async function afterViewChange() {
@@ -19,7 +16,7 @@ async function afterViewChange() {
   await world.play(5, () => world.scheduler.sleep(SECOND_US));
   new Administrator(world).order({ type: "setAddress", id: 1, address: addressAt("elsewhere") });
   const votes = ({ replica }: Machine): boolean => replica?.core.state.view === 1 && replica.core.state.heard;
-  await runUntil(world, () => world.machines.every(votes));
+  await runUntil(world, 20, () => world.machines.every(votes));
   return { world, machine: world.machines[SELF] as Machine, end: world.decided };
 }
 
@@ -28,7 +25,7 @@ async function crashAfterJournaling(world: FaultFreeWorld, machine: Machine, rec
   void (machine.storage as Storage).journal.append([record]).then(() => {
     written = true;
   });
-  await runUntil(world, () => written);
+  await runUntil(world, 20, () => written);
   machine.crash({ keep: "all", linger: false });
 }
 
@@ -36,7 +33,7 @@ async function crashAfterJournaling(world: FaultFreeWorld, machine: Machine, rec
 async function restart(world: FaultFreeWorld, machine: Machine): Promise<Map<number, Forgotten | null>> {
   const entered = new Map<number, Forgotten | null>();
   machine.start();
-  await runUntil(world, () => {
+  await runUntil(world, 20, () => {
     const core = machine.replica?.core;
     if (core && !entered.has(core.state.view)) entered.set(core.state.view, core.forgotten);
     return entered.has(1);
@@ -71,20 +68,20 @@ describe("recovery after a membership (view) change", () => {
     expect(machine.host?.views.chain.newest.id, "the view link was lost with the state").toBe(0);
     expect(machine.replica?.core.state.view).toBeUndefined();
     for (const other of others) other.resume();
-    await runUntil(world, () => machine.replica?.core.state.view === 1);
+    await runUntil(world, 20, () => machine.replica?.core.state.view === 1);
   });
 });
 
 it("a replica that is stopped cleanly while it replays the end of a view abstains in the next one, where it may have voted", async () => {
   const { world, machine, end } = await afterViewChange();
   machine.stop(0);
-  await runUntil(world, () => machine.state === "down");
+  await runUntil(world, 20, () => machine.state === "down");
   machine.disk.loseState();
   world.onEffects = (at, effects) => {
     if (at === machine && effects.some(({ type }) => type === "decide")) machine.stop(0);
   };
   machine.start();
-  await runUntil(world, () => machine.state === "down");
+  await runUntil(world, 20, () => machine.state === "down");
   world.onEffects = () => undefined;
   expect([...(await restart(world, machine)).keys()]).toEqual([1]);
   expect(machine.replica?.core.state.abstainingUntil).toBe(end + 1);

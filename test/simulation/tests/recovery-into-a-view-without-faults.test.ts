@@ -3,7 +3,8 @@ import { expect, it } from "vitest";
 import { variants } from "../../support/soak.ts";
 import { Administrator } from "../administration.ts";
 import type { Machine } from "../machine.ts";
-import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+import { FaultFreeWorld } from "../service/fault-free-world.ts";
+import { stepsIn } from "../service/steps.ts";
 
 const ways = ["its log", "a clean stop", "a crash", "a state transfer"] as const;
 it.each(variants(["cft"] as const, ["bft"] as const).flatMap((mode) => ways.map((way) => [mode, way] as const)))(
@@ -11,24 +12,12 @@ it.each(variants(["cft"] as const, ["bft"] as const).flatMap((mode) => ways.map(
   async (mode, way) => {
     const world = new FaultFreeWorld({ mode, n: mode === "cft" ? 3 : 4, f: 1 });
     const [x, ...others] = world.machines as [Machine, ...Machine[]];
-    const standing = () => world.machines.map((machine) => world.standing(machine)).join("; ");
-    const until = async (done: () => boolean, seconds = 30): Promise<void> => {
-      await world.run({ untilUs: world.nowUs + seconds * SECOND_US, done });
-      expect(done(), standing()).toBe(true);
-    };
+    const { until, put } = stepsIn(world, 30);
     const kv = await world.play(10, async () => {
       const kv = await world.connect("writer", 0);
       await kv.put("k", "0");
       return kv;
     });
-    const put = async (seconds: number): Promise<void> => {
-      let written = false;
-      void kv.put("k", "1").then(
-        () => (written = true),
-        () => undefined,
-      );
-      await until(() => written, seconds);
-    };
 
     // 1. X loses its disk, gets its answers, journals the bound, and is down for a while.
     x.crash({ keep: "none", linger: false });
@@ -37,7 +26,7 @@ it.each(variants(["cft"] as const, ["bft"] as const).flatMap((mode) => ways.map(
     await until(() => x.replica?.core.state.heard === true);
     const bound = x.replica?.core.forgotten?.until as number;
     x.crash({ keep: "all", linger: false });
-    for (let at = 0; at < (way === "a state transfer" ? 80 : 2); at++) await put(30);
+    for (let at = 0; at < (way === "a state transfer" ? 80 : 2); at++) await put(kv, 30);
     // Without a state, and more than 64 instances behind, X fetches a checkpoint.
 
     // 2. The view ends well after the bound.
@@ -59,7 +48,7 @@ it.each(variants(["cft"] as const, ["bft"] as const).flatMap((mode) => ways.map(
       x.start();
     }
     await until(() => x.replica?.core.state.view === 1, 60);
-    await put(120);
+    await put(kv, 120);
     await until(() => x.replica?.core.current === true);
   },
   60_000,

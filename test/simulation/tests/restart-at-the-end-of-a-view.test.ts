@@ -4,11 +4,7 @@ import type { Message } from "../../../protocol/ordering/messages.ts";
 import { Administrator, addressAt } from "../administration.ts";
 import { HEALTHY_DISK_US, type Machine } from "../machine.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
-
-async function runUntil(world: FaultFreeWorld, done: () => boolean): Promise<void> {
-  await world.run({ untilUs: world.nowUs + 50 * SECOND_US, done });
-  expect(done(), world.machines.map((machine) => world.standing(machine)).join("; ")).toBe(true);
-}
+import { stepsIn } from "../service/steps.ts";
 
 /** From now on, only the messages for which `passes` holds leave the machine. */
 function filter(machine: Machine, passes: (to: number, message: Message) => boolean): void {
@@ -28,6 +24,7 @@ it.each([
   "in %s mode, a view change completes if one member dies and the only one that has decided it restarts",
   async (mode, n) => {
     const world = new FaultFreeWorld({ mode, n, f: 1 });
+    const { until } = stepsIn(world, 50);
     const [dying, slow] = world.machines.slice(-2) as [Machine, Machine];
     const kv = await world.play(10, async () => {
       const kv = await world.connect("writer", 0);
@@ -45,9 +42,9 @@ it.each([
       return !signed || (to === slow.self && type === "SIGNED_ACCEPT");
     });
     new Administrator(world).order(CHANGE);
-    await runUntil(world, () => slow.replica?.core.lastDecided === end);
+    await until(() => slow.replica?.core.lastDecided === end);
     dying.crash({ keep: "none", linger: false });
-    await runUntil(world, () => slow.storage?.journal.last === end);
+    await until(() => slow.storage?.journal.last === end);
     slow.crash({ keep: "none", linger: false });
     slow.diskUs = HEALTHY_DISK_US;
     slow.start();
@@ -56,13 +53,14 @@ it.each([
     void kv.put("k", "2").then(() => {
       written = true;
     });
-    await runUntil(world, () => written);
+    await until(() => written);
     expect(world.view.id).toBe(1);
   },
 );
 
 it("a replica that knows the next view answers no quorum reads while it catches up with its own", async () => {
   const world = new FaultFreeWorld({});
+  const { until } = stepsIn(world, 50);
   const [behind, ...others] = world.machines.toReversed() as [Machine, ...Machine[]];
   await world.play(10, async () => {
     const kv = await world.connect("writer", 0);
@@ -70,10 +68,10 @@ it("a replica that knows the next view answers no quorum reads while it catches 
     await kv.put("k", "v");
   });
   new Administrator(world).order(CHANGE);
-  await runUntil(world, () => others.every(({ replica }) => replica?.core.state.view === 1));
+  await until(() => others.every(({ replica }) => replica?.core.state.view === 1));
   for (const other of others) filter(other, (_, { type }) => type !== "HISTORY");
   behind.start();
-  await runUntil(world, () => behind.replica?.core.state.heard === true);
+  await until(() => behind.replica?.core.state.heard === true);
   expect(behind.replica?.core.state.view).toBe(0);
   expect(behind.replica?.core.current).toBe(false);
 });

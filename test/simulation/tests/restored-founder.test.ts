@@ -3,6 +3,7 @@ import { expect, it } from "vitest";
 import { Administrator } from "../administration.ts";
 import type { Machine } from "../machine.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+import { cut } from "../service/steps.ts";
 
 it("a founder that is restored to the time when it was alone, and orders writes, raises OTHER_HISTORY and rejoins the cluster", async () => {
   const world = new FaultFreeWorld({ n: 1, f: 0, joining: 3, exceedsFaultBound: true, observers: () => [] });
@@ -26,8 +27,7 @@ it("a founder that is restored to the time when it was alone, and orders writes,
 
     founder.crash({ keep: "all", linger: false });
     founder.disk.restore(copy);
-    const paths = others.flatMap(({ number }) => [[0, number] as const, [number, 0] as const]);
-    const heal = world.network.block(paths, 1_000);
+    const heal = cut(world, founder.number, ...others.map(({ number }) => number));
     founder.start();
     await until(() => founder.state === "up");
     const newcomer = await world.connect("newcomer", 1);

@@ -2,6 +2,7 @@
  * Watches from end to end (docs/internals/store.md, "Watches"): the SDK, whole replicas with their stores, and clients that write, on a virtual clock,
  * while replicas lose power one after the other.
  */
+
 import { expect, test } from "vitest";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { open } from "../../../client/open.ts";
@@ -13,6 +14,7 @@ import { Administrator } from "../administration.ts";
 import { identityOf } from "../crypto.ts";
 import { WALL_START_MS } from "../machine.ts";
 import { drawOddPlan } from "../plan.ts";
+import { runUntil } from "../service/steps.ts";
 import { World } from "../world.ts";
 
 const SECOND_US = 1_000_000;
@@ -35,11 +37,6 @@ function worldOf(seed: number): World {
   return world;
 }
 
-async function until(world: World, done: () => boolean): Promise<void> {
-  await world.run({ untilUs: world.nowUs + 60 * SECOND_US, done });
-  expect(done(), world.machines.map((machine) => world.standing(machine)).join("; ")).toBe(true);
-}
-
 /** Runs the world until the promise resolves, and returns its value. */
 async function settled<T>(world: World, promise: Promise<T>): Promise<T> {
   const outcome: { value?: T } = {};
@@ -49,7 +46,7 @@ async function settled<T>(world: World, promise: Promise<T>): Promise<T> {
     },
     (error: unknown) => world.scheduler.fail(error),
   );
-  await until(world, () => "value" in outcome);
+  await runUntil(world, 60, () => "value" in outcome);
   return outcome.value as T;
 }
 
@@ -104,10 +101,10 @@ test.each(variants([2], [1]))(
     ).toBe("LEVEL_TOO_LOW");
     for (let level = 1; level <= LEVEL_2; level++) {
       administrator.raise(level);
-      await until(world, () => machines.every(({ executor }) => executor?.level === level));
+      await runUntil(world, 60, () => machines.every(({ executor }) => executor?.level === level));
     }
     const watches = ["k0", "k1", ""].map((prefix) => new Watched(world, kv, prefix));
-    await until(world, () => watches.every(({ after }) => after >= 0));
+    await runUntil(world, 60, () => watches.every(({ after }) => after >= 0));
     for (let crash = 0; crash < 3; crash++) {
       await world.run({ untilUs: world.nowUs + SECOND_US });
       const machine = scheduler.random.pick(machines);
@@ -116,7 +113,7 @@ test.each(variants([2], [1]))(
       machine.start();
     }
     for (const client of clients) client.finish();
-    await until(world, () => clients.every(({ finished }) => finished) && world.converged(machines));
+    await runUntil(world, 60, () => clients.every(({ finished }) => finished) && world.converged(machines));
     await world.run({ untilUs: world.nowUs + 3 * SECOND_US });
     const history = machines[0]?.executor?.history;
     for (const { prefix, after, changes } of watches) {
