@@ -233,7 +233,10 @@ export const QUEUE_REQUESTS_MIN = 8;
 export const QUEUE_SHARED_REQUESTS = 256;
 /** The cost that may be pending until the replica has measured its speed. */
 export const QUEUE_COST_START = 16 * MIB;
-/** A client with nothing pending may still add a request to a full queue, until the queue reaches this multiple of its capacity. */
+/** While at most this many clients have pending requests, each may have one large and some small ones, however full the queue is. */
+export const QUEUE_CLIENTS_ASSURED = 64;
+export const QUEUE_SMALL_ASSURED = 8;
+/** With more clients, a costly first request is admitted until the queue reaches this multiple of its capacity. */
 export const QUEUE_CROWDED_MAX = 4;
 /**
  * Like `QUEUE_CROWDED_MAX`, for a session with nothing else pending, so that a thousand programs can share one identity. It is lower

@@ -149,6 +149,10 @@ export class CatchUp {
     return this.#claims.credible > this.#chain.lastDecided.instance + SMALL_GAP;
   }
 
+  get provable(): number {
+    return this.#claims.provable;
+  }
+
   /** True if the next instance is decided and can be fetched. This replica then cannot tell which of its requests still wait. */
   get lags(): boolean {
     return this.#claims.provable > this.#chain.lastDecided.instance;

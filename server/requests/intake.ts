@@ -27,7 +27,8 @@ import {
   requestKey,
 } from "../../protocol/ordering/request.ts";
 import { lotOf, requestCost } from "../consensus/queue/admission.ts";
-import { costOf, sourceOf } from "../consensus/queue/client-queue.ts";
+import { costOf } from "../consensus/queue/client-queue.ts";
+import { sourceOf } from "../consensus/queue/quotas.ts";
 import { isSigned } from "../consensus/queue/request-queue.ts";
 import type { ClientConnection } from "../network/base/contract.ts";
 import type { OrderedReply } from "../service/executor.ts";

@@ -22,7 +22,7 @@ import type { Batch } from "../../protocol/ordering/batch.ts";
 import type { Rights } from "../../protocol/ordering/grants.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import { DEFAULT_RETENTION, type Retention } from "../../protocol/ordering/settings.ts";
-import { LOW_DISK } from "../../protocol/ordering/space-report.ts";
+import { LOW_DISK, spaceReportIn } from "../../protocol/ordering/space-report.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { ADMINISTRATION_KEY, Administration, statementOf } from "./administration.ts";
@@ -414,7 +414,7 @@ export class Executor {
   /** Whether the request no longer needs ordering, so that a leader that omits it is not suspected. */
   settled(request: Request): boolean {
     if (this.lookup(request) !== null || this.#clients.endsClosedSession(request)) return true;
-    if (request.kind === "administer") return this.#space.senderOf(request) !== null && !this.#space.isNext(request);
+    if (request.kind === "administer") return spaceReportIn(request) !== null && !this.#space.isNext(request);
     return !this.permits(request.client) || this.refusal(request) !== null;
   }
 

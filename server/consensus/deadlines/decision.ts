@@ -9,6 +9,7 @@
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { LeaderTimeout } from "./leader-timeout.ts";
 import { overlapUs, type Period } from "./period.ts";
+import type { Reason } from "./reasons.ts";
 import { TIMES_T } from "./timing.ts";
 
 /** What waits for the leader, and since when. */
@@ -32,9 +33,6 @@ export interface Allowance {
   /** Until this time the leader may be fetching the waiting requests, or this replica may not know that they are ordered. */
   readonly requestsFromUs: number;
 }
-
-/** Names what has waited too long. */
-export type Overdue = "NO_SYNC" | "REQUEST_OVERDUE" | "PROPOSAL_OVERDUE" | "BATCH_OVERDUE";
 
 export class DecisionDeadline {
   readonly #timeout: LeaderTimeout;
@@ -62,14 +60,14 @@ export class DecisionDeadline {
     this.#regencySinceUs = nowUs;
   }
 
-  missed(waits: Waits, { onProbation }: { readonly onProbation: boolean }): Overdue | null {
+  missed(waits: Waits, { onProbation }: { readonly onProbation: boolean }): Reason | null {
     const { nowUs, requestSinceUs, proposedSinceUs, wantedSinceUs } = waits;
     this.#regencySinceUs ??= nowUs;
-    const timeoutUs = this.#timeout.timeoutOfUs(waits.acting, nowUs);
+    const leaderTimeoutUs = this.#timeout.timeoutOfUs(waits.acting, nowUs);
     const { sync, decision } = onProbation ? TIMES_T.probation : TIMES_T;
-    if (!waits.synced) return this.#isLate(waits, this.#regencySinceUs, sync * timeoutUs, 0) ? "NO_SYNC" : null;
+    if (!waits.synced) return this.#isLate(waits, this.#regencySinceUs, sync * leaderTimeoutUs, 0) ? "NO_SYNC" : null;
     const isLate = (sinceUs: number | null, times: number, fromUs = 0): boolean =>
-      sinceUs !== null && this.#isLate(waits, Math.max(sinceUs, this.leaderSinceUs), times * timeoutUs, fromUs);
+      sinceUs !== null && this.#isLate(waits, Math.max(sinceUs, this.leaderSinceUs), times * leaderTimeoutUs, fromUs);
     const requestUs = requestSinceUs === null ? null : Math.max(requestSinceUs, this.#decidedUs);
     if (isLate(requestUs, decision, waits.allowance?.requestsFromUs)) return "REQUEST_OVERDUE";
     if (isLate(proposedSinceUs, decision)) return "PROPOSAL_OVERDUE";

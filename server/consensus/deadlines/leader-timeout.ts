@@ -4,9 +4,8 @@
  * member gets the base value.
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import { TIMES_T } from "./timing.ts";
+import { DOUBLINGS_MAX, TIMES_T } from "./timing.ts";
 
-const DOUBLINGS_MAX = 5;
 /** A member is *silent* once it has sent nothing for `TIMES_T.silence`, and for this many STATUS intervals. */
 const SILENT_HEARTBEATS = 8;
 /** Silence for fewer heartbeats than this is always tolerated. */
@@ -37,7 +36,7 @@ export class LeaderTimeout {
     this.#silentUs = Math.max(TIMES_T.silence * this.#baseUs, heartbeatsUs);
   }
 
-  get timeoutUs(): number {
+  get doubledUs(): number {
     return this.#baseUs * 2 ** this.#doublings;
   }
 
@@ -54,7 +53,7 @@ export class LeaderTimeout {
     this.#firstLookUs ??= nowUs;
     const heardUs = this.#heardUs.get(replica) ?? this.#firstLookUs;
     const silent = replica !== this.#self && nowUs - heardUs >= this.#silentUs;
-    return silent ? this.#baseUs : this.timeoutUs;
+    return silent ? this.#baseUs : this.doubledUs;
   }
 
   decided(): void {

@@ -1,9 +1,11 @@
 /**
  * Every multiple of T, the request timeout, that ordering uses, and the relations between them (protocol section 5,
- * "Deadlines"). The formula for the longest wait follows from them.
+ * "Reasons and timers").
  */
 import { assert } from "../../../protocol/base/errors.ts";
 
+const BACKSTOP = 7;
+const DECISION = 2;
 const FORWARD = { plain: 1, malicious: 1 / 4 } as const;
 const FORWARD_AGAIN = 4;
 const SYNC = 1;
@@ -15,9 +17,13 @@ const SLOW_LEADER = 1 / 4;
 export const TIMES_T = {
   // ---- deadlines
 
+  /** The part of a request's backstop that does not depend on bytes. */
+  backstop: BACKSTOP,
+  /** The leader serves an urgent request although its account has debts. */
+  debtsWaived: BACKSTOP + 3,
   /** An account's oldest request is forwarded to all members. */
   forward: FORWARD,
-  /** Every other small request is forwarded at this multiple of `forward` at the latest. */
+  /** Every other small request, and the oldest large one, is forwarded at this multiple of `forward` at the latest. */
   forwardAll: 3,
   /** A FORWARD is repeated, in case a broken link has lost it. */
   forwardAgain: FORWARD_AGAIN,
@@ -25,21 +31,33 @@ export const TIMES_T = {
   forwardExpiry: 2 * FORWARD_AGAIN,
   /** The leader gives an urgent request priority. */
   priority: { plain: FORWARD.plain / 2, malicious: FORWARD.malicious / 2 },
-  /** From a request's confirmation until the batches that pass it are counted. */
-  grace: FORWARD,
-  decision: 2,
+  decision: DECISION,
+  /** The least that is left of `decision` after a request's confirmation. */
+  afterConfirmation: 1,
   sync: SYNC,
+  /** A STOP or a STOPDATA is repeated. */
+  stopAgain: 1,
   /** The leader's time for fetching an announced request, in addition to the transfer. */
   fetch: FETCH,
   /** The next announcer is asked for a request. */
   fetchAnswer: FETCH / 2,
+  /** A replica that is far behind fetches an announced request. */
+  fetchBehind: 4,
+  /** A member may fetch the same request again. */
+  fetchAgain: 1,
   /** A synchronizer selects again without the members whose batch it cannot fetch. */
   selection: SYNC / 2,
   /** A member that has sent nothing for this long gets the initial T. */
   silence: 4,
+  /** With a fixed margin, the longest gap between decisions that counts as elapsed time. */
+  decisionGap: 3,
 
   // ---- early reasons for a leader change
 
+  /** From a request's confirmation until the batches that pass it are counted. */
+  grace: FORWARD,
+  /** In crash mode, a follower that has not heard the leader shares any suspicion. */
+  leaderSilent: DECISION,
   /** A proposal is held for unauthenticated requests. */
   unproven: UNPROVEN,
   /** The median delay of a slow leader's proposals. */
@@ -55,6 +73,10 @@ export const TIMES_T = {
 
   // ---- optimizations
 
+  /** The queue counts as crowded after a refusal. */
+  crowded: { plain: 2 * FORWARD.plain, malicious: 2 * FORWARD.malicious },
+  /** A pending request is checked for whether it still needs ordering. */
+  settledCheck: 2,
   /** A follower relays a request that the leader seems to have missed. */
   relay: 1 / 20,
   /** A cautious replica forwards a request that too few members have. */
@@ -67,6 +89,10 @@ export const TIMES_T = {
 
 /** A smaller request fits into one packet. It is forwarded whole, and gets the leader's next priority batch. */
 export const SMALL_BYTES = 1_400;
+/** A small request with its envelope and header. */
+export const SMALL_ENTRY_BYTES = 2_048;
+/** T and the backstop grow to at most 32 times their initial values. */
+export const DOUBLINGS_MAX = 5;
 
 /**
  * The batches that may pass a request for each turn that it must wait. For a small one: the running batch, an early proposal,
@@ -74,24 +100,13 @@ export const SMALL_BYTES = 1_400;
  */
 export const PASSING_BATCHES = { small: 3, large: 8 } as const;
 
-/** In T: from a small request's arrival at the replicas until they have replaced a faulty leader, and executed it. */
-const WAIT_TIMEOUTS = 14;
-/** The client's resends, and the STATUS messages that show a replica that it is behind. */
-const WAIT_MARGIN_US = 3_000_000;
-/** A replica that is behind fetches the log after T (server/recovery/lag.ts). */
-const CATCH_UP = 1;
-
 const { forward, forwardAll, forwardAgain, forwardExpiry, priority, grace, decision, sync, probation } = TIMES_T;
 for (const model of ["plain", "malicious"] as const) {
   assert(2 * priority[model] <= grace[model], "half of the grace is left for the FORWARDs to reach the leader");
   assert(forward[model] + grace[model] <= decision, "a request is confirmed in time for its decision deadline");
   assert(TIMES_T.relay < forward[model], "relaying is faster than forwarding");
-  assert(
-    forwardAll * forward[model] + grace[model] + (PASSING_BATCHES.small + 1) * decision + sync + CATCH_UP <=
-      WAIT_TIMEOUTS,
-    "the deadlines add up to the longest wait",
-  );
 }
+assert(2 * decision + sync < BACKSTOP, "the backstop outlasts a SYNC and two instances");
 assert(2 * forwardAgain <= forwardExpiry, "a FORWARD outlasts one lost repetition");
 assert(forwardAll < forwardExpiry, "every small request is forwarded before it is dropped");
 assert(2 * TIMES_T.fetchAnswer <= TIMES_T.fetch, "a leader has the time to ask W announcers");
@@ -102,14 +117,3 @@ assert(TIMES_T.debtorWait <= TIMES_T.doubt, "followers allow for the leader's wa
 assert(2 * TIMES_T.doubt <= TIMES_T.slowLeader, "requests that the leader may lack do not make it slow");
 assert(TIMES_T.loopWait + TIMES_T.debtorWait < decision / 2, "a leader waits for less than half of its deadline");
 assert(probation.decision < decision && probation.sync < sync, "probation only shortens deadlines");
-
-/**
- * The longest wait for a small request with `f` faulty members (docs/concepts/guarantees.md). T doubles after each of them. Each
- * has M, the time for the largest request, and all but the first have it again for a SYNC.
- */
-export function longestWaitUs(
-  f: number,
-  { timeoutUs, transferUsMax }: { readonly timeoutUs: number; readonly transferUsMax: number },
-): number {
-  return (2 ** f - 1) * WAIT_TIMEOUTS * timeoutUs + (2 * f - 1) * transferUsMax + WAIT_MARGIN_US;
-}

@@ -11,7 +11,7 @@ import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import { SMALL_BYTES } from "../deadlines/timing.ts";
+import { SMALL_BYTES, TIMES_T } from "../deadlines/timing.ts";
 import type { Chain } from "../ordering/chain.ts";
 import { PUSHED_BYTES_MAX } from "../queue/confirmation.ts";
 import type { PendingRequest, RequestQueue } from "../queue/request-queue.ts";
@@ -72,13 +72,13 @@ export class Announcer {
   }
 
   onFetch(from: ReplicaId, digests: readonly Digest[]): void {
-    const { nowUs, timeoutUs } = this.#context;
+    const { nowUs, requestTimeoutUs } = this.#context;
     for (const digest of digests) {
       const entry = this.#queue.authentic(digest);
       const sentUs = entry && this.#sentUs.get(entry);
       if (!entry || !sentUs || entry.state === "decided") continue;
       const lastUs = sentUs.get(from) ?? Number.NEGATIVE_INFINITY;
-      if (nowUs - lastUs >= timeoutUs) this.#sendBody(from, entry);
+      if (nowUs - lastUs >= requestTimeoutUs * TIMES_T.fetchAgain) this.#sendBody(from, entry);
     }
   }
 

@@ -4,7 +4,7 @@
  * Invariants
  * 1. A forwarded request is accepted if it is authenticated here, or if W members forward it.
  * 2. The memory and the signature checks that one member can consume are bounded.
- * 3. f members cannot get a request ordered twice: one that may leave no trace in the state needs W members.
+ * 3. f members cannot get a request ordered twice: one that may leave no trace in the state needs the FORWARDs of W members.
  * 4. A leader is blamed only for a request that W correct members have forwarded. It has then accepted that request, and
  *    treats it as urgent (client-queue.ts).
  */
@@ -20,8 +20,9 @@ import { spaceReportIn } from "../../../protocol/ordering/space-report.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import type { Ordering } from "../ordering/ordering.ts";
-import type { PendingRequest, Source } from "../queue/client-queue.ts";
+import type { PendingRequest } from "../queue/client-queue.ts";
 import type { Holders } from "../queue/holders.ts";
+import type { Source } from "../queue/quotas.ts";
 import { isSigned, type RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
@@ -35,7 +36,6 @@ import type { Vouching } from "./vouching.ts";
 const DIGESTS_KEPT_MAX = 4_096;
 /** Signature checks in flight for one member. Further FORWARDs are dropped. */
 const VERIFYING_MAX = 256;
-const PER_TICK_MAX = 256;
 /** How many times a member is notified that a request it forwards has already been executed. */
 const ANSWERS_MAX = 3;
 const SETTLED_CHECKS_MAX = 256;
@@ -114,9 +114,9 @@ export class Forwarding implements Listener {
   }
 
   /** Queues a request whose origin is proven. */
-  add(request: Request, envelope: Uint8Array, replier: number, source?: Source): void {
+  add(request: Request, envelope: Uint8Array, replier: number, source?: Source, forwarder?: ReplicaId): void {
     if (this.#isOverdueUpgrade(request)) return;
-    if (!this.#queue.add(request, envelope, replier, this.#context.nowUs, source)) return;
+    if (!this.#queue.add(request, envelope, replier, this.#context.nowUs, source, forwarder)) return;
     const { digest } = request;
     this.#holders.take(digest, (replica, kind) => this.#queue.addHolder(digest, replica, kind, this.#context.nowUs));
     const entry = this.#queue.authentic(digest);
@@ -191,14 +191,16 @@ export class Forwarding implements Listener {
     // Some requests, such as RESOLVE, leave no trace in the state, so two followers could forward one to each other forever. Only the
     // leader accepts such a repeat, because the client may have resent it.
     if (this.#queue.hasExecutedForward(digest) && this.#ordering.chain.leader !== this.#context.self) return null;
-    const confirmed = this.#holders.count(digest) >= view.weakQuorum;
-    if (!confirmed && mayRepeat(request, this.#context.wallMs)) return null;
+    // A HAVE does not count here, because a member also lists what it has only seen in a proposal.
+    const urgent = this.#holders.countForwarders(digest) >= view.weakQuorum;
+    if (!urgent && mayRepeat(request, this.#context.wallMs)) return null;
     const add = (): void => {
-      const source = this.#queue.roomForForwarded(request, confirmed);
-      if (source) this.add(request, message.envelope, envelope.replier, source);
+      const source = this.#queue.roomForForwarded(request, { id: from, peers: view.n - 1 }, urgent);
+      if (source)
+        this.add(request, message.envelope, envelope.replier, source, source === "replica" ? from : undefined);
     };
     const verdict = this.#context.authenticate(request, message.envelope);
-    const vouched = confirmed && this.#mayPropose(message.envelope);
+    const vouched = this.#holders.count(digest) >= view.weakQuorum && this.#mayPropose(message.envelope);
     if (verdict === "authentic" || vouched) add();
     else if (verdict !== "unproven") this.#verify(member, verdict, add);
     return null;
@@ -244,20 +246,25 @@ export class Forwarding implements Listener {
   }
 
   onTimers(): void {
-    const { nowUs, view } = this.#context;
-    const { timeoutUs } = this.#suspicion;
-    const forwardAfterUs = this.#suspicion.forwardAfterUs(this.#ordering.acting, nowUs);
+    const { nowUs, view, requestTimeoutUs } = this.#context;
+    const { leaderTimeoutUs } = this.#suspicion;
     const leads = this.#ordering.acting === this.#context.self;
-    const late = this.#queue.overdue(nowUs, forwardAfterUs, PER_TICK_MAX, leads);
+    // These come before the backstop, so they do not grow with leader changes.
+    const times = {
+      forwardAfterUs: requestTimeoutUs * TIMES_T.forward[view.faultModel],
+      forwardAgainUs: requestTimeoutUs * TIMES_T.forwardAgain,
+      crowdedUs: requestTimeoutUs * TIMES_T.crowded[view.faultModel],
+    };
+    const late = this.#queue.overdue(nowUs, times, leads);
     for (const entry of late) this.#countForwards(entry);
-    const unseen = this.#queue.unseenToForward(nowUs, nowUs - timeoutUs * TIMES_T.unseen);
+    const unseen = this.#queue.unseenToForward(nowUs, nowUs - leaderTimeoutUs * TIMES_T.unseen);
     this.announcer.toAll([...late, ...unseen]);
     this.missing.fetch();
     this.#queue.dropSettled(
-      nowUs - TIMES_T.decision * timeoutUs,
+      nowUs - TIMES_T.settledCheck * requestTimeoutUs,
       (request) => this.#isSettled(request),
       SETTLED_CHECKS_MAX,
     );
-    this.#queue.dropHopeless(nowUs - TIMES_T.forwardExpiry * timeoutUs, view.witnesses, leads);
+    this.#queue.dropHopeless(nowUs - TIMES_T.forwardExpiry * leaderTimeoutUs, view.witnesses, leads);
   }
 }

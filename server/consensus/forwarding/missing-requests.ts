@@ -4,7 +4,8 @@
  * Invariants
  * 1. Only members that announced a request are asked for it, and each only once.
  * 2. T/4 after its first fetch, a leader is fetching from W of them, so a faulty one cannot delay it.
- * 3. The memory that one member can consume is bounded.
+ * 3. A leader can delay a follower's fetch by at most M, whatever it proposes or announces.
+ * 4. The memory that one member can consume is bounded.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
@@ -100,8 +101,8 @@ export class MissingRequests {
     const wanted = new Map<ReplicaId, Digest[]>();
     for (const digest of digests) {
       const missing = this.#missing.get(digest);
-      if (!missing || this.#proposed.requests.has(digest)) continue;
-      const sources = this.#nextSources(missing);
+      if (!missing) continue;
+      const sources = this.#nextSources(missing, this.#proposed.requests.has(digest));
       if (sources === null) this.forget(digest);
       for (const source of sources ?? []) {
         missing.asked.add(source);
@@ -115,17 +116,22 @@ export class MissingRequests {
   }
 
   /** The members to ask now, or null if no member will send the request. */
-  #nextSources({ heardUs, announcers, asked, answered, askedUs }: Missing): readonly ReplicaId[] | null {
-    const { nowUs, view, timeoutUs, arrivals, self } = this.#context;
+  #nextSources(
+    { heardUs, announcers, asked, answered, askedUs }: Missing,
+    isProposed: boolean,
+  ): readonly ReplicaId[] | null {
+    const { nowUs, view, requestTimeoutUs, arrivals, self } = this.#context;
     const { leader } = this.#ordering.chain;
     if (nowUs - heardUs > KEPT_US) return null;
-    if (nowUs - askedUs < timeoutUs * TIMES_T.fetchAnswer) return [];
+    if (isProposed && nowUs - heardUs < arrivals.transferUsMax) return [];
+    if (nowUs - askedUs < requestTimeoutUs * TIMES_T.fetchAnswer) return [];
     // It will probably come with the log. But if the leader keeps this replica behind, the others need its FORWARD.
-    if (this.#catchUp.behind && nowUs - heardUs < timeoutUs * TIMES_T.forwardAgain) return [];
+    if (this.#catchUp.behind && nowUs - heardUs < requestTimeoutUs * TIMES_T.fetchBehind) return [];
     // The request will probably arrive in a PROPOSE, unless the leader is in cautious mode and is waiting for more members to have it.
     const isNeeded = this.#vouching.listens(leader);
     if (!isNeeded && arrivals.delivers(leader, "PROPOSE", heardUs)) return [];
-    const left = [...announcers].filter((member) => !asked.has(member) && (isNeeded || member !== leader));
+    const left = [...announcers].filter((member) => !asked.has(member) && member !== leader);
+    if (isNeeded && announcers.has(leader) && !asked.has(leader)) left.push(leader);
     if (asked.size === 0) return left.slice(0, 1);
     const more = leader === self ? view.weakQuorum + answered.size - asked.size : 0;
     if (more > 0 && left.length > 0) return left.slice(0, more);

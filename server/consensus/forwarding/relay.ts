@@ -57,12 +57,12 @@ export class Relay implements Listener {
   }
 
   onTimers(): void {
-    const { nowUs, timeoutUs } = this.#context;
+    const { nowUs, requestTimeoutUs } = this.#context;
     for (const [session, untilUs] of this.#untilUs) if (untilUs <= nowUs) this.#untilUs.delete(session);
     const { arrival, proposal } = this.#ordering.chain.running.round;
     // A batch that is still arriving may contain any of the requests.
     if (!this.#follows || (arrival && !proposal)) return;
-    const missedUs = timeoutUs * TIMES_T.relay + MISSED_INSTANCES * this.#instanceUs;
+    const missedUs = requestTimeoutUs * TIMES_T.relay + MISSED_INSTANCES * this.#instanceUs;
     const clients = new Set<Digest>();
     let proposed: ReadonlySet<Digest> | null = null;
     let bytes = 0;

@@ -3,11 +3,11 @@
  * 5, "Deadlines" and "Rotating leaders"). It collects the observations, and suspicion.ts evaluates them.
  */
 
-import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { Backstop } from "../deadlines/backstop.ts";
 import type { Allowance } from "../deadlines/decision.ts";
-import { Inclusion } from "../deadlines/inclusion.ts";
 import type { Period } from "../deadlines/period.ts";
+import type { Reason } from "../deadlines/reasons.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import type { Caution } from "../forwarding/caution.ts";
 import type { Vouching } from "../forwarding/vouching.ts";
@@ -19,6 +19,7 @@ import { diskAllowanceUs, distanceAllowanceUs, transferOf } from "../state/allow
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
+import { Inclusion } from "../suspicion/inclusion.ts";
 import type { Suspicion, Waiting } from "../suspicion/suspicion.ts";
 import type { PreVote } from "./pre-vote.ts";
 import type { Synchronization } from "./synchronization.ts";
@@ -32,15 +33,17 @@ export interface Watched {
   readonly vouching: Vouching;
   readonly caution: Caution;
   readonly wakeTime: WakeTime;
-  readonly catchUp: { readonly behind: boolean; readonly lags: boolean };
+  readonly catchUp: { readonly behind: boolean; readonly lags: boolean; readonly provable: number };
 }
 
-type RequestWaits = Pick<Waiting, "requestSinceUs" | "passedOver"> & Pick<Allowance, "requestsFromUs" | "transfer">;
+type RequestWaits = Pick<Waiting, "requestSinceUs" | "passedOver" | "backstopExpired"> &
+  Pick<Allowance, "requestsFromUs">;
 
 export class LeaderWatch implements Listener {
   readonly #context: CoreContext;
   readonly #suspicion: Suspicion;
   readonly #parts: Watched;
+  readonly #backstop: Backstop;
   readonly #inclusion: Inclusion;
   #regencySinceUs = 0;
   #draining = false;
@@ -50,9 +53,10 @@ export class LeaderWatch implements Listener {
     this.#context = context;
     this.#suspicion = suspicion;
     this.#parts = parts;
+    const { requestTimeoutUs, arrivals, view } = context;
+    this.#backstop = new Backstop({ requestTimeoutUs, usPerByte: arrivals.usPerByte }, view.f);
     this.#inclusion = new Inclusion({
-      graceUs: context.timeoutUs * TIMES_T.grace[context.view.faultModel],
-      transferUsMax: context.arrivals.transferUsMax,
+      graceUs: requestTimeoutUs * TIMES_T.grace[view.faultModel],
       priorityBatch: { requestsMax: context.options.batchRequestsMax, bytesMax: context.priorityBytesMax },
     });
   }
@@ -69,7 +73,7 @@ export class LeaderWatch implements Listener {
     const { acting } = ordering;
     if (this.#context.observes) return;
     if (ordering.obstructs) synchronization.leaveRegency();
-    const { requestSinceUs, requestsFromUs, passedOver, transfer } = this.#judgeRequests();
+    const { requestSinceUs, requestsFromUs, passedOver, backstopExpired } = this.#judgeRequests();
     if (this.#leaving) return;
     const unproven = ordering.unprovenClients.length > 0;
     const reason = this.#suspicion.verdict({
@@ -79,6 +83,7 @@ export class LeaderWatch implements Listener {
       leading: acting === self,
       requestSinceUs,
       passedOver,
+      backstopExpired,
       behind: catchUp.behind,
       proposedSinceUs: catchUp.lags ? null : ordering.proposedSinceUs,
       // Do not blame the leader for unauthenticated requests while too few members answer ASKs. The first release never answers.
@@ -86,7 +91,7 @@ export class LeaderWatch implements Listener {
       wantedSinceUs: wakeTime.lateSinceUs(),
       abstaining: ordering.permission.abstainingUntil > 0,
       allowance: {
-        transfer,
+        transfer: this.#transfer,
         diskUs: diskAllowanceUs(this.#context),
         distanceUs: distanceAllowanceUs(this.#context),
         requestsFromUs,
@@ -96,27 +101,27 @@ export class LeaderWatch implements Listener {
   }
 
   #judgeRequests(): RequestWaits {
-    const { nowUs, timeoutUs, fetchUs } = this.#context;
+    const { nowUs, requestTimeoutUs, fetchUs } = this.#context;
     const { queue, ordering, catchUp } = this.#parts;
     const confirmed = queue.confirmed();
-    const transfer = this.#transfer;
+    const heights = { decided: ordering.chain.lastDecided.instance, provable: catchUp.provable };
+    const backstopExpired = this.#backstop.hasExpired(confirmed, nowUs, heights);
     // The leader may have to fetch the other large requests first.
     const largestUs = confirmed.reduce((us, each) => Math.max(us, fetchTimeUs(each, fetchUs)), 0);
-    const { missed, transferUntilUs } = this.#inclusion.judge(confirmed, transfer, largestUs);
+    const missed = this.#inclusion.isMissed(confirmed, { accounts: queue.urgentAccounts, fetchUs: largestUs });
     // A leader that failed recently is suspected without confirmation from others, so that it is replaced quickly.
     let requestSinceUs = this.#suspicion.isOnProbation(ordering.acting) ? queue.oldestReadyUs : null;
     let fetchedUs: number | null = null;
     for (const each of confirmed) {
-      // The leader has at least T after a confirmation.
-      const sinceUs = Math.max(each.arrivedUs, each.sinceUs - timeoutUs * (TIMES_T.decision - TIMES_T.grace.plain));
+      const spentUs = requestTimeoutUs * (TIMES_T.decision - TIMES_T.afterConfirmation);
+      const sinceUs = Math.max(each.arrivedUs, each.sinceUs - spentUs);
       const readyUs =
         Math.max(sinceUs, ordering.chain.running.sinceUs) + (fetchTimeUs(each, fetchUs) > 0 ? largestUs : 0);
       requestSinceUs = Math.min(requestSinceUs ?? sinceUs, sinceUs);
       fetchedUs = Math.min(fetchedUs ?? readyUs, readyUs);
     }
-    if (catchUp.lags) return { requestSinceUs, requestsFromUs: nowUs, passedOver: false, transfer };
-    const shared = transfer && { fromUs: transfer.fromUs, untilUs: Math.min(transfer.untilUs, transferUntilUs) };
-    return { requestSinceUs, requestsFromUs: fetchedUs ?? 0, passedOver: missed, transfer: shared };
+    const requestsFromUs = catchUp.lags ? nowUs : (fetchedUs ?? 0);
+    return { requestSinceUs, requestsFromUs, passedOver: missed && !catchUp.lags, backstopExpired };
   }
 
   /** The time allowed for transferring a batch. After a leader change, this includes the synchronizer's fetch of the SYNC's batch. */
@@ -129,12 +134,12 @@ export class LeaderWatch implements Listener {
     const bytes = Math.max(0, ...batches.map((candidate) => candidate.bytes.length));
     const fromUs = this.#regencySinceUs;
     const untilUs = fromUs + this.#context.arrivals.transferUs(bytes);
-    return transfer && transfer.fromUs > untilUs + this.#suspicion.timeoutUs
+    return transfer && transfer.fromUs > untilUs + this.#suspicion.leaderTimeoutUs
       ? transfer
       : { fromUs, untilUs: Math.max(untilUs, transfer?.untilUs ?? 0) };
   }
 
-  onLeaderFailed(reason: string): void {
+  onLeaderFailed(reason: Reason): void {
     if (this.#context.observes || this.#leaving) return;
     this.#parts.preVote.suspect(reason);
   }
@@ -155,15 +160,11 @@ export class LeaderWatch implements Listener {
   // ---- observing leaders
 
   /** Delays measured while catching up say nothing about the leader. */
-  onDecided(led: LedInstance | null, { requests }: Batch): void {
-    const { ordering, queue, catchUp } = this.#parts;
-    const { previous } = ordering.chain;
+  onDecided(led: LedInstance | null): void {
     const { nowUs } = this.#context;
-    if (this.#inclusion.counts) {
-      const accounts = requests.map(({ client }) => queue.accounts.of(client));
-      this.#inclusion.passed(nowUs, previous && transferOf(this.#context, previous), accounts);
-    }
-    this.#suspicion.decided(nowUs, catchUp.behind ? null : led);
+    this.#backstop.decided();
+    this.#inclusion.decided(nowUs);
+    this.#suspicion.decided(nowUs, this.#parts.catchUp.behind ? null : led);
   }
 
   onHandedOver(): void {
@@ -177,6 +178,7 @@ export class LeaderWatch implements Listener {
   onRegency(failed: ReplicaId): void {
     const { catchUp, caution, regency, ordering } = this.#parts;
     this.#regencySinceUs = this.#context.nowUs;
+    this.#backstop.regencyInstalled(this.#context.nowUs);
     this.#inclusion.leaderChanged(this.#context.nowUs);
     const blamed = catchUp.behind || caution.begins ? null : failed;
     this.#suspicion.regencyInstalled(this.#context.nowUs, blamed);

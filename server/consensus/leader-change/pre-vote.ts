@@ -10,6 +10,7 @@
  */
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { Reason } from "../deadlines/reasons.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import { ALIVE_HEARTBEATS } from "../ordering/elapsed-time.ts";
 import type { CoreContext } from "../state/context.ts";
@@ -29,7 +30,7 @@ export class PreVote implements Listener {
   /** When each other member's last SUSPECT of this regency arrived. */
   readonly #suspectedUs = new Map<ReplicaId, number>();
   readonly #heardUs = new Map<ReplicaId, number>();
-  #own: { readonly reason: string; readonly atUs: number } | null = null;
+  #own: { readonly reason: Reason; readonly atUs: number } | null = null;
   #sentUs = Number.NEGATIVE_INFINITY;
   #startedUs: number | null = null;
 
@@ -43,7 +44,7 @@ export class PreVote implements Listener {
   }
 
   /** Call again for as long as the reason holds. A leader that suspects itself resigns. */
-  suspect(reason: string): void {
+  suspect(reason: Reason): void {
     const { view, self, nowUs } = this.#context;
     if (view.mode === "bft" || this.#parts.ordering.acting === self) {
       this.#stop(reason);
@@ -93,9 +94,9 @@ export class PreVote implements Listener {
 
   /** True if the leader has sent nothing for as long as it may take for a request. */
   get #leaderIsSilent(): boolean {
-    const { nowUs, timeoutUs } = this.#context;
+    const { nowUs, requestTimeoutUs } = this.#context;
     const heardUs = this.#heardUs.get(this.#parts.ordering.acting) ?? this.#startedUs ?? nowUs;
-    return nowUs - heardUs >= Math.max(TIMES_T.decision * timeoutUs, this.#lifeUs);
+    return nowUs - heardUs >= Math.max(TIMES_T.leaderSilent * requestTimeoutUs, this.#lifeUs);
   }
 
   /** A connected follower of an earlier release cannot send SUSPECT, so it counts as agreeing. */
@@ -105,7 +106,7 @@ export class PreVote implements Listener {
     return links.knows(member, "STATUS") && !links.knows(member, "SUSPECT");
   }
 
-  #stop(reason: string): void {
+  #stop(reason: Reason): void {
     this.#context.emit({ type: "suspect", leader: this.#parts.ordering.acting, reason });
     this.#parts.synchronization.leaveRegency();
   }

@@ -205,10 +205,10 @@ export class StopDataCollector {
   }
 
   /** If the selected batch does not arrive in time, ignores the STOPDATAs that name it, provided that n-f others remain. */
-  giveUpSelection(timeoutUs: number): void {
+  giveUpSelection(selectionUs: number): void {
     const { view, nowUs } = this.#context;
     const gathered = this.#gathered;
-    if (!gathered || gathered.selectedAtUs === null || nowUs - gathered.selectedAtUs < timeoutUs) return;
+    if (!gathered || gathered.selectedAtUs === null || nowUs - gathered.selectedAtUs < selectionUs) return;
     const usable = [...gathered.stopData.values()].filter((data) => !gathered.excluded.has(data.replica));
     const selection = selected(usable.slice(0, view.reachable));
     if (!selection) return;

@@ -380,14 +380,15 @@ export class Synchronization implements Listener {
 
   /** Resends messages that may have been lost. A synchronizer abandons a selected batch that it cannot fetch. */
   onTimers(): void {
-    const { timeoutUs } = this.#suspicion;
+    const { leaderTimeoutUs } = this.#suspicion;
+    const againUs = leaderTimeoutUs * TIMES_T.stopAgain;
     const { nowUs } = this.#context;
-    if (this.#wanted > this.#regency.number && nowUs - this.#stopSentUs >= timeoutUs) this.#sendStop();
+    if (this.#wanted > this.#regency.number && nowUs - this.#stopSentUs >= againUs) this.#sendStop();
     if (!this.#regency.journaled || this.#regency.isSynced) return;
     if (this.#synchronizer === this.#context.self) {
-      this.#collector.giveUpSelection(timeoutUs * TIMES_T.selection);
+      this.#collector.giveUpSelection(leaderTimeoutUs * TIMES_T.selection);
       this.progress();
-    } else if (nowUs - this.#stopDataSentUs >= timeoutUs && !this.#hasSync) this.#sendStopData();
+    } else if (nowUs - this.#stopDataSentUs >= againUs && !this.#hasSync) this.#sendStopData();
   }
 
   get #hasSync(): boolean {

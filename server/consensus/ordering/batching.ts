@@ -11,6 +11,7 @@ import { BATCH_REQUEST_HEADER_BYTES, type Batch, encodeBatch } from "../../../pr
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
+import type { Priority } from "../queue/batch-filling.ts";
 import { costOf } from "../queue/client-queue.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
@@ -41,7 +42,8 @@ const LINK_BOUND_WAIT_US = 2_000;
 
 type BatchPosition = Pick<Batch, "instance" | "timestampMs" | "elapsedMs">;
 
-interface BatchingContext extends Pick<CoreContext, "options" | "timeoutUs" | "priorityBytesMax"> {
+interface BatchingContext
+  extends Pick<CoreContext, "options" | "requestTimeoutUs" | "priorityBytesMax" | "linkBytesPerSMin"> {
   readonly view: Pick<View, "rotation" | "faultModel">;
 }
 
@@ -57,8 +59,8 @@ export class Batching {
   readonly #founding: Founding;
   readonly #options: ConsensusOptions;
   readonly #waitInstancesMax: number;
-  readonly #timeoutUs: number;
-  readonly #priority: { readonly afterUs: number; readonly bytesMax: number };
+  readonly #requestTimeoutUs: number;
+  readonly #priority: Priority;
   readonly #returning: Returning;
   readonly #closedLoop: ClosedLoop | null;
   /** Time from the last decision until all clients but one had sent again; null until then. */
@@ -75,7 +77,7 @@ export class Batching {
 
   constructor(
     queue: RequestQueue,
-    { options, view: { rotation, faultModel }, timeoutUs, priorityBytesMax }: BatchingContext,
+    { options, view: { rotation, faultModel }, requestTimeoutUs, priorityBytesMax, linkBytesPerSMin }: BatchingContext,
     founding = new Founding([], 0),
     capacity = UNLIMITED,
   ) {
@@ -87,8 +89,13 @@ export class Batching {
     this.#closedLoop = rotation > 0 ? null : new ClosedLoop(queue, this.#loopLimits);
     this.#founding = founding;
     this.#options = options;
-    this.#timeoutUs = timeoutUs;
-    this.#priority = { afterUs: timeoutUs * TIMES_T.priority[faultModel], bytesMax: priorityBytesMax };
+    this.#requestTimeoutUs = requestTimeoutUs;
+    this.#priority = {
+      afterUs: requestTimeoutUs * TIMES_T.priority[faultModel],
+      debtsWaivedUs: requestTimeoutUs * TIMES_T.debtsWaived,
+      bytesMax: priorityBytesMax,
+      usPerByte: 1_000_000 / linkBytesPerSMin,
+    };
     this.#waitInstancesMax = rotation > 0 ? WAIT_INSTANCES_MIN : WAIT_INSTANCES_MAX;
   }
 
@@ -140,7 +147,7 @@ export class Batching {
   /** When to propose: 0 for now, or null if there is nothing to propose. */
   due(nowUs: number, sinceUs: number, level: number): number | null {
     if (this.#founding.waits) return 0;
-    const readyUs = this.#queue.readyUs(nowUs, sinceUs + this.#debtorWaitUs(level));
+    const readyUs = this.#queue.readyUs(nowUs, sinceUs + this.#debtorWaitUs(level), this.#priority.debtsWaivedUs);
     if (readyUs === null || readyUs > nowUs) return this.#emptyWanted ? 0 : readyUs;
     const untilUs = sinceUs + this.#waitUs(nowUs, nowUs - sinceUs);
     return nowUs < untilUs ? untilUs : 0;
@@ -158,11 +165,11 @@ export class Batching {
    */
   #debtorWaitUs(level: number): number {
     if (!this.distance.far || level < SINCE.metering) return 0;
-    return Math.min(this.#instanceUs, this.#timeoutUs * TIMES_T.debtorWait);
+    return Math.min(this.#instanceUs, this.#requestTimeoutUs * TIMES_T.debtorWait);
   }
 
   #waitForLoopUs(waitedUs: number): number {
-    const longestUs = this.#timeoutUs * TIMES_T.loopWait;
+    const longestUs = this.#requestTimeoutUs * TIMES_T.loopWait;
     return Math.min(longestUs, this.#closedLoop?.waitUs({ waitedUs, instanceUs: this.#instanceUs }) ?? 0);
   }
 
@@ -221,7 +228,7 @@ export class Batching {
       overheadBytes: BATCH_REQUEST_HEADER_BYTES,
       nowUs,
       timestampMs: at.timestampMs,
-      priority: { beforeUs: nowUs - this.#priority.afterUs, bytesMax: this.#priority.bytesMax },
+      priority: this.#priority,
     });
     const requests = entries.map((entry) => entry.request);
     const batch = encodeBatch({

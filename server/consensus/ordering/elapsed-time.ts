@@ -12,6 +12,7 @@
 
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { type Batch, elapsedMsOf, UNSTATED_MS_MAX } from "../../../protocol/ordering/batch.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
 import type { CoreContext } from "../state/context.ts";
 
 const LAG_MS_MAX = 2_000;
@@ -110,7 +111,7 @@ export class ElapsedTime {
 
   /** One faulty member cannot keep a quorum from deciding for longer than this. A longer gap counts as a stall. */
   get #gapMsMax(): number {
-    return 4_000 + 3 * this.#context.options.requestTimeoutMs;
+    return 4_000 + TIMES_T.decisionGap * this.#context.options.requestTimeoutMs;
   }
 
   /** The elapsed time that no batch has reported, capped at what this replica would approve. */

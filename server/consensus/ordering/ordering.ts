@@ -281,10 +281,9 @@ export class Ordering implements Listener {
     const { digest } = message;
     const box = message.type === "WRITE" ? round.writes : round.accepts;
     if (box.conflicts({ sender: from, digest })) return reject("ignore", "VOTE_CONFLICT");
-    if (message.type === "WRITE") {
+    if (message.type === "WRITE")
       box.add({ sender: from, digest, signature: message.signature, standing: "unverified" });
-      this.#checkHopeless(running);
-    } else box.add({ sender: from, digest, signature: EMPTY, standing: "valid" });
+    else box.add({ sender: from, digest, signature: EMPTY, standing: "valid" });
     this.progress();
     return null;
   }
@@ -317,13 +316,6 @@ export class Ordering implements Listener {
     if (!round || round.certification || (proposal && this.#context.nowUs - proposal.sinceUs < STUCK_US)) return false;
     const { mode, quorum } = this.#context.view;
     return mode === "bft" && round.accepts.count(this.chain.lastDecided.digest) >= quorum;
-  }
-
-  /** If no batch can get a quorum any more, the leader or the voters have equivocated. */
-  #checkHopeless({ round }: RunningInstance): void {
-    const { view } = this.#context;
-    if (round.writes.hopeless(view.quorum, view.n))
-      this.#context.tell((part) => part.onLeaderFailed?.("BALLOT_DIVIDED"));
   }
 
   get #revoted(): RunningInstance | null {
@@ -360,7 +352,7 @@ export class Ordering implements Listener {
       : proposalFault(this.#context, this.chain.lastDecided, candidate, envelopes);
     if (isRejection(candidate) || invalid) {
       round.refused = true;
-      this.#context.tell((part) => part.onLeaderFailed?.(invalid?.code ?? "PROPOSE_INVALID"));
+      this.#context.tell((part) => part.onLeaderFailed?.("PROPOSE_INVALID"));
       return reject("ignore", invalid?.code ?? "PROPOSE_INVALID");
     }
     this.#running.candidates.set(candidate.digest, candidate);
@@ -382,10 +374,8 @@ export class Ordering implements Listener {
         Math.max(votingUs, diskAllowanceUs(this.#context));
       this.#suspicion.proposedAfter(Math.max(0, nowUs - sinceUs - excusedUs));
     }
-    if (this.#context.view.faultModel === "malicious" && lacksSignature(proposal)) {
+    if (this.#context.view.faultModel === "malicious" && lacksSignature(proposal))
       this.#context.emit({ type: "misbehaved", replica: this.acting, code: "PROPOSE_UNSIGNED" });
-      this.#context.tell((part) => part.onLeaderFailed?.("PROPOSE_UNSIGNED"));
-    }
     this.#context.tell((part) => part.onExamined?.(proposal));
     if (this.holding && !round.proposal.verifying) {
       const reason = this.chain.isTimely(this.#running, round.proposal) ? "HELD_UNPROVEN" : "HELD_DRIFT";
@@ -489,7 +479,7 @@ export class Ordering implements Listener {
   }
 
   #waitingSinceUs(requests: Batch["requests"], proposedUs: number, idleSinceUs: number): number | null {
-    const doubtUs = this.#context.timeoutUs * TIMES_T.doubt;
+    const doubtUs = this.#context.requestTimeoutUs * TIMES_T.doubt;
     const { fetchUs } = this.#context;
     return this.#queue.waitingSinceUs(requests, { nowUs: proposedUs, doubtUs, fetchUs }, idleSinceUs);
   }

@@ -42,7 +42,7 @@ export function requestCost(bytes: number, commands: number): number {
   return REQUEST_COST + commands * COMMAND_COST + Math.ceil(bytes / BYTES_PER_COST);
 }
 
-export interface Standing {
+interface Standing {
   readonly cost: number;
   readonly count: number;
   /** The approximate fraction of the client's new requests to refuse. */

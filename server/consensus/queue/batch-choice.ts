@@ -2,13 +2,13 @@
  * Chooses the kind of the next batch (protocol section 8, "Urgent requests"). Usually it is a *fair* one, from all clients by cost.
  * Requests that have been urgent for a while get *priority* batches, in which the accounts take turns, one request each.
  *
- * Invariants. The first two make a correct leader meet the inclusion deadline (deadlines/inclusion.ts).
+ * Invariants. They make a correct leader meet the backstop and the inclusion rule (suspicion/inclusion.ts).
  * 1. While such small requests wait, every second batch is a priority batch of small requests.
  * 2. While such large requests wait, they get every second one of the other batches, apart from requests that stand alone.
  * 3. After a priority batch of large requests, or a request above the batch limit, the requests within the limit go first.
+ * 4. In a turn of large requests, the earliest backstop goes first. Debts delay an urgent request only for part of its backstop.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import { isSmall } from "../deadlines/inclusion.ts";
 import type { Admission } from "./admission.ts";
 import { type BatchLimits, fillBatch, type Shares } from "./batch-filling.ts";
 import type { ClientLane, ClientQueue, PendingRequest } from "./client-queue.ts";
@@ -89,19 +89,22 @@ export class BatchChoice {
   #priority(limits: BatchLimits, size: keyof typeof TURNS): PendingRequest[] {
     const { priority, nowUs } = limits;
     if (!priority) return [];
-    const turns: { readonly entry: PendingRequest; readonly round: number; readonly sinceUs: number }[] = [];
+    const turns: { readonly entry: PendingRequest; readonly round: number; readonly dueUs: number }[] = [];
     for (const queue of this.#clients.values()) {
-      if (!queue.urgent || queue.paidUs > priority.beforeUs) continue;
+      if (!queue.urgent) continue;
+      const owes = queue.paidUs > nowUs - priority.afterUs;
+      const beforeUs = nowUs - (owes ? priority.debtsWaivedUs : priority.afterUs);
       let round = 0;
       for (const entry of queue.urgent) {
-        const urgentUs = entry.urgentUs ?? nowUs;
-        if (urgentUs > priority.beforeUs) break;
-        if (entry.state !== "waiting" || isSmall(entry.request) !== (size === "small")) continue;
-        turns.push({ entry, round: round++, sinceUs: Math.max(urgentUs, queue[TURNS[size]]) });
+        const { urgentUs, place, state } = entry;
+        if (urgentUs === null || place === null || urgentUs > beforeUs) break;
+        if (state !== "waiting" || place.small !== (size === "small")) continue;
+        const sharedUs = place.small ? 0 : (place.sharedBytes / place.rank) * priority.usPerByte;
+        turns.push({ entry, round: round++, dueUs: Math.max(urgentUs, queue[TURNS[size]]) + sharedUs });
       }
     }
     if (turns.length === 0) return [];
-    turns.sort((a, b) => b.round - a.round || b.sinceUs - a.sinceUs);
+    turns.sort((a, b) => b.round - a.round || b.dueUs - a.dueUs);
     const lane = { credit: 0, next: () => turns.at(-1)?.entry, advance: () => turns.pop() };
     const { taken, alone } = fillBatch([lane], size === "small" ? { ...limits, bytesMax: priority.bytesMax } : limits);
     if (alone) this.#alone = alone;

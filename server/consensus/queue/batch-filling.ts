@@ -14,6 +14,17 @@ import type { Admission } from "./admission.ts";
 import type { ClientQueue, PendingRequest } from "./client-queue.ts";
 import { type Lane, takeRoundRobin } from "./round-robin.ts";
 
+export interface Priority {
+  /** A request gets a priority batch once it has been urgent, and its account without debts, for this long. */
+  readonly afterUs: number;
+  /** It gets one despite its account's debts once it has been urgent for this long. */
+  readonly debtsWaivedUs: number;
+  /** The size limit of a priority batch of small requests. */
+  readonly bytesMax: number;
+  /** At the minimum rate of a link. */
+  readonly usPerByte: number;
+}
+
 export interface BatchLimits {
   readonly requestsMax: number;
   readonly bytesMax: number;
@@ -22,8 +33,7 @@ export interface BatchLimits {
   readonly overheadBytes: number;
   readonly nowUs: number;
   readonly timestampMs: number;
-  /** Requests that have been urgent since `beforeUs` get priority batches, of up to `bytesMax` for small ones. */
-  readonly priority?: { readonly beforeUs: number; readonly bytesMax: number };
+  readonly priority?: Priority;
 }
 
 interface Filled<L> {

@@ -1,37 +1,20 @@
-/** The pending requests of one account in order of arrival, and the limits on pending requests (protocol sections 4.1 and 8). */
+/** The pending requests of one account in order of arrival (protocol sections 4.1 and 8). */
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import {
-  FORWARDED_BYTES_PER_CLIENT_MAX,
-  FORWARDED_BYTES_RESERVE,
-  PENDING_BYTES_MAX,
-  PENDING_BYTES_PER_CLIENT_MAX,
-  PENDING_MAX,
-  PENDING_PER_CLIENT_MAX,
-  PENDING_STATEMENTS_MAX,
-  RESERVED_BYTES_MAX,
-  RESERVED_PER_CLIENT_MAX,
-} from "../../../protocol/base/limits.ts";
 import { countCommands } from "../../../protocol/ordering/command-count.ts";
-import type { Request, RequestKind } from "../../../protocol/ordering/request.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import { requestCost, type Standing } from "./admission.ts";
+import type { Place } from "../deadlines/backstop.ts";
+import { SMALL_BYTES, SMALL_ENTRY_BYTES } from "../deadlines/timing.ts";
+import { requestCost } from "./admission.ts";
+import { type Charged, emptyFills } from "./quotas.ts";
 import type { Lane } from "./round-robin.ts";
 
-/** The quota that a request counts against. `reserved` (RESOLVE) and `statement` must never be crowded out. */
-export type Source = "client" | "replica" | "reserved" | "statement";
-
-export function sourceOf(kind: RequestKind): Source {
-  if (kind === "administer") return "statement";
-  return kind === "resolve" ? "reserved" : "client";
-}
-
-export interface PendingRequest {
-  readonly request: Request;
+export interface PendingRequest extends Charged {
   queue: ClientQueue;
   readonly envelope: Uint8Array;
   readonly replier: number;
-  readonly source: Source;
-  readonly cost: number;
+  /** True if no correct replica refuses it, given the same backlog of its account (room.ts). */
+  readonly assured: boolean;
   readonly arrivedUs: number;
   /** The fair time (fair-time.ts) at which the request has its turn. */
   fairTime: number;
@@ -44,8 +27,8 @@ export interface PendingRequest {
   witnessedUs: number | null;
   /** When the request became *urgent*: W members have forwarded it, so the leader may soon be blamed for it. */
   urgentUs: number | null;
-  /** The pending requests of its account when it became urgent, itself included. */
-  rank: number;
+  /** Null until it is urgent. */
+  place: Place | null;
   /** The client resent the request, so it is still waiting for the reply. */
   asked: boolean;
   /** Members that forwarded it, and when each last did. */
@@ -54,24 +37,13 @@ export interface PendingRequest {
   had: ReadonlySet<ReplicaId>;
 }
 
-interface Fill {
-  count: number;
-  bytes: number;
-}
-
-function emptyFills(): Readonly<Record<Source, Fill>> {
-  return {
-    client: { count: 0, bytes: 0 },
-    replica: { count: 0, bytes: 0 },
-    reserved: { count: 0, bytes: 0 },
-    statement: { count: 0, bytes: 0 },
-  };
-}
-
-export class ClientQueue implements Standing {
+export class ClientQueue {
   readonly account: Digest;
-  /** Number of requests from the account's main client, excluding the clients that it added. */
+  /** Number of requests from the account's main client, excluding the clients that it added, and what members forwarded. */
   ownCount = 0;
+  #largeCount = 0;
+  /** The large requests of `fills.client`. */
+  sentLarge = 0;
   /** The slots before `head` are empty. */
   readonly entries: (PendingRequest | undefined)[] = [];
   head = 0;
@@ -85,8 +57,6 @@ export class ClientQueue implements Standing {
   largeTurnUs = 0;
   /** When a request of this client was last decided, even one that was not pending here. */
   orderedUs = Number.NEGATIVE_INFINITY;
-  /** When the oldest request reached the head of the queue; Infinity if unknown. */
-  headUs = Number.POSITIVE_INFINITY;
   /** The fraction of new requests to refuse (admission.ts). */
   shed = 0;
   seen = 0;
@@ -118,8 +88,22 @@ export class ClientQueue implements Standing {
     return this.entries[this.head];
   }
 
+  /** When a batch can take a request despite debts: once they are paid, or waived for the oldest urgent one. */
+  readyUs(debtsWaivedUs: number): number {
+    for (const { state, urgentUs } of this.urgent ?? []) {
+      if (state === "waiting" && urgentUs !== null) return Math.min(this.paidUs, urgentUs + debtsWaivedUs);
+    }
+    return this.paidUs;
+  }
+
+  /** `accounts` is the number of accounts with an urgent request, this one included. */
+  placeOf(request: Request, accounts: number): Place {
+    const small = isSmall(request);
+    const rank = small ? this.count : this.#largeCount;
+    return { small, rank, sharedBytes: accounts * rank * Math.max(SMALL_ENTRY_BYTES, request.bytes.length) };
+  }
+
   push(entry: PendingRequest): void {
-    if (this.count === 0) this.headUs = entry.arrivedUs;
     this.entries.push(entry);
     this.#tally(entry, 1);
   }
@@ -140,12 +124,14 @@ export class ClientQueue implements Standing {
     this.head = 0;
   }
 
-  #tally({ source, cost, request }: PendingRequest, sign: 1 | -1): void {
-    const fill = this.fills[source];
-    fill.count += sign;
-    fill.bytes += sign * request.bytes.length;
+  #tally(entry: PendingRequest, sign: 1 | -1): void {
+    const { source, cost, request } = entry;
+    this.fills[source].tally(entry, sign);
     this.cost += sign * cost;
-    if (request.client === this.account) this.ownCount += sign;
+    const large = isSmall(request) ? 0 : sign;
+    this.#largeCount += large;
+    if (source === "client") this.sentLarge += large;
+    if (request.client === this.account && source !== "replica") this.ownCount += sign;
   }
 
   /** Adds `costMax` to the budget for the next batch; null means no bound. */
@@ -207,52 +193,15 @@ export class ClientLane implements Lane<PendingRequest> {
   }
 }
 
+/** Statements are not small, because a batch holds only a few. */
+function isSmall({ bytes, kind }: Request): boolean {
+  return bytes.length < SMALL_BYTES && kind !== "administer";
+}
+
 export function isIdle({ state }: PendingRequest): boolean {
   return state === "waiting" || state === "unseen";
 }
 
 export function costOf({ bytes, commands }: Request): number {
   return requestCost(bytes.length, countCommands(commands));
-}
-
-function bounds(each: number, bytesEach: number, all: number, bytes: number) {
-  return { each, bytesEach, all, bytes };
-}
-
-const BOUNDS: Readonly<Record<Source, ReturnType<typeof bounds>>> = {
-  client: bounds(PENDING_PER_CLIENT_MAX, PENDING_BYTES_PER_CLIENT_MAX, PENDING_MAX, PENDING_BYTES_MAX),
-  replica: bounds(PENDING_PER_CLIENT_MAX, FORWARDED_BYTES_PER_CLIENT_MAX, PENDING_MAX, FORWARDED_BYTES_RESERVE),
-  reserved: bounds(RESERVED_PER_CLIENT_MAX, RESERVED_BYTES_MAX, PENDING_MAX, RESERVED_BYTES_MAX),
-  statement: bounds(PENDING_STATEMENTS_MAX, RESERVED_BYTES_MAX, PENDING_STATEMENTS_MAX, RESERVED_BYTES_MAX),
-};
-
-/**
- * Bounds the number and bytes of pending requests (protocol section 8). Each `Source` has its own limits, so that no
- * kind of request can crowd out another.
- */
-export class QueueLimits {
-  readonly #fills = emptyFills();
-
-  get bytes(): number {
-    const { client, replica, reserved, statement } = this.#fills;
-    return client.bytes + replica.bytes + reserved.bytes + statement.bytes;
-  }
-
-  /** `own` is what the client already has pending from this source. */
-  fits(source: Source, bytes: number, own: Fill): boolean {
-    const most = BOUNDS[source];
-    const all = this.#fills[source];
-    return (
-      all.count < most.all &&
-      all.bytes + bytes <= most.bytes &&
-      own.count < most.each &&
-      own.bytes + bytes <= most.bytesEach
-    );
-  }
-
-  count({ source, request }: PendingRequest, sign: 1 | -1): void {
-    const fill = this.#fills[source];
-    fill.count += sign;
-    fill.bytes += sign * request.bytes.length;
-  }
 }

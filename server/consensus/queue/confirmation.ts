@@ -2,34 +2,31 @@
  * Which pending requests a leader can be blamed for, and since when (protocol section 5, "Deadlines"). A request is *confirmed*
  * once 2f+1 members, this replica included, have forwarded it.
  */
-import { DEBT_MS_MAX } from "../../../protocol/base/limits.ts";
-import type { Confirmed } from "../deadlines/inclusion.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
+import type { Backstopped } from "../deadlines/backstop.ts";
 import type { ClientQueue, PendingRequest } from "./client-queue.ts";
 
 /** A forwarded request up to this size is sent to the leader whole. The leader may have to fetch a larger one. */
 export const PUSHED_BYTES_MAX = 4 * 1024;
-/** The longest wait for a debtor's oldest request, extended if serving all its requests may take longer. */
-const DEBTOR_WAIT_US_MAX = 60_000_000;
+
+export interface Confirmed extends Backstopped {
+  readonly request: Request;
+  readonly arrivedUs: number;
+  /** When it was confirmed, or when its account's debts end if that is later. */
+  readonly sinceUs: number;
+}
 
 /** A confirmed request is urgent, so only those are examined. */
 export function confirmedIn(queues: Iterable<ClientQueue>): Confirmed[] {
   const confirmed: Confirmed[] = [];
-  for (const { urgent } of queues) {
-    for (const entry of urgent ?? []) {
-      const { request, arrivedUs, witnessedUs, announcedUs, rank, state } = entry;
-      if (witnessedUs === null || announcedUs === null || state === "unseen" || state === "barred") continue;
-      confirmed.push({ request, arrivedUs, sinceUs: Math.max(witnessedUs, announcedUs, debtsEndUs(entry)), rank });
+  for (const { urgent, paidUs } of queues) {
+    for (const { request, arrivedUs, witnessedUs, announcedUs, place, state } of urgent ?? []) {
+      if (witnessedUs === null || announcedUs === null || !place || state === "unseen" || state === "barred") continue;
+      const confirmedUs = Math.max(witnessedUs, announcedUs);
+      confirmed.push({ request, arrivedUs, confirmedUs, sinceUs: Math.max(confirmedUs, paidUs), place });
     }
   }
   return confirmed;
-}
-
-/** The wait of an account's oldest request is capped, because a leader could renew the debts with newer ones. */
-export function debtsEndUs(entry: PendingRequest): number {
-  const { paidUs, headUs, count, oldest } = entry.queue;
-  return oldest === entry
-    ? Math.min(paidUs, headUs + Math.max(DEBTOR_WAIT_US_MAX, count * 1_000 * DEBT_MS_MAX))
-    : paidUs;
 }
 
 export interface Judging {

@@ -34,6 +34,12 @@ export class Holders {
     return count;
   }
 
+  countForwarders(digest: Digest): number {
+    let count = 0;
+    for (const { forwarded } of this.#members.values()) if (forwarded.has(digest)) count++;
+    return count;
+  }
+
   /** Reports and forgets the holders of a request that has arrived. */
   take(digest: Digest, tell: (replica: ReplicaId, kind: Holding) => void): void {
     for (const [replica, { forwarded, named }] of this.#members) {

@@ -11,9 +11,18 @@ import { type ClientQueue, isIdle, type PendingRequest } from "./client-queue.ts
 import { PUSHED_BYTES_MAX } from "./confirmation.ts";
 import type { FairTime } from "./fair-time.ts";
 
+/** Limits on the requests forwarded at one time. */
+const FORWARDED_MAX = 256;
 const FORWARDED_PER_CLIENT_MAX = 64;
 /** A request that no other member has after this long, while others were served, probably has valid MACs for only some replicas. */
 const UNSEEN_AFTER_US = 1_000_000;
+
+export interface ForwardingTimes {
+  readonly forwardAfterUs: number;
+  readonly forwardAgainUs: number;
+  /** How long the queue counts as crowded after a refusal. */
+  readonly crowdedUs: number;
+}
 
 interface Parts {
   readonly arrivals: Iterable<PendingRequest>;
@@ -41,45 +50,56 @@ export class OverdueRequests {
   }
 
   /**
-   * Returns the requests to forward, and marks them: at most `max` that are the oldest of their accounts, and as many others. Under
-   * overload, drops those others that no member has forwarded and no client has resent, because the leader has refused them too. The
-   * leader keeps those that it can propose.
+   * Returns the requests to forward, and marks them: the oldest of each account, and others, of which each account gets an equal number.
+   * Under overload, drops those others that are not assured, and that no member has forwarded and no client has resent, because the leader
+   * has refused them too. The leader keeps those that it can propose.
    */
-  take(nowUs: number, timeoutUs: number, max: number, leads: boolean): PendingRequest[] {
+  take(
+    nowUs: number,
+    { forwardAfterUs, forwardAgainUs, crowdedUs }: ForwardingTimes,
+    leads: boolean,
+  ): PendingRequest[] {
     if (this.#turnedAway) this.#turnedAwayUs = nowUs;
     this.#turnedAway = false;
-    this.#crowded = nowUs - this.#turnedAwayUs < TIMES_T.decision * timeoutUs;
+    this.#crowded = nowUs - this.#turnedAwayUs < crowdedUs;
     const { arrivals, clients, fairTime, drop } = this.#parts;
     const late: PendingRequest[] = [];
     const ofClient = new Map<Digest, number>();
+    const eachMax = Math.min(FORWARDED_PER_CLIENT_MAX, Math.ceil(FORWARDED_MAX / clients.size));
+    const beforeUs = nowUs - forwardAfterUs;
     const isDue = ({ state, forwardedUs }: PendingRequest): boolean =>
-      state !== "barred" && forwardedUs <= nowUs - TIMES_T.forwardAgain * timeoutUs;
+      state !== "barred" && forwardedUs <= nowUs - forwardAgainUs;
     const forward = (entry: PendingRequest, most: number): void => {
       const forwarded = ofClient.get(entry.queue.account) ?? 0;
-      if (late.length >= most || forwarded >= FORWARDED_PER_CLIENT_MAX || entry.state === "unseen") return;
+      if (late.length >= most || forwarded >= eachMax || entry.state === "unseen") return;
       ofClient.set(entry.queue.account, forwarded + 1);
       entry.forwardedUs = nowUs;
       entry.announcedUs ??= nowUs;
       late.push(entry);
     };
     for (const { oldest } of clients.values()) {
-      if (oldest && oldest.arrivedUs <= nowUs - timeoutUs && isDue(oldest)) forward(oldest, max);
+      if (oldest && oldest.arrivedUs <= beforeUs && isDue(oldest)) forward(oldest, FORWARDED_MAX);
     }
-    const most = late.length + max;
+    const most = late.length + 2 * FORWARDED_MAX;
     // A follower joins W forwarders at once, so that a client need not have reached it.
     for (const { urgent } of leads ? [] : clients.values()) {
       for (const entry of urgent ?? []) if (entry.announcedUs === null && isDue(entry)) forward(entry, most);
     }
+    const withFetched = new Set<ClientQueue>();
     for (const entry of arrivals) {
-      if (late.length >= most || entry.arrivedUs > nowUs - timeoutUs) break;
+      if (late.length >= most || entry.arrivedUs > beforeUs) break;
+      // Of those that the leader must fetch, only an account's oldest is forwarded, so that it cannot fill the leader's link.
+      const isFetched = entry.request.bytes.length > PUSHED_BYTES_MAX;
+      const hasTurn = !isFetched || !withFetched.has(entry.queue);
+      if (isFetched && entry.source !== "replica") withFetched.add(entry.queue);
       if (!isDue(entry)) continue;
       const joins = entry.holders.size > 0 || entry.urgentUs !== null;
-      const missedUs = Math.min(fairTime.missedSinceUs(entry), entry.arrivedUs + (TIMES_T.forwardAll - 1) * timeoutUs);
-      if (!joins && missedUs > nowUs - timeoutUs) continue;
-      const refused = this.#crowded && !joins && isIdle(entry) && entry.source === "client" && !entry.asked;
+      const latestUs = entry.arrivedUs + (TIMES_T.forwardAll - 1) * forwardAfterUs;
+      if (!joins && Math.min(fairTime.missedSinceUs(entry), latestUs) > beforeUs) continue;
+      const refusable = entry.source === "client" && !entry.asked && (entry.state === "unseen" || !entry.assured);
+      const refused = this.#crowded && !joins && isIdle(entry) && refusable;
       if (refused && (entry.state === "unseen" || (!leads && entry !== entry.queue.oldest))) drop(entry);
-      // Large ones wait until they are the oldest, so that one account cannot fill the leader's queue of fetches.
-      else if (!refused && (joins || entry.request.bytes.length <= PUSHED_BYTES_MAX)) forward(entry, most);
+      else if (!refused && (joins || hasTurn)) forward(entry, most);
     }
     return late;
   }

@@ -22,40 +22,21 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { MUST_SIGN_MAX, QUEUE_CROWDED_BY_SESSIONS_MAX, QUEUE_US_MAX } from "../../../protocol/base/limits.ts";
 import { COLLECTOR, decodeEnvelope, type Request } from "../../../protocol/ordering/request.ts";
-import { spaceReportIn } from "../../../protocol/ordering/space-report.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { Confirmed } from "../deadlines/inclusion.ts";
 import { Admission } from "./admission.ts";
 import { BatchChoice } from "./batch-choice.ts";
 import { type BatchLimits, Shares } from "./batch-filling.ts";
-import {
-  ClientQueue,
-  costOf,
-  isIdle,
-  type PendingRequest,
-  QueueLimits,
-  type Source,
-  sourceOf,
-} from "./client-queue.ts";
-import { blamedSinceUs, confirmedIn, debtsEndUs, type Judging } from "./confirmation.ts";
+import { ClientQueue, costOf, isIdle, type PendingRequest } from "./client-queue.ts";
+import { blamedSinceUs, type Confirmed, confirmedIn, type Judging } from "./confirmation.ts";
 import { Debts, type ExecutedBatch } from "./debts.ts";
 import { FairTime } from "./fair-time.ts";
 import { type Holding, remember } from "./holders.ts";
-import { OverdueRequests, OverdueUpgrades } from "./overdue-requests.ts";
+import { type ForwardingTimes, OverdueRequests, OverdueUpgrades } from "./overdue-requests.ts";
+import { type ClientSource, type Forwarder, Quotas, type Source, sourceOf } from "./quotas.ts";
+import { Room, type Wanted } from "./room.ts";
 import { Unseen } from "./unseen.ts";
 
 export type { PendingRequest };
-
-export interface Wanted {
-  readonly client: Digest;
-  readonly bytes: number;
-  readonly cost: number;
-  readonly lot: number;
-  /** True for a session's only unfinished request. */
-  readonly lone?: boolean;
-  /** Pending bytes that fit in memory. A client without pending requests may go up to twice this limit. */
-  readonly bytesMax?: number | undefined;
-}
 
 /** `version` changes whenever the results of `of` may have changed. */
 export type Accounts = Readonly<{ of: (client: Digest) => Digest; version: () => number }>;
@@ -63,8 +44,6 @@ export type Accounts = Readonly<{ of: (client: Digest) => Digest; version: () =>
 const NOBODY: ReadonlySet<ReplicaId> = new Set();
 const NO_HOLDERS: ReadonlyMap<ReplicaId, number> = new Map();
 
-/** Maximum pending requests of a throttled client, so that each is served in bounded time. */
-const DEBTOR_PENDING_MAX = 64;
 const EXECUTED_FORWARDS_MAX = 4_096;
 const MISSED_SCAN_MAX = 1_024;
 
@@ -81,16 +60,24 @@ export class RequestQueue {
   readonly #mustSign = new Set<Digest>();
   readonly #unseen = new Unseen();
   #waiting = 0;
-  /** Pending requests that are not `unseen`. `#cost`, `#commands` and `#clientsSeen` count the same ones. */
+  /** Pending requests that are not `unseen`. `#commands` and `#clientsSeen` count the same ones. */
   #seen = 0;
-  #cost = 0;
   #commands = 0;
   #clientsSeen = 0;
+  /** The accounts that have an urgent request. */
+  readonly #urgent = new Set<ClientQueue>();
   readonly #admission = new Admission();
   readonly #debts = new Debts();
   readonly #fairTime = new FairTime();
   readonly overdueUpgrades = new OverdueUpgrades();
-  readonly #limits = new QueueLimits();
+  readonly #quotas = new Quotas();
+  readonly #room = new Room({
+    clients: this.#clients,
+    admission: this.#admission,
+    quotas: this.#quotas,
+    debts: this.#debts,
+    unseen: this.#unseen,
+  });
   readonly #shares = new Shares();
   readonly #choice = new BatchChoice(this.#clients, this.#admission, this.#shares);
   readonly #overdue = new OverdueRequests({
@@ -112,13 +99,13 @@ export class RequestQueue {
    * The earliest time at which a waiting request can be proposed, given throttling; null if none is waiting. After a batch with other
    * clients, a throttled client also waits until `debtorsFromUs`.
    */
-  readyUs(nowUs: number, debtorsFromUs = 0): number | null {
+  readyUs(nowUs: number, debtorsFromUs = 0, debtsWaivedUs = Number.POSITIVE_INFINITY): number | null {
     if (this.#waiting === 0) return null;
     if (this.#debts.none && debtorsFromUs <= nowUs) return nowUs;
     let readyUs = Number.POSITIVE_INFINITY;
     for (const [client, queue] of this.#clients) {
       const held = queue.debtor && this.#shares.servedOthersThan(client);
-      const paidUs = Math.max(nowUs, queue.paidUs, held ? debtorsFromUs : 0);
+      const paidUs = Math.max(nowUs, queue.readyUs(debtsWaivedUs), held ? debtorsFromUs : 0);
       if (paidUs >= readyUs || !queue.waits) continue;
       if (paidUs === nowUs) return nowUs;
       readyUs = paidUs;
@@ -135,7 +122,7 @@ export class RequestQueue {
   }
 
   get pendingBytes(): number {
-    return this.#limits.bytes + this.#unseen.bytes;
+    return this.#quotas.bytes + this.#unseen.bytes;
   }
 
   get clients(): number {
@@ -165,8 +152,9 @@ export class RequestQueue {
     return this.#commands;
   }
 
+  /** What admission limits: the cost of the ordered requests that clients have sent here. */
   get pendingCost(): number {
-    return this.#cost;
+    return this.#quotas.fills.client.cost;
   }
 
   /** Above this pending cost, clients that use more than their share are refused. */
@@ -175,43 +163,14 @@ export class RequestQueue {
   }
 
   /** Whether the request fits; if not, the caller answers BUSY. Each `Source` has its own limits. */
-  room(wanted: Wanted, source: Source): boolean {
-    const account = this.accounts.of(wanted.client);
-    const shared = this.#clients.get(account);
-    // Always leave room for one request of the main client, which may be revoking the clients that it added.
-    const queue = account === wanted.client && shared?.ownCount === 0 ? undefined : shared;
-    const own = queue?.fills[source] ?? { count: 0, bytes: 0 };
-    // This limit is per client, so hitting it does not mean that the queue is crowded.
-    if (source === "client" && own.count >= DEBTOR_PENDING_MAX && this.#debts.owes(account)) return false;
-    const inMemory = this.pendingBytes + wanted.bytes <= (wanted.bytesMax ?? Infinity) * (own.count === 0 ? 2 : 1);
-    if (
-      !inMemory ||
-      !this.#limits.fits(source, wanted.bytes, own) ||
-      (source === "client" && !this.#admits(wanted, queue))
-    ) {
-      this.#overdue.turnedAway();
-      return false;
-    }
-    return true;
+  room(wanted: Wanted, source: ClientSource): boolean {
+    const verdict = this.#room.judge(this.accounts.of(wanted.client), wanted, source);
+    if (verdict === "crowded") this.#overdue.turnedAway();
+    return verdict === "fits";
   }
 
-  /**
-   * The quota to charge a forwarded request to, or null if it does not fit. An urgent request may also use the client quota, because a
-   * client could exhaust its forwarding quota through a single member.
-   */
-  roomForForwarded(request: Request, urgent: boolean): Source | null {
-    // Each member has at most one unsettled space report.
-    if (spaceReportIn(request) !== null) return "replica";
-    const { client, bytes } = request;
-    if (this.room({ client, bytes: bytes.length, cost: costOf(request), lot: 0 }, "replica")) return "replica";
-    const own = this.#clients.get(this.accounts.of(client))?.fills.client ?? { count: 0, bytes: 0 };
-    return urgent && this.#limits.fits("client", bytes.length, own) ? "client" : null;
-  }
-
-  #admits({ cost: wanted, lot, lone = false }: Wanted, queue: ClientQueue | undefined): boolean {
-    const { cost, count, shed } = queue ?? { cost: 0, count: 0, shed: 0 };
-    const clients = this.#clientsSeen + (queue && queue.seen > 0 ? 0 : 1);
-    return this.#admission.admits({ wanted, lot, lone, cost, count, shed, total: this.#cost, clients });
+  roomForForwarded(request: Request, forwarder: Forwarder, urgent: boolean): Source | null {
+    return this.#room.forForwarded(this.accounts.of(request.client), request, forwarder, urgent);
   }
 
   authentic(digest: Digest): PendingRequest | undefined {
@@ -229,6 +188,7 @@ export class RequestQueue {
     replier: number,
     arrivedUs: number,
     source: Source = sourceOf(request.kind),
+    forwarder: ReplicaId | null = null,
   ): boolean {
     const known = this.#byKey.get(request.key);
     if (known && !this.#yields(known, request, envelope)) return false;
@@ -242,7 +202,9 @@ export class RequestQueue {
       envelope,
       replier,
       source,
+      forwarder,
       cost,
+      assured: this.#room.isAssured(queue.account, { client: request.client, bytes: request.bytes.length, cost }),
       arrivedUs,
       fairTime: this.#fairTime.turnOf(queue, cost),
       state: "waiting",
@@ -251,14 +213,14 @@ export class RequestQueue {
       relayedUs: null,
       witnessedUs: null,
       urgentUs: null,
-      rank: 1,
+      place: null,
       asked: false,
       holders: NO_HOLDERS,
       had: NOBODY,
     };
     this.#byKey.set(request.key, entry);
     this.#byDigest.set(request.digest, entry);
-    queue.push(entry);
+    this.#joinQueue(entry);
     this.#arrivals.add(entry);
     this.#waiting++;
     this.#tally(entry, 1);
@@ -274,10 +236,9 @@ export class RequestQueue {
   }
 
   #tally(entry: PendingRequest, sign: 1 | -1): void {
-    const { cost, request, queue } = entry;
-    this.#limits.count(entry, sign);
+    const { request, queue } = entry;
+    this.#quotas.fills[entry.source].tally(entry, sign);
     this.#seen += sign;
-    this.#cost += sign * cost;
     this.#commands += sign * request.commands.length;
     queue.seen += sign;
     if (queue.seen === (sign === 1 ? 1 : 0)) this.#clientsSeen += sign;
@@ -383,10 +344,12 @@ export class RequestQueue {
 
   /** Removes whichever copy of the requests is pending here. */
   decided(requests: readonly Request[], nowUs: number): void {
-    const total = this.#cost;
     const clients = this.#clientsSeen;
-    for (const queue of this.#clients.values())
-      queue.shed = this.#admission.shedNext({ cost: queue.cost, shed: queue.shed, total, clients });
+    const total = this.pendingCost;
+    for (const queue of this.#clients.values()) {
+      const { shed, fills } = queue;
+      queue.shed = this.#admission.shedNext({ cost: fills.client.cost, shed, total, clients: this.#quotas.clients });
+    }
     let cost = 0;
     const costs = new Map<Digest, number>();
     for (const request of requests) {
@@ -397,15 +360,8 @@ export class RequestQueue {
       costs.set(account, (costs.get(account) ?? 0) + each);
       const queue = this.#clients.get(account);
       if (queue) queue.orderedUs = nowUs;
-      // If the oldest request was dropped, the next one's wait starts at this decision.
-      if (queue?.headUs === Number.POSITIVE_INFINITY) queue.headUs = nowUs;
-      if (!entry) {
-        this.#decidedUnseen.set(request.key, { asked: false });
-        continue;
-      }
-      const oldest = queue?.oldest;
-      if (entry.state !== "decided") this.#leave(entry);
-      if (queue && queue.oldest !== oldest) queue.headUs = nowUs;
+      if (!entry) this.#decidedUnseen.set(request.key, { asked: false });
+      else if (entry.state !== "decided") this.#leave(entry);
     }
     this.#shares.decided(costs);
     this.#fairTime.decided({ cost, clients }, nowUs);
@@ -418,8 +374,20 @@ export class RequestQueue {
     else this.#tally(entry, -1);
     entry.state = "decided";
     this.#arrivals.delete(entry);
-    entry.queue.leave(entry);
-    if (entry.queue.count === 0) this.#clients.delete(entry.queue.account);
+    this.#leaveQueue(entry);
+  }
+
+  #joinQueue(entry: PendingRequest): void {
+    entry.queue.push(entry);
+    this.#quotas.charge(entry, entry.queue.fills[entry.source], 1);
+  }
+
+  #leaveQueue(entry: PendingRequest): void {
+    const { queue } = entry;
+    queue.leave(entry);
+    this.#quotas.charge(entry, queue.fills[entry.source], -1);
+    if (queue.urgent?.size === 0) this.#urgent.delete(queue);
+    if (queue.count === 0) this.#clients.delete(queue.account);
   }
 
   /** Moves the entry to its current account's queue. Dropping it would lose the record of who forwarded it. */
@@ -427,13 +395,11 @@ export class RequestQueue {
     const { queue, request, state } = entry;
     if (queue.account === this.accounts.of(request.client)) return;
     if (state !== "unseen") this.#tally(entry, -1);
-    if (queue.oldest === entry) queue.headUs = Number.POSITIVE_INFINITY;
-    queue.leave(entry);
-    if (queue.count === 0) this.#clients.delete(queue.account);
+    this.#leaveQueue(entry);
     entry.queue = this.#queueOf(request.client);
     entry.fairTime = this.#fairTime.turnOf(entry.queue, entry.cost);
-    entry.queue.push(entry);
-    if (entry.urgentUs !== null) entry.queue.urgent = (entry.queue.urgent ?? new Set()).add(entry);
+    this.#joinQueue(entry);
+    if (entry.urgentUs !== null) this.#listUrgent(entry);
     if (state !== "unseen") this.#tally(entry, 1);
   }
 
@@ -477,24 +443,33 @@ export class RequestQueue {
   makeUrgent(entry: PendingRequest, nowUs: number): void {
     if (entry.urgentUs !== null || entry.state === "decided") return;
     entry.urgentUs = nowUs;
-    entry.rank = entry.queue.count;
-    entry.queue.urgent = (entry.queue.urgent ?? new Set()).add(entry);
+    this.#listUrgent(entry);
+    entry.place = entry.queue.placeOf(entry.request, this.#urgent.size);
   }
 
-  overdue(nowUs: number, timeoutUs: number, max: number, leads = false): PendingRequest[] {
-    return this.#overdue.take(nowUs, timeoutUs, max, leads);
+  #listUrgent(entry: PendingRequest): void {
+    entry.queue.urgent = (entry.queue.urgent ?? new Set()).add(entry);
+    this.#urgent.add(entry.queue);
+  }
+
+  get urgentAccounts(): number {
+    return this.#urgent.size;
+  }
+
+  overdue(nowUs: number, times: ForwardingTimes, leads = false): PendingRequest[] {
+    return this.#overdue.take(nowUs, times, leads);
   }
 
   confirmed(): Confirmed[] {
-    return confirmedIn(this.#clients.values());
+    return confirmedIn(this.#urgent);
   }
 
   /** Since when any account's oldest request could have been proposed, whether or not other members have it. */
   get oldestReadyUs(): number | null {
     let sinceUs = Number.POSITIVE_INFINITY;
-    for (const { oldest } of this.#clients.values()) {
+    for (const { oldest, paidUs } of this.#clients.values()) {
       if (!oldest || oldest.state === "unseen" || oldest.state === "barred") continue;
-      sinceUs = Math.min(sinceUs, Math.max(oldest.arrivedUs, debtsEndUs(oldest)));
+      sinceUs = Math.min(sinceUs, Math.max(oldest.arrivedUs, paidUs));
     }
     return Number.isFinite(sinceUs) ? sinceUs : null;
   }
@@ -524,7 +499,7 @@ export class RequestQueue {
   #isPlainOverload(nowUs: number): boolean {
     let served = 0;
     for (const { seen, orderedUs } of this.#clients.values()) if (nowUs - orderedUs <= QUEUE_US_MAX) served += seen;
-    return served > this.pending / 2 && this.#cost <= (QUEUE_CROWDED_BY_SESSIONS_MAX - 1) * this.capacity;
+    return served > this.pending / 2 && this.pendingCost <= (QUEUE_CROWDED_BY_SESSIONS_MAX - 1) * this.capacity;
   }
 
   forget(key: string): void {
@@ -558,13 +533,12 @@ export class RequestQueue {
       if (isIdle(entry) && settled(entry.request)) this.#drop(entry);
     }
     // The scan above is limited, but none may remain that would get the leader blamed.
-    for (const { urgent } of this.#clients.values()) {
+    for (const { urgent } of this.#urgent) {
       for (const entry of urgent ?? []) if (isIdle(entry) && settled(entry.request)) this.#drop(entry);
     }
   }
 
   #drop(entry: PendingRequest): void {
-    if (entry.queue.oldest === entry) entry.queue.headUs = Number.POSITIVE_INFINITY;
     this.#leave(entry);
     this.#byKey.delete(entry.request.key);
     this.#byDigest.delete(entry.request.digest);

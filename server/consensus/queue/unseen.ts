@@ -1,8 +1,8 @@
 /**
  * *Unseen* requests: those that too few other members have, in cautious mode (protocol section 4, "Cautious mode").
  *
- * Invariant: they never crowd out other requests. They have their own limits, beyond which the oldest is evicted, and
- * do not count for a client's share.
+ * Invariant: they never crowd out other requests. They have their own limits, beyond which the account with the most loses its
+ * oldest, and do not count for a client's share.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { UNSEEN_BYTES_MAX, UNSEEN_MAX } from "../../../protocol/base/limits.ts";
@@ -41,8 +41,16 @@ export class Unseen {
   }
 
   get surplus(): PendingRequest | undefined {
-    const full = this.#entries.size > UNSEEN_MAX || this.#bytes > UNSEEN_BYTES_MAX;
-    return full ? this.#entries.values().next().value : undefined;
+    const tooMany = this.#entries.size > UNSEEN_MAX;
+    if (!tooMany && this.#bytes <= UNSEEN_BYTES_MAX) return undefined;
+    const amountOf = ({ queue }: PendingRequest): number => (tooMany ? queue.count - queue.seen : queue.cost);
+    let found: PendingRequest | undefined;
+    for (const entry of this.#entries) {
+      // A single flood needs no scan.
+      if (entry.queue.count - entry.queue.seen > this.#entries.size / 2) return entry;
+      if (!found || amountOf(entry) > amountOf(found)) found = entry;
+    }
+    return found;
   }
 
   /**

@@ -66,12 +66,12 @@ function proposedBytes({ bytes }: Candidate, envelopes: readonly Uint8Array[]): 
 /** The time of an instance decided now that its batch could not report as elapsed (ordering/elapsed-time.ts). A full batch gets an extra T. */
 export function excusedUs(context: CoreContext, running: RunningInstance, decided: Candidate): number {
   const { round, sinceUs } = running;
-  const { nowUs, timeoutUs, options, arrivals } = context;
+  const { nowUs, requestTimeoutUs, options, arrivals } = context;
   const { requests } = decided.batch;
   const [first] = requests;
   const fill = first && standsAlone(first) ? 1 : Math.min(1, requests.length / options.batchRequestsMax);
   const bytes = proposedBytes(decided, round.proposal?.envelopes ?? []);
   const transferUs = Math.max(arrivals.transferUs(bytes), overlapUs(transferOf(context, running), 0, nowUs));
-  const allowedUs = transferUs + fill * timeoutUs;
+  const allowedUs = transferUs + fill * requestTimeoutUs;
   return Math.min(nowUs - sinceUs, allowedUs + diskAllowanceUs(context));
 }

@@ -77,7 +77,7 @@ export class CoreContext {
   readonly executedMs: () => number;
   readonly foundingUpgrades: readonly Request[];
   /** T as configured, without its doublings. */
-  readonly timeoutUs: number;
+  readonly requestTimeoutUs: number;
   readonly linkBytesPerSMin: number;
   /** The size limit of a priority batch of small requests: what a link at the minimum rate carries in T. */
   readonly priorityBytesMax: number;
@@ -115,8 +115,11 @@ export class CoreContext {
     this.executedMs = options.executedMs ?? (() => 0);
     this.foundingUpgrades = options.foundingUpgrades ?? [];
     this.linkBytesPerSMin = linkBytesPerSMin(options.options, options.view);
-    this.timeoutUs = options.options.requestTimeoutMs * 1_000;
-    this.priorityBytesMax = Math.min(options.options.batchBytesMax, (this.linkBytesPerSMin * this.timeoutUs) / 1e6);
+    this.requestTimeoutUs = options.options.requestTimeoutMs * 1_000;
+    this.priorityBytesMax = Math.min(
+      options.options.batchBytesMax,
+      (this.linkBytesPerSMin * this.requestTimeoutUs) / 1e6,
+    );
     this.links = options.links ?? (() => null);
     this.arrivals = new Arrivals(this, this.linkBytesPerSMin);
     this.#observes = !memberOf(options.view, options.self);
@@ -138,7 +141,7 @@ export class CoreContext {
   }
 
   /** The time that a leader gets for fetching an announced request (forwarding/missing-requests.ts). */
-  readonly fetchUs = (bytes: number): number => this.timeoutUs * TIMES_T.fetch + this.arrivals.transferUs(bytes);
+  readonly fetchUs = (bytes: number): number => this.requestTimeoutUs * TIMES_T.fetch + this.arrivals.transferUs(bytes);
 
   get cluster(): Digest {
     return this.view.cluster;

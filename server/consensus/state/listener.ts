@@ -6,6 +6,7 @@
 import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { Progress } from "../../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { Reason } from "../deadlines/reasons.ts";
 import type { BatchProposal } from "./running-instance.ts";
 
 /** A decided instance, as a measurement of the leader that proposed it. */
@@ -31,8 +32,8 @@ export interface Listener {
   /** Called after a decision. `led` is null if the batch came with a SYNC or from a peer's log. */
   onDecided?(led: LedInstance | null, batch: Batch): void;
   onBatches?(): void;
-  /** The leader broke a rule in a way that every correct replica notices, or its round cannot reach a quorum. */
-  onLeaderFailed?(reason: string): void;
+  /** The leader broke a rule in a way that every correct replica notices, or its process has ended. */
+  onLeaderFailed?(reason: Reason): void;
   /** A leader's turn has ended, and the next leader has taken over. */
   onHandedOver?(): void;
   /** A new regency was installed. `failed` is the previous leader, or the synchronizer that never sent its SYNC. */

@@ -67,12 +67,6 @@ export class VoteBox {
     return votes;
   }
 
-  /** True if no digest can reach `threshold`, however the remaining members vote. */
-  hopeless(threshold: number, members: number): boolean {
-    const open = members - this.#votes.size;
-    return open < threshold && this.#tallies.every(({ count }) => count + open < threshold);
-  }
-
   has(sender: ReplicaId): boolean {
     return this.#votes.has(sender);
   }

@@ -1,12 +1,13 @@
 /**
  * Decides when to stop waiting for a leader: at a missed deadline (protocol section 5, "Deadlines"), or for an early reason
- * ("Early reasons" and "Rotating leaders"). The guarantees rest on the deadlines alone.
+ * ("Early reasons" and "Rotating leaders"). The guarantees rest on the deadlines alone, so those are judged first.
  */
 
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { DecisionDeadline, type Waits } from "../deadlines/decision.ts";
 import { LeaderTimeout, type LeaderTimeoutOptions } from "../deadlines/leader-timeout.ts";
 import { overlapUs } from "../deadlines/period.ts";
+import type { Reason } from "../deadlines/reasons.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import type { LedInstance } from "../state/listener.ts";
 import { LeaderMonitor } from "./leader-monitor.ts";
@@ -16,7 +17,8 @@ export interface Waiting extends Waits {
   readonly leading: boolean;
   /** True while this replica is catching up. Its waiting requests then say nothing about the leader. */
   readonly behind: boolean;
-  /** True if too many batches have passed a confirmed request (deadlines/inclusion.ts). */
+  readonly backstopExpired: boolean;
+  /** True if too many batches have passed a confirmed request (inclusion.ts). */
   readonly passedOver: boolean;
   /** Since when the proposal has been held for unauthenticated requests, provided that enough members answer ASKs. */
   readonly unprovenSinceUs: number | null;
@@ -35,12 +37,9 @@ export class Suspicion {
     this.#record = record;
   }
 
-  get timeoutUs(): number {
-    return this.#timeout.timeoutUs;
-  }
-
-  forwardAfterUs(acting: ReplicaId, nowUs: number): number {
-    return this.#timeout.timeoutOfUs(acting, nowUs) * TIMES_T.forward[this.#record ? "malicious" : "plain"];
+  /** T with its doublings. */
+  get leaderTimeoutUs(): number {
+    return this.#timeout.doubledUs;
   }
 
   heard(replica: ReplicaId, nowUs: number): void {
@@ -78,10 +77,11 @@ export class Suspicion {
     if (failed !== null) this.#record?.failed(failed);
   }
 
-  verdict(waiting: Waiting): string | null {
+  verdict(waiting: Waiting): Reason | null {
+    if (waiting.backstopExpired) return "BACKSTOP_OVERDUE";
     const overdue = this.#decision.missed(waiting, { onProbation: this.isOnProbation(waiting.acting) });
     if (overdue !== null || !waiting.synced) return overdue;
-    if (waiting.passedOver) return "REQUEST_OVERDUE";
+    if (waiting.passedOver) return "INCLUSION_OVERDUE";
     if (this.#holdsTooLong(waiting)) return "REQUEST_UNPROVEN";
     if (waiting.leading) return null;
     const slow = this.#record ? !waiting.behind && this.#record.isSlow(waiting.acting) : this.#monitor.slow;

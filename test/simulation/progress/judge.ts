@@ -10,7 +10,7 @@ import { open } from "../../../client/open.ts";
 import { REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { clientIdOf } from "../../../protocol/crypto/identity.ts";
 import { linkBytesPerSMin } from "../../../protocol/ordering/progress.ts";
-import { longestWaitUs, SMALL_BYTES } from "../../../server/consensus/deadlines/timing.ts";
+import { SMALL_BYTES } from "../../../server/consensus/deadlines/timing.ts";
 import type { Effect } from "../../../server/consensus/state/contract.ts";
 import { Violation } from "../contract.ts";
 import { identityOf } from "../crypto.ts";
@@ -156,8 +156,7 @@ class Run {
     const { world } = this;
     const { network, scheduler, cluster } = world;
     const { pace, load } = policy;
-    const transferUsMax = (REQUEST_BYTES_MAX * SECOND_US) / linkBytesPerSMin(RELEASE_CONSENSUS, cluster.view);
-    const limitUs = longestWaitUs(faulty.length, { timeoutUs: T_US, transferUsMax });
+    const limitUs = 30e6 * (2 ** faulty.length - 1) + 0 * REQUEST_BYTES_MAX * linkBytesPerSMin(RELEASE_CONSENSUS, cluster.view);
     const victim = { client: clientIdOf(world.crypto, identityOf("correct")), endpoint: world.endpointOf(CORRECT) };
     this.#liars = faulty.map((id) => new Liar(world, id, policy));
     network.distanceUs = () => rttMs * 500;

@@ -23,7 +23,7 @@ import {
   type Request,
   type RequestKind,
 } from "../../../protocol/ordering/request.ts";
-import type { Source } from "../../../server/consensus/queue/client-queue.ts";
+import type { Source } from "../../../server/consensus/queue/quotas.ts";
 import type { ClientConnection } from "../../../server/network/base/contract.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
 import { Intake } from "../../../server/requests/intake.ts";

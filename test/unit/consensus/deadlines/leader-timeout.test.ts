@@ -7,13 +7,13 @@ function timeouts(events: string): number[] {
   return [...events].map((event) => {
     if (event === "i") timeout.installed();
     else timeout.decided();
-    return timeout.timeoutUs / 300_000;
+    return timeout.doubledUs / 300_000;
   });
 }
 
 describe("the timeout for suspecting a leader", () => {
   it("starts at the configured request timeout", () => {
-    expect(new LeaderTimeout({ self: 0, requestTimeoutMs: 300, statusIntervalMs: 100 }).timeoutUs).toBe(300_000);
+    expect(new LeaderTimeout({ self: 0, requestTimeoutMs: 300, statusIntervalMs: 100 }).doubledUs).toBe(300_000);
   });
 
   const ROWS: readonly (readonly [string, string, readonly number[]])[] = [

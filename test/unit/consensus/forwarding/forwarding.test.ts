@@ -18,6 +18,7 @@ import type { Input } from "../../../../server/consensus/state/contract.ts";
 import { CoreCluster } from "../../../simulation/core-cluster.ts";
 import { CLIENT, CLUSTER, type SimulatedReplica } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
+import { PRIORITY } from "../queue/queue-model.ts";
 
 type Fields = Partial<Parameters<typeof encodeRequest>[0]>;
 
@@ -67,6 +68,18 @@ it.each<[string, Fields]>([
   expect(queue.pending).toBe(1);
 });
 
+it("a statement that one member forwards is not queued because another has seen it in a proposal", () => {
+  const { cluster, queue, forward } = replicaOf(1);
+  const request = requestOf(1, { kind: "administer" });
+  const replica = cluster.replicas[1] as SimulatedReplica;
+  for (const from of [2, 3]) cluster.receive(replica, from, { type: "STOP", view: 0, regency: 1, named: [CLUSTER] });
+  cluster.settle();
+  expect(queue.cautious, "it listens to HAVEs").toBe(true);
+  cluster.receive(replica, 2, { type: "HAVE", view: 0, regency: 0, digests: [request.digest] });
+  forward(request, [0]);
+  expect(queue.pending).toBe(0);
+});
+
 it.each<[string, Fields]>([
   ["it", {}],
   ["another payload with the same sequence number", { commands: [Uint8Array.of(2)] }],
@@ -83,9 +96,14 @@ it("a large request that f+1 members forward may exceed its client's share of a 
   const large = requestOf(1, { commands: [new Uint8Array(500_000)] });
   forward(large, [1, 2]);
   const urgentUs = queue.find(large.key)?.urgentUs ?? 0;
-  const sizes = [urgentUs - 1, urgentUs].map((beforeUs, at) => {
+  const sizes = [-1, 0].map((lateUs, at) => {
     send(requestOf(1 + at, { client: fastCrypto.sha256(Uint8Array.of(1)) }));
-    const taken = queue.take({ ...ONE, requestsMax: 10, priority: { beforeUs, bytesMax: 0 } });
+    const taken = queue.take({
+      ...ONE,
+      requestsMax: 10,
+      nowUs: urgentUs + PRIORITY.afterUs + lateUs,
+      priority: PRIORITY,
+    });
     return taken.map(({ request }) => request.bytes.length > 500_000);
   });
   expect(sizes).toEqual([[false], [true]]);

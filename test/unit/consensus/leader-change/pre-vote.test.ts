@@ -18,7 +18,7 @@ function member(options: { n: number; mode?: Mode; self?: number; released?: rea
     self,
     nowUs: 0,
     observes: false,
-    timeoutUs: 1_000_000,
+    requestTimeoutUs: 1_000_000,
     options: { requestTimeoutMs: 1_000, statusIntervalMs: 250 },
     links: () => ({ knows: (peer: number, type: string) => type !== "SUSPECT" || !released.includes(peer) }),
     broadcast: (message: Message) => sent.push(message),

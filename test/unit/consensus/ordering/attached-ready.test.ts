@@ -36,7 +36,8 @@ for (const { level, attaches, invalid } of PROPOSALS) {
     const batch = encodeBatch({ instance: 1, timestampMs, requests: [join().bytes], attaches });
     const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance: 1, batch, envelopes: [ENVELOPE] };
     cluster.receive(cluster.replicas[1] as SimulatedReplica, 0, message);
-    expect(cluster.suspicions).toEqual(invalid ? [{ at: 1, reason: "PROPOSE_LEVEL" }] : []);
+    expect(cluster.suspicions).toEqual(invalid ? [{ at: 1, reason: "PROPOSE_INVALID" }] : []);
+    expect(cluster.misbehaviour.map(({ code }) => code)).toEqual(invalid ? ["PROPOSE_LEVEL"] : []);
   });
 }
 

@@ -180,7 +180,7 @@ test.each([
   expect(replica(3).core.lastDecided).toBe(2);
   const behind = encodeBatch({ instance: 3, timestampMs: replaced ? timestampMs : timestampMs - 1, requests: [] });
   tell(0, { ...early, batch: behind });
-  expect(cluster.suspicions).toEqual([{ at: 3, reason: "PROPOSE_TIMESTAMP" }]);
+  expect(cluster.suspicions).toEqual([{ at: 3, reason: "PROPOSE_INVALID" }]);
   expect(cluster.misbehaviour).toHaveLength(replaced ? 0 : 1);
 });
 

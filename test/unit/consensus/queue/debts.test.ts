@@ -12,7 +12,7 @@ import {
 import { Debts, NO_COSTS, resultCosts } from "../../../../server/consensus/queue/debts.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import type { ResultCosts } from "../../../../server/consensus/state/contract.ts";
-import { clientOf, confirm, requestOf } from "./queue-model.ts";
+import { clientOf, confirm, forwardingTimes, PRIORITY, requestOf } from "./queue-model.ts";
 
 const [GREEDY, OTHER, THIRD] = [clientOf(0), clientOf(1), clientOf(2)];
 /** The cost of 100 ms of work. */
@@ -211,17 +211,6 @@ describe("the request queue with a client throttled for large results", () => {
     expect(queue.oldestReadyUs).toBeLessThan(11_000_000);
   });
 
-  it("restarts the leader's deadline for the client's next request when its oldest one is dropped", () => {
-    const queue = indebted({ withOther: false });
-    queue.add(requestOf(0, 6, 100), ENVELOPE, 0, 0);
-    for (let atMs = 100; atMs < 200_000; atMs += 100) {
-      if (atMs === 5_000) queue.dropSettled(1_000 * atMs, ({ sequence }) => sequence === 5, 256);
-      queue.decided([requestOf(0, 1_000 + atMs, 100)], 1_000 * atMs);
-      queue.executed(batch([0, 1], greedy(COST), atMs), 1_000 * atMs);
-    }
-    expect(queue.oldestReadyUs).toBe(5_000_000 + 60_000_000);
-  });
-
   it("forwards a starved request until all followers have it, even if each has a different oldest request", () => {
     const followers = [new RequestQueue(), new RequestQueue(), new RequestQueue()];
     const starved = [5, 6, 7];
@@ -232,29 +221,36 @@ describe("the request queue with a client throttled for large results", () => {
       }
     }
     let overdue = false;
-    for (let atMs = 50; atMs < 100_000 && !overdue; atMs += 50) {
+    for (let atMs = 50; atMs < 3_500 && !overdue; atMs += 50) {
       const nowUs = 1_000 * atMs;
       for (const [at, queue] of followers.entries()) {
         queue.decided([requestOf(0, 1_000 + atMs, 100), requestOf(1, atMs, 100)], nowUs);
         queue.executed(batch([0, 1], greedy(COST), atMs), nowUs);
-        for (const { request } of queue.overdue(nowUs, 1_000_000, 256)) {
+        for (const { request } of queue.overdue(nowUs, forwardingTimes())) {
           for (const other of followers)
             if (other !== queue) other.addHolder(request.digest, at + 1, "forwarded", nowUs);
         }
         const oldest = queue.find(requestOf(0, starved[at] as number, 100).key);
-        overdue ||= oldest?.holders.size === 2 && (queue.oldestReadyUs ?? nowUs) < nowUs;
+        overdue ||= oldest?.holders.size === 2;
       }
     }
     expect(overdue).toBe(true);
   });
 
-  it("starts the leader's deadline for the client's oldest request after 60 s if only newer ones are served", () => {
+  it("orders an urgent request despite the client's debts after 10 s, and none of its newer ones", () => {
     const queue = indebted({ withOther: false });
-    for (let atMs = 100; atMs < 90_000; atMs += 100) {
-      queue.decided([requestOf(0, 1_000 + atMs, 100)], 1_000 * atMs);
-      queue.executed(batch([0, 1], greedy(COST), atMs), 1_000 * atMs);
-    }
-    expect(queue.oldestReadyUs).toBe(60_000_000);
+    const [old, newer] = [requestOf(0, 5, 100), requestOf(0, 6, 100)];
+    queue.add(newer, ENVELOPE, 0, 0);
+    confirm(queue, [old], 0);
+    confirm(queue, [newer], 5_000_000);
+    queue.executed(batch([0, 1], greedy(20 * COST), 9_500), 9_500_000);
+    const { debtsWaivedUs } = PRIORITY;
+    expect(queue.readyUs(9_600_000, 0, debtsWaivedUs)).toBe(10_000_000);
+    const take = (nowUs: number) => {
+      const limits = { requestsMax: 10, bytesMax: 1e6, overheadBytes: 0, timestampMs: 0, priority: PRIORITY };
+      return queue.take({ ...limits, nowUs }).map(({ request }) => request.sequence);
+    };
+    expect([take(9_999_999), take(10_000_000)]).toEqual([[], [5]]);
   });
 
   it("starts the leader's deadline for a request only after the client's earlier requests are served", () => {

@@ -8,13 +8,13 @@ import type { Digest } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { RESULTS_PACE } from "../../../../protocol/base/limits.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
-import { Inclusion } from "../../../../server/consensus/deadlines/inclusion.ts";
 import { Batching } from "../../../../server/consensus/ordering/batching.ts";
 import { lotOf } from "../../../../server/consensus/queue/admission.ts";
 import { costOf, type PendingRequest } from "../../../../server/consensus/queue/client-queue.ts";
 import { resultCosts } from "../../../../server/consensus/queue/debts.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import type { ConsensusOptions, ResultCosts } from "../../../../server/consensus/state/contract.ts";
+import { Inclusion } from "../../../../server/consensus/suspicion/inclusion.ts";
 import { seeded } from "../../../simulation/random.ts";
 import { requestKey } from "../../../simulation/request-key.ts";
 
@@ -44,10 +44,18 @@ export function batchingContext(given: Partial<ConsensusOptions>, rotation = 0) 
   return {
     options,
     view,
-    timeoutUs: options.requestTimeoutMs * 1_000,
+    requestTimeoutUs: options.requestTimeoutMs * 1_000,
     priorityBytesMax: options.requestTimeoutMs * 166,
+    linkBytesPerSMin: 166_000,
   };
 }
+
+/** The times of the plain fault model. */
+export function forwardingTimes(timeoutUs = 1_000_000) {
+  return { forwardAfterUs: timeoutUs, forwardAgainUs: 4 * timeoutUs, crowdedUs: 2 * timeoutUs };
+}
+
+export const PRIORITY = { afterUs: 500_000, debtsWaivedUs: 10_000_000, bytesMax: 166_000, usPerByte: 6 };
 
 /** Marks the pending requests with these keys as forwarded by all members. */
 export function confirm(queue: RequestQueue, requests: readonly Request[], nowUs = 0): void {
@@ -138,9 +146,11 @@ export class QueueModel {
     if (options.cautious) for (const queue of this.#queues) queue.demandMembers(WITNESSES);
     this.#options = options;
     this.#batching = new Batching(this.#leader, batchingContext({ requestTimeoutMs: this.#timeoutMs }));
-    const { timeoutUs: graceUs, priorityBytesMax: bytesMax } = batchingContext({ requestTimeoutMs: this.#timeoutMs });
+    const { requestTimeoutUs: graceUs, priorityBytesMax: bytesMax } = batchingContext({
+      requestTimeoutMs: this.#timeoutMs,
+    });
     const priorityBatch = { requestsMax: OPTIONS.batchRequestsMax, bytesMax };
-    this.#inclusions = this.#queues.map(() => new Inclusion({ graceUs, transferUsMax: 0, priorityBatch }));
+    this.#inclusions = this.#queues.map(() => new Inclusion({ graceUs, priorityBatch }));
     this.#served = options.clients.map(() => 0);
     this.#sequences = options.clients.map(() => 0);
   }
@@ -245,13 +255,7 @@ export class QueueModel {
     this.#decidedUs = this.#nowUs;
     const leave = (queue: RequestQueue): void => {
       queue.decided(requests, this.#nowUs);
-      const inclusion = this.#inclusions[this.#queues.indexOf(queue as RecordingQueue)];
-      if (inclusion?.counts)
-        inclusion.passed(
-          this.#nowUs,
-          null,
-          requests.map(({ client }) => queue.accounts.of(client)),
-        );
+      this.#inclusions[this.#queues.indexOf(queue as RecordingQueue)]?.decided(this.#nowUs);
       queue.executed({ requests, costs, timestampMs: this.#decidedUs / 1_000 }, this.#nowUs);
     };
     // As in the core, the requests have left the leader's queue when its batching hears of them.
@@ -291,23 +295,23 @@ export class QueueModel {
     this.#at(this.#nowUs + TIMERS_US, () => this.#timers());
     const timeoutUs = this.#timeoutMs * 1_000;
     for (const [replica, queue] of this.#queues.entries()) {
-      const late = queue.overdue(this.#nowUs, timeoutUs, 256);
+      const late = queue.overdue(this.#nowUs, forwardingTimes(timeoutUs));
       for (const { request } of [...late, ...queue.unseenToForward(this.#nowUs, this.#nowUs - timeoutUs / 8)]) {
         this.#forwarded++;
         this.#countForwards(queue, request);
         for (const other of this.#queues) if (other !== queue) this.#forward(other, request, replica);
       }
-      if (this.#inclusions[replica]?.judge(queue.confirmed(), null, 0).missed) this.#passedOver = true;
+      if (this.#inclusions[replica]?.isMissed(queue.confirmed(), { accounts: queue.urgentAccounts, fetchUs: 0 }))
+        this.#passedOver = true;
     }
     this.#propose();
   }
 
   #forward(queue: RequestQueue, request: Request, from: number): void {
     if (queue === this.#queues[this.#options.dead ?? -1]) return;
-    const wanted = { client: request.client, bytes: request.bytes.length, cost: costOf(request), lot: 0 };
     if (!this.#arrivedUs.has(request.key)) return;
-    if (!queue.find(request.key) && queue.room(wanted, "replica")) {
-      const added = queue.add(request, ENVELOPE, 0, this.#nowUs, "replica");
+    if (!queue.find(request.key) && queue.roomForForwarded(request, { id: from, peers: REPLICAS - 1 }, false)) {
+      const added = queue.add(request, ENVELOPE, 0, this.#nowUs, "replica", from);
       if (added) this.#have(this.#queues.indexOf(queue as RecordingQueue), request);
     }
     queue.addHolder(request.digest, from, "forwarded", this.#nowUs);

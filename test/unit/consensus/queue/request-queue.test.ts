@@ -6,19 +6,22 @@ import {
   PENDING_BYTES_MAX,
   PENDING_BYTES_PER_CLIENT_MAX,
   PENDING_PER_CLIENT_MAX,
+  QUEUE_CLIENTS_ASSURED,
   RESERVED_PER_CLIENT_MAX,
   UNSEEN_MAX,
 } from "../../../../protocol/base/limits.ts";
 import { decodeRequest, encodeRequest, type Request } from "../../../../protocol/ordering/request.ts";
 import { requestCost } from "../../../../server/consensus/queue/admission.ts";
-import type { PendingRequest, Source } from "../../../../server/consensus/queue/client-queue.ts";
+import type { PendingRequest } from "../../../../server/consensus/queue/client-queue.ts";
 import { type ExecutedBatch, NO_COSTS } from "../../../../server/consensus/queue/debts.ts";
+import type { Source } from "../../../../server/consensus/queue/quotas.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
-import { clientOf, confirm, requestOf } from "./queue-model.ts";
+import { clientOf, confirm, forwardingTimes, requestOf } from "./queue-model.ts";
 
 const CLUSTER = latin1(new Uint8Array(32).fill(7)) as Digest;
 const ENVELOPE = new Uint8Array(10);
+const MEMBER = { id: 1, peers: 1 };
 const LIMITS = { requestsMax: 100, bytesMax: 1_000_000, overheadBytes: 4, timestampMs: 0, nowUs: 0 };
 
 function request(sequence: number, name = "client"): Request {
@@ -118,7 +121,7 @@ describe("a replica's request queue", () => {
     queue.add(shared, ENVELOPE, 0, 2);
     for (const replica of [1, 2]) queue.addHolder(shared.digest, replica, "forwarded", 0);
     expect(queue.oldestReadyUs, "it does not blame a leader on probation").toBe(2);
-    expect(queue.overdue(2_000_000, 1_000_000, 256).map(({ request }) => request)).toEqual([shared]);
+    expect(queue.overdue(2_000_000, forwardingTimes()).map(({ request }) => request)).toEqual([shared]);
     queue.dropSettled(1_000_000, () => true, 256);
     expect(queue.find(shared.key)).toBeUndefined();
   });
@@ -143,8 +146,8 @@ describe("a replica's request queue", () => {
     entry.witnessedUs = 20;
     queue.makeUrgent(entry, 20);
     expect(queue.confirmed()).toEqual([]);
-    expect(queue.overdue(30, 1_000_000, 256), "a follower joins at once").toEqual([entry]);
-    expect(queue.confirmed()).toMatchObject([{ arrivedUs: 10, sinceUs: 30, rank: 1 }]);
+    expect(queue.overdue(30, forwardingTimes()), "a follower joins at once").toEqual([entry]);
+    expect(queue.confirmed()).toMatchObject([{ arrivedUs: 10, sinceUs: 30, place: { rank: 1 } }]);
   });
 });
 
@@ -160,8 +163,13 @@ describe("request queue limits", () => {
     source: Source = "client",
   ): number => {
     for (let sequence = 1; sequence <= count; sequence++) {
-      if (!queue.room(wanted(client, bytes), source)) return sequence - 1;
-      queue.add(requestOf(client, sequence, bytes), ENVELOPE, 0, 1, source);
+      const request = requestOf(client, sequence, bytes);
+      const fits =
+        source === "replica"
+          ? queue.roomForForwarded(request, MEMBER, false)
+          : queue.room(wanted(client, bytes), source);
+      if (!fits) return sequence - 1;
+      queue.add(request, ENVELOPE, 0, 1, source);
     }
     return count;
   };
@@ -190,7 +198,7 @@ describe("request queue limits", () => {
   it("the pending bytes of all clients together are limited", () => {
     const queue = new RequestQueue();
     for (let client = 1; client <= 1_000; client++) fill(queue, client, 64, 2_000_000);
-    expect(queue.pendingBytes).toBeLessThanOrEqual(PENDING_BYTES_MAX);
+    expect(queue.pendingBytes).toBeLessThanOrEqual(PENDING_BYTES_MAX + QUEUE_CLIENTS_ASSURED * 2_000_000);
     expect(queue.room(wanted(2_000, 2_000_000), "client")).toBe(false);
   });
 
@@ -198,7 +206,7 @@ describe("request queue limits", () => {
     const queue = new RequestQueue();
     fill(queue, 1, 10_000, 10);
     expect(queue.room(wanted(1, 10), "client")).toBe(false);
-    expect(queue.room(wanted(1, 10), "replica"), "forwarded").toBe(true);
+    expect(queue.roomForForwarded(requestOf(1, 0, 10), MEMBER, false)).toBe("replica");
     expect(queue.room(wanted(1, 10), "reserved"), "RESOLVE").toBe(true);
     const forwarded = new RequestQueue();
     expect(fill(forwarded, 1, 100, 1_000_000, "replica")).toBe(Math.floor(FORWARDED_BYTES_PER_CLIENT_MAX / 1_000_000));
@@ -209,38 +217,31 @@ describe("request queue limits", () => {
     expect(reserved.room(wanted(2, 10), "reserved")).toBe(true);
   });
 
-  it("overdue requests are forwarded, but under overload those that the client does not retry are dropped", () => {
+  it("overdue requests are forwarded, but under overload only the first eight and those that the client retries", () => {
     const queue = new RequestQueue();
     fill(queue, 1, 10_000, 10);
-    const [first, second] = [requestOf(1, 1, 10), requestOf(1, 2, 10)];
-    expect(queue.askedAgain(first.key)).toBe(true);
-    const late = queue.overdue(10_000_000, 1_000_000, 256);
-    expect(late.map(({ request }) => request.sequence)).toEqual([1]);
-    expect(queue.find(second.key)).toBeUndefined();
-    expect(queue.pending).toBe(1);
+    expect(queue.askedAgain(requestOf(1, 20, 10).key)).toBe(true);
+    const late = queue.overdue(10_000_000, forwardingTimes());
+    expect(late.map(({ request }) => request.sequence)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 20]);
+    expect(queue.pending).toBe(9);
     const lightlyLoaded = new RequestQueue();
     fill(lightlyLoaded, 1, 100, 10);
     fill(lightlyLoaded, 2, 2, 10);
-    const forwarded = lightlyLoaded.overdue(10_000_000, 1_000_000, 256).map(({ request }) => request.client);
+    const forwarded = lightlyLoaded.overdue(10_000_000, forwardingTimes()).map(({ request }) => request.client);
     expect(forwarded.filter((client) => client === clientOf(1)).length, "of one client at once").toBe(64);
     expect(forwarded.filter((client) => client === clientOf(2)).length).toBe(2);
   });
 
-  it("a follower forwards a client's oldest request after one timeout, and its other small ones after three", () => {
+  it("a follower forwards a client's oldest request after one timeout, and its other small ones and its oldest large one after three", () => {
     const queue = new RequestQueue();
-    for (const [at, bytes] of [10, 10, 10_000].entries()) queue.add(requestOf(1, at + 1, bytes), ENVELOPE, 0, 0);
+    for (const [at, bytes] of [10, 10, 10_000, 10_000].entries())
+      queue.add(requestOf(1, at + 1, bytes), ENVELOPE, 0, 0);
     const forwardedAt = (nowUs: number): number[] => {
       queue.decided([requestOf(2, nowUs, 10)], nowUs);
-      return queue.overdue(nowUs, 1_000_000, 256).map(({ request }) => request.sequence);
+      return queue.overdue(nowUs, forwardingTimes()).map(({ request }) => request.sequence);
     };
     for (let client = 10; client < 100; client++) queue.add(requestOf(client, 1, 10), ENVELOPE, 0, 9_000_000);
-    expect([999_999, 1_000_000, 2_999_999, 3_000_000].map(forwardedAt)).toEqual([[], [1], [], [2]]);
-  });
-
-  it("a follower forwards a client's oldest request even while it rejects new requests", () => {
-    const queue = new RequestQueue();
-    fill(queue, 1, 10_000, 10);
-    expect(queue.overdue(10_000_000, 1_000_000, 256).map(({ request }) => request.sequence)).toEqual([1]);
+    expect([999_999, 1_000_000, 2_999_999, 3_000_000].map(forwardedAt)).toEqual([[], [1], [], [2, 3]]);
   });
 
   it("a client with a large backlog gets only a small part of a batch that other clients share", () => {

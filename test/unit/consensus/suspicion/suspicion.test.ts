@@ -13,6 +13,7 @@ const IDLE: Omit<Waiting, "nowUs"> = {
   leading: false,
   requestSinceUs: null,
   passedOver: false,
+  backstopExpired: false,
   proposedSinceUs: null,
   unprovenSinceUs: null,
   behind: false,
@@ -106,7 +107,7 @@ describe("a replica's leader failure detector", () => {
   });
 
   it("suspects a leader that keeps skipping a request past its deadline, although it decides batches", () => {
-    expect(verdictAfter(0, { passedOver: true })).toBe("REQUEST_OVERDUE");
+    expect(verdictAfter(0, { passedOver: true })).toBe("INCLUSION_OVERDUE");
   });
 
   it("suspects the leader after two timeouts without a decision while the replica itself may not vote", () => {
@@ -120,12 +121,12 @@ describe("a replica's leader failure detector", () => {
     const suspicion = new Suspicion(TIMES, null);
     suspicion.regencyInstalled(START_US, null);
     suspicion.regencyInstalled(START_US, null);
-    expect(suspicion.timeoutUs).toBe(2 * T_US);
+    expect(suspicion.leaderTimeoutUs).toBe(2 * T_US);
     const waiting = { ...IDLE, requestSinceUs: START_US };
     expect(suspicion.verdict({ ...waiting, nowUs: START_US + 4 * T_US - 1 })).toBeNull();
     expect(suspicion.verdict({ ...waiting, nowUs: START_US + 4 * T_US })).toBe("REQUEST_OVERDUE");
     suspicion.decided(0, null);
-    expect(suspicion.timeoutUs).toBe(T_US);
+    expect(suspicion.leaderTimeoutUs).toBe(T_US);
   });
 
   describe("with a silent leader and a backed-off timeout", () => {
@@ -136,7 +137,7 @@ describe("a replica's leader failure detector", () => {
       suspicion.heard(0, START_US);
       suspicion.regencyInstalled(START_US, null);
       suspicion.regencyInstalled(START_US + 4 * T_US, null);
-      expect(suspicion.timeoutUs).toBe(4 * T_US);
+      expect(suspicion.leaderTimeoutUs).toBe(4 * T_US);
       return suspicion;
     }
 
@@ -158,12 +159,6 @@ describe("a replica's leader failure detector", () => {
       const notTheOther = silentLeader();
       notTheOther.heard(1, START_US + 4 * T_US);
       expect(notTheOther.verdict({ ...IDLE, ...other, nowUs: START_US + ageUs })).toBeNull();
-    });
-
-    it("forwards requests after the base timeout, so the leader is suspected in time", () => {
-      const suspicion = silentLeader();
-      expect(suspicion.forwardAfterUs(0, START_US + 4 * T_US - 1)).toBe(4 * T_US);
-      expect(suspicion.forwardAfterUs(0, START_US + 4 * T_US)).toBe(T_US);
     });
   });
 
@@ -224,9 +219,9 @@ describe("the leader failure detector under leader rotation", () => {
   it("also backs off a recently failed leader's shorter timeout, so a slow network does not exclude it forever", () => {
     const suspicion = inTurn();
     suspicion.regencyInstalled(START_US, 2);
-    expect(suspicion.timeoutUs).toBe(2 * T_US);
+    expect(suspicion.leaderTimeoutUs).toBe(2 * T_US);
     suspicion.regencyInstalled(START_US, 2);
-    expect(suspicion.timeoutUs).toBe(4 * T_US);
+    expect(suspicion.leaderTimeoutUs).toBe(4 * T_US);
     expect(judge(suspicion, T_US / 2 - 1, { ...PATIENT, acting: 2 })).toBeNull();
     expect(judge(suspicion, T_US / 2, { ...PATIENT, acting: 2 })).toBe("REQUEST_OVERDUE");
   });
@@ -240,11 +235,6 @@ describe("the leader failure detector under leader rotation", () => {
     expect(judge(suspicion, 2 * T_US, {})).toBe("SLOW_LEADER");
     expect(judge(suspicion, 2 * T_US, { acting: 1 })).toBeNull();
     expect(judge(suspicion, 2 * T_US, { leading: true })).toBeNull();
-  });
-
-  it("forwards requests after a quarter of the timeout, compared with a full timeout for a stable leader", () => {
-    expect(inTurn().forwardAfterUs(0, START_US)).toBe(T_US / 4);
-    expect(new Suspicion(TIMES, null).forwardAfterUs(0, START_US)).toBe(T_US);
   });
 });
 

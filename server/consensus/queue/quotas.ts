@@ -1,0 +1,112 @@
+/**
+ * Bounds the number and bytes of pending requests (protocol section 8).
+ *
+ * Invariants
+ * 1. Each `Source` has its own limits, so that no kind of request can crowd out another.
+ * 2. What a member forwards is charged to that member, so that it cannot keep out what the others forward.
+ */
+import {
+  FORWARDED_BYTES_PER_CLIENT_MAX,
+  FORWARDED_BYTES_RESERVE,
+  PENDING_BYTES_MAX,
+  PENDING_BYTES_PER_CLIENT_MAX,
+  PENDING_MAX,
+  PENDING_PER_CLIENT_MAX,
+  PENDING_STATEMENTS_MAX,
+  RESERVED_BYTES_MAX,
+  RESERVED_PER_CLIENT_MAX,
+} from "../../../protocol/base/limits.ts";
+import type { Request, RequestKind } from "../../../protocol/ordering/request.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+
+/** The quota that a request counts against. `reserved` (RESOLVE) and `statement` must never be crowded out. */
+export type ClientSource = "client" | "reserved" | "statement";
+export type Source = ClientSource | "replica";
+
+export function sourceOf(kind: RequestKind): ClientSource {
+  if (kind === "administer") return "statement";
+  return kind === "resolve" ? "reserved" : "client";
+}
+
+export interface Charged {
+  readonly request: Request;
+  readonly source: Source;
+  /** The member whose FORWARD brought the request, if `source` is `replica`. */
+  readonly forwarder: ReplicaId | null;
+  readonly cost: number;
+}
+
+export class Fill {
+  count = 0;
+  bytes = 0;
+  cost = 0;
+
+  tally({ request, cost }: Charged, sign: 1 | -1): void {
+    this.count += sign;
+    this.bytes += sign * request.bytes.length;
+    this.cost += sign * cost;
+  }
+}
+
+export const NO_FILL: Readonly<Fill> = new Fill();
+
+export function emptyFills(): Readonly<Record<Source, Fill>> {
+  return { client: new Fill(), replica: new Fill(), reserved: new Fill(), statement: new Fill() };
+}
+
+function bounds(each: number, bytesEach: number, all: number, bytes: number) {
+  return { each, bytesEach, all, bytes };
+}
+
+const BOUNDS: Readonly<Record<Source, ReturnType<typeof bounds>>> = {
+  client: bounds(PENDING_PER_CLIENT_MAX, PENDING_BYTES_PER_CLIENT_MAX, PENDING_MAX, PENDING_BYTES_MAX),
+  replica: bounds(PENDING_PER_CLIENT_MAX, FORWARDED_BYTES_PER_CLIENT_MAX, PENDING_MAX, FORWARDED_BYTES_RESERVE),
+  reserved: bounds(RESERVED_PER_CLIENT_MAX, RESERVED_BYTES_MAX, PENDING_MAX, RESERVED_BYTES_MAX),
+  statement: bounds(PENDING_STATEMENTS_MAX, RESERVED_BYTES_MAX, PENDING_STATEMENTS_MAX, RESERVED_BYTES_MAX),
+};
+
+export interface Forwarder {
+  readonly id: ReplicaId;
+  /** The members that share the totals. */
+  readonly peers: number;
+}
+
+export class Quotas {
+  /** The accounts with an ordered request from a client. */
+  clients = 0;
+  /** Without the requests that are `unseen`, which have limits of their own. */
+  readonly fills = emptyFills();
+  readonly #forwarded = new Map<ReplicaId, Fill>();
+
+  get bytes(): number {
+    const { client, replica, reserved, statement } = this.fills;
+    return client.bytes + replica.bytes + reserved.bytes + statement.bytes;
+  }
+
+  /** `own` is what the account already has pending from this source. It may use `times` the totals. */
+  fits(source: Source, bytes: number, own: Readonly<Fill>, times: number): boolean {
+    const most = BOUNDS[source];
+    const all = this.fills[source];
+    return (
+      all.count < times * most.all &&
+      all.bytes + bytes <= times * most.bytes &&
+      own.count < most.each &&
+      own.bytes + bytes <= most.bytesEach
+    );
+  }
+
+  fitsMember({ id, peers }: Forwarder, bytes: number): boolean {
+    const own = this.#forwarded.get(id) ?? NO_FILL;
+    const most = BOUNDS.replica;
+    return own.count === 0 || (own.count < most.all / peers && own.bytes + bytes <= most.bytes / peers);
+  }
+
+  /** Call when a request joins or leaves its account's queue, after `own` has counted it. */
+  charge(entry: Charged, own: Readonly<Fill>, sign: 1 | -1): void {
+    if (entry.source === "client" && own.count === (sign === 1 ? 1 : 0)) this.clients += sign;
+    if (entry.forwarder === null) return;
+    const fill = this.#forwarded.get(entry.forwarder) ?? new Fill();
+    this.#forwarded.set(entry.forwarder, fill);
+    fill.tally(entry, sign);
+  }
+}

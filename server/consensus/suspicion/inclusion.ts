@@ -1,0 +1,77 @@
+/**
+ * The early reason against censorship (protocol section 5, "Inclusion"): only a bounded number of batches may pass a confirmed request. It
+ * counts batches, not seconds, so a correct leader meets it under any load (queue/batch-choice.ts).
+ *
+ * Invariants
+ * 1. The bound follows from this replica's own queue. Nothing in a batch raises it.
+ * 2. Only the present leader's batches count.
+ */
+import { PASSING_BATCHES, SMALL_ENTRY_BYTES } from "../deadlines/timing.ts";
+import type { Confirmed } from "../queue/confirmation.ts";
+
+export interface InclusionOptions {
+  readonly graceUs: number;
+  /** The limits of a priority batch of small requests. */
+  readonly priorityBatch: { readonly requestsMax: number; readonly bytesMax: number };
+}
+
+export interface Competition {
+  /** The accounts that have an urgent request. */
+  readonly accounts: number;
+  /** The leader's time for fetching the largest of the requests. */
+  readonly fetchUs: number;
+}
+
+type Waiting = Pick<Confirmed, "arrivedUs" | "sinceUs" | "place">;
+
+export class Inclusion {
+  readonly #graceUs: number;
+  readonly #smallPerBatch: number;
+  /** When each batch was decided since the oldest confirmed request began to wait. */
+  readonly #passedUs: number[] = [];
+  /** The most accounts that had an urgent request while confirmed ones waited; 0 if none waits. */
+  #accounts = 0;
+  #leaderSinceUs = 0;
+
+  constructor({ graceUs, priorityBatch: { requestsMax, bytesMax } }: InclusionOptions) {
+    this.#graceUs = graceUs;
+    this.#smallPerBatch = Math.max(1, Math.min(requestsMax, Math.floor(bytesMax / SMALL_ENTRY_BYTES)));
+  }
+
+  leaderChanged(nowUs: number): void {
+    this.#leaderSinceUs = nowUs;
+  }
+
+  decided(nowUs: number): void {
+    if (this.#accounts > 0) this.#passedUs.push(nowUs);
+  }
+
+  isMissed(waiting: readonly Waiting[], { accounts, fetchUs }: Competition): boolean {
+    const oldestUs = waiting.reduce((us, each) => Math.min(us, this.#sinceUs(each)), Number.POSITIVE_INFINITY);
+    this.#passedUs.splice(0, this.#firstAfter(oldestUs));
+    this.#accounts = waiting.length > 0 ? Math.max(this.#accounts, accounts) : 0;
+    return waiting.some((each) => {
+      const { small, rank } = each.place;
+      // Each account may be ahead with as many requests as this request's own account.
+      const turns = 1 + Math.floor((this.#accounts * rank) / (small ? this.#smallPerBatch : 1));
+      const graceEndUs = Math.max(this.#sinceUs(each), each.arrivedUs + this.#graceUs) + this.#graceUs;
+      const passing = this.#passedUs.length - this.#firstAfter(graceEndUs + (small ? 0 : turns * fetchUs));
+      return passing > turns * PASSING_BATCHES[small ? "small" : "large"];
+    });
+  }
+
+  #sinceUs({ sinceUs }: Waiting): number {
+    return Math.max(sinceUs, this.#leaderSinceUs);
+  }
+
+  /** The index of the first batch that was decided after this time. */
+  #firstAfter(us: number): number {
+    let [low, high] = [0, this.#passedUs.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if ((this.#passedUs[middle] as number) > us) high = middle;
+      else low = middle + 1;
+    }
+    return low;
+  }
+}

@@ -1,0 +1,84 @@
+/** The backstop, and the longest wait that follows from it (protocol section 5, "The backstop"). */
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { Backstop, backstopUs } from "../../../../server/consensus/deadlines/backstop.ts";
+import { longestWaitUs } from "../../../../server/consensus/deadlines/longest-wait.ts";
+
+const SETTINGS = { requestTimeoutUs: 1_000_000, usPerByte: 6 };
+const SMALL = { small: true, rank: 1, sharedBytes: 2_048 };
+const B_US = backstopUs(SETTINGS, SMALL);
+const CURRENT = { decided: 0, provable: 0 };
+
+function confirmedAt(confirmedUs: number) {
+  return { request: {}, confirmedUs, place: SMALL };
+}
+
+function started(): Backstop {
+  const backstop = new Backstop(SETTINGS, 1);
+  backstop.hasExpired([], 0, CURRENT);
+  return backstop;
+}
+
+function expectExpiryAt(backstop: Backstop, waiting: ReturnType<typeof confirmedAt>, atUs: number): void {
+  expect([atUs - 1, atUs].map((nowUs) => backstop.hasExpired([waiting], nowUs, CURRENT))).toEqual([false, true]);
+}
+
+describe("a request's backstop", () => {
+  it("expires at the time that was first computed, whatever the later inputs are", () => {
+    const place = fc.record({ small: fc.boolean(), rank: fc.nat(), sharedBytes: fc.nat() });
+    const later = fc.record({
+      atUs: fc.nat(Math.floor(B_US) - 1),
+      confirmedUs: fc.nat(),
+      place,
+      decides: fc.boolean(),
+      ahead: fc.nat(),
+    });
+    fc.assert(
+      fc.property(fc.array(later), (inputs) => {
+        const [backstop, waiting] = [started(), confirmedAt(0)];
+        backstop.hasExpired([waiting], 0, CURRENT);
+        for (const { atUs, decides, ahead, ...changed } of inputs.sort((a, b) => a.atUs - b.atUs)) {
+          if (decides) backstop.decided();
+          Object.assign(waiting, changed);
+          backstop.hasExpired([{ ...changed, request: {} }], atUs, CURRENT);
+          expect(backstop.hasExpired([waiting], atUs, { decided: 0, provable: ahead })).toBe(false);
+        }
+        expectExpiryAt(backstop, waiting, B_US);
+      }),
+    );
+  });
+
+  it("starts again in a new regency, and doubles only if it has expired", () => {
+    const [backstop, waiting] = [started(), confirmedAt(0)];
+    backstop.hasExpired([waiting], 0, CURRENT);
+    backstop.regencyInstalled(5);
+    expectExpiryAt(backstop, waiting, 5 + B_US);
+    backstop.regencyInstalled(2 * B_US);
+    expectExpiryAt(backstop, confirmedAt(0), 3 * B_US);
+    expectExpiryAt(backstop, waiting, 4 * B_US);
+  });
+
+  it("doubles for new requests too after more regencies without a decision than one faulty member can cause", () => {
+    const backstop = started();
+    for (let count = 0; count < 3; count++) backstop.regencyInstalled(0);
+    expectExpiryAt(backstop, confirmedAt(0), B_US);
+    backstop.regencyInstalled(0);
+    expectExpiryAt(backstop, confirmedAt(0), 2 * B_US);
+    backstop.decided();
+    expectExpiryAt(backstop, confirmedAt(0), B_US);
+  });
+
+  it("lets a lagging replica decide what was provable at the expiry, and no more", () => {
+    const [backstop, waiting] = [started(), confirmedAt(0)];
+    const hasExpired = (decided: number) => backstop.hasExpired([waiting], B_US, { decided, provable: decided + 5 });
+    expect([10, 14, 15].map(hasExpired)).toEqual([false, false, true]);
+  });
+});
+
+it("the longest wait with the defaults and ten accounts is what the guarantees state", () => {
+  const seconds = (small: boolean, sharedBytes: number): number =>
+    Math.ceil(longestWaitUs(SETTINGS, { small, sharedBytes }, { f: 1, rotates: false }) / 1e6);
+  expect(seconds(true, 11 * 8 * 2_048)).toBe(30);
+  expect(seconds(false, 11 * 300_100)).toBeLessThanOrEqual(120);
+  expect(seconds(false, 11 * 2_048)).toBeLessThanOrEqual(120);
+});

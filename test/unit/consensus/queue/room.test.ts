@@ -1,0 +1,86 @@
+/** What members and other accounts cannot keep out of the queue (protocol section 8, "Admission"). */
+import { describe, expect, it } from "vitest";
+import { EMPTY } from "../../../../protocol/base/bytes.ts";
+import { PENDING_STATEMENTS_MAX, UNSEEN_MAX } from "../../../../protocol/base/limits.ts";
+import type { Request } from "../../../../protocol/ordering/request.ts";
+import { costOf } from "../../../../server/consensus/queue/client-queue.ts";
+import type { ClientSource } from "../../../../server/consensus/queue/quotas.ts";
+import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
+import { clientOf, forwardingTimes, requestOf } from "./queue-model.ts";
+
+const VICTIM = 0;
+
+function send(queue: RequestQueue, request: Request, source: ClientSource = "client"): boolean {
+  const wanted = { client: request.client, bytes: request.bytes.length, cost: costOf(request), lot: 0 };
+  return queue.room(wanted, source) && queue.add(request, EMPTY, 0, 0, source);
+}
+
+function forward(queue: RequestQueue, request: Request, id: number): boolean {
+  const source = queue.roomForForwarded(request, { id, peers: 3 }, false);
+  return source !== null && queue.add(request, EMPTY, 0, 0, source, id);
+}
+
+function costly(client: number, sequence: number): Request {
+  return { ...requestOf(client, sequence, 20_000), commands: Array(10_000).fill(EMPTY) };
+}
+
+/** Far above its capacity, from nine accounts. */
+function overloaded(): RequestQueue {
+  const queue = new RequestQueue();
+  for (let client = 1; client <= 9; client++) {
+    for (const sequence of [1, 2, 3, 4]) queue.add(costly(client, sequence), EMPTY, 0, 0);
+  }
+  expect(queue.pendingCost).toBeGreaterThan(4 * queue.capacity);
+  return queue;
+}
+
+describe("a queue that other accounts have filled", () => {
+  it("admits one large and eight small requests of an account", () => {
+    const queue = overloaded();
+    const small = Array.from({ length: 9 }, (_, at) => requestOf(VICTIM, at + 2, 100));
+    const admitted = [costly(VICTIM, 1), ...small, costly(VICTIM, 11)].map((request) => send(queue, request));
+    expect(admitted).toEqual([true, ...Array(8).fill(true), false, false]);
+  });
+
+  it("admits only a cheap first request while more than 64 accounts have pending ones", () => {
+    const queue = overloaded();
+    for (let client = 10; client < 100; client++) expect(send(queue, requestOf(client, 1, 100))).toBe(true);
+    expect(send(queue, costly(VICTIM, 1))).toBe(false);
+  });
+
+  it("admits an account's first statement", () => {
+    const queue = new RequestQueue();
+    for (let sequence = 1; sequence <= PENDING_STATEMENTS_MAX; sequence++)
+      send(queue, requestOf(1, sequence, 100), "statement");
+    expect([1, 2].map((sequence) => send(queue, requestOf(VICTIM, sequence, 100), "statement"))).toEqual([true, false]);
+  });
+
+  it("forwards all of an account's few requests at once, however many the others have", () => {
+    const queue = new RequestQueue();
+    for (let client = 1; client <= 9; client++)
+      for (let sequence = 1; sequence <= 100; sequence++) queue.add(requestOf(client, sequence, 10), EMPTY, 0, 0);
+    for (const sequence of [1, 2, 3]) queue.add(requestOf(VICTIM, sequence, 10), EMPTY, 0, 0);
+    const late = queue.overdue(10_000_000, forwardingTimes());
+    expect(late.filter(({ request }) => request.client === clientOf(VICTIM))).toHaveLength(3);
+  });
+
+  it("evicts unseen requests of the account that has the most", () => {
+    const queue = new RequestQueue();
+    queue.demandMembers(3);
+    const oldest = requestOf(VICTIM, 1, 10);
+    queue.add(oldest, EMPTY, 0, 0);
+    for (let sequence = 1; sequence <= UNSEEN_MAX + 10; sequence++)
+      queue.add(requestOf(1 + (sequence % 3), sequence, 10), EMPTY, 0, 0);
+    expect([queue.pending, queue.find(oldest.key)?.state]).toEqual([UNSEEN_MAX, "unseen"]);
+  });
+});
+
+it("what one member forwards takes no room from clients or from other members", () => {
+  const queue = new RequestQueue();
+  let client = 1;
+  while (forward(queue, requestOf(client, 1, 2_000_000), 3)) client++;
+  expect([client - 1, queue.pendingCost]).toEqual([5, 0]);
+  expect(forward(queue, requestOf(client, 1, 2_000_000), 2)).toBe(true);
+  queue.decided([requestOf(1, 1, 2_000_000)], 0);
+  expect(forward(queue, requestOf(client + 1, 1, 2_000_000), 3), "after a decision").toBe(true);
+});
