@@ -1,5 +1,5 @@
 /**
- * The decision deadline (protocol section 5, "Deadlines"): while anything waits, the next decision is due within 2 T, plus the
+ * The decision deadline (protocol section 5, "Reasons and timers"): while anything waits, the next decision is due within 2 T, plus the
  * time for the running batch, the distance and this replica's disk.
  *
  * Invariants

@@ -1,5 +1,5 @@
 /**
- * T, the timeout for leaders, with exponential backoff (protocol section 5, "Deadlines"). It doubles after a regency
+ * T, the timeout for leaders, with exponential backoff (protocol section 5, "Reasons and timers"). It doubles after a regency
  * without a decision, and halves with each decision. A longer T helps a slow leader but not a dead one, so a silent
  * member gets the base value.
  */

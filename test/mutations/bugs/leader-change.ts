@@ -241,7 +241,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: a STOP is repeated until its regency is installed, also on reconnect",
     foundBy: { suite: "core", seed: 30 },
     file: "server/consensus/leader-change/synchronization.ts",
-    find: "if (this.#wanted > this.#regency.number && nowUs - this.#stopSentUs >= timeoutUs) this.#sendStop();",
+    find: "if (this.#wanted > this.#regency.number && nowUs - this.#stopSentUs >= againUs) this.#sendStop();",
     replace: "",
     also: [
       {
@@ -370,8 +370,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: at its first timeout a request is forwarded to all",
     foundBy: "test/scenario/scenario.test.ts",
     file: "server/consensus/forwarding/forwarding.ts",
-    find: "forwardAfterUs, PER_TICK_MAX, leads);",
-    replace: "forwardAfterUs, 0);",
+    find: "this.announcer.toAll([...late, ...unseen]);",
+    replace: "this.announcer.toAll(unseen);",
   },
   {
     name: "leader-by-its-own-height",
@@ -403,10 +403,10 @@ export const BUGS: readonly Mutation[] = [
   {
     name: "client-left-out",
     breaks: "availability",
-    rule: "5: a leader that misses the inclusion deadline is suspected",
+    rule: "5: a leader that breaks the inclusion rule is suspected",
     foundBy: "test/unit/consensus/suspicion/suspicion.test.ts",
     file: "server/consensus/suspicion/suspicion.ts",
-    find: 'if (waiting.passedOver) return "REQUEST_OVERDUE";',
+    find: 'if (waiting.passedOver) return "INCLUSION_OVERDUE";',
     replace: "",
   },
   {

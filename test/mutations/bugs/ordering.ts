@@ -218,8 +218,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "4: what too few others have has a room of its own, in which the oldest gives way",
     foundBy: "test/unit/consensus/queue/request-queue.test.ts",
     file: "server/consensus/queue/unseen.ts",
-    find: "return full ?",
-    replace: "return full && this.needed < 0 ?",
+    find: "this.#entries.size > UNSEEN_MAX;",
+    replace: "this.needed < 0;",
   },
   {
     name: "unseen-requests-blame-the-leader",
