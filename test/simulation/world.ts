@@ -72,8 +72,8 @@ export interface WorldOptions {
   readonly released?: boolean;
   /** Instead of the newest level, as an earlier release founds it. */
   readonly foundedLevel?: number;
-  /** For a cluster that is founded from a snapshot (`Machine.found`). */
-  readonly file?: Pick<ClusterFile, "clusterId" | "origin">;
+  /** For a cluster that is founded from a snapshot (`Machine.found`), or that lists its clients. */
+  readonly file?: Partial<Pick<ClusterFile, "clusterId" | "origin" | "clients">>;
   readonly clientLimits?: MachineParts["clientLimits"];
   readonly entryNames?: MachineParts["entryNames"];
   /** Clients use what level 2 brings, as soon as it is in force. */

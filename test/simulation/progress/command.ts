@@ -3,19 +3,24 @@ import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import type { Mode } from "../../../protocol/ordering/view.ts";
 import { runPool } from "../pool.ts";
-import { judge, type Verdict } from "./judge.ts";
+import { CALL_KINDS } from "./bounds.ts";
+import { judge, type Verdict, type Waits } from "./judge.ts";
 import { drawPlan, type Plan } from "./plan.ts";
+import { formatPlan, parsePlan } from "./plan-text.ts";
 import { Population } from "./population.ts";
+import { shrink } from "./shrink.ts";
 
 const USAGE = `npm run sim -- --progress [options]
-  --seeds N      how many seeds in each mode (default 300)
-  --from S       the first of them (default: a fresh one, printed)
-  --mode M       only bft or cft
-  --mutate N     afterwards, mutate the most harmful plans for N seconds
-  --workers W    processes (default: one per core)
-  --keep-going   do not stop at a failure
-  --plan JSON    one plan alone, as a failure prints it
-  --trace        what happens in it, line by line`;
+  --seeds N         how many seeds in each mode (default 300)
+  --from S          the first of them (default: a fresh one, printed)
+  --mode M          only bft or cft
+  --mutate N        afterwards, mutate the most harmful plans for N seconds
+  --workers W       processes (default: one per core)
+  --deadlines-only  in every plan with a fault, only the deadlines cause a leader change
+  --keep-going      do not stop at a failure
+  --plan JSON       one plan alone, as a failure prints it
+  --shrink          removes from a failing plan what the failure does not need
+  --trace           what happens in it, line by line`;
 
 const OPTIONS = {
   seeds: { type: "string", default: "300" },
@@ -24,6 +29,8 @@ const OPTIONS = {
   mutate: { type: "string", default: "0" },
   workers: { type: "string" },
   "keep-going": { type: "boolean", default: false },
+  "deadlines-only": { type: "boolean", default: false },
+  shrink: { type: "boolean", default: false },
   plan: { type: "string" },
   trace: { type: "boolean", default: false },
   help: { type: "boolean", default: false },
@@ -36,27 +43,29 @@ class Results {
   exit = 0;
   runs = 0;
   #failures = 0;
-  /** With one faulty member. */
+  /** Of the runs that passed with one faulty member. */
+  readonly #waitsUs: Waits = {};
   #longest: { readonly us: number; readonly plan: Plan } | null = null;
 
-  add(plan: Plan, { failure, longestUs }: Pick<Verdict, "failure" | "longestUs">): void {
+  add(plan: Plan, { failure, longestUs, waitsUs }: Pick<Verdict, "failure" | "longestUs" | "waitsUs">): void {
     this.runs++;
     if (failure) {
       this.#failures++;
       this.exit = Math.max(this.exit, failure.exit);
-      console.log(`FAILED ${failure.text}\n  replay: npm run sim -- --progress --plan '${JSON.stringify(plan)}'`);
-    } else if (plan.type === "faulty" && plan.faulty.length === 1 && longestUs > (this.#longest?.us ?? 0)) {
-      this.#longest = { us: longestUs, plan };
+      console.log(`FAILED ${failure.text}\n  replay: npm run sim -- --progress --plan '${formatPlan(plan)}'`);
+    } else if (plan.type === "faulty" && plan.faulty.length === 1) {
+      for (const kind of CALL_KINDS) this.#waitsUs[kind] = Math.max(this.#waitsUs[kind] ?? 0, waitsUs[kind] ?? 0);
+      if (longestUs > (this.#longest?.us ?? 0)) this.#longest = { us: longestUs, plan };
     }
   }
 
   get line(): string {
-    const seconds = ((this.#longest?.us ?? 0) / 1e6).toFixed(1);
-    return `${this.runs} runs, ${this.#failures} failed; longest wait with one faulty member ${seconds} s`;
+    const waits = CALL_KINDS.map((kind) => `${kind} ${((this.#waitsUs[kind] ?? 0) / 1e6).toFixed(1)}`).join(", ");
+    return `${this.runs} runs, ${this.#failures} failed; longest waits with one faulty member, in seconds: ${waits}`;
   }
 
   get worst(): string {
-    return JSON.stringify(this.#longest?.plan ?? null);
+    return this.#longest ? formatPlan(this.#longest.plan) : "none";
   }
 }
 
@@ -76,7 +85,14 @@ export async function runProgress(args: readonly string[]): Promise<number> {
     console.log(USAGE);
     return values.help ? 0 : 2;
   }
-  if (values.plan !== undefined) return replay(JSON.parse(values.plan) as Plan, values.trace);
+  const forced = (plan: Plan): Plan =>
+    values["deadlines-only"] && plan.type === "faulty" ? { ...plan, deadlinesOnly: true } : plan;
+  if (values.plan !== undefined) {
+    const given = forced(parsePlan(values.plan));
+    const plan = values.shrink && given.type === "faulty" ? await shrink(given) : given;
+    if (values.shrink) console.log(formatPlan(plan));
+    return replay(plan, values.trace);
+  }
 
   const { bundled, NODE_OPTIONS } = await import("../bundled.ts");
   const worker = await bundled(new URL("./worker.ts", import.meta.url));
@@ -86,12 +102,15 @@ export async function runProgress(args: readonly string[]): Promise<number> {
       script: worker.script,
       execArgv: NODE_OPTIONS,
       processes,
-      take: () => (results.exit > 0 && !values["keep-going"] ? null : next()),
+      take() {
+        const plan = results.exit > 0 && !values["keep-going"] ? null : next();
+        return plan && forced(plan);
+      },
       done(plan, verdict) {
         results.add(plan, verdict);
         if (!verdict.failure) population.add(plan, verdict.harm);
       },
-      died: (plan, text) => results.add(plan, { failure: { exit: 127, text }, longestUs: 0 }),
+      died: (plan, text) => results.add(plan, { failure: { exit: 127, text }, longestUs: 0, waitsUs: {} }),
     });
   console.log(`seeds ${from} to ${from + seeds - 1} in ${modes.join(" and ")}, in ${processes} processes`);
   const progress = setInterval(() => console.log(results.line), PROGRESS_MS);
@@ -108,6 +127,6 @@ export async function runProgress(args: readonly string[]): Promise<number> {
     clearInterval(progress);
     worker.remove();
   }
-  console.log(`${results.line}, in ${results.worst}`);
+  console.log(`${results.line}\n  the longest: ${results.worst}`);
   return results.exit;
 }

@@ -1,23 +1,27 @@
 /**
  * Runs a plan, and judges it at a correct client while the fault or the load lasts:
- * 1. With up to f faulty members, every call succeeds within the longest wait of the guarantees. No correct replica stays
- *    behind the others, because the formula counts on that.
+ * 1. With up to f faulty members, every call succeeds within its bound (bounds.ts). No correct replica stays behind the others,
+ *    because the bounds count on that.
  * 2. Without one, the leader stays, every call succeeds, and the queues are empty afterwards.
- * 3. In the malicious fault model, a leader that orders slowly is replaced.
+ * 3. In the malicious fault model, a leader that orders slowly is replaced, unless only the deadlines are in force.
  */
 import type { Kv } from "../../../client/kv/kv.ts";
-import { open } from "../../../client/open.ts";
-import { REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
-import { clientIdOf } from "../../../protocol/crypto/identity.ts";
-import { linkBytesPerSMin } from "../../../protocol/ordering/progress.ts";
+import { QuorateError } from "../../../protocol/base/errors.ts";
 import { SMALL_BYTES } from "../../../server/consensus/deadlines/timing.ts";
 import type { Effect } from "../../../server/consensus/state/contract.ts";
 import { Violation } from "../contract.ts";
-import { identityOf } from "../crypto.ts";
 import { type Failure, failureOf } from "../failures.ts";
+import type { Machine } from "../machine.ts";
 import { RELEASE_CONSENSUS } from "../release.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
-import { includes, Liar } from "./liar.ts";
+import { CORRECT_CLIENT, CORRECT_NAME, crowdName, LISTED_CLIENTS } from "./accounts.ts";
+import { boundUs, type CallKind } from "./bounds.ts";
+import { Calls } from "./calls.ts";
+import { CORRECT, Connector, CROWD, TIMEOUT_MS } from "./connector.ts";
+import { withDeadlinesOnly } from "./deadlines-only.ts";
+import { isBuilt } from "./forgery.ts";
+import { Liar } from "./liar.ts";
+import { includes } from "./peers.ts";
 import { type FaultyPlan, faultsOf, type HealthyPlan, type Plan } from "./plan.ts";
 import type { Load } from "./policy.ts";
 
@@ -28,6 +32,7 @@ export interface Occurred {
   readonly lossPauses: number;
   readonly alteredMessages: number;
   readonly ignoredRequests: number;
+  readonly forgedRequests: number;
   /** Of the batches that were decided before any leader change: how many were empty, and the size of the largest. */
   readonly emptyBatches: number;
   readonly batchBytesMax: number;
@@ -35,23 +40,26 @@ export interface Occurred {
   readonly fetches: number;
 }
 
+export type Waits = Partial<Record<CallKind, number>>;
+
 export interface Verdict {
   readonly failure: Failure | null;
   /** How close the run came to failing. The search mutates the plans with the highest. */
   readonly harm: number;
   readonly longestUs: number;
+  /** The longest wait for each kind of call. */
+  readonly waitsUs: Waits;
   readonly leaderChanges: number;
   readonly occurred: Occurred;
 }
 
 const T_US = RELEASE_CONSENSUS.requestTimeoutMs * 1_000;
-const [CORRECT, CROWD] = [0, 1];
-/** Allows for any queue in these runs. */
-const TIMEOUT_MS = 600_000;
-const CALLS = 6;
+const SIDE_CALLS: readonly CallKind[] = ["put", "put", "read", "put", "put", "read"];
 const THINK_US = 150_000;
-/** No call begins after this time. */
+/** After this time only a removal or a recovery begins. */
 const FAULT_US = 10 * SECOND_US;
+/** Above the sum of the bounds that a run can use up. */
+const FAULTY_RUN_S = 1_000;
 const LOAD_US = 5 * SECOND_US;
 /** After its first puts, the load ends at these totals, which bound the real time of a run. */
 const LOAD_PUTS_MAX = 400;
@@ -64,25 +72,38 @@ const LAG_US_MAX = 5 * T_US;
 const ORDERING_US = T_US / 2;
 const EXCESS_US_MAX = 4 * T_US;
 
+/** The fault model allows large batches their transfer time, so rule 3 judges only runs with small requests. */
+function judgesSpeed({ rotation, deadlinesOnly, calls, policy: { load, forgeries } }: FaultyPlan): boolean {
+  const large = (load?.valueBytes ?? 0) >= 1_000 || calls.includes("put2kB") || calls.includes("put300kB");
+  const bulky = forgeries.some(
+    (each) => each.route === "batch" && (each.count > 1 || (isBuilt(each) && each.bytes >= 1_000)),
+  );
+  return rotation > 0 && !deadlinesOnly && !large && !bulky && !calls.includes("removal");
+}
+
 class Run {
   readonly world: FaultFreeWorld;
+  readonly waitsUs: Waits = {};
   longestUs = 0;
   harm = 0;
   /** The load goes on while this is true. */
   #loaded = true;
   #liars: readonly Liar[] = [];
+  readonly #connector: Connector;
   readonly #counts = { loadPuts: 0, batchBytesMax: 0, fetches: 0 };
   readonly #emptyInstances = new Set<number>();
 
-  constructor({ seed, mode, n, rotation }: Plan, listener?: (line: string) => void) {
+  constructor({ type, seed, mode, n, rotation }: Plan, listener?: (line: string) => void) {
     this.world = new FaultFreeWorld({
       seed,
       mode,
       n,
       f: faultsOf({ n, mode }),
       rotation,
+      ...(type === "faulty" && { file: { clients: [...LISTED_CLIENTS] } }),
       ...(listener && { listener }),
     });
+    this.#connector = new Connector(this.world);
     this.world.effectWatchers.push(({ trusted }, effect) => trusted && this.#count(effect));
   }
 
@@ -101,27 +122,16 @@ class Run {
       lossPauses: this.world.network.lossPauses,
       alteredMessages: this.#liars.reduce((sum, liar) => sum + liar.alteredMessages, 0),
       ignoredRequests: this.#liars.reduce((sum, liar) => sum + liar.ignoredRequests, 0),
+      forgedRequests: this.#liars.reduce((sum, liar) => sum + liar.forgedRequests, 0),
       emptyBatches: this.#emptyInstances.size,
       ...this.#counts,
     };
   }
 
-  #connect(name: string, endpoint: number, signed = false): Promise<Kv<string>> {
-    const { file: cluster, crypto, clock } = this.world;
-    const [identity, transport] = [identityOf(name), this.world.transport(endpoint)];
-    return open<string>({
-      cluster,
-      identity,
-      crypto,
-      transport,
-      clock,
-      timeoutMs: TIMEOUT_MS,
-      ...(signed && { signed }),
-    });
-  }
-
   #crowd({ clients, signed }: Load): Promise<Kv<string>>[] {
-    return Array.from({ length: clients }, (_, at) => this.#connect(`crowd ${at}`, CROWD, signed));
+    return Array.from({ length: clients }, (_, at) =>
+      this.#connector.connect(crowdName(at), CROWD, signed ? { signed } : {}),
+    );
   }
 
   async #write(crowd: readonly Promise<Kv<string>>[], { callers, valueBytes, pauseMs }: Load): Promise<void> {
@@ -140,45 +150,56 @@ class Run {
     );
   }
 
-  async #timed(call: Promise<unknown>, limitUs: number): Promise<void> {
+  async #timed<T>(kind: CallKind, call: Promise<T>, limitUs: number): Promise<T> {
     const { scheduler } = this.world;
     const sinceUs = scheduler.nowUs;
-    const late = scheduler.after(limitUs, () => {
-      this.longestUs = limitUs;
-      scheduler.fail(new Violation("longest wait", `a call is unanswered after ${(limitUs / SECOND_US).toFixed(1)} s`));
+    const record = (): string => {
+      const waitUs = scheduler.nowUs - sinceUs;
+      this.longestUs = Math.max(this.longestUs, waitUs);
+      this.waitsUs[kind] = Math.max(this.waitsUs[kind] ?? 0, waitUs);
+      return `${(waitUs / SECOND_US).toFixed(1)} s`;
+    };
+    const late = scheduler.after(limitUs, () =>
+      scheduler.fail(new Violation("longest wait", `${kind} is unanswered after ${record()}`)),
+    );
+    const result = await call.catch((error: unknown) => {
+      if (!(error instanceof QuorateError)) throw error;
+      throw new Violation("failed call", `${kind} fails with ${error.code} after ${record()}: ${error.message}`);
     });
-    await call;
     late.cancel();
-    this.longestUs = Math.max(this.longestUs, scheduler.nowUs - sinceUs);
+    record();
+    return result;
   }
 
-  faulty({ policy, faulty, rttMs, callers, startMs, valueBytes, rotation }: FaultyPlan): Promise<void> {
+  faulty(plan: FaultyPlan): Promise<void> {
+    const { policy, faulty, rttMs, callers, startMs, rotation } = plan;
     const { world } = this;
-    const { network, scheduler, cluster } = world;
-    const { pace, load } = policy;
-    const limitUs = 30e6 * (2 ** faulty.length - 1) + 0 * REQUEST_BYTES_MAX * linkBytesPerSMin(RELEASE_CONSENSUS, cluster.view);
-    const victim = { client: clientIdOf(world.crypto, identityOf("correct")), endpoint: world.endpointOf(CORRECT) };
+    const { scheduler } = world;
+    const { load } = policy;
+    const calls = new Calls(world, this.#connector, plan, async (kind, call) => {
+      const limitUs = boundUs(kind, { faulty: faulty.length, rotates: rotation > 0 });
+      const result = await this.#timed(kind, call, limitUs);
+      this.harm = Math.max(this.harm, (this.waitsUs[kind] ?? 0) / limitUs);
+      return result;
+    });
     this.#liars = faulty.map((id) => new Liar(world, id, policy));
-    network.distanceUs = () => rttMs * 500;
-    return world.play(300, async () => {
+    world.network.distanceUs = () => rttMs * 500;
+    return world.play(FAULTY_RUN_S, async () => {
       const crowd = load ? this.#crowd(load) : [];
-      const kv = await this.#connect("correct", CORRECT);
-      await Promise.all([kv.put("k", "v"), ...crowd]);
-      for (const liar of this.#liars) liar.begin(victim);
-      if (pace)
-        network.pathMbit = (from, to) => (faulty.includes(from) && includes(pace.peers, to) ? pace.mbit : Infinity);
+      await Promise.all([calls.prepare(), ...crowd]);
+      for (const liar of this.#liars) liar.begin(world.endpointOf(CORRECT));
+      this.#shapeLinks(plan);
       // The liar's own clients have no guarantee.
       if (load) this.#write(crowd, load).catch(() => undefined);
-      this.#watchLag();
+      this.#watchLag(calls.recovering);
       await scheduler.sleep(startMs * 1_000);
-      // The fault model allows large batches their transfer time.
-      const ordering = rotation > 0 && (load?.valueBytes ?? 0) < 1_000 ? this.#watchOrdering(victim.client) : null;
+      const ordering = judgesSpeed(plan) ? this.#watchOrdering(CORRECT_CLIENT) : null;
       const untilUs = world.nowUs + FAULT_US;
       const call = async (_: unknown, caller: number): Promise<void> => {
         await scheduler.sleep(caller * 1_000);
-        for (let count = 0; count < CALLS && world.nowUs < untilUs; count++) {
-          await this.#timed(count % 3 === 2 ? kv.get("k") : kv.put("k", "v".repeat(valueBytes)), limitUs);
-          this.harm = Math.max(this.harm, this.longestUs / limitUs);
+        for (const kind of caller === 0 ? plan.calls : SIDE_CALLS) {
+          if (world.nowUs >= untilUs && kind !== "removal" && kind !== "recovery") continue;
+          await calls.make(kind);
           await scheduler.sleep(THINK_US);
         }
       };
@@ -187,9 +208,27 @@ class Run {
     });
   }
 
-  #watchLag(): void {
+  #shapeLinks({ faulty, policy: { pace, loadMbit, loadAvoids } }: FaultyPlan): void {
+    const { network, machines } = this.world;
+    const crowd = this.world.endpointOf(CROWD);
+    network.pathMbit = (from, to) => {
+      if (from === crowd) return loadMbit ?? Infinity;
+      return pace && faulty.includes(from) && includes(pace.peers, to) ? pace.mbit : Infinity;
+    };
+    for (const { number } of machines)
+      if (includes(loadAvoids, number))
+        network.block(
+          [
+            [crowd, number],
+            [number, crowd],
+          ],
+          1_000,
+        );
+  }
+
+  #watchLag(recovering: Machine | null): void {
     const { world } = this;
-    const correct = world.machines.filter(({ trusted }) => trusted);
+    const correct = world.machines.filter((machine) => machine.trusted && machine !== recovering);
     const reached: { readonly instance: number; readonly atUs: number }[] = [];
     world.onSample = () => {
       const heights = correct.map(({ replica }) => replica?.core.lastDecided ?? 0).sort((a, b) => b - a);
@@ -242,7 +281,7 @@ class Run {
     };
     return world.play(900, async () => {
       network.distanceUs = () => links.rttMs * 500;
-      const kv = await this.#connect("correct", CORRECT);
+      const kv = await this.#connector.connect(CORRECT_NAME, CORRECT);
       await kv.put("k", "v");
       network.lossRate = links.lossRate;
       for (const { number } of machines) if (links.mbit) network.bandwidth.limit(number, links.mbit);
@@ -256,7 +295,7 @@ class Run {
       });
       const call = async (): Promise<void> => {
         while (writing) {
-          await this.#timed(kv.put("k", "v"), TIMEOUT_MS * 1_000);
+          await this.#timed("put", kv.put("k", "v"), TIMEOUT_MS * 1_000);
           await scheduler.sleep(THINK_US);
         }
       };
@@ -278,8 +317,9 @@ class Run {
 
 export async function judge(plan: Plan, listener?: (line: string) => void): Promise<Verdict> {
   const run = new Run(plan, listener);
-  const played = plan.type === "faulty" ? run.faulty(plan) : run.healthy(plan);
+  const play = (): Promise<void> => (plan.type === "faulty" ? run.faulty(plan) : run.healthy(plan));
+  const played = plan.type === "faulty" && plan.deadlinesOnly ? withDeadlinesOnly(play) : play();
   const failure = await played.then(() => null, failureOf);
-  const { harm, longestUs, occurred, world } = run;
-  return { failure, harm, longestUs, leaderChanges: world.highestRegency, occurred };
+  const { harm, longestUs, waitsUs, occurred, world } = run;
+  return { failure, harm, longestUs, waitsUs, leaderChanges: world.regencies.get(0) ?? 0, occurred };
 }

@@ -1,21 +1,32 @@
 /** A member that follows a policy (policy.ts) from `begin` on. */
-import type { Digest } from "../../../protocol/base/bytes.ts";
+import { copyOf, type Digest } from "../../../protocol/base/bytes.ts";
+import { assertNever } from "../../../protocol/base/errors.ts";
+import { decodeBatch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Message, MessageType } from "../../../protocol/ordering/messages.ts";
+import { decodeEnvelope, encodeEnvelope } from "../../../protocol/ordering/request.ts";
 import type { Answer, Attacker, Outgoing } from "../contract.ts";
 import type { Machine } from "../machine.ts";
 import type { FaultFreeWorld } from "../service/fault-free-world.ts";
+import { BatchMaker } from "./batch-maker.ts";
+import { FalseCheckpoint } from "./false-checkpoint.ts";
+import { type Enveloped, Forger, restrictedTo } from "./forger.ts";
+import type { Forgery } from "./forgery.ts";
+import { includes } from "./peers.ts";
 import { GROUPS, type Noise, type Policy, type Rule } from "./policy.ts";
 
-const LATE_ANSWER_US = 900_000;
 const STOP_EVERY_US = 500_000;
 
-export interface Victim {
-  readonly client: Digest;
-  readonly endpoint: number;
+type Periodic = Noise | Forgery | "STOP";
+
+function garbled(bytes: Uint8Array): Uint8Array {
+  if (bytes.length === 0) return bytes;
+  const envelope = decodeEnvelope(bytes);
+  return copyOf(encodeEnvelope({ ...envelope, authenticator: restrictedTo(envelope.authenticator, 0) }));
 }
 
-export function includes(peers: number, member: number): boolean {
-  return ((peers >> member) & 1) === 1;
+function withGarbledEnvelopes(message: Message): Message {
+  if (message.type === "FORWARD") return { ...message, envelope: garbled(message.envelope) };
+  return "envelopes" in message ? { ...message, envelopes: message.envelopes.map(garbled) } : message;
 }
 
 function matches({ peers, group }: Rule, { to, message }: Outgoing): boolean {
@@ -25,13 +36,18 @@ function matches({ peers, group }: Rule, { to, message }: Outgoing): boolean {
 export class Liar implements Attacker {
   /** How many messages a rule has dropped, delayed or replaced. */
   alteredMessages = 0;
-  ignoredRequests = 0;
   readonly #world: FaultFreeWorld;
   readonly #machine: Machine;
   readonly #policy: Policy;
+  readonly #forger: Forger;
+  readonly #batches: BatchMaker;
+  readonly #checkpoint: FalseCheckpoint;
   /** The first message of each type that it sent. */
   readonly #old = new Map<MessageType, Message>();
-  readonly #nextUs = new Map<Noise | "STOP", number>();
+  readonly #nextUs = new Map<Periodic, number>();
+  readonly #announced = new Map<Digest, Enveloped>();
+  /** The announced requests that peers have asked for. */
+  readonly #fetched: Outgoing[] = [];
   #begun = false;
   #junk = 0;
 
@@ -39,68 +55,149 @@ export class Liar implements Attacker {
     this.#world = world;
     this.#machine = world.machines[id] as Machine;
     this.#policy = policy;
+    this.#forger = new Forger(world, id);
+    this.#batches = new BatchMaker(world, policy, this.#forger);
+    this.#checkpoint = new FalseCheckpoint(world.crypto, policy.falseChunks);
+    this.#machine.corruptReplica = (replica) => this.#batches.corrupt(replica);
     world.corrupt(id, () => this);
   }
 
-  begin({ client, endpoint }: Victim): void {
-    const { answers, ignores, emptyEveryMs } = this.#policy;
+  get ignoredRequests(): number {
+    return this.#batches.ignoredRequests;
+  }
+
+  get forgedRequests(): number {
+    return this.#forger.forgedRequests;
+  }
+
+  /** `endpoint` is where the correct clients are. */
+  begin(endpoint: number): void {
+    const { answers, emptyEveryMs } = this.#policy;
     const machine = this.#machine;
     this.#begun = true;
+    this.#batches.begin();
     if (emptyEveryMs > 0) machine.wakeAfterMs = emptyEveryMs;
     if (answers === "unreachable") {
       const paths = [[endpoint, machine.number] as const, [machine.number, endpoint] as const];
       this.#world.network.block(paths, 1_000);
     }
-    const queue = machine.replica?.core.queue;
-    if (!queue || ignores === "none") return;
-    const add = queue.add.bind(queue);
-    queue.add = (request, ...rest) => {
-      const ignored = request.client === client && (ignores === "all" || request.sequence % 3 === 0);
-      if (ignored) this.ignoredRequests++;
-      return !ignored && add(request, ...rest);
-    };
   }
 
-  observe(): void {}
+  observe(from: number, message: Message): void {
+    if (message.type === "FETCH_REQUESTS") {
+      for (const digest of message.digests) {
+        const announced = this.#announced.get(digest);
+        if (announced) this.#fetched.push({ to: from, message: this.#forwardOf(announced) });
+      }
+    }
+    if (message.type !== "PROPOSE" || this.#policy.forgeries.length === 0 || !this.#world.machines[from]?.trusted)
+      return;
+    const { requests } = decodeBatch(this.#world.crypto, copyOf(message.batch));
+    for (const [at, request] of requests.entries()) this.#forger.remember(request, message.envelopes[at] as Uint8Array);
+  }
 
-  rewrite(outgoing: Outgoing): readonly Outgoing[] {
-    const { to, message } = outgoing;
+  rewrite({ to, message }: Outgoing): readonly Outgoing[] {
     if (!this.#old.has(message.type)) this.#old.set(message.type, structuredClone(message));
-    const rule = this.#begun ? this.#policy.rules.find((each) => matches(each, outgoing)) : undefined;
+    if (!this.#begun) return [{ to, message }];
+    const { resignsAfterMs } = this.#policy;
+    if (message.type === "STOP" && resignsAfterMs !== 0)
+      return resignsAfterMs === null ? [] : [{ to, message, delayUs: resignsAfterMs * 1_000 }];
+    const sent = this.#applyRule({ to, message: this.#checkpoint.falsify(message) });
+    const digests = message.type === "PROPOSE" ? [...this.#batches.forgedDigests] : [];
+    return digests.length > 0 ? [...sent, { to, message: { type: "HAVE", ...this.#place, digests } }] : sent;
+  }
+
+  #applyRule(outgoing: Outgoing): readonly Outgoing[] {
+    const { to, message } = outgoing;
+    const rule = this.#policy.rules.find((each) => matches(each, outgoing));
     if (!rule || !this.#world.scheduler.random.chance(rule.share)) return [outgoing];
     this.alteredMessages++;
     const delayed = { to, message, delayUs: rule.delayMs * 1_000 };
-    if (rule.action === "delay") return [delayed];
-    if (rule.action === "repeat") return [outgoing, delayed];
-    if (rule.action === "old") return [{ to, message: this.#old.get(message.type) ?? message }];
-    return rule.action === "junk" ? [{ to, message: this.#junkOf("PROPOSE", 10_000) }] : [];
+    switch (rule.action) {
+      case "drop":
+        return [];
+      case "delay":
+        return [delayed];
+      case "repeat":
+        return [outgoing, delayed];
+      case "old":
+        return [{ to, message: this.#old.get(message.type) ?? message }];
+      case "junk":
+        return [{ to, message: this.#junkOf("PROPOSE", 10_000) }];
+      case "fork":
+        return [{ to, message: this.#fork(outgoing) }];
+      case "garble":
+        return [{ to, message: withGarbledEnvelopes(message) }];
+      default:
+        return assertNever(rule.action);
+    }
   }
 
-  idle(nowUs: number): readonly Outgoing[] {
+  #fork({ to, message }: Outgoing): Message {
+    if (message.type !== "PROPOSE" && message.type !== "SYNC") return message;
+    const { requests, timestampMs, upgrade, ...rest } = decodeBatch(this.#world.crypto, message.batch);
+    const changed = { timestampMs: timestampMs + 1 + to, upgrades: upgrade !== undefined };
+    return { ...message, batch: encodeBatch({ requests: requests.map(({ bytes }) => bytes), ...changed, ...rest }) };
+  }
+
+  idle(): readonly Outgoing[] {
     if (!this.#begun) return [];
-    const isDue = (what: Noise | "STOP", everyUs: number): boolean => {
-      if (nowUs < (this.#nextUs.get(what) ?? 0)) return false;
-      this.#nextUs.set(what, nowUs + everyUs);
-      return true;
-    };
+    const { noise, forgeries, asksForChange } = this.#policy;
     const others = this.#world.machines.map(({ self }) => self).filter((id) => id !== this.#machine.self);
-    const sent: Outgoing[] = [];
-    for (const noise of this.#policy.noise) {
-      if (!isDue(noise, noise.everyMs * 1_000)) continue;
-      const message = this.#junkOf(noise.type, noise.bytes);
-      for (const to of others) if (includes(noise.peers, to)) sent.push({ to, message });
+    const sent = this.#fetched.splice(0);
+    for (const each of noise) {
+      if (!this.#isDue(each, each.everyMs * 1_000)) continue;
+      const message = this.#junkOf(each.type, each.bytes);
+      for (const to of others) if (includes(each.peers, to)) sent.push({ to, message });
+    }
+    for (const forgery of forgeries) {
+      if (forgery.route === "batch" || !this.#isDue(forgery, forgery.everyMs * 1_000)) continue;
+      sent.push(
+        ...this.#spread(
+          forgery,
+          others.filter((to) => includes(forgery.peers, to)),
+        ),
+      );
     }
     const core = this.#machine.replica?.core;
-    if (this.#policy.asksForChange && core && core.leader !== this.#machine.self && isDue("STOP", STOP_EVERY_US)) {
+    if (asksForChange && core && core.leader !== this.#machine.self && this.#isDue("STOP", STOP_EVERY_US)) {
       for (const to of others)
         sent.push({ to, message: { type: "STOP", view: 0, regency: core.regency + 1, named: [] } });
     }
     return sent;
   }
 
+  #isDue(what: Periodic, everyUs: number): boolean {
+    const { nowUs } = this.#world;
+    if (nowUs < (this.#nextUs.get(what) ?? 0)) return false;
+    this.#nextUs.set(what, nowUs + everyUs);
+    return true;
+  }
+
+  #spread(forgery: Forgery, peers: readonly number[]): Outgoing[] {
+    const { validFor, route } = forgery;
+    const shared = validFor === "receiver" ? null : [...this.#forger.make(forgery, validFor)];
+    return peers.flatMap((to): Outgoing[] => {
+      const made = shared ?? [...this.#forger.make(forgery, 1 << to)];
+      if (route === "forward" || made.length === 0) return made.map((each) => ({ to, message: this.#forwardOf(each) }));
+      if (route === "announce") for (const each of made) this.#announced.set(each.request.digest, each);
+      const digests = made.map(({ request }) => request.digest);
+      const decided = this.#machine.replica?.core.lastDecided ?? 0;
+      return [{ to, message: { type: "ANNOUNCE", ...this.#place, decided, echo: false, digests } }];
+    });
+  }
+
+  #forwardOf({ request, envelope }: Enveloped): Message {
+    return { type: "FORWARD", ...this.#place, request: request.bytes, envelope };
+  }
+
+  get #place(): { readonly view: number; readonly regency: number } {
+    return { view: 0, regency: this.#machine.replica?.core.regency ?? 0 };
+  }
+
   answer(answer: Answer): readonly Answer[] {
     const answers = this.#begun ? this.#policy.answers : "all";
-    if (answers === "late") return [{ ...answer, delayUs: LATE_ANSWER_US }];
+    if (answers === "late") return [{ ...answer, delayUs: this.#policy.lateAnswerMs * 1_000 }];
     return answers === "none" ? [] : [answer];
   }
 

@@ -2,14 +2,12 @@
 import { type Mode, ROTATION_DEFAULT } from "../../../protocol/ordering/view.ts";
 import { type Random, seeded } from "../random.ts";
 import { rateUnderLoss } from "../tcp-loss.ts";
+import type { CallKind } from "./bounds.ts";
+import type { Setting } from "./peers.ts";
 import { crossed, drawPolicy, type Load, mutatedPolicy, type Policy } from "./policy.ts";
 
-interface Cluster {
+interface Cluster extends Setting {
   readonly seed: number;
-  readonly mode: Mode;
-  readonly n: number;
-  /** Above 0 in the malicious fault model. */
-  readonly rotation: number;
 }
 
 /** Up to f members follow one policy, on fast links. */
@@ -18,9 +16,14 @@ export interface FaultyPlan extends Cluster {
   readonly rttMs: number;
   readonly faulty: readonly number[];
   readonly policy: Policy;
-  /** The correct client's concurrent calls, and when they begin. */
+  /** Only the deadlines cause a leader change (deadlines-only.ts). */
+  readonly deadlinesOnly: boolean;
+  /** One caller makes these in turn. A "removal" needs a spare member, and a "recovery" a spare fault. */
+  readonly calls: readonly CallKind[];
+  /** The other callers make small puts and reads meanwhile. */
   readonly callers: number;
   readonly startMs: number;
+  /** Of a small put. */
   readonly valueBytes: number;
 }
 
@@ -33,7 +36,22 @@ export interface HealthyPlan extends Cluster {
 
 export type Plan = FaultyPlan | HealthyPlan;
 
-const HEALTHY_SHARE = 0.3;
+const HEALTHY_SHARE = 0.2;
+const REMOVAL_SHARE = 0.12;
+const RECOVERY_SHARE = 0.08;
+const CALLS: readonly CallKind[] = [
+  "put",
+  "put",
+  "put2kB",
+  "put300kB",
+  "put300kB",
+  "read",
+  "orderedRead",
+  "session",
+  "watch",
+  "renewal",
+  "statement",
+];
 /** Loss can lower a link's rate below the minimum. A value is then at most what the link carries in this time. */
 const LOSSY_VALUE_US = 4_000_000;
 /** Bounds the real time of a run. */
@@ -62,17 +80,29 @@ function supported(plan: HealthyPlan): HealthyPlan {
   return { ...plan, load: { ...load, valueBytes: Math.floor(Math.min(load.valueBytes, most)) } };
 }
 
-function drawFaulty(random: Random, cluster: Cluster): FaultyPlan {
-  const { n, mode } = cluster;
-  const first = random.chance(0.8) ? 0 : random.below(n);
+/** What a plan does after its other calls. It determines the cluster's size, so no mutation changes it. */
+type Ending = "removal" | "recovery" | null;
+
+function endingOf({ calls }: FaultyPlan): Ending {
+  const last = calls.at(-1);
+  return last === "removal" || last === "recovery" ? last : null;
+}
+
+function drawFaulty(random: Random, cluster: Cluster, ending: Ending): FaultyPlan {
+  const { n } = cluster;
+  const recovers = ending === "recovery";
+  const first = random.chance(recovers ? 0.3 : 0.8) ? 0 : random.below(n);
+  const calls = Array.from({ length: ending ? random.below(2) : 2 + random.below(4) }, () => random.pick(CALLS));
   return {
     type: "faulty",
     ...cluster,
     rttMs: random.pick([2, 10, 20]),
-    faulty: Array.from({ length: faultsOf({ n, mode }) }, (_, at) => (first + at) % n),
+    faulty: Array.from({ length: faultsOf(cluster) - (recovers ? 1 : 0) }, (_, at) => (first + at) % n),
     policy: drawPolicy(random, cluster),
+    deadlinesOnly: random.chance(1 / 3),
+    calls: ending ? [...calls, ending] : calls,
     callers: random.pick([1, 1, 3]),
-    startMs: random.pick([0, 500, 3_000]),
+    startMs: random.pick([0, 500, 3_000, 3_000, 9_000]),
     valueBytes: random.pick([1, 1_000]),
   };
 }
@@ -83,10 +113,18 @@ export function faultsOf({ n, mode }: Pick<Cluster, "n" | "mode">): number {
 
 export function drawPlan(seed: number, mode: Mode): Plan {
   const random = seeded(seed);
-  const f = random.chance(0.05) ? 2 : 1;
-  const n = (mode === "bft" ? 3 : 2) * f + 1;
+  const healthy = random.chance(HEALTHY_SHARE);
+  const ending = healthy
+    ? null
+    : random.chance(REMOVAL_SHARE)
+      ? "removal"
+      : random.chance(RECOVERY_SHARE)
+        ? "recovery"
+        : null;
+  const f = ending === "recovery" || random.chance(0.05) ? 2 : 1;
+  const n = (mode === "bft" ? 3 : 2) * f + (ending === "removal" ? 2 : 1);
   const cluster = { seed, mode, n, rotation: mode === "bft" && random.chance(0.15) ? ROTATION_DEFAULT : 0 };
-  return random.chance(HEALTHY_SHARE) ? drawHealthy(random, cluster) : drawFaulty(random, cluster);
+  return healthy ? drawHealthy(random, cluster) : drawFaulty(random, cluster, ending);
 }
 
 export function mutatedPlan(random: Random, plan: Plan): Plan {
@@ -99,6 +137,6 @@ export function mutatedPlan(random: Random, plan: Plan): Plan {
       : { load: crossed(random, plan.load, fresh.load) };
     return supported({ ...plan, ...cluster, ...part });
   }
-  if (random.chance(0.15)) return { ...crossed(random, plan, drawFaulty(random, cluster)), ...cluster };
+  if (random.chance(0.25)) return { ...crossed(random, plan, drawFaulty(random, cluster, endingOf(plan))), ...cluster };
   return { ...plan, ...cluster, policy: mutatedPolicy(random, plan.policy, cluster) };
 }

@@ -1,8 +1,10 @@
 /** What a faulty member does, as data that can be drawn, mutated and replayed. liar.ts carries it out. */
 import type { MessageType } from "../../../protocol/ordering/messages.ts";
 import type { BulkType } from "../../../protocol/ordering/progress.ts";
-import type { Mode } from "../../../protocol/ordering/view.ts";
 import type { Random } from "../random.ts";
+import { OWN_ACCOUNTS } from "./accounts.ts";
+import { drawForgery, type Forgery, fillsResults } from "./forgery.ts";
+import { allPeers, drawPeers, type Peers, type Setting } from "./peers.ts";
 
 export const GROUPS = {
   proposals: ["PROPOSE"],
@@ -15,19 +17,25 @@ export const GROUPS = {
   forwards: ["FORWARD", "ANNOUNCE", "FETCH_REQUESTS"],
   vouching: ["ASK", "HAVE"],
   change: ["STOP", "STOPDATA", "SYNC"],
+  sync: ["SYNC"],
+  transfer: ["OFFER", "MANIFEST", "CHUNK", "ROOT"],
+  chunks: ["CHUNK"],
   replies: ["REPLY_MACS"],
 } as const satisfies Record<string, readonly MessageType[]>;
 
 export type Group = keyof typeof GROUPS | "all";
 
-/** A bit for each member. */
-type Peers = number;
+const REQUEST_CLASSES = ["small", "large", "statement", "read", "renewal"] as const;
+export type RequestClass = (typeof REQUEST_CLASSES)[number];
 
-/** The first rule that matches a message applies. "old" substitutes an earlier message of the same type. */
+/**
+ * The first rule that matches a message applies. "old" substitutes an earlier message of the same type, "fork" a different batch for
+ * each peer, and "garble" wrong MACs in the envelopes.
+ */
 export interface Rule {
   readonly peers: Peers;
   readonly group: Group;
-  readonly action: "drop" | "delay" | "repeat" | "old" | "junk";
+  readonly action: "drop" | "delay" | "repeat" | "old" | "junk" | "fork" | "garble";
   readonly delayMs: number;
   /** The fraction of the matching messages that are affected. */
   readonly share: number;
@@ -54,38 +62,60 @@ export interface Load {
 export interface Policy {
   readonly rules: readonly Rule[];
   readonly noise: readonly Noise[];
+  readonly forgeries: readonly Forgery[];
   /** The rate of its links to these peers. */
   readonly pace: { readonly peers: Peers; readonly mbit: number } | null;
-  /** What the correct client gets from it. */
+  /** What correct clients get from it. */
   readonly answers: "all" | "none" | "late" | "unreachable";
-  /** Which requests of the correct client it never proposes. */
+  readonly lateAnswerMs: number;
+  /** Which of the correct clients' requests in `ignoredClasses` it leaves out of its batches. */
   readonly ignores: "none" | "all" | "some";
+  readonly ignoredClasses: readonly RequestClass[];
+  /** After this time it proposes an ignored request after all; null for never. */
+  readonly servesAfterMs: number | null;
   /** As a leader it orders empty batches this often; 0 for never. */
   readonly emptyEveryMs: number;
   readonly asksForChange: boolean;
+  /** The delay of the STOPs that its replica sends; null if they are lost. */
+  readonly resignsAfterMs: number | null;
+  /** As a donor it offers a false checkpoint with this many chunks of 1 MB; 0 for the true one. */
+  readonly falseChunks: number;
   readonly load: Load | null;
+  /** The rate at which its clients send. A slow upload holds its grant. */
+  readonly loadMbit: number | null;
+  /** The members that its clients do not talk to. */
+  readonly loadAvoids: Peers;
 }
 
-export interface Setting {
-  readonly n: number;
-  readonly mode: Mode;
-}
+export const HONEST: Policy = {
+  rules: [],
+  noise: [],
+  forgeries: [],
+  pace: null,
+  answers: "all",
+  lateAnswerMs: 900,
+  ignores: "none",
+  ignoredClasses: REQUEST_CLASSES,
+  servesAfterMs: null,
+  emptyEveryMs: 0,
+  asksForChange: false,
+  resignsAfterMs: 0,
+  falseChunks: 0,
+  load: null,
+  loadMbit: null,
+  loadAvoids: 0,
+};
 
-/** With the correct client, there are at most ten accounts. */
-const OWN_CLIENTS = [1, 3, 9];
-
-function drawPeers(random: Random, { n }: Setting): Peers {
-  const all = 2 ** n - 1;
-  return random.pick([all, 1 << random.below(n), 1 << random.below(n), 1 + random.below(all)]);
-}
+/** Just below the deadlines that default settings give, and beyond them. */
+const DELAYS_MS = [20, 200, 400, 900, 900, 1_900, 1_900, 3_900, 5_000, 7_900, 12_000, 19_000, 26_000, 45_000];
 
 function drawRule(random: Random, setting: Setting): Rule {
-  const lies = setting.mode === "bft" ? (["old", "junk"] as const) : [];
+  const lies = setting.mode === "bft" ? (["old", "junk", "fork", "garble"] as const) : [];
   return {
     peers: drawPeers(random, setting),
     group: random.pick(["all", "proposals", "batches", "batches", ...(Object.keys(GROUPS) as Group[])]),
     action: random.pick(["drop", "drop", "delay", "delay", "repeat", ...lies]),
-    delayMs: random.pick([20, 200, 400, 900, 1_900, 5_000]),
+    delayMs: random.pick(DELAYS_MS),
     share: random.pick([1, 1, 1, 0.5, 0.1]),
   };
 }
@@ -100,9 +130,9 @@ function drawNoise(random: Random, setting: Setting): Noise {
 }
 
 function drawLoad(random: Random): Load {
-  const valueBytes = random.pick([100, 100, 100, 3_000, 100_000, 1_400_000]);
+  const valueBytes = random.pick([100, 100, 100, 3_000, 100_000, 100_000, 1_400_000]);
   return {
-    clients: random.pick(OWN_CLIENTS),
+    clients: random.pick(valueBytes > 100_000 ? [1, 1, 3] : [1, 3, OWN_ACCOUNTS]),
     callers: valueBytes > 3_000 ? 1 : random.pick([1, 1, 8]),
     valueBytes,
     pauseMs: random.pick([100, 400, 1_500]),
@@ -114,21 +144,65 @@ function some<T>(random: Random, most: number, draw: () => T): T[] {
   return Array.from({ length: random.below(most + 1) }, draw);
 }
 
-/** A member in crash mode only loses, delays and repeats messages. */
-export function drawPolicy(random: Random, setting: Setting): Policy {
-  const lies = setting.mode === "bft";
+function drawPace(random: Random, setting: Setting): Policy["pace"] {
   // The minimum rate of a link is 1.33 Mbit/s with four members, and 2 with three.
   const mbit = (4 / (setting.n - 1)) * random.pick([0.05, 0.3, 1.05, 1.05, 1.05, 3]);
+  return { peers: random.pick([allPeers(setting), drawPeers(random, setting)]), mbit };
+}
+
+/** A member in crash mode only loses, delays and repeats messages. */
+function drawOmissions(random: Random, setting: Setting): Policy {
   return {
+    ...HONEST,
     rules: some(random, 3, () => drawRule(random, setting)),
-    noise: lies ? some(random, 2, () => drawNoise(random, setting)) : [],
-    pace: random.chance(0.4) ? { peers: random.pick([2 ** setting.n - 1, drawPeers(random, setting)]), mbit } : null,
+    pace: random.chance(0.4) ? drawPace(random, setting) : null,
     answers: random.pick(["all", "all", "none", "none", "late", "unreachable"]),
-    ignores: lies ? random.pick(["none", "none", "all", "some"]) : "none",
-    emptyEveryMs: random.pick([0, 0, 0, 0, 100, 100, 1_500]),
-    asksForChange: lies && random.chance(0.3),
-    load: random.chance(0.5) ? drawLoad(random) : null,
+    lateAnswerMs: random.pick(DELAYS_MS),
+    emptyEveryMs: random.pick([0, 0, 0, 0, 100, 700, 1_500]),
+    resignsAfterMs: random.pick([0, null, random.pick(DELAYS_MS)]),
+    load: random.chance(0.4) ? drawLoad(random) : null,
+    loadMbit: random.pick([null, null, null, 0.01, 0.3, 2]),
+    loadAvoids: random.pick([0, 0, 0, 1 << random.below(setting.n)]),
   };
+}
+
+function drawLies(random: Random, setting: Setting): Policy {
+  const someClasses = REQUEST_CLASSES.filter(() => random.chance(0.5));
+  return {
+    ...drawOmissions(random, setting),
+    noise: some(random, 2, () => drawNoise(random, setting)),
+    forgeries: some(random, 2, () => drawForgery(random, setting)),
+    ignores: random.pick(["none", "none", "all", "some"]),
+    ignoredClasses: random.pick([REQUEST_CLASSES, someClasses, ["large", "statement"]]),
+    servesAfterMs: random.chance(0.25) ? random.pick(DELAYS_MS) : null,
+    asksForChange: random.chance(0.3),
+    falseChunks: random.pick([0, 1, 8]),
+  };
+}
+
+/** Most lies get a leader replaced at once, which hides the others. This liar keeps deciding batches, and attacks through requests. */
+function drawStealth(random: Random, setting: Setting): Policy {
+  const lies = drawLies(random, setting);
+  const forgeries = [drawForgery(random, setting), ...lies.forgeries];
+  const policy: Policy = {
+    ...lies,
+    rules: random.chance(0.25) ? lies.rules.slice(0, 1) : [],
+    noise: [],
+    forgeries,
+    pace: random.chance(0.5) ? lies.pace : null,
+    ignores: "all",
+    emptyEveryMs: random.pick([100, 700, 700, 1_500, 1_500]),
+    resignsAfterMs: null,
+    load: random.chance(0.5) ? lies.load : null,
+  };
+  // The forger can afford only a few batches of large results, so these must last.
+  const spares = forgeries.some((each) => fillsResults(each) && each.route === "batch");
+  return spares ? { ...policy, ignoredClasses: ["read"], servesAfterMs: 1_900 } : policy;
+}
+
+export function drawPolicy(random: Random, setting: Setting): Policy {
+  if (setting.mode === "cft") return drawOmissions(random, setting);
+  return random.chance(0.55) ? drawStealth(random, setting) : drawLies(random, setting);
 }
 
 /** One field from `fresh`, the others from `old`. */
@@ -145,10 +219,12 @@ function mutatedList<T extends object>(random: Random, list: readonly T[], fresh
 }
 
 export function mutatedPolicy(random: Random, policy: Policy, setting: Setting): Policy {
-  const part = random.pick(["rules", "rules", "noise", "load", "any", "any"]);
+  const part = random.pick(["rules", "rules", "noise", "forgeries", "forgeries", "load", "any", "any"]);
   if (part === "rules") return { ...policy, rules: mutatedList(random, policy.rules, drawRule(random, setting)) };
   if (part === "noise" && setting.mode === "bft")
     return { ...policy, noise: mutatedList(random, policy.noise, drawNoise(random, setting)) };
+  if (part === "forgeries" && setting.mode === "bft")
+    return { ...policy, forgeries: mutatedList(random, policy.forgeries, drawForgery(random, setting)) };
   if (part === "load" && policy.load) return { ...policy, load: crossed(random, policy.load, drawLoad(random)) };
   return crossed(random, policy, drawPolicy(random, setting));
 }

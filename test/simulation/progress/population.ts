@@ -16,7 +16,8 @@ function kindOf(plan: Plan): string {
   const cluster = `${plan.mode} ${plan.rotation}`;
   if (plan.type === "healthy") return cluster;
   const { ignores, load } = plan.policy;
-  return `${cluster} ${ignores === "none"} ${(load?.valueBytes ?? 0) > 10_000}`;
+  const ending = plan.calls.find((kind) => kind === "removal" || kind === "recovery");
+  return `${cluster} ${plan.deadlinesOnly} ${ending ?? `${ignores === "none"} ${(load?.valueBytes ?? 0) > 10_000}`}`;
 }
 
 export class Population {

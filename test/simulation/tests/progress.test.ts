@@ -3,17 +3,17 @@ import { describe, expect, it } from "vitest";
 import { SEARCH_MS_MAX, SEED, searched, variants } from "../../support/soak.ts";
 import { judge, type Occurred } from "../progress/judge.ts";
 import { drawPlan, type FaultyPlan, type HealthyPlan } from "../progress/plan.ts";
-import type { Policy } from "../progress/policy.ts";
+import { HONEST, type Policy } from "../progress/policy.ts";
 
 const FOUR = { seed: 1, mode: "bft", n: 4, rotation: 0 } as const;
 const SMALL_PUTS = { clients: 4, callers: 1, valueBytes: 100, pauseMs: 170, signed: false };
 const ALL_PEERS = 0b1111;
 
 function faultyLeader(policy: Partial<Policy>): FaultyPlan {
-  const quiet = { rules: [], noise: [], pace: null, emptyEveryMs: 0, asksForChange: false, load: null };
-  const calls = { callers: 1, startMs: 3_000, valueBytes: 1 };
-  const whole: Policy = { ...quiet, answers: "all", ignores: "none", ...policy };
-  return { type: "faulty", ...FOUR, rttMs: 10, faulty: [0], policy: whole, ...calls };
+  const calls = ["put", "put", "read", "put", "put", "read"] as const;
+  const client = { calls, callers: 1, startMs: 3_000, valueBytes: 1 };
+  const fault = { faulty: [0], policy: { ...HONEST, ...policy }, deadlinesOnly: false };
+  return { type: "faulty", ...FOUR, rttMs: 10, ...fault, ...client };
 }
 
 function expectAtLeast(occurred: Occurred, least: Partial<Occurred>): void {

@@ -1,0 +1,197 @@
+/**
+ * Makes the requests of forgeries (forgery.ts). It uses only the keys of the liar's own accounts, keys that it makes up, and
+ * what has reached the liar. The one exception is a statement that expired long ago, which stands for one from the log.
+ */
+import { Credentials } from "../../../client/connections/credentials.ts";
+import { bytesOf, copyOf, type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
+import { assertNever } from "../../../protocol/base/errors.ts";
+import { REQUEST_COMMANDS_MAX, SESSION_WINDOW, STATEMENT_BODY_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import { encodeSignedStatement, type Statement, signStatement } from "../../../protocol/ordering/administration.ts";
+import {
+  AUTHENTICATOR_BYTES,
+  type Authenticator,
+  COLLECTOR,
+  decodeEnvelope,
+  decodeRequest,
+  type Envelope,
+  EVERYBODY,
+  encodeEnvelope,
+  encodeRequest,
+  encodeResolve,
+  macAt,
+  type Request,
+  type RequestFields,
+} from "../../../protocol/ordering/request.ts";
+import { encodeCommand } from "../../../protocol/store/commands.ts";
+import { identityOf } from "../crypto.ts";
+import { type FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+import { crowdName, OWN_ACCOUNTS } from "./accounts.ts";
+import { type Forgery, fillsResults, isBuilt } from "./forgery.ts";
+import { includes, type Peers } from "./peers.ts";
+
+export interface Enveloped {
+  readonly request: Request;
+  readonly envelope: Uint8Array;
+}
+
+/** A token bucket of bytes for each forgery and receiver, which bounds the real time of a run. */
+const BURST_BYTES = 3_000_000;
+const BYTES_PER_S = 80_000;
+const REQUEST_BYTES_MIN = 5_000;
+/** Likewise, the total of requests for the largest reply: in its own batches, enough to fill 20. */
+const RESULTS_REQUESTS_MAX = { batch: 160, spread: 8 };
+const RESULT_BYTES = 1024 * 1024;
+const RESULTS_PER_REQUEST = 4;
+const SEEN_MAX = 256;
+const WRONG_MAC = "x".repeat(AUTHENTICATOR_BYTES);
+
+/** Keeps only the MACs for these members. A signature stays valid for all. */
+export function restrictedTo(authenticator: Authenticator, peers: Peers): Authenticator {
+  if (authenticator.type === "signature") return authenticator;
+  const length = authenticator.macs.length / AUTHENTICATOR_BYTES;
+  const macs = Array.from({ length }, (_, at) => (includes(peers, at) ? macAt(authenticator.macs, at) : WRONG_MAC));
+  return { type: "vector", macs: macs.join("") };
+}
+
+export class Forger {
+  forgedRequests = 0;
+  readonly #world: FaultFreeWorld;
+  readonly #self: number;
+  readonly #seen = new Map<Digest, Enveloped>();
+  readonly #own = new Map<number, Credentials>();
+  readonly #buckets = new Map<Forgery, Map<Peers, { bytes: number; atUs: number }>>();
+  readonly #session: number;
+  #seenStatement: Uint8Array | null = null;
+  #resultsRequests = 0;
+  #built = 0;
+
+  constructor(world: FaultFreeWorld, self: number) {
+    this.#world = world;
+    this.#self = self;
+    this.#session = Math.floor(world.clock.wallMs()) * 1_000 + self;
+  }
+
+  remember(request: Request, envelope: Uint8Array): void {
+    if (this.#seen.has(request.digest) || envelope.length === 0) return;
+    if (request.kind === "administer") this.#seenStatement = request.commands[0] ?? null;
+    if (this.#seen.size >= SEEN_MAX) this.#seen.delete([...this.#seen.keys()][SEEN_MAX / 2] as Digest);
+    this.#seen.set(request.digest, { request, envelope: copyOf(envelope) });
+  }
+
+  /** Up to `count` requests, as far as the forgery's budget allows. */
+  *make(forgery: Forgery, validFor: Peers): Generator<Enveloped> {
+    const { nowUs, scheduler } = this.#world;
+    const buckets = this.#buckets.get(forgery) ?? new Map();
+    const bucket = buckets.get(validFor) ?? { bytes: BURST_BYTES, atUs: nowUs };
+    this.#buckets.set(forgery, buckets.set(validFor, bucket));
+    bucket.bytes = Math.min(BURST_BYTES, bucket.bytes + ((nowUs - bucket.atUs) * BYTES_PER_S) / SECOND_US);
+    bucket.atUs = nowUs;
+    const seen = isBuilt(forgery) ? [] : [...this.#seen.values()];
+    for (let made = 0; made < forgery.count && bucket.bytes > 0; made++) {
+      if (fillsResults(forgery) && !this.#affordsResults(forgery)) break;
+      const at = forgery.source === "old" ? scheduler.random.below(seen.length) : seen.length - 1;
+      const next = isBuilt(forgery) ? this.#build(forgery) : seen.splice(at, 1)[0];
+      if (!next) break;
+      bucket.bytes -= Math.max(REQUEST_BYTES_MIN, next.request.bytes.length);
+      const envelope = this.#alter(decodeEnvelope(next.envelope), forgery, validFor);
+      this.forgedRequests++;
+      yield { request: next.request, envelope: copyOf(encodeEnvelope(envelope)) };
+    }
+  }
+
+  #affordsResults({ route }: Forgery): boolean {
+    return ++this.#resultsRequests <= RESULTS_REQUESTS_MAX[route === "batch" ? "batch" : "spread"];
+  }
+
+  #alter(envelope: Envelope, forgery: Forgery, validFor: Peers): Envelope {
+    const changes = {
+      intact: {},
+      collector: { replier: COLLECTOR },
+      replier: { replier: this.#self },
+      keyless: { keys: null },
+    };
+    return { ...envelope, ...changes[forgery.envelope], authenticator: restrictedTo(envelope.authenticator, validFor) };
+  }
+
+  #build(forgery: Forgery): Enveloped {
+    const { crypto, cluster } = this.#world;
+    const number = ++this.#built;
+    const credentials = this.#credentialsOf(forgery, number);
+    const fields = { ...this.#numbersOf(forgery, number), ...this.#contentOf(forgery, number) };
+    const bytes = copyOf(encodeRequest({ cluster: cluster.id, client: credentials.client, ...fields }));
+    const request = decodeRequest(crypto, bytes);
+    const { macs, signature } = credentials.prove(request.digest, forgery.signed);
+    const authenticator: Authenticator = signature
+      ? { type: "signature", signature, mac: WRONG_MAC }
+      : { type: "vector", macs };
+    const keys = credentials.publicKeys;
+    return { request, envelope: encodeEnvelope({ view: cluster.view.id, replier: EVERYBODY, keys, authenticator }) };
+  }
+
+  #credentialsOf({ source }: Forgery, number: number): Credentials {
+    const { crypto, cluster } = this.#world;
+    if (source === "madeUp") return new Credentials(crypto, cluster, identityOf(`made up ${this.#self} ${number}`));
+    const account = number % OWN_ACCOUNTS;
+    const credentials = this.#own.get(account) ?? new Credentials(crypto, cluster, identityOf(crowdName(account)));
+    this.#own.set(account, credentials);
+    return credentials;
+  }
+
+  #numbersOf({ numbering }: Forgery, number: number): Omit<RequestFields, "cluster" | "client" | "kind" | "commands"> {
+    const nowMs = Math.floor(this.#world.clock.wallMs());
+    const next = { session: this.#session, sequence: number, ackedBelow: number, deadlineMs: 0 };
+    switch (numbering) {
+      case "next":
+        return next;
+      case "newSession":
+        return { ...next, session: nowMs * 1_000 + (number % 1_000) };
+      case "gap":
+        return { ...next, sequence: number + SESSION_WINDOW, ackedBelow: 0 };
+      case "reused":
+        return { ...next, sequence: 1, ackedBelow: 1 };
+      case "expiring":
+        return { ...next, deadlineMs: nowMs + 1_000 };
+      default:
+        return assertNever(numbering);
+    }
+  }
+
+  #contentOf({ content, bytes }: Forgery, number: number): Pick<RequestFields, "kind" | "commands"> {
+    const expired = { type: "revoke", number: 1, notAfterMs: 1, body: new Uint8Array(32) } as const;
+    switch (content) {
+      case "put": {
+        const value = new Uint8Array(bytes).fill(number);
+        return {
+          kind: "ordered",
+          commands: [encodeCommand({ type: "put", key: bytesOf("own"), value, ifRevision: null })],
+        };
+      }
+      case "commands":
+        return { kind: "ordered", commands: Array(Math.min(REQUEST_COMMANDS_MAX, Math.ceil(bytes / 4))).fill(EMPTY) };
+      case "results": {
+        const command = encodeCommand({ type: "noop", payload: EMPTY, replyBytes: RESULT_BYTES });
+        return { kind: "ordered", commands: Array(RESULTS_PER_REQUEST).fill(command) };
+      }
+      case "resolve":
+        return { kind: "resolve", commands: [encodeResolve({ session: this.#session, sequence: number })] };
+      case "expiredStatement":
+        return { kind: "administer", commands: [this.#sign(expired, "administrator")] };
+      case "seenStatement":
+        return { kind: "administer", commands: [this.#seenStatement ?? this.#sign(expired, "administrator")] };
+      case "unsignedStatement": {
+        const nowMs = Math.floor(this.#world.clock.wallMs());
+        const body = new Uint8Array(Math.min(bytes, STATEMENT_BODY_BYTES_MAX));
+        const statement = { type: "grant", number: nowMs * 1_000, notAfterMs: nowMs + 600_000, body } as const;
+        return { kind: "administer", commands: [this.#sign(statement, crowdName(0))] };
+      }
+      default:
+        return assertNever(content);
+    }
+  }
+
+  #sign(statement: Statement, name: string): Uint8Array {
+    const { crypto, cluster } = this.#world;
+    const { signKey, signSeed } = identityOf(name);
+    return encodeSignedStatement(signStatement(cluster.id, statement, [{ signKey, sign: crypto.signer(signSeed) }]));
+  }
+}
