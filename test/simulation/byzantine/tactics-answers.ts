@@ -18,6 +18,8 @@ import type { Answer } from "../contract.ts";
 import { flipped } from "./mutate.ts";
 import type { Liar, Tactic } from "./tactic.ts";
 
+export type Answerer = Omit<Liar, "guild"> & { readonly guild: Pick<Liar["guild"], "crypto"> };
+
 const LATE_US_MAX = 3_000_000;
 const HOUR_MS = 3_600_000;
 
@@ -54,7 +56,7 @@ export function lateReplies({ random }: Liar): Tactic {
   };
 }
 
-export function falseReplies({ others, guild, random }: Liar): Tactic {
+export function falseReplies({ others, guild, random }: Answerer): Tactic {
   let earlier: Uint8Array = EMPTY;
   const saying = (result: Uint8Array): { result: Uint8Array; resultDigest: Digest; body: "full" } => {
     return { result, resultDigest: guild.crypto.sha256(result), body: "full" };
@@ -87,7 +89,7 @@ export function falseReplies({ others, guild, random }: Liar): Tactic {
 }
 
 /** As the leader, it changes the answer that it gives for all. */
-export function falseCollected({ self, guild, random }: Liar): Tactic {
+export function falseCollected({ self, guild, random }: Answerer): Tactic {
   type Proofs = CollectedReply["others"];
   let earlier: Proofs = [];
   const lies: readonly ((own: Reply, proofs: Proofs) => readonly [Reply, Proofs])[] = [
@@ -118,7 +120,7 @@ export function falseCollected({ self, guild, random }: Liar): Tactic {
 }
 
 /** About who leads, about the views, and about the time. */
-export function falseHints({ others, random }: Liar): Tactic {
+export function falseHints({ others, random }: Answerer): Tactic {
   const offMs = random.pick([0, -2 * HOUR_MS, 2 * HOUR_MS]);
   return {
     toldTimeMs: (timeMs) => timeMs + offMs,

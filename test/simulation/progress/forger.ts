@@ -26,7 +26,7 @@ import { encodeCommand } from "../../../protocol/store/commands.ts";
 import { identityOf } from "../crypto.ts";
 import { type FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 import { crowdName, OWN_ACCOUNTS } from "./accounts.ts";
-import { type Forgery, fillsResults, isBuilt } from "./forgery.ts";
+import { type Forgery, isBuilt } from "./forgery.ts";
 import { includes, type Peers } from "./peers.ts";
 
 export interface Enveloped {
@@ -40,10 +40,17 @@ const BYTES_PER_S = 80_000;
 const REQUEST_BYTES_MIN = 5_000;
 /** Likewise, the total of requests for the largest reply: in its own batches, enough to fill 20. */
 const RESULTS_REQUESTS_MAX = { batch: 160, spread: 8 };
+/** And of commands in "commands" that may be executed. */
+const EXECUTED_COMMANDS_MAX = 40_000;
+const CHEAP_COMMAND = copyOf(encodeCommand({ type: "level" }));
+const SEEN_MAX = 256;
 const RESULT_BYTES = 1024 * 1024;
 const RESULTS_PER_REQUEST = 4;
-const SEEN_MAX = 256;
 const WRONG_MAC = "x".repeat(AUTHENTICATOR_BYTES);
+
+function commandsIn(bytes: number): number {
+  return Math.min(REQUEST_COMMANDS_MAX, Math.ceil(bytes / 4));
+}
 
 /** Keeps only the MACs for these members. A signature stays valid for all. */
 export function restrictedTo(authenticator: Authenticator, peers: Peers): Authenticator {
@@ -63,6 +70,7 @@ export class Forger {
   readonly #session: number;
   #seenStatement: Uint8Array | null = null;
   #resultsRequests = 0;
+  #commands = 0;
   #built = 0;
 
   constructor(world: FaultFreeWorld, self: number) {
@@ -88,7 +96,7 @@ export class Forger {
     bucket.atUs = nowUs;
     const seen = isBuilt(forgery) ? [] : [...this.#seen.values()];
     for (let made = 0; made < forgery.count && bucket.bytes > 0; made++) {
-      if (fillsResults(forgery) && !this.#affordsResults(forgery)) break;
+      if (isBuilt(forgery) && !this.#affordsExecution(forgery)) break;
       const at = forgery.source === "old" ? scheduler.random.below(seen.length) : seen.length - 1;
       const next = isBuilt(forgery) ? this.#build(forgery) : seen.splice(at, 1)[0];
       if (!next) break;
@@ -99,8 +107,13 @@ export class Forger {
     }
   }
 
-  #affordsResults({ route }: Forgery): boolean {
-    return ++this.#resultsRequests <= RESULTS_REQUESTS_MAX[route === "batch" ? "batch" : "spread"];
+  #affordsExecution({ content, route, validFor, signed, bytes }: Forgery): boolean {
+    if (content === "results")
+      return ++this.#resultsRequests <= RESULTS_REQUESTS_MAX[route === "batch" ? "batch" : "spread"];
+    if (content !== "commands" || route === "promise" || (validFor === "receiver" && !signed && route !== "batch"))
+      return true;
+    this.#commands += commandsIn(bytes);
+    return this.#commands <= EXECUTED_COMMANDS_MAX;
   }
 
   #alter(envelope: Envelope, forgery: Forgery, validFor: Peers): Envelope {
@@ -167,7 +180,7 @@ export class Forger {
         };
       }
       case "commands":
-        return { kind: "ordered", commands: Array(Math.min(REQUEST_COMMANDS_MAX, Math.ceil(bytes / 4))).fill(EMPTY) };
+        return { kind: "ordered", commands: Array(commandsIn(bytes)).fill(CHEAP_COMMAND) };
       case "results": {
         const command = encodeCommand({ type: "noop", payload: EMPTY, replyBytes: RESULT_BYTES });
         return { kind: "ordered", commands: Array(RESULTS_PER_REQUEST).fill(command) };

@@ -7,7 +7,7 @@ const STATEMENTS = ["expiredStatement", "seenStatement", "unsignedStatement"] as
 export interface Forgery {
   /** Built with the keys of its own accounts or with new keys, or a replay of the newest or of any requests that it has seen. */
   readonly source: "own" | "madeUp" | "newest" | "old";
-  /** Of a built request. "commands" are empty ones, and "results" asks for the largest reply. */
+  /** Of a built request. "commands" are many cheap ones, and "results" asks for the largest reply. */
   readonly content: "put" | "commands" | "results" | "resolve" | (typeof STATEMENTS)[number];
   /** The approximate size of a "put", of "commands" and of an "unsignedStatement". */
   readonly bytes: number;

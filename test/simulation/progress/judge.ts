@@ -208,11 +208,13 @@ class Run {
     });
   }
 
-  #shapeLinks({ faulty, policy: { pace, loadMbit, loadAvoids } }: FaultyPlan): void {
+  #shapeLinks({ faulty, policy: { pace, clientMbit, loadMbit, loadAvoids } }: FaultyPlan): void {
     const { network, machines } = this.world;
-    const crowd = this.world.endpointOf(CROWD);
+    const [correct, crowd] = [this.world.endpointOf(CORRECT), this.world.endpointOf(CROWD)];
     network.pathMbit = (from, to) => {
       if (from === crowd) return loadMbit ?? Infinity;
+      if (from === correct || to === correct)
+        return (faulty.includes(from === correct ? to : from) && clientMbit) || Infinity;
       return pace && faulty.includes(from) && includes(pace.peers, to) ? pace.mbit : Infinity;
     };
     for (const { number } of machines)

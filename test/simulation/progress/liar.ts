@@ -4,10 +4,12 @@ import { assertNever } from "../../../protocol/base/errors.ts";
 import { decodeBatch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Message, MessageType } from "../../../protocol/ordering/messages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../protocol/ordering/request.ts";
+import type { Tactic } from "../byzantine/tactic.ts";
 import type { Answer, Attacker, Outgoing } from "../contract.ts";
 import type { Machine } from "../machine.ts";
 import type { FaultFreeWorld } from "../service/fault-free-world.ts";
 import { BatchMaker } from "./batch-maker.ts";
+import { FALSE_ANSWERS } from "./false-answers.ts";
 import { FalseCheckpoint } from "./false-checkpoint.ts";
 import { type Enveloped, Forger, restrictedTo } from "./forger.ts";
 import type { Forgery } from "./forgery.ts";
@@ -48,6 +50,8 @@ export class Liar implements Attacker {
   readonly #announced = new Map<Digest, Enveloped>();
   /** The announced requests that peers have asked for. */
   readonly #fetched: Outgoing[] = [];
+  readonly #others: readonly number[];
+  #falseAnswers: Tactic | null = null;
   #begun = false;
   #junk = 0;
 
@@ -55,6 +59,7 @@ export class Liar implements Attacker {
     this.#world = world;
     this.#machine = world.machines[id] as Machine;
     this.#policy = policy;
+    this.#others = world.machines.map(({ self }) => self).filter((other) => other !== id);
     this.#forger = new Forger(world, id);
     this.#batches = new BatchMaker(world, policy, this.#forger);
     this.#checkpoint = new FalseCheckpoint(world.crypto, policy.falseChunks);
@@ -72,10 +77,13 @@ export class Liar implements Attacker {
 
   /** `endpoint` is where the correct clients are. */
   begin(endpoint: number): void {
-    const { answers, emptyEveryMs } = this.#policy;
+    const { answers, falseAnswers, emptyEveryMs } = this.#policy;
     const machine = this.#machine;
     this.#begun = true;
     this.#batches.begin();
+    const { random } = this.#world.scheduler;
+    const answerer = { self: machine.self, others: this.#others, guild: this.#world, random };
+    this.#falseAnswers = falseAnswers && FALSE_ANSWERS[falseAnswers](answerer);
     if (emptyEveryMs > 0) machine.wakeAfterMs = emptyEveryMs;
     if (answers === "unreachable") {
       const paths = [[endpoint, machine.number] as const, [machine.number, endpoint] as const];
@@ -143,7 +151,7 @@ export class Liar implements Attacker {
   idle(): readonly Outgoing[] {
     if (!this.#begun) return [];
     const { noise, forgeries, asksForChange } = this.#policy;
-    const others = this.#world.machines.map(({ self }) => self).filter((id) => id !== this.#machine.self);
+    const others = this.#others;
     const sent = this.#fetched.splice(0);
     for (const each of noise) {
       if (!this.#isDue(each, each.everyMs * 1_000)) continue;
@@ -197,8 +205,13 @@ export class Liar implements Attacker {
 
   answer(answer: Answer): readonly Answer[] {
     const answers = this.#begun ? this.#policy.answers : "all";
-    if (answers === "late") return [{ ...answer, delayUs: this.#policy.lateAnswerMs * 1_000 }];
-    return answers === "none" ? [] : [answer];
+    if (answers === "none") return [];
+    const told = this.#falseAnswers?.answer?.(answer) ?? [answer];
+    return answers === "late" ? told.map((each) => ({ ...each, delayUs: this.#policy.lateAnswerMs * 1_000 })) : told;
+  }
+
+  toldTimeMs(timeMs: number): number {
+    return this.#falseAnswers?.toldTimeMs?.(timeMs) ?? timeMs;
   }
 
   /** Well-formed, different each time, and about an instance that was decided long ago. */

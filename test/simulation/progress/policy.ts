@@ -3,6 +3,7 @@ import type { MessageType } from "../../../protocol/ordering/messages.ts";
 import type { BulkType } from "../../../protocol/ordering/progress.ts";
 import type { Random } from "../random.ts";
 import { OWN_ACCOUNTS } from "./accounts.ts";
+import { FALSE_ANSWERS, type FalseAnswers } from "./false-answers.ts";
 import { drawForgery, type Forgery, fillsResults } from "./forgery.ts";
 import { allPeers, drawPeers, type Peers, type Setting } from "./peers.ts";
 
@@ -68,6 +69,9 @@ export interface Policy {
   /** What correct clients get from it. */
   readonly answers: "all" | "none" | "late" | "unreachable";
   readonly lateAnswerMs: number;
+  readonly falseAnswers: FalseAnswers | null;
+  /** The rate of its connections with correct clients, in both directions. */
+  readonly clientMbit: number | null;
   /** Which of the correct clients' requests in `ignoredClasses` it leaves out of its batches. */
   readonly ignores: "none" | "all" | "some";
   readonly ignoredClasses: readonly RequestClass[];
@@ -94,6 +98,8 @@ export const HONEST: Policy = {
   pace: null,
   answers: "all",
   lateAnswerMs: 900,
+  falseAnswers: null,
+  clientMbit: null,
   ignores: "none",
   ignoredClasses: REQUEST_CLASSES,
   servesAfterMs: null,
@@ -156,8 +162,9 @@ function drawOmissions(random: Random, setting: Setting): Policy {
     ...HONEST,
     rules: some(random, 3, () => drawRule(random, setting)),
     pace: random.chance(0.4) ? drawPace(random, setting) : null,
-    answers: random.pick(["all", "all", "none", "none", "late", "unreachable"]),
+    answers: random.pick(["all", "all", "all", "none", "none", "late", "unreachable"]),
     lateAnswerMs: random.pick(DELAYS_MS),
+    clientMbit: random.chance(0.2) ? random.pick([0.005, 0.015, 0.1, 1]) : null,
     emptyEveryMs: random.pick([0, 0, 0, 0, 100, 700, 1_500]),
     resignsAfterMs: random.pick([0, null, random.pick(DELAYS_MS)]),
     load: random.chance(0.4) ? drawLoad(random) : null,
@@ -175,6 +182,7 @@ function drawLies(random: Random, setting: Setting): Policy {
     ignores: random.pick(["none", "none", "all", "some"]),
     ignoredClasses: random.pick([REQUEST_CLASSES, someClasses, ["large", "statement"]]),
     servesAfterMs: random.chance(0.25) ? random.pick(DELAYS_MS) : null,
+    falseAnswers: random.chance(0.35) ? random.pick(Object.keys(FALSE_ANSWERS) as FalseAnswers[]) : null,
     asksForChange: random.chance(0.3),
     falseChunks: random.pick([0, 1, 8]),
   };
