@@ -15,6 +15,13 @@ import type { FaultyPlan } from "./plan.ts";
 /** Fails the run unless `call` succeeds within the bound for its kind. */
 export type Timer = <T>(kind: CallKind, call: Promise<T>) => Promise<T>;
 
+interface Sessions {
+  readonly kv: Kv<string>;
+  readonly ordered: Kv<string>;
+  readonly side: Kv<string>;
+  readonly lease: string;
+}
+
 /** Longer than any run, so that only a judged call renews the lease. */
 const LEASE_S = 36_000;
 const MISSED_PUTS = 10;
@@ -31,7 +38,7 @@ export class Calls {
   readonly #connector: Connector;
   readonly #plan: FaultyPlan;
   readonly #timed: Timer;
-  #prepared: { readonly kv: Kv<string>; readonly ordered: Kv<string>; readonly lease: string } | null = null;
+  #prepared: Sessions | null = null;
 
   constructor(world: FaultFreeWorld, connector: Connector, plan: FaultyPlan, timed: Timer) {
     this.#world = world;
@@ -44,14 +51,15 @@ export class Calls {
 
   /** Runs before the fault begins. */
   async prepare(): Promise<void> {
-    const { calls, policy } = this.#plan;
+    const { calls, callers, policy } = this.#plan;
     const kv = await this.#connector.connect(CORRECT_NAME, CORRECT);
     await kv.put("k", "v");
     const ordered = calls.includes("orderedRead")
       ? await this.#connector.connect(CORRECT_NAME, CORRECT, { orderedReads: true })
       : kv;
+    const side = callers > 1 ? await this.#connector.connect(CORRECT_NAME, CORRECT) : kv;
     const lease = calls.includes("renewal") ? (await kv.lease(LEASE_S)).id : "";
-    this.#prepared = { kv, ordered, lease };
+    this.#prepared = { kv, ordered, side, lease };
     // The liar gets an executed statement to replay.
     if (policy.forgeries.length > 0) await this.#administer(signLimit);
     if (!this.recovering) return;
@@ -60,9 +68,19 @@ export class Calls {
     for (let count = 0; count < MISSED_PUTS; count++) await kv.put("k", "v");
   }
 
-  async make(kind: CallKind): Promise<unknown> {
+  get #sessions(): Sessions {
     if (!this.#prepared) throw new Error("the calls are not prepared");
-    const { kv, ordered, lease } = this.#prepared;
+    return this.#prepared;
+  }
+
+  /** Uses another session and tiny values, because the SDK packs concurrent calls into one request, which must stay small. */
+  makeAside(kind: CallKind): Promise<unknown> {
+    const { side } = this.#sessions;
+    return this.#timed<unknown>(kind, kind === "read" ? side.get("k") : side.put("k", "v"));
+  }
+
+  async make(kind: CallKind): Promise<unknown> {
+    const { kv, ordered, lease } = this.#sessions;
     const { valueBytes, faulty } = this.#plan;
     switch (kind) {
       case "put":

@@ -199,7 +199,7 @@ class Run {
         await scheduler.sleep(caller * 1_000);
         for (const kind of caller === 0 ? plan.calls : SIDE_CALLS) {
           if (world.nowUs >= untilUs && kind !== "removal" && kind !== "recovery") continue;
-          await calls.make(kind);
+          await (caller === 0 ? calls.make(kind) : calls.makeAside(kind));
           await scheduler.sleep(THINK_US);
         }
       };
