@@ -1,7 +1,7 @@
 /** Switches off the early reasons for a leader change, to show that the bounds do not depend on them. */
 import { PreVote } from "../../../server/consensus/leader-change/pre-vote.ts";
 
-const DEADLINES = new Set(["BACKSTOP", "NO_SYNC", "REQUEST_OVERDUE", "PROPOSAL_OVERDUE", "BATCH_OVERDUE"]);
+const DEADLINES = new Set(["BACKSTOP_OVERDUE", "NO_SYNC", "REQUEST_OVERDUE", "PROPOSAL_OVERDUE", "BATCH_OVERDUE"]);
 
 /** Affects every replica in this process until `run` has settled. */
 export async function withDeadlinesOnly<T>(run: () => Promise<T>): Promise<T> {

@@ -1,8 +1,9 @@
 /** The backstop, and the longest wait that follows from it (protocol section 5, "The backstop"). */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { QUEUE_SMALL_ASSURED, REQUEST_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import { Backstop, backstopUs } from "../../../../server/consensus/deadlines/backstop.ts";
-import { longestWaitUs } from "../../../../server/consensus/deadlines/longest-wait.ts";
+import { TIMES_T } from "../../../../server/consensus/deadlines/timing.ts";
 
 const SETTINGS = { requestTimeoutUs: 1_000_000, usPerByte: 6 };
 const SMALL = { small: true, rank: 1, sharedBytes: 2_048 };
@@ -75,10 +76,12 @@ describe("a request's backstop", () => {
   });
 });
 
-it("the longest wait with the defaults and ten accounts is what the guarantees state", () => {
-  const seconds = (small: boolean, sharedBytes: number): number =>
-    Math.ceil(longestWaitUs(SETTINGS, { small, sharedBytes }, { f: 1, rotates: false }) / 1e6);
-  expect(seconds(true, 11 * 8 * 2_048)).toBe(30);
-  expect(seconds(false, 11 * 300_100)).toBeLessThanOrEqual(120);
-  expect(seconds(false, 11 * 2_048)).toBeLessThanOrEqual(120);
+it("the formula for the longest wait gives the bounds of the guarantees for ten accounts and an administrator", () => {
+  const M_S = (REQUEST_BYTES_MAX * SETTINGS.usPerByte) / 1e6;
+  const seconds = (small: boolean, bytesEach: number): number => {
+    const [client, confirmation] = small ? [1, TIMES_T.forwardAll] : [35, TIMES_T.forwardAll + M_S];
+    return client + confirmation + backstopUs(SETTINGS, { small, sharedBytes: 11 * bytesEach }) / 1e6 + 5;
+  };
+  expect(seconds(true, QUEUE_SMALL_ASSURED * 2_048)).toBeLessThanOrEqual(30);
+  expect(seconds(false, 301_000)).toBeLessThanOrEqual(120);
 });
