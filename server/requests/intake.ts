@@ -14,6 +14,7 @@ import {
   type BodyState,
   encodeProgress,
   encodeRequestState,
+  PART_BYTES,
   type Repeat,
 } from "../../protocol/gateway/large-requests.ts";
 import {
@@ -146,9 +147,13 @@ export class Intake {
   executed(requests: readonly Request[], accountOf: (client: Digest) => Digest): void {
     this.pauses.ordered(requests, accountOf);
     let bytes = 0;
-    for (const request of requests) bytes += request.bytes.length;
+    const largeWriters: Digest[] = [];
+    for (const request of requests) {
+      bytes += request.bytes.length;
+      if (request.bytes.length > PART_BYTES) largeWriters.push(accountOf(request.client));
+    }
     this.bodies.executed(bytes);
-    this.grants.executed(bytes);
+    this.grants.executed(bytes, largeWriters);
   }
 
   /** False for a request that its own client holds up, by a debt or a missing proof. */

@@ -9,6 +9,7 @@
  * 3. Only grants count, so clients that never ask cannot starve those that do.
  * 4. A grant counts only while its upload uses the link, or its request waits for nothing but the leader.
  * 5. A connection has at most one upload that waits or is under way.
+ * 6. An account without a grant gets one when it is *due*, even if the window is full. Others affect that time only by their number.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { BYTES_PER_COST } from "../../protocol/base/limits.ts";
@@ -28,6 +29,15 @@ const LOOK_US = 2_000_000;
 /** If all uploads together are slower than half of the minimum bandwidth, the gateway's link is not what delays them. */
 const LOOK_BYTES_MIN = (BANDWIDTH_MBIT_MIN * LOOK_US) / 8 / 2;
 const RISE = 1.1;
+/** How long an account stays *active*. Longer than a client waits for the leader alone, so that a follower counts the whole crowd. */
+const ACTIVE_US = 30_000_000;
+/**
+ * The bytes ahead of an upload count at 2.5 Mbit/s up to `QUICK_BYTES`, and then at 1 Mbit/s. Four replicas order more than that at the minimum
+ * bandwidth, so in a large crowd a correct leader serves a request before it is due.
+ */
+const QUICK_BYTES = 3_000_000;
+const QUICK_US_PER_BYTE = 3.2;
+const SLOW_US_PER_BYTE = 8;
 
 export interface GrantsReplica {
   nowUs(): number;
@@ -52,13 +62,22 @@ interface Uploading extends Granted {
   lapsed: boolean;
 }
 
+/** An account's waiting uploads, oldest first. Never empty. */
+interface Line {
+  readonly uploads: Map<ClientConnection, Upload>;
+  /** When the account began to wait, or got its last grant. */
+  readonly sinceUs: number;
+}
+
 export class UploadGrants {
   readonly #replica: GrantsReplica;
   /** In the order of the accounts' turns. */
-  readonly #waiting = new Map<Digest, Map<ClientConnection, Upload>>();
+  readonly #waiting = new Map<Digest, Line>();
   readonly #uploading = new Map<ClientConnection, Uploading>();
   readonly #arrived = new Set<Granted & { readonly key: string }>();
   readonly #bytesOf = new Map<Digest, number>();
+  /** When each account last waited for a grant, held one, or had a large request executed. */
+  readonly #activeUs = new Map<Digest, number>();
   #bytes = 0;
   #executedBytes = 0;
   #executedUs = 0;
@@ -74,14 +93,16 @@ export class UploadGrants {
 
   /** Whether an upload of this connection waits or is under way. */
   expects(connection: ClientConnection): boolean {
-    return this.#uploading.has(connection) || this.#waiting.get(connection.account)?.has(connection) === true;
+    return this.#uploading.has(connection) || this.#waitingOf(connection) !== undefined;
   }
 
   ask(connection: ClientConnection, upload: Upload): void {
     this.#end(connection);
-    const { account } = connection;
-    if (upload.frameBytes > 0)
-      this.#waiting.set(account, (this.#waiting.get(account) ?? new Map()).set(connection, upload));
+    if (upload.frameBytes > 0) {
+      const line = this.#waiting.get(connection.account);
+      if (line) line.uploads.set(connection, upload);
+      else this.#enqueue(connection.account, new Map([[connection, upload]]));
+    }
     this.#serve();
   }
 
@@ -95,8 +116,7 @@ export class UploadGrants {
   /** A request has arrived. If it completes the connection's upload, its grant now waits for the request's execution. */
   arrived(connection: ClientConnection, key: string): void {
     // A request that was sent in one frame may overtake an upload.
-    const upload =
-      this.#uploading.get(connection)?.bytes ?? this.#waiting.get(connection.account)?.get(connection)?.frameBytes;
+    const upload = this.#uploading.get(connection)?.bytes ?? this.#waitingOf(connection)?.frameBytes;
     if (upload === undefined || (connection.uploadedBytes ?? 0) < upload) return;
     const granted = this.#uploading.get(connection);
     this.#end(connection);
@@ -107,8 +127,10 @@ export class UploadGrants {
     this.#count(arrived, 1);
   }
 
-  executed(batchBytes: number): void {
+  /** `largeWriters` are the accounts of the batch's large requests. */
+  executed(batchBytes: number, largeWriters: readonly Digest[]): void {
     const nowUs = this.#replica.nowUs();
+    for (const account of largeWriters) this.#activeUs.set(account, nowUs);
     this.#executedBytes = this.#recentBytes(nowUs) + batchBytes;
     this.#executedUs = nowUs;
     this.#release();
@@ -116,13 +138,14 @@ export class UploadGrants {
 
   /** Runs once per turn of the event loop. */
   turn(): void {
-    if (this.#waiting.size > 0 || this.#uploading.size > 0) this.#serve();
+    if (this.#activeUs.size > 0 || this.#uploading.size > 0) this.#serve();
   }
 
   /** Lets grants lapse that hold up others although the link has room. */
   #look(): void {
     const nowUs = this.#replica.nowUs();
     let bytes = this.#finishedBytes;
+    this.#expireActive(nowUs);
     const silent = new Set<Uploading>();
     for (const upload of this.#uploading.values()) {
       const seenBytes = Math.min(upload.bytes, upload.connection.uploadedBytes ?? 0);
@@ -158,23 +181,51 @@ export class UploadGrants {
   #serve(): void {
     const nowUs = this.#replica.nowUs();
     if (nowUs >= this.#lookUs) this.#look();
+    let wakeUs = this.#lookUs;
+    let full = false;
     // An account that is served moves to the end, where this loop finds it again.
-    for (const [account, uploads] of this.#waiting) {
-      const [connection, { sequence, frameBytes }] = uploads.entries().next().value as [ClientConnection, Upload];
-      if (!this.#hasRoom(account, this.#windowBytes(frameBytes, nowUs))) {
-        if (this.#bytesOf.has(account)) continue;
-        break;
+    for (const [account, { uploads, sinceUs }] of this.#waiting) {
+      const { frameBytes } = oldestOf(uploads)[1];
+      const dueUs = sinceUs + waitUs((this.#activeUs.size - 1) * frameBytes);
+      const holds = this.#bytesOf.has(account);
+      const isDue = !holds && nowUs >= dueUs;
+      if (isDue || (!full && this.#hasRoom(account, this.#windowBytes(frameBytes, nowUs)))) {
+        this.#grant(uploads, nowUs);
+      } else if (!holds) {
+        full = true;
+        wakeUs = Math.min(wakeUs, dueUs);
       }
-      uploads.delete(connection);
-      this.#waiting.delete(account);
-      if (uploads.size > 0) this.#waiting.set(account, uploads);
-      const seenBytes = Math.min(frameBytes, connection.uploadedBytes ?? 0);
-      const granted = { connection, bytes: frameBytes, sinceUs: nowUs, seenBytes, lapsed: false };
-      this.#uploading.set(connection, granted);
-      this.#count(granted, 1);
-      connection.send(encodeGrant({ sequence, open: this.#recentBytes(nowUs) >= OPEN_BYTES_MIN }));
     }
-    if (this.#waiting.size > 0) this.#replica.wakeBy(this.#lookUs);
+    if (this.#waiting.size > 0) this.#replica.wakeBy(wakeUs);
+  }
+
+  #grant(uploads: Line["uploads"], nowUs: number): void {
+    const [connection, { sequence, frameBytes }] = oldestOf(uploads);
+    uploads.delete(connection);
+    this.#waiting.delete(connection.account);
+    if (uploads.size > 0) this.#enqueue(connection.account, uploads);
+    const seenBytes = Math.min(frameBytes, connection.uploadedBytes ?? 0);
+    const granted = { connection, bytes: frameBytes, sinceUs: nowUs, seenBytes, lapsed: false };
+    this.#uploading.set(connection, granted);
+    this.#count(granted, 1);
+    connection.send(encodeGrant({ sequence, open: this.#recentBytes(nowUs) >= OPEN_BYTES_MIN }));
+  }
+
+  #enqueue(account: Digest, uploads: Line["uploads"]): void {
+    const sinceUs = this.#replica.nowUs();
+    this.#activeUs.set(account, sinceUs);
+    this.#waiting.set(account, { uploads, sinceUs });
+  }
+
+  #expireActive(nowUs: number): void {
+    for (const [account, atUs] of this.#activeUs) {
+      if (this.#waiting.has(account) || this.#bytesOf.has(account)) this.#activeUs.set(account, nowUs);
+      else if (nowUs - atUs >= ACTIVE_US) this.#activeUs.delete(account);
+    }
+  }
+
+  #waitingOf(connection: ClientConnection): Upload | undefined {
+    return this.#waiting.get(connection.account)?.uploads.get(connection);
   }
 
   #windowBytes(frameBytes: number, nowUs: number): number {
@@ -197,7 +248,7 @@ export class UploadGrants {
   }
 
   #end(connection: ClientConnection): void {
-    const uploads = this.#waiting.get(connection.account);
+    const uploads = this.#waiting.get(connection.account)?.uploads;
     if (uploads?.delete(connection) && uploads.size === 0) this.#waiting.delete(connection.account);
     const granted = this.#uploading.get(connection);
     if (!granted) return;
@@ -211,4 +262,13 @@ export class UploadGrants {
     if (own > 0) this.#bytesOf.set(account, own);
     else this.#bytesOf.delete(account);
   }
+}
+
+function oldestOf(uploads: Line["uploads"]): [ClientConnection, Upload] {
+  return uploads.entries().next().value as [ClientConnection, Upload];
+}
+
+/** The longest wait of an upload, if the other active accounts send `bytes` before it. */
+function waitUs(bytes: number): number {
+  return QUICK_US_PER_BYTE * Math.min(bytes, QUICK_BYTES) + SLOW_US_PER_BYTE * Math.max(0, bytes - QUICK_BYTES);
 }
