@@ -10,6 +10,12 @@ import {
   WAITING_PER_CLIENT_MAX,
 } from "../../protocol/base/limits.ts";
 import { type Lane, takeRoundRobin } from "../consensus/queue/round-robin.ts";
+import { hasRoom, type QueueLimits } from "./room.ts";
+
+const LIMITS: QueueLimits = {
+  total: { requests: WAITING_MAX, bytes: WAITING_BYTES_MAX },
+  account: { requests: WAITING_PER_CLIENT_MAX, bytes: INTAKE_BYTES_PER_CLIENT_MAX },
+};
 
 interface Waiting<T> {
   readonly task: T;
@@ -34,7 +40,7 @@ class TaskLane<T> implements Lane<Waiting<T>> {
     this.#pauseEndUs = pauseEndUs;
   }
 
-  get size(): number {
+  get requests(): number {
     return this.#tasks.length - this.#head;
   }
 
@@ -58,8 +64,7 @@ class TaskLane<T> implements Lane<Waiting<T>> {
 export class FairTasks<T> {
   readonly #lanes = new Map<Digest, TaskLane<T>>();
   readonly #pauseEndUs: PauseEnd;
-  #size = 0;
-  #bytes = 0;
+  readonly #total = { requests: 0, bytes: 0 };
 
   constructor(pauseEndUs: PauseEnd = () => null) {
     this.#pauseEndUs = pauseEndUs;
@@ -76,13 +81,11 @@ export class FairTasks<T> {
   }
 
   get size(): number {
-    return this.#size;
+    return this.#total.requests;
   }
 
   room(client: Digest, bytes: number): boolean {
-    if (this.#size >= WAITING_MAX || this.#bytes + bytes > WAITING_BYTES_MAX) return false;
-    const lane = this.#lanes.get(client);
-    return !lane || (lane.size < WAITING_PER_CLIENT_MAX && lane.bytes + bytes <= INTAKE_BYTES_PER_CLIENT_MAX);
+    return hasRoom(LIMITS, bytes, this.#total, this.#lanes.get(client));
   }
 
   add(client: Digest, task: T, size: { cost: number; bytes: number }): void {
@@ -92,21 +95,21 @@ export class FairTasks<T> {
       this.#lanes.set(client, lane);
     }
     lane.push({ task, lane, ...size });
-    this.#size++;
-    this.#bytes += size.bytes;
+    this.#total.requests++;
+    this.#total.bytes += size.bytes;
     lane.bytes += size.bytes;
   }
 
   /** Runs tasks while `more` holds. `serve` returns the task's additional cost, which was unknown when it was added. */
   run(more: () => boolean, serve: (task: T) => number): void {
-    if (this.#size === 0) return;
+    if (this.#total.requests === 0) return;
     const served = takeRoundRobin<Waiting<T>, TaskLane<T>>(
       this.#lanes.values(),
       ({ cost }) => cost,
       ({ task, bytes, lane }) => {
         if (!more()) return false;
-        this.#size--;
-        this.#bytes -= bytes;
+        this.#total.requests--;
+        this.#total.bytes -= bytes;
         lane.bytes -= bytes;
         lane.credit -= serve(task);
         return true;
@@ -116,6 +119,6 @@ export class FairTasks<T> {
       this.#lanes.delete(lane.client);
       this.#lanes.set(lane.client, lane);
     }
-    for (const lane of this.#lanes.values()) if (lane.size === 0) this.#lanes.delete(lane.client);
+    for (const lane of this.#lanes.values()) if (lane.requests === 0) this.#lanes.delete(lane.client);
   }
 }

@@ -365,15 +365,13 @@ export class ClientSessions implements Receivers<ClientSession> {
     return session;
   }
 
-  /** If all clients together have too many unread bytes, closes the connection with the most. */
+  /** If all clients together have too many unread bytes, the account with the most loses its slowest connection. */
   queued(session: ClientSession): void {
     this.#look(session);
     if (this.#queuedBytes <= this.limits.queuesBytesMax) return;
     for (const each of [...this.#slow.keys()]) this.#look(each);
     if (this.#queuedBytes <= this.limits.queuesBytesMax) return;
-    let slowest = session;
-    for (const [each, bytes] of this.#slow) if (bytes > (this.#slow.get(slowest) ?? 0)) slowest = each;
-    slowest.fail("TOO_SLOW", "TOO_SLOW");
+    slowestReader(this.#slow)?.fail("TOO_SLOW", "TOO_SLOW");
   }
 
   #look(session: ClientSession): void {
@@ -512,6 +510,8 @@ export class ClientSessions implements Receivers<ClientSession> {
     }
     const kept = Math.min(strangersMax, Math.floor(connectionsMax / 10));
     if (this.#open.size - this.#strangers.size < connectionsMax - kept) return true;
+    // The limit is lower only if the process has too few file descriptors.
+    if (connectionsMax < CONNECTIONS_MAX) this.full();
     let most: ReadonlySet<ClientSession> = new Set();
     for (const sessions of this.#byAccount.values()) if (sessions.size > most.size) most = sessions;
     if (most.size <= (own?.size ?? 0) + 1) return false;
@@ -560,4 +560,17 @@ export class ClientSessions implements Receivers<ClientSession> {
       else session.fail("UNAUTHENTICATED", "HANDSHAKE_TIMEOUT");
     }
   }
+}
+
+/** Sums by account first, or one account's many slow connections would displace another's large reply. */
+function slowestReader(unread: ReadonlyMap<ClientSession, number>): ClientSession | undefined {
+  const byAccount = new Map<Digest, number>();
+  for (const [{ account }, bytes] of unread) byAccount.set(account, (byAccount.get(account) ?? 0) + bytes);
+  let slowest: { session: ClientSession; bytes: number; accountBytes: number } | undefined;
+  for (const [session, bytes] of unread) {
+    const accountBytes = byAccount.get(session.account) ?? 0;
+    if (!slowest || (accountBytes - slowest.accountBytes || bytes - slowest.bytes) > 0)
+      slowest = { session, bytes, accountBytes };
+  }
+  return slowest?.session;
 }

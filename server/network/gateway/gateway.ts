@@ -44,7 +44,9 @@ export async function openGateway(options: GatewayOptions): Promise<Gateway> {
   const administers = (signKey: Uint8Array): boolean => events.administers?.(signKey) ?? false;
   const hasExpired = (client: Digest): boolean => events.hasExpired?.(client) ?? false;
   const authenticate = authenticator({ crypto, cluster, replica, identity, admit, hasExpired, administers });
-  const limits = { ...GATEWAY_LIMITS, ...options.limits };
+  // A client must get a socket before it can displace a connection of the account that has the most.
+  const connectionsMax = Math.min(GATEWAY_LIMITS.connectionsMax, socketsMax);
+  const limits = { ...GATEWAY_LIMITS, connectionsMax, ...options.limits };
   const sessions = new ClientSessions({ crypto, cluster, replica, view, authenticate, events, limits, identity });
   const setting = `clientPort of replica ${replica}`;
   try {

@@ -11,7 +11,13 @@ import {
   INTAKE_REQUESTS_PER_CLIENT_MAX,
 } from "../../../protocol/base/limits.ts";
 import type { ClientConnection } from "../../network/base/contract.ts";
+import { hasRoom, type QueueLimits } from "../room.ts";
 import type { Outcome } from "./contract.ts";
+
+const LIMITS: QueueLimits = {
+  total: { requests: INTAKE_REQUESTS_MAX, bytes: INTAKE_BYTES_MAX },
+  account: { requests: INTAKE_REQUESTS_PER_CLIENT_MAX, bytes: INTAKE_BYTES_PER_CLIENT_MAX },
+};
 
 export interface QueuedRequest {
   readonly connection: ClientConnection;
@@ -46,11 +52,7 @@ export class ConnectionOrder {
   }
 
   room(account: Digest, bytes: number): boolean {
-    const total = this.#total;
-    if (total.requests >= INTAKE_REQUESTS_MAX || total.bytes + bytes > INTAKE_BYTES_MAX) return false;
-    const load = this.#clients.get(account);
-    if (!load) return true;
-    return load.requests < INTAKE_REQUESTS_PER_CLIENT_MAX && load.bytes + bytes <= INTAKE_BYTES_PER_CLIENT_MAX;
+    return hasRoom(LIMITS, bytes, this.#total, this.#clients.get(account));
   }
 
   waits(connection: ClientConnection): boolean {

@@ -62,7 +62,7 @@ const TURN_WORK = 2_000;
 const ANSWER_WORK = 4;
 /** Maximum new revisions to compare with the index. Beyond that, e.g. after a period without reads, each watch reads the history. */
 const LOOK_MAX = 20_000;
-/** Maximum number of watches that start at a future revision. */
+/** Maximum number of watches that start at a future revision. Beyond it, each account may still have one. */
 const AHEAD_MAX = 256;
 
 const NOT_PERMITTED: StoreResult = {
@@ -177,7 +177,7 @@ export class Watches {
     this.#remove(this.#feeds.get(connection)?.watches.get(request.sequence));
     if (this.#feeds.size === 0) this.#seen = history.revision;
     const isAhead = command.after > this.#seen;
-    if (isAhead && this.#ahead.size >= AHEAD_MAX) return "NOT_READY";
+    if (isAhead && !this.#hasRoomAhead(connection.account)) return "NOT_READY";
     const feed = this.#feeds.get(connection) ?? { connection, watches: new Map(), due: new Set(), left: 0, size: 0 };
     const size = sizeOf(command);
     if (feed.size + size > WATCH_RANGES_MAX) {
@@ -190,6 +190,10 @@ export class Watches {
     else this.#wake(watch, command.after);
     this.#replica.schedule();
     return "taken";
+  }
+
+  #hasRoomAhead(account: Digest): boolean {
+    return this.#ahead.size < AHEAD_MAX || ![...this.#ahead].some(({ feed }) => feed.connection.account === account);
   }
 
   #add(feed: Feed, options: { request: Request; replier: number; command: WatchCommand; size: number }): Watch {

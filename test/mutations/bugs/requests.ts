@@ -180,8 +180,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "8: what waits to be judged is bounded per client",
     foundBy: "test/unit/requests/turns.test.ts",
     file: "server/requests/intake-stage/order.ts",
-    find: "INTAKE_REQUESTS_PER_CLIENT_MAX &&",
-    replace: "INTAKE_REQUESTS_MAX &&",
+    find: "requests: INTAKE_REQUESTS_PER_CLIENT_MAX",
+    replace: "requests: INTAKE_REQUESTS_MAX",
   },
   {
     name: "ends-forgotten-at-a-restart",

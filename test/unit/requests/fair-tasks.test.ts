@@ -4,6 +4,7 @@ import {
   BUSY_MAX,
   BUSY_PER_CLIENT_MAX,
   BUSY_WINDOW_US,
+  CLIENT_FRAME_BYTES_MAX,
   WAITING_BYTES_MAX,
   WAITING_PER_CLIENT_MAX,
 } from "../../../protocol/base/limits.ts";
@@ -53,12 +54,14 @@ describe("the per-client fair task queue", () => {
     }
     expect(tasks.room(flooder, 100)).toBe(false);
     expect(tasks.room(polite, 100), "another client has room").toBe(true);
-    expect(tasks.room(polite, WAITING_BYTES_MAX)).toBe(false);
+    for (let client = 0; tasks.room(`${client}`, 2 ** 20); client++)
+      tasks.add(`${client}`, 0, { cost: 1, bytes: 2 ** 20 });
+    expect(tasks.size - WAITING_PER_CLIENT_MAX).toBe(WAITING_BYTES_MAX / 2 ** 20 - 1);
     tasks.run(
       () => true,
       () => 0,
     );
-    expect(tasks.room(polite, WAITING_BYTES_MAX)).toBe(true);
+    expect(tasks.room(polite, 2 ** 20)).toBe(true);
   });
 });
 
@@ -83,4 +86,10 @@ it("one client cannot use up the byte limit of the fair task queue", () => {
   const size = { cost: 1, bytes: 2 ** 20 };
   while (tasks.room("a", size.bytes)) tasks.add("a", 0, size);
   expect([tasks.size, tasks.room("b", size.bytes)]).toEqual([16, true]);
+});
+
+it.each([2 ** 20, 2 ** 16])("nine clients with tasks of %i bytes leave room for another's largest task", (bytes) => {
+  const tasks = new FairTasks<number>();
+  for (const client of "abcdefghi") while (tasks.room(client, bytes)) tasks.add(client, 0, { cost: 1, bytes });
+  expect(tasks.room("j", CLIENT_FRAME_BYTES_MAX)).toBe(true);
 });

@@ -3,8 +3,8 @@ import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { reject } from "../../../protocol/base/errors.ts";
 import {
+  CLIENT_FRAME_BYTES_MAX,
   INTAKE_BYTES_MAX,
-  INTAKE_BYTES_PER_CLIENT_MAX,
   INTAKE_REQUESTS_MAX,
   INTAKE_REQUESTS_PER_CLIENT_MAX,
 } from "../../../protocol/base/limits.ts";
@@ -94,9 +94,18 @@ describe("the per-connection queue of requests being authenticated", () => {
     expect(order.room("a", 1)).toBe(true);
   });
 
+  test.each([1, 2 ** 20])("keeps room for a client when nine others send requests of %i bytes", (bytes) => {
+    const order = new ConnectionOrder(() => true);
+    for (const client of "abcdefghi") {
+      const connection = new TestConnection(client);
+      while (order.room(client, bytes)) order.join(connection, bytes);
+    }
+    expect(order.room("j", CLIENT_FRAME_BYTES_MAX)).toBe(true);
+  });
+
   test("limits the waiting bytes and requests of all clients together", () => {
     const order = new ConnectionOrder(() => true);
-    const bytes = INTAKE_BYTES_PER_CLIENT_MAX;
+    const bytes = 2 ** 20;
     for (let client = 0; client < INTAKE_BYTES_MAX / bytes; client++) {
       expect(order.room(`${client}`, bytes)).toBe(true);
       order.join(new TestConnection(`${client}`), bytes);

@@ -769,8 +769,11 @@ export function gatewayContract(
       await other.welcome();
     });
 
-    test("when full, admits a new client by evicting a connection of the client that has the most", async () => {
-      await openWith({ connectionsMax: 20, strangersMax: 2 });
+    test.each([
+      ["connections", { connectionsMax: 20 }, {}],
+      ["sockets", {}, { socketsMax: 20 }],
+    ])("at its limit of %s, admits a client by evicting one of the client with the most", async (_, limits, budget) => {
+      await openWith({ strangersMax: 2, ...limits }, budget);
       const mine: Client[] = [];
       for (let session = 1; session <= 18; session++) mine.push(await login(session));
       const bob = newIdentity(nodeCrypto);

@@ -209,6 +209,21 @@ describe("the client gateway", () => {
     expect([login(added[0] as Identity, 2).held, login(alice, 2).held]).toEqual([true, floods]);
   });
 
+  test("closes a connection of the account with the most unread bytes, although another's has more", () => {
+    const unread = (identity: Identity, session: number, bytes: number): ClientSession => {
+      const carrier = { remote: "test", queuedBytes: 0, together: null, send: () => true, end: () => {} };
+      const connection = sessions.open(carrier);
+      connection.received(authOf(identity, session), true);
+      carrier.queuedBytes = bytes;
+      connection.send(new Uint8Array(1));
+      return connection;
+    };
+    const bytes = Math.floor(GATEWAY_LIMITS.queuesBytesMax / added.length);
+    const slow = added.map((identity) => unread(identity, 1, bytes));
+    expect(unread(bob, 1, bytes + 1).closed).toBe(false);
+    expect(slow.filter((connection) => connection.closed)).toHaveLength(1);
+  });
+
   test("applies one connection limit to all clients that a parent client added, but still admits the parent", () => {
     const [first, second] = added as [Identity, Identity];
     const open = [...added.map((identity) => login(identity, 1)), login(first, 2)];

@@ -469,10 +469,25 @@ describe("a replica serving watches", () => {
     expect(longKeys.results, "long keys count as more ranges").toMatchObject([{ type: "refused", code: "REFUSED" }]);
   });
 
+  test("has room for all ranges of a connection when nine other clients have taken what they can", () => {
+    const ranges = Array.from({ length: WATCH_RANGES_MAX }, (_, index) => prefix(`${index}/`));
+    for (const name of "abcdefghi") {
+      for (const some of [ranges, ranges.slice(0, 64)])
+        while (replica.receive(new Reader(clientNamed(name)), watchOf({ ranges: some })) === "taken");
+    }
+    expect(replica.receive(reader, watchOf({ ranges }))).toBe("taken");
+  });
+
+  test("accepts a client's watch from a future revision when another client has too many of those", () => {
+    const greedy = new Reader(clientNamed("greedy"));
+    while (replica.receive(greedy, watchOf({ after: 1e9 })) === "taken");
+    expect(greedy.results, "stopped by the limit of such watches").toEqual([]);
+    expect(replica.receive(reader, watchOf({ after: 1 }))).toBe("taken");
+  });
+
   test("limits the watched ranges of all clients together, and has room again when a connection closes", () => {
     const ranges = Array.from({ length: WATCH_RANGES_MAX }, (_, index) => prefix(`${index}/`));
-    // A client must leave as many ranges free as it holds.
-    const fitting = Math.floor(WATCH_RANGES_TOTAL_MAX / WATCH_RANGES_MAX) - 1;
+    const fitting = Math.floor(WATCH_RANGES_TOTAL_MAX / WATCH_RANGES_MAX);
     replica.watch(reader, { ranges });
     for (let count = 1; count < fitting; count++) replica.watch(new Reader(clientNamed(`client ${count}`)), { ranges });
     const late = new Reader(clientNamed("late"));

@@ -1,0 +1,30 @@
+/**
+ * Bounds a queue that all accounts share, so that a few of them cannot fill it (protocol section 8, "Fairness").
+ *
+ * Invariant: only accounts within their *share* use the second half of the queue. So it takes about 16 other accounts to refuse one of those.
+ */
+import { CLIENT_FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
+
+export interface Load {
+  readonly requests: number;
+  readonly bytes: number;
+}
+
+export interface QueueLimits {
+  readonly total: Load;
+  readonly account: Load;
+}
+
+/** A session's window of requests, and one request of the largest size. */
+const SHARE: Load = { requests: 64, bytes: CLIENT_FRAME_BYTES_MAX };
+const NOTHING: Load = { requests: 0, bytes: 0 };
+
+/** Whether one more request of `bytes` fits, for an account that holds `own` of `total`. */
+export function hasRoom(limits: QueueLimits, bytes: number, total: Load, own: Load = NOTHING): boolean {
+  if (fits(own, bytes, SHARE)) return fits(total, bytes, limits.total);
+  return fits(own, bytes, limits.account) && fits(total, bytes, limits.total, 1 / 2);
+}
+
+function fits(load: Load, bytes: number, limit: Load, part = 1): boolean {
+  return load.requests < part * limit.requests && load.bytes + bytes <= part * limit.bytes;
+}
