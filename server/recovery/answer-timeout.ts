@@ -10,6 +10,8 @@ export const SILENCE_US = 5_000_000;
 export const OUTPACED_TIMES = 4;
 /** The clock's resolution, added to durations so that rounding cannot make a link look fast. */
 export const TICK_US = 100_000;
+/** A smaller answer that arrives quickly shows only the round-trip time. */
+export const SAMPLE_BYTES = 64 * 1024;
 
 /** A member sends these one after another, so an answer may be queued behind any of them. */
 const ANSWERS: ReadonlySet<BulkType> = new Set(["HISTORY", "MANIFEST", "CHUNK"]);

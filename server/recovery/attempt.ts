@@ -106,7 +106,8 @@ export class Attempt {
       others: () => donors.closestTo(header),
       secondariesMax: Math.max(1, view.weakQuorum - 1),
       held,
-      periodUs: () => this.#periodUs,
+      periodUs: donors.periodUs,
+      credibleBytes: () => donors.credibleBytes,
       silenceUs: (member) => this.#silenceUs(member),
       lied: (member, code) => {
         donors.lied(member);
@@ -307,7 +308,9 @@ export class Attempt {
     if (!forLog && !other && donors.logMayDo) return { type: "needless" };
     // Wait longer for roots, which are slow to compute, unless another donor's checkpoint is already confirmed.
     if (needsRoots && !forLog && !other?.witnessed && stalledUs < ROOT_STALL_US) return null;
-    if (other) return { type: "dropped", code: forLog ? "LOG_MISSING" : "ROOTS_MISSING" };
+    // Once a trial has had its time, even a donor that failed before is better: this one may have made up its instance.
+    const exhausted = this.#provenEnd === instance && donors.canReplace(this.donor);
+    if (other || exhausted) return { type: "dropped", code: forLog ? "LOG_MISSING" : "ROOTS_MISSING" };
     // There is no other donor, and no member sends the log after this state. If no member can lie (crash mode, or f = 0), accept the state
     // as it is: the others may be waiting for this replica's votes.
     if (!needsRoots) this.#believe();

@@ -6,8 +6,9 @@
  * 1. Only verified chunks of the donor's manifest are staged.
  * 2. The chunks that are requested, have arrived, or are being written are bounded.
  * 3. Chunks are identified by digest. A staged chunk is not fetched again, even from another donor or after a restart.
- * 4. A chunk is requested from a second source only if that source is idle and much faster, or once to measure it.
+ * 4. A chunk is requested from a second source only if that source is idle and much faster, or to measure it.
  * 5. The donor counts as slow only in comparison with a secondary source, so a slow link is not held against it.
+ * 6. The donor supplies no input of the time that it is allowed. Its header, manifest and rate can only end that time sooner.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
@@ -29,6 +30,8 @@ const REVIEW_BYTES = 40 * MIB;
 const REST_US = 60_000_000;
 /** The donor is compared with other members only if it would need longer than this for the checkpoint. */
 const LONG_US = 60_000_000;
+/** A measurement is kept this long, or as long as the fetch had lasted before it. So few extra chunks cross a slow link. */
+const MEASURED_KEPT_US = 60_000_000;
 
 export interface CheckpointFetchOptions extends SourceContext {
   readonly donor: OfferedCheckpoint;
@@ -36,8 +39,10 @@ export interface CheckpointFetchOptions extends SourceContext {
   readonly others: () => readonly OfferedCheckpoint[];
   /** Maximum number of secondary sources: enough that they and the donor include a correct member. */
   readonly secondariesMax: number;
-  /** The period over which the donor's rate is judged. */
-  readonly periodUs: () => number;
+  /** The donor is not judged before this time has passed. */
+  readonly periodUs: number;
+  /** The size of a checkpoint, which f faulty members cannot inflate. */
+  readonly credibleBytes: () => number;
   /** The staged chunks by digest. */
   readonly held: ReadonlyMap<Digest, number>;
   readonly retain: (digests: ReadonlySet<Digest>) => void;
@@ -66,21 +71,18 @@ export class CheckpointFetch {
   #receivedBytes = 0;
   #review: Period;
   readonly #startedUs: number;
-  /** The current period of the donor's deliveries. */
-  #period: Period;
-  /** True if the checkpoint would take long at the donor's rate in the last period. */
-  #donorIsSlow = false;
-  /** The rates of the members that have delivered as secondary sources. */
-  readonly #bytesPerUs = new Map<ReplicaId, number>();
-  #outpaced = false;
+  /** The time spent waiting for the sources, and not for this replica's disk. */
+  #waitedUs = 0;
+  #waitingSinceUs: number | null = null;
+  /** The speed of the members that were measured as secondary sources. */
+  readonly #measured = new Map<ReplicaId, { readonly usPerByte: number; readonly untilUs: number }>();
 
   constructor(options: CheckpointFetchOptions) {
     this.#options = options;
     this.#donor = new ChunkSource(options, options.donor);
     this.#sources.set(options.donor.member, this.#donor);
     this.#startedUs = options.port.nowUs();
-    this.#period = { sinceUs: this.#startedUs, bytes: 0 };
-    this.#review = this.#period;
+    this.#review = { sinceUs: this.#startedUs, bytes: 0 };
   }
 
   get complete(): boolean {
@@ -96,9 +98,30 @@ export class CheckpointFetch {
     return [...this.#sources.values()].reduce((sum, source) => sum + source.partialBytes, 0);
   }
 
-  /** True if the donor is slow, and a member that has proved far faster has no more of its chunks. */
+  /** True if the fetch takes long, and a member that would need far less time for a whole checkpoint has no more of its chunks. */
   get outpaced(): boolean {
-    return this.#outpaced;
+    if (!this.#takesLong) return false;
+    const bytes = this.#options.credibleBytes();
+    // A faster member that is still sending has chunks in common with the donor, and replacing the donor would gain nothing yet.
+    return [...this.#measured].some(
+      ([member, { usPerByte }]) =>
+        this.#expectedUs > OUTPACED_TIMES * bytes * usPerByte && (this.#sources.get(member)?.idle ?? true),
+    );
+  }
+
+  /** The time that has passed, plus what the rest would take at the donor's mean rate. */
+  get #expectedUs(): number {
+    const { deliveredBytes, partialBytes, checkpoint } = this.#donor;
+    const leftBytes = Math.max(0, checkpoint.header.bytes - this.bytes - partialBytes);
+    return this.#waitedUs * (1 + leftBytes / Math.max(1, deliveredBytes));
+  }
+
+  get #takesLong(): boolean {
+    return !this.#fetched && this.#waitedUs >= this.#options.periodUs && this.#expectedUs > LONG_US;
+  }
+
+  get #fetched(): boolean {
+    return this.#donor.manifest !== null && this.#missing.size === 0;
   }
 
   get stalled(): boolean {
@@ -107,6 +130,10 @@ export class CheckpointFetch {
 
   ask(): void {
     const hasRoom = this.#arrivedBytes + this.#stagingBytes < UNSTAGED_BYTES_MAX;
+    const nowUs = this.#options.port.nowUs();
+    this.#waitedUs += nowUs - (this.#waitingSinceUs ?? nowUs);
+    this.#waitingSinceUs = hasRoom ? nowUs : null;
+    for (const [member, { untilUs }] of this.#measured) if (nowUs >= untilUs) this.#measured.delete(member);
     for (const source of this.#sources.values()) {
       if (source !== this.#donor && source.stalled) this.#remove(source);
       else {
@@ -114,43 +141,21 @@ export class CheckpointFetch {
         if (hasRoom) this.#askFrom(source);
       }
     }
-    if (hasRoom) {
-      this.#judgeDonor();
-      this.#reviewSources();
-    } else {
-      // Waiting for this replica's disk is not held against the donor.
-      this.#period = { sinceUs: this.#options.port.nowUs(), bytes: this.#donor.deliveredBytes };
-    }
-  }
-
-  #judgeDonor(): void {
-    const { port, donor, periodUs } = this.#options;
-    const nowUs = port.nowUs();
-    const { sinceUs, bytes } = this.#period;
-    const { deliveredBytes, idle } = this.#donor;
-    if (!idle && nowUs - sinceUs < periodUs()) return;
-    this.#period = { sinceUs: nowUs, bytes: deliveredBytes };
-    const rate = Math.max(0, deliveredBytes - bytes) / (nowUs - sinceUs);
-    const leftUs = Math.max(1, donor.header.bytes - this.bytes - this.#donor.partialBytes) / rate;
-    const slow = !idle && leftUs > Math.max(REVIEW_US, this.#startedUs + LONG_US - nowUs);
-    this.#donorIsSlow = slow;
-    // A faster member that is still sending has chunks in common with the donor, and replacing the donor would gain nothing yet.
-    const isFree = (member: ReplicaId): boolean => this.#sources.get(member)?.idle ?? true;
-    this.#outpaced =
-      slow && [...this.#bytesPerUs].some(([member, other]) => other > OUTPACED_TIMES * rate && isFree(member));
+    if (hasRoom) this.#reviewSources();
   }
 
   get #lacksComparison(): boolean {
-    return this.#donorIsSlow && this.#bytesPerUs.size < this.#options.secondariesMax;
+    return this.#takesLong && this.#measured.size < this.#options.secondariesMax;
   }
 
-  /** Asks an idle source for one chunk to learn its rate: a missing one, or else any of its own. */
+  /** Asks an idle source for one more chunk to learn its speed: a missing one, or else the next of its own. */
   #measure(source: ChunkSource): void {
-    const compares = this.#lacksComparison && !this.#bytesPerUs.has(source.checkpoint.member);
-    // Without a rate of its own, the donor could never take a chunk over from a secondary source that trickles.
-    if (!(source === this.#donor ? source.bytesPerUs === 0 && this.#missing.size > 0 : compares)) return;
+    const compares = this.#lacksComparison && !this.#measured.has(source.checkpoint.member);
+    // Without a delivery of its own, the donor could never take a chunk over from a secondary source that trickles.
+    if (!(source === this.#donor ? source.receivedChunks === 0 && this.#missing.size > 0 : compares)) return;
     const chunks = source.manifest ?? [];
-    const chosen = chunks.findLast(({ digest }) => this.#missing.has(digest)) ?? chunks[0];
+    const chosen =
+      chunks.findLast(({ digest }) => this.#missing.has(digest)) ?? chunks[source.receivedChunks % chunks.length];
     source.rewind();
     source.ask((digest) => digest === chosen?.digest);
   }
@@ -162,12 +167,11 @@ export class CheckpointFetch {
     const late = new Set(
       all.flatMap((other) => other.outpacedBy(source)).filter((digest) => this.#missing.has(digest)),
     );
-    if (late.size === 0) {
-      this.#measure(source);
-      return;
+    if (late.size > 0) {
+      source.rewind();
+      source.ask((digest) => late.has(digest));
     }
-    source.rewind();
-    source.ask((digest) => late.has(digest));
+    if (source.idle) this.#measure(source);
   }
 
   /** Periodically replaces idle secondary sources with other members. */
@@ -179,8 +183,8 @@ export class CheckpointFetch {
     this.#review = { sinceUs: nowUs, bytes: this.#receivedBytes };
     // On a slow link, a full group would take long, and be lost in a restart.
     if (gained < STAGE_BYTES) this.flush();
-    const fetched = this.#donor.manifest !== null && this.#missing.size === 0;
-    if (fetched || gained >= Math.min(REVIEW_BYTES, donor.header.bytes - this.bytes)) return;
+    const endsSoon = !this.#takesLong && gained >= donor.header.bytes - this.bytes;
+    if (this.#fetched || endsSoon || gained >= REVIEW_BYTES) return;
     // A slow donor is compared at once, even with a member that was idle before.
     const restUs = this.#lacksComparison ? 0 : REST_US;
     for (const source of this.#sources.values()) if (source !== this.#donor && source.idle) this.#remove(source);
@@ -214,15 +218,25 @@ export class CheckpointFetch {
     const known = this.#donor.manifest;
     const result = message.type === "CHUNK" ? source.onChunk(message) : source.onManifest(message);
     if (this.#donor.manifest !== known) this.#plan();
-    if (result === null) return null;
+    if (result === null) {
+      if (source.manifest?.length === 0) this.#recordSpeed(source);
+      return null;
+    }
     if ("entries" in result) {
-      if (source !== this.#donor) this.#bytesPerUs.set(from, source.bytesPerUs);
+      this.#recordSpeed(source);
       return this.#take(result);
     }
     if (source === this.#donor) return result;
     if (result.type === "lied") this.#options.lied(from, result.code);
     this.#remove(source);
     return null;
+  }
+
+  #recordSpeed(source: ChunkSource): void {
+    const { usPerByte, checkpoint } = source;
+    if (source === this.#donor || usPerByte === null) return;
+    const untilUs = this.#options.port.nowUs() + Math.max(MEASURED_KEPT_US, this.#waitedUs);
+    this.#measured.set(checkpoint.member, { usPerByte, untilUs });
   }
 
   #plan(): void {

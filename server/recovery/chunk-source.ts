@@ -14,13 +14,15 @@ import { type ChunkSummary, decodeChunk, decodeManifest, type ImageHeader } from
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
-import { AnswerTimeout, OUTPACED_TIMES, TICK_US } from "./answer-timeout.ts";
+import { AnswerTimeout, OUTPACED_TIMES, SAMPLE_BYTES, TICK_US } from "./answer-timeout.ts";
 import type { TransferPort, VerifiedChunk } from "./transfer-contract.ts";
 
 const ASKED_MIN = 2;
 const ASKED_MAX = 8;
 const WINDOW_US = 500_000;
 const REPEAT_US = 2_000_000;
+/** A shorter delivery shows the round trip and the clock's resolution rather than the speed. */
+const SAMPLE_US = 1_000_000;
 
 export interface OfferedCheckpoint {
   readonly member: ReplicaId;
@@ -47,6 +49,7 @@ function lie(code: string): FetchFailure {
 export class ChunkSource {
   readonly checkpoint: OfferedCheckpoint;
   manifest: readonly ChunkSummary[] | null = null;
+  receivedChunks = 0;
   #receivedBytes = 0;
   /** The time that `#receivedBytes` took. */
   #busyUs = 0;
@@ -87,9 +90,11 @@ export class ChunkSource {
     return this.#receivedBytes + this.partialBytes;
   }
 
-  /** The rate at which it has delivered verified chunks; 0 before the first. */
-  get bytesPerUs(): number {
-    return this.#receivedBytes / (this.#busyUs + TICK_US);
+  /** The pace of its verified chunks. Null until they are a useful sample, or its whole checkpoint. */
+  get usPerByte(): number | null {
+    const useful = this.#busyUs >= SAMPLE_US && this.#receivedBytes >= SAMPLE_BYTES;
+    if (!useful && this.#receivedBytes < this.checkpoint.header.bytes) return null;
+    return (this.#busyUs + TICK_US) / Math.max(1, this.#receivedBytes);
   }
 
   owes(digest: Digest): boolean {
@@ -173,6 +178,7 @@ export class ChunkSource {
     this.#asked.delete(digest);
     this.#tookUs = port.nowUs() - request.atUs;
     this.#recentUs.push(port.nowUs());
+    this.receivedChunks++;
     this.#receivedBytes += bytes;
     this.#busyUs += this.#timeout.waitedUs;
     this.#awaitChunk();

@@ -6,7 +6,7 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type ImageHeader, rootOf } from "../../protocol/ordering/image.ts";
 import { leaderOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { SILENCE_US } from "./answer-timeout.ts";
+import { SAMPLE_BYTES, SILENCE_US } from "./answer-timeout.ts";
 import type { OfferedCheckpoint } from "./chunk-source.ts";
 import { chooseDonor, type DonorChoice, isStale } from "./donor-choice.ts";
 import type { Offer, Offers } from "./offers.ts";
@@ -83,6 +83,10 @@ export class DonorSearch {
     return [...offers.all.values()].map(claim).sort((a, b) => b - a)[view.weakQuorum - 1] ?? 0;
   }
 
+  get credibleBytes(): number {
+    return this.#credible(({ checkpoints }) => Math.max(0, ...checkpoints.map(({ bytes }) => bytes)));
+  }
+
   get #leader(): ReplicaId {
     const regency = this.#credible((offer) => offer.regency);
     return leaderOf(this.#options.view, regency, this.#options.offers.target);
@@ -92,8 +96,10 @@ export class DonorSearch {
   closestTo({ instance }: ImageHeader): OfferedCheckpoint[] {
     const { crypto, genesis, offers } = this.#options;
     const distance = (header: ImageHeader): number => Math.abs(header.instance - instance);
+    // A checkpoint from when the state was tiny cannot show how fast its member is.
+    const bytesMin = Math.min(SAMPLE_BYTES, this.credibleBytes / 2);
     const found = [...offers.all].flatMap(([member, { checkpoints }]) => {
-      const [header] = checkpoints.toSorted((a, b) => distance(a) - distance(b));
+      const [header] = checkpoints.filter(({ bytes }) => bytes >= bytesMin).sort((a, b) => distance(a) - distance(b));
       return header && !this.#liars.has(member) ? [{ member, header, root: rootOf(crypto, genesis, header) }] : [];
     });
     const leader = this.#leader;
@@ -146,7 +152,7 @@ export class DonorSearch {
     return this.#choose(donor) !== null;
   }
 
-  /** The period over which a donor's speed is judged. It doubles with each slow donor, so that a transfer finishes on any link. */
+  /** The time that a donor has before its speed is judged. It doubles with each slow donor, so that a transfer finishes on any link. */
   get periodUs(): number {
     return this.#periodUs;
   }

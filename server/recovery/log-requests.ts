@@ -18,7 +18,14 @@ import { HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
-import { type AnswerClock, AnswerTimeout, OUTPACED_TIMES, SILENCE_US, TICK_US } from "./answer-timeout.ts";
+import {
+  type AnswerClock,
+  AnswerTimeout,
+  OUTPACED_TIMES,
+  SAMPLE_BYTES,
+  SILENCE_US,
+  TICK_US,
+} from "./answer-timeout.ts";
 import type { Range } from "./segments.ts";
 
 /** Maximum instances per request. */
@@ -31,8 +38,6 @@ const RATE_KEPT_US = 10_000_000;
 /** Fixed overheads per batch and per answer, so that rates are meaningful for small batches and despite jitter. */
 const BATCH_BYTES = 1_024;
 const ANSWER_US = 10_000;
-/** A smaller answer that arrives quickly shows only the round-trip time. */
-const SAMPLE_BYTES = 64 * 1024;
 
 export interface LogRequestsPort extends AnswerClock {
   readonly linkBytesPerSMin: number;

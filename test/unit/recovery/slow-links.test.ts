@@ -89,11 +89,35 @@ describe("state transfer from an extremely slow peer", () => {
   });
 
   it.each([
-    ["its list of chunks (manifest)", "MANIFEST", 1],
-    ["a chunk that never ends", "CHUNK", 10_000],
-  ] as const)("switches to another peer while the slow one sends %s", (_, type, bytes) => {
+    ["its list of chunks (manifest)", "MANIFEST", 1, 21],
+    ["a chunk that never ends", "CHUNK", 1_000, 71],
+  ] as const)("switches to another peer while the slow one sends %s", (_, type, bytes, seconds) => {
     const { run } = cluster(1, [{ ...unlike, lie: lying(type, () => null) }, same, same]);
-    run.until(21, () => run.input({ type: "progress", from: 0, progress: { type, bytes } }));
+    run.until(seconds, () => run.input({ type: "progress", from: 0, progress: { type, bytes } }));
+    expect([run.right, run.dropped]).toEqual([true, ["0 SLOW"]]);
+  });
+});
+
+describe("a slow donor of a false checkpoint is replaced", () => {
+  const same = { checkpoints: [400] };
+  const extra = Object.fromEntries(Array.from({ length: 12 }, (_, at) => [`k${String(at).padStart(2, "0")}.`, "x"]));
+
+  it.each([
+    ["sends nearly all of it quickly, and the rest byte by byte", (seconds: number) => (seconds < 3 ? 1_000_000 : 10)],
+    ["halves its rate again and again", (seconds: number) => 250_000 * 2 ** (-seconds / 5)],
+  ])("within a minute and one comparison if it %s", (_, bytesPerS) => {
+    const { run, peers } = cluster(1, [{ ...same, extra }, same, same]);
+    expect(run.until(67, throttle(peers[0] as Peer, bytesPerS)).right).toBe(true);
+    expect(run.dropped).toEqual(["0 SLOW"]);
+  });
+
+  it("when the other members become fast, although they were slow when first measured", () => {
+    const { run, peers } = cluster(1, [{ ...same, extra }, same, same]);
+    const others = (seconds: number): number => (seconds < 130 ? 12_000 : 20_000_000);
+    const deliveries = peers.map((peer) => throttle(peer, peer.id === 0 ? () => 6_000 : others));
+    run.until(280, () => {
+      for (const deliver of deliveries) deliver(run);
+    });
     expect([run.right, run.dropped]).toEqual([true, ["0 SLOW"]]);
   });
 });
@@ -117,9 +141,7 @@ describe("state transfer when all members are equally slow", () => {
 
   it("completes despite pauses longer than the initial silence timeout", () => {
     const { run } = transfer((seconds) => (seconds % 10 < 2 ? 50_000 : 0));
-    expect(
-      run.dropped.filter((drop) => drop.endsWith("STALLED")).length,
-      "each member at most once",
-    ).toBeLessThanOrEqual(3);
+    expect(run.dropped.filter((drop) => !drop.endsWith("STALLED"))).toEqual([]);
+    expect(run.dropped.length).toBeLessThanOrEqual(4);
   });
 });

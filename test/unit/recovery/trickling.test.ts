@@ -63,3 +63,13 @@ it("state transfer drops a very slow checkpoint source even if all other sources
   expect(run.until(70, deliver).right).toBe(true);
   expect(run.dropped).toEqual(["1 STALLED", "2 STALLED", "0 SLOW"]);
 });
+
+it("state transfer drops a checkpoint of a made-up instance even if all other sources have already failed once", () => {
+  let failing = true;
+  const correct = { checkpoints: [390], lie: lying("MANIFEST", (message) => (failing ? null : message)) };
+  const { run } = cluster(1, [{ checkpoints: [390], heightLie: 1_000_000, neverTakes: true }, correct, correct]);
+  run.until(15);
+  failing = false;
+  expect(run.until(130).right).toBe(true);
+  expect(run.dropped).toEqual(["1 STALLED", "2 STALLED", "0 ROOTS_MISSING"]);
+});
