@@ -84,8 +84,15 @@ export class Suspicion {
     if (waiting.passedOver) return "INCLUSION_OVERDUE";
     if (this.#holdsTooLong(waiting)) return "REQUEST_UNPROVEN";
     if (waiting.leading) return null;
-    const slow = this.#record ? !waiting.behind && this.#record.isSlow(waiting.acting) : this.#monitor.slow;
+    const slow = this.#record ? !waiting.behind && this.#isSlowIn(this.#record, waiting) : this.#monitor.slow;
     return slow ? "SLOW_LEADER" : null;
+  }
+
+  #isSlowIn(record: LeaderRecord, { nowUs, acting, allowance }: Waiting): boolean {
+    const sendingUs = allowance
+      ? overlapUs(allowance.transfer, this.#decision.leaderSinceUs, nowUs) - allowance.distanceUs - allowance.diskUs
+      : 0;
+    return record.isSlow(acting) || record.sendsTooLong(acting, sendingUs);
   }
 
   #holdsTooLong({ nowUs, acting, unprovenSinceUs, allowance }: Waiting): boolean {

@@ -43,6 +43,8 @@ export async function judgeLimitedWrites(world: FaultFreeWorld, plan: LimitedWri
   const outcome = await limitedWrites(plan, world);
   const { amplification, leaderChanges, errors, bystander } = outcome;
   const failed = bystander.failed > 0 || Object.keys(errors).length > 0;
-  if (amplification <= AMPLIFICATION_MAX && leaderChanges === 0 && !failed) return;
+  // Rotating leaders are replaced until f of them are measured, and each SYNC carries a batch again.
+  const changesMax = plan.rotation ? (plan.replicas ?? 0) - 1 : 0;
+  if (leaderChanges <= changesMax && (leaderChanges > 0 || amplification <= AMPLIFICATION_MAX) && !failed) return;
   throw new Violation("bandwidth", `${JSON.stringify(plan)} gave ${JSON.stringify(outcome)}`);
 }

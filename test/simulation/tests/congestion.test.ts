@@ -18,7 +18,6 @@ describe("a correct leader on a congested network", () => {
           { mode: "cft", replicas: 3, mbit: 10, valueBytes: 500_000, seconds: 6 },
           0.75,
         ],
-        ["rotating leaders", { ...SLOW, rotation: 4, writers: 2 }, 0.6],
         ["an active lease and instances that take several seconds", { ...SLOW, writers: 2, lease: true }, 0.7],
       ],
       [

@@ -136,6 +136,7 @@ describe("probation (shorter timeouts) for rotating leaders that failed", () => 
     const record = recordOf();
     lead(record, 0, [BUDGET_US]);
     record.failed(0);
+    lead(record, 1, [0]);
     lead(record, 0, [ALWAYS_US + BUDGET_US / 8]);
     expect(record.isSlow(0)).toBe(false);
     lead(record, 0, [ALWAYS_US + 1]);
@@ -162,17 +163,78 @@ describe("probation (shorter timeouts) for rotating leaders that failed", () => 
   );
 });
 
-it.each([30_000, 1_000_000])(
-  "a rotating leader is suspected for sending batches of %d bytes slowly only if other leaders sent them much faster",
-  (bytes) => {
-    const isSlowAfter = (othersUsPerByte: number | null): boolean => {
-      const record = recordOf();
-      const send = (leader: number, transferUs: number, tookUs: number | null): void =>
-        record.led({ leader, startedUs: 0, requests: 1, bytes, transferUs }, tookUs);
-      if (othersUsPerByte !== null) send(1, bytes * othersUsPerByte, null);
-      for (let count = 0; count < 10; count++) send(0, 5 * bytes, 5 * bytes);
-      return record.isSlow(0);
-    };
-    expect([null, 2, 0.1].map(isSlowAfter)).toEqual([false, false, true]);
-  },
-);
+describe("a rotating leader that sends its batches slowly", () => {
+  const LARGE = 1_000_000;
+
+  /** `tookUs` is null, as for a request that only the leader has. */
+  function send(record: LeaderRecord, leader: number, { bytes = LARGE, usPerByte = 5, nowUs = 0 } = {}): void {
+    record.led({ leader, startedUs: null, requests: 1, bytes, transferUs: bytes * usPerByte }, null, nowUs);
+  }
+
+  it.each([
+    ["no other leader was measured", null, true],
+    ["another leader was about as slow", { usPerByte: 2 }, false],
+    ["another leader was much faster", { usPerByte: 0.1 }, true],
+    ["another leader was as slow only with small batches", { bytes: 70_000 }, true],
+    ["another leader was as slow ten minutes ago", { nowUs: -600_000 * MS }, true],
+  ])("if %s (%o), is suspected: %s", (_, other, slow) => {
+    const record = recordOf();
+    if (other) send(record, 1, other);
+    send(record, 0);
+    expect(record.isSlow(0)).toBe(slow);
+  });
+
+  it("is suspected although the wait for its batch seems to begin after the decision", () => {
+    const record = recordOf();
+    record.led({ leader: 0, startedUs: 0, requests: 1, bytes: LARGE, transferUs: 5 * LARGE }, -1_000 * MS);
+    expect(record.isSlow(0)).toBe(true);
+  });
+
+  it("is excused by f other slow leaders, but not by fewer, and whatever fast ones show", () => {
+    const record = recordOf({ f: 2 });
+    for (const fast of [5, 6]) send(record, fast, { usPerByte: 0.01 });
+    const slow = [0, 1, 2, 3].map((leader) => {
+      send(record, leader);
+      return record.isSlow(leader);
+    });
+    expect(slow).toEqual([true, true, false, false]);
+  });
+
+  it("excuses the next leader at once if all links have become slow", () => {
+    const record = recordOf();
+    for (const leader of [0, 1, 2, 3]) for (const _ of of(8, 0)) send(record, leader, { usPerByte: 0.01 });
+    send(record, 0);
+    record.failed(0);
+    send(record, 1);
+    expect(record.isSlow(1)).toBe(false);
+  });
+
+  it("suspends probation for a while, but only if other leaders were as slow", () => {
+    const record = recordOf();
+    record.failed(3);
+    send(record, 0);
+    expect(record.isOnProbation(3)).toBe(true);
+    send(record, 1);
+    expect(record.isOnProbation(3)).toBe(false);
+    send(record, 1, { bytes: 100, nowUs: 20_000 * MS });
+    expect(record.isOnProbation(3)).toBe(true);
+  });
+
+  it("is suspected in its next turn before the batch has arrived, unless others were as slow", () => {
+    const record = recordOf();
+    expect(record.sendsTooLong(0, 200 * MS)).toBe(false);
+    record.failed(0);
+    expect(record.sendsTooLong(0, 200 * MS)).toBe(true);
+    send(record, 1);
+    expect(record.sendsTooLong(0, 200 * MS)).toBe(false);
+  });
+});
+
+it("the first instance after a leader change, which may wait for the SYNC's batch, is not charged to a rotating leader", () => {
+  const record = recordOf();
+  record.failed(3);
+  lead(record, 0, [8_000 * MS]);
+  expect(record.isSlow(0)).toBe(false);
+  lead(record, 0, [8_000 * MS]);
+  expect(record.isSlow(0)).toBe(true);
+});
