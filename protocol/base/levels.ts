@@ -8,7 +8,7 @@ import { QuorateError } from "./errors.ts";
 
 /** The rules of release 0.1.0. */
 export const FOUNDING_LEVEL = 0;
-export const LEVEL_NEWEST: number = 8;
+export const LEVEL_NEWEST: number = 9;
 
 /** The first level at which each rule applies. The rows of released levels never change. */
 export const SINCE = {
@@ -68,6 +68,8 @@ export const SINCE = {
   partyBounds: 8,
   /** A removed party's keys can belong to a successor. */
   successors: 8,
+  /** Other accounts cannot use up an account's part of a batch's results and work, or of the client table. */
+  accountShares: 9,
 } as const;
 
 /** The replicated state entry that holds the current level. It does not exist at level 0. */

@@ -180,11 +180,23 @@ export class ClientTable {
     this.#store.dropIdleFormer(timestampMs);
     const most = this.#maxClients();
     while (this.#hasTooManyRecords(most) && this.#store.evictEnded());
-    for (let count = 0; count < EVICTED_MAX; count++) {
-      if (this.size > most) this.#store.evictClient(timestampMs);
-      else if (this.#hasTooMuch(most)) this.#store.evictHeavyClient(timestampMs);
-      else return;
+    let left = EVICTED_MAX;
+    for (; left > 0 && this.size > most; left--) this.#store.evictClient(timestampMs);
+    if (this.#level() < SINCE.accountShares) {
+      for (; left > 0 && this.#hasTooMuch(most); left--) this.#store.evictHeavyClient(timestampMs);
+    } else if (this.#hasTooMuch(most)) {
+      for (const client of this.#aboveShare(most).slice(0, left)) {
+        if (this.#hasTooMuch(most)) this.#store.retire(client, timestampMs, true);
+      }
     }
+  }
+
+  /** The clients with more than an equal share of a total limit, least recently used first. The others together are within the limits. */
+  #aboveShare(most: number): Client[] {
+    const [records, bytes] = [this.#recordsMax(most) / this.size, this.#repliesBytesMax(most) / this.size];
+    return [...this.#store.clients.values()]
+      .filter(({ sessions, sequences, cachedBytes }) => sessions.size + sequences > records || cachedBytes > bytes)
+      .sort((a, b) => a.lastMs - b.lastMs || (a.id < b.id ? -1 : 1));
   }
 
   endBatch(parties: BoundedParties, timestampMs: number): void {
@@ -195,12 +207,19 @@ export class ClientTable {
    * Whether the table exceeds its total limits. These leave room for `most` light clients, so only heavy clients are evicted to meet them.
    */
   #hasTooMuch(most: number): boolean {
-    const { repliesBytesMax, lightRepliesBytesMax } = this.#limits;
-    return this.#hasTooManyRecords(most) || this.#store.cachedBytes > repliesBytesMax + lightRepliesBytesMax * most;
+    return this.#hasTooManyRecords(most) || this.#store.cachedBytes > this.#repliesBytesMax(most);
   }
 
   #hasTooManyRecords(most: number): boolean {
-    return this.#store.records > this.#limits.recordsMax + this.#limits.lightRecordsMax * most;
+    return this.#store.records > this.#recordsMax(most);
+  }
+
+  #recordsMax(most: number): number {
+    return this.#limits.recordsMax + this.#limits.lightRecordsMax * most;
+  }
+
+  #repliesBytesMax(most: number): number {
+    return this.#limits.repliesBytesMax + this.#limits.lightRepliesBytesMax * most;
   }
 
   get #evictsClients(): boolean {

@@ -40,6 +40,7 @@ import { Names } from "./names.ts";
 import { Parties } from "./parties.ts";
 import type { RulesReport, SharedStore } from "./party-contract.ts";
 import { StatementRecord } from "./record.ts";
+import { ResultRoom } from "./result-room.ts";
 import { SETTINGS, Setting } from "./settings.ts";
 import { SPACE_KEY, type SpaceRefusal, SpaceReports } from "./space-reports.ts";
 import {
@@ -56,9 +57,6 @@ import { type Administered, carryOut } from "./statement-effects.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory } from "./store/contract.ts";
 import type { ServiceSpaceUse } from "./store-extension.ts";
 
-const MIB = 1024 * 1024;
-/** Once a batch's results reach this size, the service refuses large ones, because all are hashed in one turn of the event loop. */
-export const BATCH_RESULTS_BYTES_MAX = 32 * MIB;
 /** The pause charged for each report of free space, which limits a faulty member to ten a second. */
 const REPORT_PAUSE_MS = 100;
 /** The rate at which a client's requests may add to the log while the cluster is low on disk: 1 MB/s. */
@@ -372,7 +370,7 @@ export class Executor {
       replyBytesLeft: 0,
     };
     const replies: OrderedReply[] = [];
-    let roomBytes = BATCH_RESULTS_BYTES_MAX;
+    const room = new ResultRoom(this.level, (client) => this.accountOf(client));
     this.#beginBatch(batch);
     for (const request of requests) {
       if (reconfigures(request)) {
@@ -380,9 +378,9 @@ export class Executor {
         place.index += 1;
         continue;
       }
-      const { status, instance: at, resultDigest, result } = this.#answer(request, place, context, roomBytes);
+      const { status, instance: at, resultDigest, result } = this.#answer(request, place, context, room);
       if (this.#unreleased.length > 0) this.#release(this.#unreleased.splice(0), place);
-      if (result) roomBytes -= result.length;
+      if (result) room.add(result.length);
       replies.push({ request, status, instance: at, resultDigest, result });
       place.index += 1;
     }
@@ -527,7 +525,7 @@ export class Executor {
     this.#service.beginBatch({ instance, timestampMs, elapsedMs, cluster: this.#cluster, requests: ordered });
   }
 
-  #answer(request: Request, place: BatchPlace, context: Context, roomBytes: number): Answer {
+  #answer(request: Request, place: BatchPlace, context: Context, room: ResultRoom): Answer {
     // Correct replicas never vote for such a request, but it gets an answer because client input must never fail an assertion.
     if (request.cluster !== this.#cluster) return this.#clients.refusal("CLUSTER_MISMATCH", place.instance);
     if (request.kind === "unordered") return this.#clients.refusal("INVALID_ARGUMENT", place.instance);
@@ -541,7 +539,8 @@ export class Executor {
     if (!judgement.execute) return judgement.answer;
     if (this.#space.isShort(LOW_DISK))
       this.#charges.pause(request.client, request.bytes.length / LOW_DISK_BYTES_PER_MS);
-    const result = this.#commands.execute(request, rights, context, roomBytes);
+    const result = this.#commands.execute(request, rights, context, room.bytesFor(request.client));
+    room.charge(request.client, result.length);
     return this.#clients.record(judgement.session, request, place, result);
   }
 

@@ -3,7 +3,7 @@
  * measured, so all replicas refuse the same commands.
  *
  * Invariants
- * 1. A client may use at most as much of a limit as it leaves, so it cannot exhaust one.
+ * 1. A client may use at most as much of a limit as it leaves, so it cannot exhaust one. Several could, so it may also use its reserve.
  * 2. A command gets BUSY only if it can succeed in a later batch, and otherwise TXN_TOO_LARGE.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -18,6 +18,7 @@ import {
   READ_BYTES_PER_COST,
 } from "../../../protocol/base/limits.ts";
 import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
+import { BatchReserves } from "../batch-reserves.ts";
 import type { Version } from "./contract.ts";
 import { refuse } from "./refusal.ts";
 
@@ -49,12 +50,19 @@ const LIMITS: Readonly<Amounts> = {
   keptBytes: BATCH_KEPT_BYTES_MAX,
 };
 
+interface Batch {
+  readonly level: number;
+  readonly left: Amounts;
+  readonly used: Map<Digest, Amounts>;
+  readonly reserves: BatchReserves;
+}
+
 const none = (): Amounts => ({ keys: 0, readBytes: 0, keptBytes: 0 });
 
 /** Creates a work counter per command, and reports the last command's cost. */
 export class WorkMeter {
   readonly #level: () => number;
-  #batch: { readonly level: number; readonly left: Amounts; readonly used: Map<Digest, Amounts> };
+  #batch: Batch;
   readonly #accountOf: (client: Digest) => Digest;
   #command: Work | null = null;
 
@@ -82,10 +90,10 @@ export class WorkMeter {
   inBatch(client: Digest): Work {
     if (client === JOINT_WRITER) return this.alone();
     const account = this.#accountOf(client);
-    const { level, left, used } = this.#batch;
+    const { level, left, used, reserves } = this.#batch;
     const ofClient = used.get(account) ?? none();
     used.set(account, ofClient);
-    this.#command = new Work(level, left, ofClient);
+    this.#command = new Work(level, left, ofClient, reserves.claim(account));
     return this.#command;
   }
 
@@ -94,8 +102,9 @@ export class WorkMeter {
     return this.#command;
   }
 
-  #newBatch() {
-    return { level: this.#level(), left: { ...LIMITS }, used: new Map<Digest, Amounts>() };
+  #newBatch(): Batch {
+    const level = this.#level();
+    return { level, left: { ...LIMITS }, used: new Map(), reserves: new BatchReserves(level) };
   }
 }
 
@@ -105,13 +114,16 @@ export class Work {
   readonly #left: Amounts;
   readonly #used: Amounts;
   readonly #own = none();
+  /** The part of each limit that is reserved for the client. */
+  readonly #reserve: number;
   readonly #deletionKeys: number;
   #cost = 0;
 
-  constructor(level: number, left: Amounts, used: Amounts) {
+  constructor(level: number, left: Amounts, used: Amounts, reserve = 0) {
     this.#deletionKeys = level >= SINCE.largeDeletions ? DELETION_KEYS : DELETION_KEYS_BELOW;
     this.#left = left;
     this.#used = used;
+    this.#reserve = reserve;
   }
 
   /** The cost in `REQUEST_COST` units. No result depends on it, so it can change without a new level. */
@@ -179,7 +191,8 @@ export class Work {
   }
 
   #use(name: keyof Amounts, amount: number): void {
-    if (this.#used[name] + amount > this.#left[name] - amount) this.#refuse(name, amount);
+    const used = this.#used[name] + amount;
+    if (used > this.#left[name] - amount && used >= this.#reserve * LIMITS[name]) this.#refuse(name, amount);
     this.#count(name, amount);
   }
 

@@ -1,8 +1,8 @@
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { connect, connectGovernance, op } from "../../../client/index.ts";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { eventually } from "../../support/eventually.ts";
-import { LEVEL_8 } from "../../support/levels.ts";
 import { Load } from "../../support/load.ts";
 import { releasedPrograms } from "../../support/released.ts";
 import { SAMPLES } from "../../support/released-cache.ts";
@@ -11,7 +11,7 @@ import { variants } from "../../support/soak.ts";
 import { storedCluster } from "./old-data.ts";
 
 test.skipIf(MISSING || SAMPLES.missing).for(variants(["bft"], ["cft"]))(
-  `in %s mode, key owners and rights survive an upgrade to protocol level 8, and a party over its new history limit can still delete${SKIPPED}${SAMPLES.skipped}`,
+  `in %s mode, key owners and rights survive an upgrade from protocol level 7, and a party over its new history limit can still delete${SKIPPED}${SAMPLES.skipped}`,
   { timeout: 600_000 },
   async (mode) => {
     const cluster = await storedCluster("c5c64f63", mode);
@@ -56,7 +56,7 @@ test.skipIf(MISSING || SAMPLES.missing).for(variants(["bft"], ["cft"]))(
       await cluster.isBack(id);
     }
     await agree({ type: "upgrade" });
-    await eventually(async () => ((await p0.level()) === LEVEL_8 ? true : null), { what: "level 8" });
+    await eventually(async () => ((await p0.level()) === LEVEL_NEWEST ? true : null), { what: "the newest level" });
     await load.progress(10);
     await load.stop();
     await load.verify(p0.namespace("p0/"));

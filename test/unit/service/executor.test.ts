@@ -6,7 +6,7 @@ import { EARLIER_LIMITS, FRAME_BYTES_MAX } from "../../../protocol/base/limits.t
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { decodeResults } from "../../../protocol/store/commands.ts";
 import type { Service } from "../../../server/service/contract.ts";
-import { BATCH_RESULTS_BYTES_MAX } from "../../../server/service/executor.ts";
+import { BATCH_RESULTS_BYTES_MAX } from "../../../server/service/result-room.ts";
 import { CounterService } from "./counter-service.ts";
 import { ALICE, Bench, command, dump, GENESIS, get, only, put, request, resultsOf } from "./fixtures.ts";
 
