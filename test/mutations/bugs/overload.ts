@@ -132,7 +132,7 @@ export const BUGS: readonly Mutation[] = [
     name: "grants-never-lapse",
     breaks: "availability",
     rule: "3: a grant lapses without progress",
-    foundBy: "test/simulation/tests/uploads.test.ts",
+    foundBy: "test/unit/requests/upload-grants.test.ts",
     file: "server/requests/upload-grants.ts",
     find: "!lapsed && nowUs - sinceUs >= LOOK_US / 2",
     replace: "!lapsed && nowUs < sinceUs",

@@ -61,6 +61,14 @@ describe.each([
     expect(clock.nowUs).toBeLessThan(9_000_000);
   });
 
+  test("lets grants without progress lapse long before the next upload is due", () => {
+    const { clock, ask, step } = gateway(leads);
+    for (const account of "abc") ask(account, LARGE_BYTES);
+    const correct = ask("correct", LARGE_BYTES);
+    while (correct.frames.length === 0 && clock.nowUs < 10_000_000) step(0);
+    expect(clock.nowUs).toBeLessThanOrEqual(6_000_000);
+  });
+
   test("exceeds its window by only one grant for each account", () => {
     const { clock, uploaders, ask, step } = gateway(leads);
     for (const account of "aaaaaaaabbbbbbbb") ask(account, LARGE_BYTES);
