@@ -10,7 +10,7 @@
  * 3. A replica that lags first decides what was provable at the expiry, and no more.
  */
 import { REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
-import { DOUBLINGS_MAX, TIMES_T } from "./timing.ts";
+import { DOUBLINGS_MAX, SMALL_ENTRY_BYTES, TIMES_T } from "./timing.ts";
 
 export interface BackstopSettings {
   readonly requestTimeoutUs: number;
@@ -21,10 +21,11 @@ export interface BackstopSettings {
 /** What a request may have to wait for at a correct leader. It is fixed when the request becomes urgent. */
 export interface Place {
   readonly small: boolean;
+  readonly bytes: number;
+  /** The accounts with an urgent request, its own included. */
+  readonly accounts: number;
   /** The pending requests of its account, itself included; for a large request only the large ones. */
   readonly rank: number;
-  /** The bytes that are ordered with it, if each account with an urgent request has `rank` of its size. */
-  readonly sharedBytes: number;
 }
 
 export interface Backstopped {
@@ -48,10 +49,13 @@ interface Timer {
   provable: number | null;
 }
 
-/** The running batch may be the largest. A large request may also have to let the next one pass. */
-export function backstopUs({ requestTimeoutUs, usPerByte }: BackstopSettings, place: Omit<Place, "rank">): number {
-  const bytes = (place.small ? 1 : 2) * REQUEST_BYTES_MAX + place.sharedBytes;
-  return TIMES_T.backstop * requestTimeoutUs + bytes * usPerByte;
+/** The running batch may be the largest, and each account may be ahead with `rank` requests of the same size. */
+export function backstopUs({ requestTimeoutUs, usPerByte }: BackstopSettings, place: Place): number {
+  const { small, bytes, accounts, rank } = place;
+  const eachUs = small
+    ? SMALL_ENTRY_BYTES * usPerByte
+    : Math.max(bytes * usPerByte, TIMES_T.largeTurn * requestTimeoutUs);
+  return TIMES_T.backstop * requestTimeoutUs + REQUEST_BYTES_MAX * usPerByte + accounts * rank * eachUs;
 }
 
 export class Backstop {

@@ -19,6 +19,8 @@ export const TIMES_T = {
 
   /** The part of a request's backstop that does not depend on bytes. */
   backstop: BACKSTOP,
+  /** The least that a backstop allows for each large request ahead, which may need a batch of its own and a small one after it. */
+  largeTurn: 3,
   /** The leader serves an urgent request although its account has debts. */
   debtsWaived: BACKSTOP + 3,
   /** An account's oldest request is forwarded to all members. */

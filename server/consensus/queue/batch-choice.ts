@@ -99,7 +99,7 @@ export class BatchChoice {
         const { urgentUs, place, state } = entry;
         if (urgentUs === null || place === null || urgentUs > beforeUs) break;
         if (state !== "waiting" || place.small !== (size === "small")) continue;
-        const sharedUs = place.small ? 0 : (place.sharedBytes / place.rank) * priority.usPerByte;
+        const sharedUs = place.small ? 0 : place.accounts * place.bytes * priority.usPerByte;
         turns.push({ entry, round: round++, dueUs: Math.max(urgentUs, queue[TURNS[size]]) + sharedUs });
       }
     }

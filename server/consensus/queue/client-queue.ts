@@ -4,7 +4,7 @@ import { countCommands } from "../../../protocol/ordering/command-count.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Place } from "../deadlines/backstop.ts";
-import { SMALL_BYTES, SMALL_ENTRY_BYTES } from "../deadlines/timing.ts";
+import { SMALL_BYTES } from "../deadlines/timing.ts";
 import { requestCost } from "./admission.ts";
 import { type Charged, emptyFills } from "./quotas.ts";
 import type { Lane } from "./round-robin.ts";
@@ -99,8 +99,7 @@ export class ClientQueue {
   /** `accounts` is the number of accounts with an urgent request, this one included. */
   placeOf(request: Request, accounts: number): Place {
     const small = isSmall(request);
-    const rank = small ? this.count : this.#largeCount;
-    return { small, rank, sharedBytes: accounts * rank * Math.max(SMALL_ENTRY_BYTES, request.bytes.length) };
+    return { small, bytes: request.bytes.length, accounts, rank: small ? this.count : this.#largeCount };
   }
 
   push(entry: PendingRequest): void {
