@@ -27,7 +27,15 @@ function forger({ crypto }: FaultFreeWorld): (message: Message) => Message {
 
 type Case = [mbit: number, seconds: number];
 
-it.each(variants<Case, Case>([[0.16, 15]], [[1.2, 70]]))(
+it.each(
+  variants<Case, Case>(
+    [[0.6, 15]],
+    [
+      [0.16, 15],
+      [1.2, 70],
+    ],
+  ),
+)(
   "a donor that sends a false checkpoint of 8 MB at %d Mbit/s delays the recovery of 7 kB by less than %d s",
   async (mbit, seconds) => {
     const world = new FaultFreeWorld({ seed: 1, n: 7, f: 2 });
