@@ -24,7 +24,8 @@ interface Sessions {
 
 /** Longer than any run, so that only a judged call renews the lease. */
 const LEASE_S = 36_000;
-const MISSED_PUTS = 10;
+/** A replica fetches a short log, and a checkpoint instead of a longer one. */
+const MISSED_PUTS = [10, 80, 80];
 const POLL_US = SECOND_US / 4;
 
 function signLimit(administration: ViewAdministration): SignedStatement {
@@ -65,7 +66,7 @@ export class Calls {
     if (!this.recovering) return;
     this.recovering.crash({ keep: "all", linger: false });
     this.recovering.disk.lose();
-    for (let count = 0; count < MISSED_PUTS; count++) await kv.put("k", "v");
+    for (let left = this.#world.scheduler.random.pick(MISSED_PUTS); left > 0; left--) await kv.put("k", "v");
   }
 
   get #sessions(): Sessions {

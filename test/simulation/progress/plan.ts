@@ -91,7 +91,8 @@ function endingOf({ calls }: FaultyPlan): Ending {
 function drawFaulty(random: Random, cluster: Cluster, ending: Ending): FaultyPlan {
   const { n } = cluster;
   const recovers = ending === "recovery";
-  const first = random.chance(recovers ? 0.3 : 0.8) ? 0 : random.below(n);
+  // Member 0 leads first, and member 1 is the first choice of a donor.
+  const first = random.pick(recovers ? [0, 1, 1, 1, random.below(n)] : [0, 0, 0, 0, random.below(n)]);
   const calls = Array.from({ length: ending ? random.below(2) : 2 + random.below(4) }, () => random.pick(CALLS));
   return {
     type: "faulty",
