@@ -1,13 +1,29 @@
 /** The search for progress (test/simulation/progress/): a few seeds, and the plans with which it has found bugs. */
 import { describe, expect, it } from "vitest";
 import { SEARCH_MS_MAX, SEED, searched, variants } from "../../support/soak.ts";
+import { CALL_KINDS } from "../progress/bounds.ts";
+import type { Forgery } from "../progress/forgery.ts";
 import { judge, type Occurred } from "../progress/judge.ts";
 import { drawPlan, type FaultyPlan, type HealthyPlan } from "../progress/plan.ts";
+import { formatPlan, parsePlan } from "../progress/plan-text.ts";
 import { HONEST, type Policy } from "../progress/policy.ts";
 
 const FOUR = { seed: 1, mode: "bft", n: 4, rotation: 0 } as const;
 const SMALL_PUTS = { clients: 4, callers: 1, valueBytes: 100, pauseMs: 170, signed: false };
 const ALL_PEERS = 0b1111;
+const OWN_PUT: Forgery = {
+  source: "own",
+  content: "put",
+  bytes: 2_000,
+  numbering: "next",
+  validFor: ALL_PEERS,
+  signed: false,
+  envelope: "intact",
+  route: "batch",
+  peers: ALL_PEERS,
+  count: 1,
+  everyMs: 2_000,
+};
 
 function faultyLeader(policy: Partial<Policy>): FaultyPlan {
   const calls = ["put", "put", "read", "put", "put", "read"] as const;
@@ -26,11 +42,41 @@ it.each(["bft", "cft"] as const)(
   async (mode) => {
     for (let seed = SEED; seed < SEED + searched(50, 2); seed++) {
       const plan = drawPlan(seed, mode);
-      expect((await judge(plan)).failure, JSON.stringify(plan)).toBeNull();
+      expect((await judge(plan)).failure, formatPlan(plan)).toBeNull();
     }
   },
   SEARCH_MS_MAX,
 );
+
+describe("the search for progress", () => {
+  it("times every kind of call", async () => {
+    const calls = CALL_KINDS.filter((kind) => kind !== "recovery");
+    const removal = await judge({ ...faultyLeader({}), n: 5, calls });
+    const recovery = await judge({ ...faultyLeader({}), n: 7, calls: ["recovery"] });
+    expect([removal.failure, recovery.failure]).toEqual([null, null]);
+    expect(Object.keys({ ...removal.waitsUs, ...recovery.waitsUs })).toEqual(CALL_KINDS);
+  });
+
+  it.each(["batch", "forward", "announce"] as const)("forges requests that replicas accept by %s", async (route) => {
+    const plan = faultyLeader({ forgeries: [{ ...OWN_PUT, route }] });
+    const { failure, occurred } = await judge({ ...plan, faulty: [route === "batch" ? 0 : 1] });
+    expect(failure).toBeNull();
+    expectAtLeast(occurred, { forgedRequests: 1, batchBytesMax: OWN_PUT.bytes });
+  });
+
+  it("leaves a leader with wrong envelopes to the deadlines in a plan that asks for it, and only there", async () => {
+    const plan = faultyLeader({ forgeries: [{ ...OWN_PUT, validFor: 0 }], resignsAfterMs: null });
+    const late = await judge({ ...plan, deadlinesOnly: true });
+    const early = await judge(plan);
+    expect([late.failure, early.failure]).toEqual([null, null]);
+    expect(late.longestUs).toBeGreaterThan(early.longestUs + 1_000_000);
+  });
+
+  it("prints plans that it can read again", () => {
+    for (let seed = 1; seed <= 50; seed++)
+      expect(parsePlan(formatPlan(drawPlan(seed, "bft")))).toEqual(drawPlan(seed, "bft"));
+  });
+});
 
 describe("a leader that ignores a small put", () => {
   it.each<[string, Partial<Policy>, number, Partial<Occurred>]>([
