@@ -4,7 +4,7 @@ import { type Random, seeded } from "../random.ts";
 import { rateUnderLoss } from "../tcp-loss.ts";
 import type { CallKind } from "./bounds.ts";
 import type { Setting } from "./peers.ts";
-import { crossed, drawPolicy, type Load, mutatedPolicy, type Policy } from "./policy.ts";
+import { crossed, drawDonorPolicy, drawPolicy, type Load, mutatedPolicy, type Policy } from "./policy.ts";
 
 interface Cluster extends Setting {
   readonly seed: number;
@@ -99,7 +99,7 @@ function drawFaulty(random: Random, cluster: Cluster, ending: Ending): FaultyPla
     ...cluster,
     rttMs: random.pick([2, 10, 20]),
     faulty: Array.from({ length: faultsOf(cluster) - (recovers ? 1 : 0) }, (_, at) => (first + at) % n),
-    policy: drawPolicy(random, cluster),
+    policy: recovers && random.chance(0.5) ? drawDonorPolicy(random, cluster) : drawPolicy(random, cluster),
     deadlinesOnly: random.chance(1 / 3),
     calls: ending ? [...calls, ending] : calls,
     callers: random.pick([1, 1, 3]),

@@ -213,6 +213,14 @@ export function drawPolicy(random: Random, setting: Setting): Policy {
   return random.chance(0.55) ? drawStealth(random, setting) : drawLies(random, setting);
 }
 
+/** A slow donor, which the other draws rarely give. */
+export function drawDonorPolicy(random: Random, setting: Setting): Policy {
+  const policy = drawPolicy(random, setting);
+  const pace = { peers: allPeers(setting), mbit: random.pick([0.03, 0.16, 0.4, 0.7]) };
+  const falseChunks = setting.mode === "bft" ? random.pick([0, 1, 8, 8]) : 0;
+  return { ...policy, noise: [], pace, falseChunks };
+}
+
 /** One field from `fresh`, the others from `old`. */
 export function crossed<T extends object>(random: Random, old: T, fresh: T): T {
   const field = random.pick(Object.keys(old)) as keyof T;
