@@ -103,6 +103,38 @@ describe("a leader that ignores a small put", () => {
   });
 });
 
+describe("a call succeeds within its bound", () => {
+  const censor = { ignores: "all", emptyEveryMs: 1_500, resignsAfterMs: null } as const;
+  const madeUp: Forgery = { ...OWN_PUT, source: "madeUp", content: "expiredStatement", count: 16, everyMs: 0 };
+  const filling: Forgery = { ...OWN_PUT, content: "commands", bytes: 40_000, route: "forward", validFor: "receiver" };
+  const results: Forgery = { ...OWN_PUT, content: "results", count: 8, everyMs: 0 };
+  const wrapping = { ...censor, forgeries: [madeUp] };
+
+  it.each<[string, Partial<Policy>, Partial<FaultyPlan>]>([
+    ["a large put, although the leader makes up accounts", wrapping, { calls: ["put2kB"] }],
+    ["the leader's removal, although it makes up accounts", wrapping, { n: 5, calls: ["removal"] }],
+    [
+      "a statement, although the leader serves nine accounts of its own instead",
+      { ...censor, forgeries: [{ ...OWN_PUT, everyMs: 0 }] },
+      { calls: ["statement"] },
+    ],
+    [
+      "a large put, although the leader fills the followers' queues",
+      { ...censor, ignoredClasses: ["large"], emptyEveryMs: 700, forgeries: [filling] },
+      { calls: ["put", "put300kB"], callers: 3 },
+    ],
+    [
+      "an ordered read, although the leader fills each batch's results",
+      { forgeries: [results] },
+      { calls: ["orderedRead"] },
+    ],
+  ])("for %s", async (_, policy, changes) => {
+    const { failure, occurred } = await judge({ ...faultyLeader(policy), ...changes });
+    expect(failure).toBeNull();
+    expectAtLeast(occurred, { forgedRequests: 1 });
+  });
+});
+
 it("a follower keeps up in crash mode although the leader sends it no batches", async () => {
   const rules = [{ peers: 0b100, group: "batches", action: "drop", delayMs: 0, share: 1 } as const];
   const load = { ...SMALL_PUTS, clients: 9, pauseMs: 100, signed: true };
