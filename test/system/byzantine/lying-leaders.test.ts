@@ -42,7 +42,7 @@ async function isReplaced({ cluster, load }: UnderLoad, reasons: readonly string
   await load.progress(200, 60_000);
 }
 
-const DIVIDED = ["BALLOT_DIVIDED", "PROPOSAL_OVERDUE", "REQUEST_OVERDUE"];
+const DIVIDED = ["PROPOSAL_OVERDUE", "REQUEST_OVERDUE"];
 const WAYS = variants(
   [["equivocating", DIVIDED]],
   [

@@ -193,7 +193,7 @@ describe("lease expiry with a Byzantine leader", () => {
     expect(timed.cluster.suspicions).toEqual([]);
     timed.core(0).elapsedTime.next = () => 0;
     timed.pass(2);
-    expect(timed.cluster.suspicions.map(({ reason }) => reason)).toContain("PROPOSE_LEVEL");
+    expect(timed.cluster.misbehaviour.map(({ code }) => code)).toContain("PROPOSE_LEVEL");
   });
 });
 

@@ -169,7 +169,8 @@ describe.each(MODES)("protocol levels in $mode mode", ({ mode, n }) => {
     const batch = encodeBatch({ instance, timestampMs, requests: [forged.bytes], upgrades: true });
     const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance, batch, envelopes: [ENVELOPE] };
     proposeToReplica1(cluster, message);
-    expect(cluster.suspicions).toEqual([{ at: 1, reason: "PROPOSE_UPGRADE" }]);
+    expect(cluster.suspicions).toEqual([{ at: 1, reason: "PROPOSE_INVALID" }]);
+    expect(cluster.misbehaviour).toMatchObject([{ code: "PROPOSE_UPGRADE" }]);
   });
 
   const FORMATS = [
@@ -192,7 +193,7 @@ describe.each(MODES)("protocol levels in $mode mode", ({ mode, n }) => {
   }
 
   const PROPOSALS = [
-    { level: LEVEL_5 - 1, outlined: true, suspicions: [{ at: 1, reason: "PROPOSE_LEVEL" }] },
+    { level: LEVEL_5 - 1, outlined: true, suspicions: [{ at: 1, reason: "PROPOSE_INVALID" }] },
     { level: LEVEL_5, outlined: true, suspicions: [] },
     { level: LEVEL_5, outlined: false, suspicions: [] },
   ];
@@ -204,6 +205,7 @@ describe.each(MODES)("protocol levels in $mode mode", ({ mode, n }) => {
       const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance: 1, batch, envelopes: [] };
       proposeToReplica1(cluster, message);
       expect(cluster.suspicions).toEqual(suspicions);
+      expect(cluster.misbehaviour).toMatchObject(suspicions.map(() => ({ code: "PROPOSE_LEVEL" })));
     });
   }
 });

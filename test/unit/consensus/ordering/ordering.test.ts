@@ -172,7 +172,7 @@ describe("Byzantine consensus", () => {
     behind.request();
     behind.settle(3);
     expect(behind.heights(), "the next leader orders it").toEqual([2, 2, 2, 2]);
-    expect(behind.suspicions.map((each) => each.reason)).toContain("PROPOSE_TIMESTAMP");
+    expect(behind.misbehaviour.map(({ code }) => code)).toContain("PROPOSE_TIMESTAMP");
   });
 
   it("a proposal from an unknown client is decided as soon as the replicas can authenticate that client", () => {
