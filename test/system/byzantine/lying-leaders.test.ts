@@ -78,7 +78,7 @@ if (SOAK)
       putTimeoutMs: 60_000,
     });
     await load.progress(100, 60_000);
-    await isReplaced(running, ["REQUEST_OVERDUE"]);
+    await isReplaced(running, ["INCLUSION_OVERDUE"]);
     await load.stop();
     await running.conclude(CORRECT);
     await load.verify(await cluster.connect());
