@@ -258,7 +258,11 @@ export class Intake {
     if (this.#replica.draining) return this.#busy(connection, request);
     if (envelope.view !== this.#parts.cluster.view.id) return this.#advise(connection, request, "NEWER_VIEW");
     if (this.#replica.authenticity.mustSign(request.client) && envelope.authenticator.type !== "signature") {
-      return this.#advise(connection, request, "MUST_SIGN");
+      // This replica alone may demand it, and the client may need its reply.
+      const known = request.kind === "unordered" ? null : this.#lookup(request);
+      if (!known) return this.#advise(connection, request, "MUST_SIGN");
+      this.#repeat({ connection, request, envelope, envelopeBytes }, known);
+      return null;
     }
     switch (proof) {
       case "authentic":

@@ -24,8 +24,13 @@ export interface Place {
   readonly bytes: number;
   /** The accounts with an urgent request, its own included. */
   readonly accounts: number;
-  /** The pending requests of its account, itself included; for a large request only the large ones. */
+  /**
+   * Itself and the pending requests that its account has sent to this replica; for a large request only the large ones. Forwarded ones do not
+   * count, because a leader could have kept them from calls that were given up long ago.
+   */
   readonly rank: number;
+  /** Like `rank`, but with the forwarded ones. Only the inclusion rule uses it. */
+  readonly backlog: number;
 }
 
 export interface Backstopped {

@@ -129,6 +129,7 @@ export class Forwarding implements Listener {
   #countForwards(entry: PendingRequest): void {
     const { view, nowUs } = this.#context;
     const { size } = entry.holders;
+    if (size >= view.weakQuorum) this.#queue.vouch(entry);
     if (size + 1 >= view.witnesses) entry.witnessedUs ??= nowUs;
     if (size + (entry.announcedUs === null ? 0 : 1) >= view.weakQuorum) this.#queue.makeUrgent(entry, nowUs);
   }
@@ -138,8 +139,7 @@ export class Forwarding implements Listener {
     const lacking: Digest[] = [];
     for (const digest of digests) {
       const pending = this.#queue.authentic(digest);
-      // A local copy is "barred" if it lacks a required signature. Fetch the announced copy, which may have one.
-      if (pending && pending.state !== "barred") this.#heldBy(from, pending, digest);
+      if (pending) this.#heldBy(from, pending);
       else if (this.#decided.instanceOf(digest) > decided) known.push(digest);
       else lacking.push(digest);
     }
@@ -149,10 +149,11 @@ export class Forwarding implements Listener {
     this.missing.announced(from, lacking);
   }
 
-  #heldBy(member: ReplicaId, pending: PendingRequest, digest: Digest): void {
+  #heldBy(member: ReplicaId, pending: PendingRequest): void {
+    const { digest } = pending.request;
     this.#queue.addHolder(digest, member, "forwarded", this.#context.nowUs);
     this.#countForwards(pending);
-    if (pending.request.digest === digest) this.#vouching.proven(digest);
+    this.#vouching.proven(digest);
   }
 
   onDecided(_: LedInstance | null, batch: Batch): void {
@@ -174,9 +175,9 @@ export class Forwarding implements Listener {
     }
     const { digest } = request;
     this.missing.answered(from, digest);
-    const pending = this.#queue.find(request.key);
-    if (pending && !this.#isReplaced(pending, digest, from, message.envelope)) {
-      this.#heldBy(from, pending, digest);
+    const pending = this.#queue.authentic(digest);
+    if (pending) {
+      this.#heldBy(from, pending);
       return null;
     }
     if (this.#isSettled(request)) {
@@ -194,10 +195,11 @@ export class Forwarding implements Listener {
     // A HAVE does not count here, because a member also lists what it has only seen in a proposal.
     const urgent = this.#holders.countForwarders(digest) >= view.weakQuorum;
     if (!urgent && mayRepeat(request, this.#context.wallMs)) return null;
+    if (!urgent && this.#queue.find(request.key)) return null;
     const add = (): void => {
+      if (urgent) this.#queue.forgetTwinOf(request);
       const source = this.#queue.roomForForwarded(request, { id: from, peers: view.n - 1 }, urgent);
-      if (source)
-        this.add(request, message.envelope, envelope.replier, source, source === "replica" ? from : undefined);
+      if (source) this.add(request, message.envelope, envelope.replier, source, from);
     };
     const verdict = this.#context.authenticate(request, message.envelope);
     const vouched = this.#holders.count(digest) >= view.weakQuorum && this.#mayPropose(message.envelope);
@@ -208,21 +210,6 @@ export class Forwarding implements Listener {
 
   #mayPropose(envelope: Uint8Array): boolean {
     return this.#context.view.faultModel === "plain" || isSigned(envelope);
-  }
-
-  /**
-   * A client may send each replica a different request with the same sequence number. A version that W members have replaces a local one
-   * that cannot be proposed; otherwise neither would be ordered. A local one that can be proposed is marked urgent instead.
-   */
-  #isReplaced(pending: PendingRequest, digest: Digest, from: ReplicaId, envelope: Uint8Array): boolean {
-    const { state, request } = pending;
-    if (state === "barred" ? !isSigned(envelope) : request.digest === digest) return false;
-    this.#holders.add({ replica: from, kind: "forwarded" }, digest);
-    if (this.#holders.count(digest) < this.#context.view.weakQuorum) return false;
-    const blocked = state === "unseen" || state === "barred";
-    if (blocked) this.#queue.forget(request.key);
-    else this.#queue.makeUrgent(pending, this.#context.nowUs);
-    return blocked;
   }
 
   #verify(member: Correspondent, check: SignatureCheck, add: () => void): void {

@@ -6,7 +6,7 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Place } from "../deadlines/backstop.ts";
 import { SMALL_BYTES } from "../deadlines/timing.ts";
 import { requestCost } from "./admission.ts";
-import { type Charged, emptyFills } from "./quotas.ts";
+import { type Charged, emptyFills, isForwarded } from "./quotas.ts";
 import type { Lane } from "./round-robin.ts";
 
 export interface PendingRequest extends Charged {
@@ -31,6 +31,8 @@ export interface PendingRequest extends Charged {
   place: Place | null;
   /** The client resent the request, so it is still waiting for the reply. */
   asked: boolean;
+  /** W other members have forwarded it. */
+  vouched: boolean;
   /** Members that forwarded it, and when each last did. */
   holders: ReadonlyMap<ReplicaId, number>;
   /** Members that forwarded it or sent a HAVE. */
@@ -41,6 +43,7 @@ export class ClientQueue {
   readonly account: Digest;
   /** Number of requests from the account's main client, excluding the clients that it added, and what members forwarded. */
   ownCount = 0;
+  count = 0;
   #largeCount = 0;
   /** The large requests of `fills.client`. */
   sentLarge = 0;
@@ -75,11 +78,6 @@ export class ClientQueue {
     return this.paidUs !== Number.NEGATIVE_INFINITY;
   }
 
-  get count(): number {
-    const { client, replica, reserved, statement } = this.fills;
-    return client.count + replica.count + reserved.count + statement.count;
-  }
-
   get waits(): boolean {
     return new ClientLane(this, false).next() !== undefined;
   }
@@ -97,9 +95,13 @@ export class ClientQueue {
   }
 
   /** `accounts` is the number of accounts with an urgent request, this one included. */
-  placeOf(request: Request, accounts: number): Place {
+  placeOf(entry: PendingRequest, accounts: number): Place {
+    const { request } = entry;
     const small = isSmall(request);
-    return { small, bytes: request.bytes.length, accounts, rank: small ? this.count : this.#largeCount };
+    const { client, reserved, statement } = this.fills;
+    const sent = small ? client.count + reserved.count : this.sentLarge + statement.count;
+    const rank = sent + (isForwarded(entry) ? 1 : 0);
+    return { small, bytes: request.bytes.length, accounts, rank, backlog: small ? this.count : this.#largeCount };
   }
 
   push(entry: PendingRequest): void {
@@ -126,11 +128,12 @@ export class ClientQueue {
   #tally(entry: PendingRequest, sign: 1 | -1): void {
     const { source, cost, request } = entry;
     this.fills[source].tally(entry, sign);
+    this.count += sign;
     this.cost += sign * cost;
     const large = isSmall(request) ? 0 : sign;
     this.#largeCount += large;
     if (source === "client") this.sentLarge += large;
-    if (request.client === this.account && source !== "replica") this.ownCount += sign;
+    if (request.client === this.account && !isForwarded(entry)) this.ownCount += sign;
   }
 
   /** Adds `costMax` to the budget for the next batch; null means no bound. */

@@ -10,6 +10,7 @@ import { TIMES_T } from "../deadlines/timing.ts";
 import { type ClientQueue, isIdle, type PendingRequest } from "./client-queue.ts";
 import { PUSHED_BYTES_MAX } from "./confirmation.ts";
 import type { FairTime } from "./fair-time.ts";
+import { isForwarded } from "./quotas.ts";
 
 /** Limits on the requests forwarded at one time. */
 const FORWARDED_MAX = 256;
@@ -91,7 +92,7 @@ export class OverdueRequests {
       // Of those that the leader must fetch, only an account's oldest is forwarded, so that it cannot fill the leader's link.
       const isFetched = entry.request.bytes.length > PUSHED_BYTES_MAX;
       const hasTurn = !isFetched || !withFetched.has(entry.queue);
-      if (isFetched && entry.source !== "replica") withFetched.add(entry.queue);
+      if (isFetched && !isForwarded(entry)) withFetched.add(entry.queue);
       if (!isDue(entry)) continue;
       const joins = entry.holders.size > 0 || entry.urgentUs !== null;
       const latestUs = entry.arrivedUs + (TIMES_T.forwardAll - 1) * forwardAfterUs;

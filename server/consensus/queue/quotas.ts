@@ -21,7 +21,8 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 
 /** The quota that a request counts against. `reserved` (RESOLVE) and `statement` must never be crowded out. */
 export type ClientSource = "client" | "reserved" | "statement";
-export type Source = ClientSource | "replica";
+/** A forwarded request is charged to its member (`replica`), or to `urgent` if that is full and W members have forwarded it. */
+export type Source = ClientSource | "replica" | "urgent";
 
 export function sourceOf(kind: RequestKind): ClientSource {
   if (kind === "administer") return "statement";
@@ -31,9 +32,13 @@ export function sourceOf(kind: RequestKind): ClientSource {
 export interface Charged {
   readonly request: Request;
   readonly source: Source;
-  /** The member whose FORWARD brought the request, if `source` is `replica`. */
+  /** The member whose FORWARD brought the request. */
   readonly forwarder: ReplicaId | null;
   readonly cost: number;
+}
+
+export function isForwarded({ source }: Charged): boolean {
+  return source === "replica" || source === "urgent";
 }
 
 export class Fill {
@@ -51,7 +56,7 @@ export class Fill {
 export const NO_FILL: Readonly<Fill> = new Fill();
 
 export function emptyFills(): Readonly<Record<Source, Fill>> {
-  return { client: new Fill(), replica: new Fill(), reserved: new Fill(), statement: new Fill() };
+  return { client: new Fill(), replica: new Fill(), urgent: new Fill(), reserved: new Fill(), statement: new Fill() };
 }
 
 function bounds(each: number, bytesEach: number, all: number, bytes: number) {
@@ -61,6 +66,7 @@ function bounds(each: number, bytesEach: number, all: number, bytes: number) {
 const BOUNDS: Readonly<Record<Source, ReturnType<typeof bounds>>> = {
   client: bounds(PENDING_PER_CLIENT_MAX, PENDING_BYTES_PER_CLIENT_MAX, PENDING_MAX, PENDING_BYTES_MAX),
   replica: bounds(PENDING_PER_CLIENT_MAX, FORWARDED_BYTES_PER_CLIENT_MAX, PENDING_MAX, FORWARDED_BYTES_RESERVE),
+  urgent: bounds(PENDING_PER_CLIENT_MAX, PENDING_BYTES_PER_CLIENT_MAX, PENDING_MAX, PENDING_BYTES_MAX),
   reserved: bounds(RESERVED_PER_CLIENT_MAX, RESERVED_BYTES_MAX, PENDING_MAX, RESERVED_BYTES_MAX),
   statement: bounds(PENDING_STATEMENTS_MAX, RESERVED_BYTES_MAX, PENDING_STATEMENTS_MAX, RESERVED_BYTES_MAX),
 };
@@ -79,8 +85,13 @@ export class Quotas {
   readonly #forwarded = new Map<ReplicaId, Fill>();
 
   get bytes(): number {
-    const { client, replica, reserved, statement } = this.fills;
-    return client.bytes + replica.bytes + reserved.bytes + statement.bytes;
+    return this.sentBytes + this.fills.replica.bytes + this.fills.urgent.bytes;
+  }
+
+  /** The bytes that clients have sent to this replica. */
+  get sentBytes(): number {
+    const { client, reserved, statement } = this.fills;
+    return client.bytes + reserved.bytes + statement.bytes;
   }
 
   /** `own` is what the account already has pending from this source. It may use `times` the totals. */
@@ -104,7 +115,7 @@ export class Quotas {
   /** Call when a request joins or leaves its account's queue, after `own` has counted it. */
   charge(entry: Charged, own: Readonly<Fill>, sign: 1 | -1): void {
     if (entry.source === "client" && own.count === (sign === 1 ? 1 : 0)) this.clients += sign;
-    if (entry.forwarder === null) return;
+    if (entry.source !== "replica" || entry.forwarder === null) return;
     const fill = this.#forwarded.get(entry.forwarder) ?? new Fill();
     this.#forwarded.set(entry.forwarder, fill);
     fill.tally(entry, sign);

@@ -3,7 +3,7 @@
  * arrival, and the clients in turn, by cost (round-robin.ts). An entry is:
  * - `waiting`: a batch can take it.
  * - `unseen`: this replica is cautious, and too few other members have the request (unseen.ts).
- * - `barred`: its client must sign, and this copy has no signature. A signed copy replaces it.
+ * - `barred`: its client must sign, this copy has no signature, and fewer than W members have forwarded it. A signed copy replaces it.
  * - `proposed`: taken into a batch. It waits again if the regency changes before the decision.
  * - `decided`: in a decided batch, or dropped.
  *
@@ -11,7 +11,7 @@
  * 1. `waiting` counts exactly the entries that a batch can take, now or once their client's debts are paid.
  * 2. An entry is removed when its instance is executed. Between decision and execution no copy is accepted, not even a
  *    first one: no decision would remove it.
- * 3. There is at most one entry per (client, session, sequence): the first one.
+ * 3. There is at most one entry per (client, session, sequence): the first one, or one that W members have forwarded.
  * 4. A client with few pending requests does not wait longer because other clients have many.
  * 5. An urgent request (client-queue.ts) never waits behind a backlog that other members may not see.
  * 6. For fairness, a client is an account (section 8, "Accounts"). After each executed batch, every entry is in the queue
@@ -215,6 +215,7 @@ export class RequestQueue {
       urgentUs: null,
       place: null,
       asked: false,
+      vouched: false,
       holders: NO_HOLDERS,
       had: NOBODY,
     };
@@ -314,19 +315,34 @@ export class RequestQueue {
   }
 
   #bar(entry: PendingRequest): void {
-    if (isSigned(entry.envelope)) return;
+    if (entry.vouched || isSigned(entry.envelope)) return;
     if (entry.state === "unseen") this.#reveal(entry);
     if (entry.state !== "waiting") return;
     entry.state = "barred";
     this.#waiting--;
   }
 
+  /** Call when W other members have forwarded the request. They need this replica to join them, even if it alone demands signatures. */
+  vouch(entry: PendingRequest): void {
+    entry.vouched = true;
+    if (entry.state !== "barred") return;
+    entry.state = "waiting";
+    this.#waiting++;
+    this.#hide(entry);
+  }
+
   proposalsDropped(): void {
     for (const entry of [...this.#arrivals]) {
-      if (entry.state !== "proposed") continue;
-      entry.state = "waiting";
-      this.#waiting++;
-      if (this.#mustSign.has(entry.request.client)) this.#bar(entry);
+      if (entry.state === "proposed") {
+        entry.state = "waiting";
+        this.#waiting++;
+      }
+      // Its forwarders may have barred it since, or have told only the old leader.
+      if (this.#mustSign.has(entry.request.client) && !isSigned(entry.envelope)) {
+        entry.vouched = false;
+        entry.holders = NO_HOLDERS;
+        this.#bar(entry);
+      }
       this.#hide(entry);
     }
   }
@@ -444,7 +460,7 @@ export class RequestQueue {
     if (entry.urgentUs !== null || entry.state === "decided") return;
     entry.urgentUs = nowUs;
     this.#listUrgent(entry);
-    entry.place = entry.queue.placeOf(entry.request, this.#urgent.size);
+    entry.place = entry.queue.placeOf(entry, this.#urgent.size);
   }
 
   #listUrgent(entry: PendingRequest): void {
@@ -505,6 +521,12 @@ export class RequestQueue {
   forget(key: string): void {
     const entry = this.#byKey.get(key);
     if (entry) this.#drop(entry);
+  }
+
+  /** A client may send each replica a different request with the same sequence number. One in a batch stays. */
+  forgetTwinOf({ key, digest }: Request): void {
+    const twin = this.#byKey.get(key);
+    if (twin && twin.request.digest !== digest && (isIdle(twin) || twin.state === "barred")) this.#drop(twin);
   }
 
   /**

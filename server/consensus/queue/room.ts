@@ -26,12 +26,15 @@ export interface Wanted {
   readonly lot: number;
   /** True for a session's only unfinished request. */
   readonly lone?: boolean;
-  /** Pending bytes that fit in memory. An assured request may go up to twice this limit. */
+  /** Pending bytes that fit in memory. An account's first may go up to twice this limit. */
   readonly bytesMax?: number | undefined;
 }
 
 /** Maximum pending requests of a throttled client, from itself and from members, because its debts are waived for old ones. */
 const DEBTOR_PENDING_MAX = 64;
+
+/** Among this many accounts, an assured request is admitted even if memory is short. */
+const MEMORY_CLIENTS_ASSURED = 16;
 
 interface Parts {
   readonly clients: ReadonlyMap<Digest, ClientQueue>;
@@ -55,8 +58,9 @@ export class Room {
     const own = queue?.fills[source] ?? NO_FILL;
     if (source === "client" && this.#isDebtorFull(account, own.count)) return "debtor";
     const assured = source === "client" ? this.isAssured(account, wanted) : own.count === 0;
-    const bytes = quotas.bytes - quotas.fills.replica.bytes + unseen.bytes + wanted.bytes;
-    if (bytes > (wanted.bytesMax ?? Infinity) * (assured || own.count === 0 ? 2 : 1)) return "crowded";
+    const bytesMax = (wanted.bytesMax ?? Infinity) * (assured || own.count === 0 ? 2 : 1);
+    const inMemory = quotas.sentBytes + unseen.bytes + wanted.bytes <= bytesMax;
+    if (!inMemory && !(assured && quotas.clients < MEMORY_CLIENTS_ASSURED)) return "crowded";
     if (!quotas.fits(source, wanted.bytes, own, assured ? 2 : 1)) return "crowded";
     if (assured || source !== "client") return "fits";
     const { cost, count } = own;
@@ -75,20 +79,18 @@ export class Room {
   }
 
   /**
-   * The quota to charge a forwarded request to, or null if it does not fit. An urgent request may also use the client quota: a correct
-   * member has forwarded it, so it will be confirmed.
+   * The quota to charge a forwarded request to, or null if it does not fit. An urgent request has a further quota: a correct member has
+   * admitted it, and it will be confirmed.
    */
   forForwarded(account: Digest, request: Request, forwarder: Forwarder, urgent: boolean): Source | null {
     const { clients, quotas } = this.#parts;
-    const { replica = NO_FILL, client = NO_FILL } = clients.get(account)?.fills ?? {};
+    const { replica = NO_FILL, urgent: own = NO_FILL } = clients.get(account)?.fills ?? {};
     const { length } = request.bytes;
     // A correct member has at most one unsettled space report, which may exceed every limit.
     if (replica.count <= PENDING_PER_CLIENT_MAX && spaceReportIn(request) !== null) return "replica";
     const fits = quotas.fitsMember(forwarder, length) && quotas.fits("replica", length, replica, 1);
     if (fits && !this.#isDebtorFull(account, replica.count)) return "replica";
-    return urgent && quotas.fits("client", length, client, client.count < QUEUE_SMALL_ASSURED ? 2 : 1)
-      ? "client"
-      : null;
+    return urgent && quotas.fits("urgent", length, own, own.count < QUEUE_SMALL_ASSURED ? 2 : 1) ? "urgent" : null;
   }
 
   /** The main client's only request does not compete with the clients that it added, which it may be revoking. */

@@ -51,9 +51,9 @@ export class Inclusion {
     this.#passedUs.splice(0, this.#firstAfter(oldestUs));
     this.#accounts = waiting.length > 0 ? Math.max(this.#accounts, accounts) : 0;
     return waiting.some((each) => {
-      const { small, rank } = each.place;
+      const { small, backlog } = each.place;
       // Each account may be ahead with as many requests as this request's own account.
-      const turns = 1 + Math.floor((this.#accounts * rank) / (small ? this.#smallPerBatch : 1));
+      const turns = 1 + Math.floor((this.#accounts * backlog) / (small ? this.#smallPerBatch : 1));
       const graceEndUs = Math.max(this.#sinceUs(each), each.arrivedUs + this.#graceUs) + this.#graceUs;
       const passing = this.#passedUs.length - this.#firstAfter(graceEndUs + (small ? 0 : turns * fetchUs));
       return passing > turns * PASSING_BATCHES[small ? "small" : "large"];

@@ -325,6 +325,15 @@ describe("a replica's request intake", () => {
     expect(answers(client, connection)).toEqual(["1 NOT_READY", "2 OK"]);
   });
 
+  test("repeats the reply to an executed request although it demands signatures from its client", () => {
+    executed = true;
+    const { authenticity } = intakeOf();
+    authenticity.keysOf(client.id, client.keys);
+    authenticity.demandSignatures(client.id);
+    judge(connection, client.send(), "authentic");
+    expect(answers(client, connection)).toEqual(["1 OK"]);
+  });
+
   test("answers MUST_SIGN to a request with valid MACs if the cluster requires signatures", () => {
     const { authenticity } = intakeOf({ ...cluster, signedRequests: true });
     authenticity.keysOf(client.id, client.keys);

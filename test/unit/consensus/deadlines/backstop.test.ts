@@ -6,7 +6,7 @@ import { Backstop, backstopUs } from "../../../../server/consensus/deadlines/bac
 import { TIMES_T } from "../../../../server/consensus/deadlines/timing.ts";
 
 const SETTINGS = { requestTimeoutUs: 1_000_000, usPerByte: 6 };
-const SMALL = { small: true, rank: 1, bytes: 100, accounts: 1 };
+const SMALL = { small: true, rank: 1, backlog: 1, bytes: 100, accounts: 1 };
 const B_US = backstopUs(SETTINGS, SMALL);
 const CURRENT = { decided: 0, provable: 0 };
 
@@ -26,7 +26,13 @@ function expectExpiryAt(backstop: Backstop, waiting: ReturnType<typeof confirmed
 
 describe("a request's backstop", () => {
   it("expires at the time that was first computed, whatever the later inputs are", () => {
-    const place = fc.record({ small: fc.boolean(), rank: fc.nat(), bytes: fc.nat(), accounts: fc.nat() });
+    const place = fc.record({
+      small: fc.boolean(),
+      rank: fc.nat(),
+      backlog: fc.nat(),
+      bytes: fc.nat(),
+      accounts: fc.nat(),
+    });
     const later = fc.record({
       atUs: fc.nat(Math.floor(B_US) - 1),
       confirmedUs: fc.nat(),
@@ -80,7 +86,7 @@ it("the formula for the longest wait gives the bounds of the guarantees for ten 
   const M_S = (REQUEST_BYTES_MAX * SETTINGS.usPerByte) / 1e6;
   const seconds = (small: boolean, rank: number, bytes: number): number => {
     const [client, confirmation] = small ? [1, TIMES_T.forwardAll] : [37, TIMES_T.forwardAll + M_S];
-    return client + confirmation + backstopUs(SETTINGS, { small, rank, bytes, accounts: 12 }) / 1e6 + 5;
+    return client + confirmation + backstopUs(SETTINGS, { small, rank, backlog: rank, bytes, accounts: 12 }) / 1e6 + 5;
   };
   expect(seconds(true, QUEUE_SMALL_ASSURED, 1_399)).toBeLessThanOrEqual(30);
   expect(seconds(false, 1, 301_000)).toBeLessThanOrEqual(120);

@@ -18,7 +18,7 @@ import type { Input } from "../../../../server/consensus/state/contract.ts";
 import { CoreCluster } from "../../../simulation/core-cluster.ts";
 import { CLIENT, CLUSTER, type SimulatedReplica } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
-import { PRIORITY } from "../queue/queue-model.ts";
+import { forwardingTimes, PRIORITY } from "../queue/queue-model.ts";
 
 type Fields = Partial<Parameters<typeof encodeRequest>[0]>;
 
@@ -252,3 +252,27 @@ describe("forwarding a large request between replicas", () => {
     expect(hear(2, { ...ANNOUNCE, decided: 1 })).toEqual(["FETCH_REQUESTS to 2"]);
   });
 });
+
+it("a request that f+1 members forward replaces a queued one with the same sequence number", () => {
+  const { queue, send, forward } = replicaOf(0);
+  const [twin, forwarded] = [requestOf(1, { commands: [Uint8Array.of(2)] }), requestOf(1)];
+  send(twin);
+  const queuedAfter = (member: number) => {
+    forward(forwarded, [member]);
+    return queue.find(twin.key)?.request.digest;
+  };
+  expect([2, 3].map(queuedAfter)).toEqual([twin.digest, forwarded.digest]);
+});
+
+it.each(["before", "after"])(
+  "a follower joins f+1 forwarders although it demands signatures %s their FORWARDs",
+  (when) => {
+    const { queue, send, forward } = replicaOf(1);
+    const request = requestOf(1);
+    send(request);
+    if (when === "before") queue.mustSign(CLIENT);
+    forward(request, [2, 3]);
+    queue.mustSign(CLIENT);
+    expect(queue.overdue(0, forwardingTimes()).map((entry) => entry.request.digest)).toEqual([request.digest]);
+  },
+);

@@ -160,7 +160,7 @@ describe("request queue limits", () => {
     client: number,
     count: number,
     bytes: number,
-    source: Source = "client",
+    source: Exclude<Source, "urgent"> = "client",
   ): number => {
     for (let sequence = 1; sequence <= count; sequence++) {
       const request = requestOf(client, sequence, bytes);
@@ -178,12 +178,9 @@ describe("request queue limits", () => {
     const queue = new RequestQueue();
     expect(fill(queue, 1, 2, 100_000)).toBe(2);
     const room = (client: number, bytesMax: number) => queue.room({ ...wanted(client, 100_000), bytesMax }, "client");
-    expect([room(1, 400_000), room(1, 250_000), room(2, 250_000), room(2, 100_000)]).toEqual([
-      true,
-      false,
-      true,
-      false,
-    ]);
+    expect([room(1, 400_000), room(1, 250_000), room(2, 100_000)]).toEqual([true, false, true]);
+    for (let client = 3; client < 20; client++) fill(queue, client, 1, 10);
+    expect([room(2, 250_000), room(2, 100_000)], "among many clients").toEqual([true, false]);
   });
 
   it("one client is limited by count and by bytes, and other clients still have room", () => {

@@ -6,7 +6,7 @@ import type { Request } from "../../../../protocol/ordering/request.ts";
 import { costOf } from "../../../../server/consensus/queue/client-queue.ts";
 import type { ClientSource } from "../../../../server/consensus/queue/quotas.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
-import { clientOf, forwardingTimes, requestOf } from "./queue-model.ts";
+import { clientOf, confirm, forwardingTimes, requestOf } from "./queue-model.ts";
 
 const VICTIM = 0;
 
@@ -83,4 +83,17 @@ it("what one member forwards takes no room from clients or from other members", 
   expect(forward(queue, requestOf(client, 1, 2_000_000), 2)).toBe(true);
   queue.decided([requestOf(1, 1, 2_000_000)], 0);
   expect(forward(queue, requestOf(client + 1, 1, 2_000_000), 3), "after a decision").toBe(true);
+});
+
+it("urgent requests beyond a member's quota take no memory from clients, and do not lengthen their account's backstop", () => {
+  const queue = new RequestQueue();
+  for (let sequence = 1; sequence <= 20; sequence++) {
+    const request = requestOf(VICTIM, sequence, 2_000_000);
+    queue.add(request, EMPTY, 0, 0, queue.roomForForwarded(request, { id: 3, peers: 3 }, true) ?? "client", 3);
+  }
+  const own = requestOf(VICTIM, 21, 300_000);
+  expect(send(queue, own)).toBe(true);
+  expect(queue.room({ client: own.client, bytes: 300_000, cost: 1, lot: 0, bytesMax: 1_000_000 }, "client")).toBe(true);
+  confirm(queue, [own]);
+  expect(queue.confirmed()).toMatchObject([{ place: { rank: 1, backlog: 21 } }]);
 });

@@ -10,7 +10,7 @@ const PRIORITY_BATCH = { requestsMax: 4_000, bytesMax: 166_000 };
 
 function watching({ small = true, rank = 1 }) {
   const inclusion = new Inclusion({ graceUs: T_US, priorityBatch: PRIORITY_BATCH });
-  const waiting = [{ arrivedUs: 0, sinceUs: T_US, place: { small, rank, bytes: 0, accounts: 1 } }];
+  const waiting = [{ arrivedUs: 0, sinceUs: T_US, place: { small, rank: 1, backlog: rank, bytes: 0, accounts: 1 } }];
   return { inclusion, isMissed: (accounts = 1) => inclusion.isMissed(waiting, { accounts, fetchUs: 0 }) };
 }
 
