@@ -102,6 +102,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "this.#largeCount",
   },
   {
+    name: "new-requests-end-every-regency",
+    breaks: "availability",
+    rule: "5: the backstop doubles after many regencies without a decision",
+    foundBy: "test/simulation/tests/very-slow-network.test.ts",
+    file: "server/consensus/deadlines/backstop.ts",
+    find: "Math.max(expiries, stalls)",
+    replace: "Math.max(expiries, 0 * stalls)",
+  },
+  {
     name: "a-have-admits-a-statement",
     breaks: "availability",
     rule: "5: only the FORWARDs of W members admit a request that may repeat",
