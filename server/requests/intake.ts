@@ -220,7 +220,7 @@ export class Intake {
       if (pending) return "unwanted";
       return this.bodies.expected ? "expected" : "missing";
     }
-    if (core.queue.askedAgain(request.key) || core.behind) return "unwanted";
+    if (core.queue.askedAgain(request) || core.behind) return "unwanted";
     const seen = glance(request.bytes);
     if (!draining && seen && this.#room(connection, seen, { bytes, cost: requestCost(bytes, 1) })) return "missing";
     if (this.#allowance.tryTake(connection.account, this.#parts.clock.nowUs())) this.#busy(connection, request);
@@ -310,7 +310,7 @@ export class Intake {
       else this.#refuse(connection, request, full);
       return;
     }
-    if (this.#replica.core.queue.askedAgain(request.key)) {
+    if (this.#replica.core.queue.askedAgain(request)) {
       // A signed copy may replace an unsigned one in the queue, for a client that must sign.
       if (envelope.authenticator.type === "signature") this.#submit(received);
       return;
@@ -403,7 +403,7 @@ export class Intake {
       this.replies.repeat(connection, known, EVERYBODY);
       return null;
     }
-    return this.#replica.core.queue.askedAgain(request.key) ? null : this.#busy(connection, request);
+    return this.#replica.core.queue.askedAgain(request) ? null : this.#busy(connection, request);
   }
 
   /** Answers at once while this turn's budget lasts. Otherwise the read waits for its client's turn. */

@@ -113,7 +113,7 @@ export class Replies {
    */
   #isCollected({ status, request, result }: OrderedReply, envelope: Uint8Array | undefined): boolean {
     if (status !== "OK" || !envelope || !asksCollector(envelope) || isLostIfWithheld(result)) return false;
-    return !this.#replica.core.queue.receivedDirectly(request.key);
+    return !this.#replica.core.queue.receivedDirectly(request);
   }
 
   /** Sends to each session's newest connection, in one write per connection if supported. */

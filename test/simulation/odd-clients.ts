@@ -186,7 +186,7 @@ export class OddClients {
   /** As the intake does. False: BUSY. */
   #offer(replica: SimulatedReplica, request: Request): boolean {
     const { queue } = replica.core;
-    if (!replica.up || replica.executedKeys.has(request.key) || queue.askedAgain(request.key)) return true;
+    if (!replica.up || replica.executedKeys.has(request.key) || queue.askedAgain(request)) return true;
     const lot = lotOf(request.bytes.subarray(68, 84), Math.floor(this.cluster.nowUs / 1_000_000));
     const wanted = { client: request.client, bytes: request.bytes.length, cost: costOf(request), lot };
     if (!queue.room(wanted, "client")) return false;

@@ -197,7 +197,7 @@ export class Forwarding implements Listener {
     if (!urgent && mayRepeat(request, this.#context.wallMs)) return null;
     if (!urgent && this.#queue.find(request.key)) return null;
     const add = (): void => {
-      if (urgent) this.#queue.forgetTwinOf(request);
+      if (urgent) this.#forgetTwinOf(request);
       const source = this.#queue.roomForForwarded(request, { id: from, peers: view.n - 1 }, urgent);
       if (source) this.add(request, message.envelope, envelope.replier, source, from);
     };
@@ -206,6 +206,14 @@ export class Forwarding implements Listener {
     if (verdict === "authentic" || vouched) add();
     else if (verdict !== "unproven") this.#verify(member, verdict, add);
     return null;
+  }
+
+  /** A client may send each replica a different request with one sequence number. The twin's FORWARDs still count at other members. */
+  #forgetTwinOf({ key, digest }: Request): void {
+    const twin = this.#queue.find(key);
+    if (!twin || twin.request.digest === digest) return;
+    for (const replica of twin.holders.keys()) this.#holders.add({ replica, kind: "forwarded" }, twin.request.digest);
+    this.#queue.forget(key);
   }
 
   #mayPropose(envelope: Uint8Array): boolean {

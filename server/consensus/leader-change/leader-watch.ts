@@ -6,7 +6,7 @@
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { Backstop } from "../deadlines/backstop.ts";
 import type { Allowance } from "../deadlines/decision.ts";
-import type { Period } from "../deadlines/period.ts";
+import { cutOff, type Period } from "../deadlines/period.ts";
 import type { Reason } from "../deadlines/reasons.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import type { Caution } from "../forwarding/caution.ts";
@@ -91,7 +91,8 @@ export class LeaderWatch implements Listener {
       wantedSinceUs: wakeTime.lateSinceUs(),
       abstaining: ordering.permission.abstainingUntil > 0,
       allowance: {
-        transfer: this.#transfer,
+        // A proposal that is held for its requests has arrived, and needs no more time.
+        transfer: unproven ? cutOff(this.#transfer, ordering.proposedSinceUs ?? nowUs) : this.#transfer,
         diskUs: diskAllowanceUs(this.#context),
         distanceUs: distanceAllowanceUs(this.#context),
         requestsFromUs,

@@ -183,7 +183,7 @@ export class Synchronization implements Listener {
 
   #countStops(): void {
     const { view } = this.#context;
-    for (const client of this.#stops.namedBy(view.weakQuorum)) {
+    for (const client of this.#stops.namedBy(view.weakQuorum, { above: this.#regency.number })) {
       if (this.#queue.mustSign(client)) this.#context.emit({ type: "mustSign", client });
     }
     this.#want(this.#stops.reached(view.weakQuorum));
@@ -439,9 +439,11 @@ export class Stops {
     return [...this.#newest.values()].filter((stop) => stop.regency >= regency && stop.named.length > 0).length;
   }
 
-  namedBy(count: number): Digest[] {
+  /** Only STOPs that can still replace a leader count. Others cost a faulty member nothing. */
+  namedBy(count: number, { above } = { above: 0 }): Digest[] {
     const counts = new Map<Digest, number>();
-    for (const { named } of this.#newest.values()) {
+    for (const { named, regency } of this.#newest.values()) {
+      if (regency <= above) continue;
       for (const client of new Set(named)) counts.set(client, (counts.get(client) ?? 0) + 1);
     }
     return [...counts]

@@ -191,11 +191,11 @@ export class Ordering implements Listener {
 
   // ---- regencies
 
-  onRegency(): void {
+  onRegency(failed: ReplicaId): void {
     this.#running.round = new VotingRound(this.#regency.number);
     this.#revoting = false;
     this.#own.regencyInstalled();
-    this.#queue.proposalsDropped();
+    this.#queue.proposalsDropped({ led: failed === this.#context.self });
     this.#batching.forget();
     this.#quorumFirst.end();
   }

@@ -31,6 +31,12 @@ export class BatchChoice {
     this.#shares = shares;
   }
 
+  /** A new leader begins with the urgent requests, whose backstops may have ended the last regency. */
+  restart(): void {
+    this.#alone = null;
+    this.#smallHadTurn = this.#largeHadTurn = this.#smallFirst = false;
+  }
+
   /** Marks the requests as proposed. `clients` is the number of clients with pending requests. */
   take(limits: BatchLimits, clients: number): PendingRequest[] {
     const taken = this.#choose(limits, clients);

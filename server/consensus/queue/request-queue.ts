@@ -9,8 +9,8 @@
  *
  * Invariants
  * 1. `waiting` counts exactly the entries that a batch can take, now or once their client's debts are paid.
- * 2. An entry is removed when its instance is executed. Between decision and execution no copy is accepted, not even a
- *    first one: no decision would remove it.
+ * 2. An entry is removed when its instance is executed, but not by another request with its key, which a leader may have forged.
+ *    Between decision and execution no copy is accepted, not even a first one: no decision would remove it.
  * 3. There is at most one entry per (client, session, sequence): the first one, or one that W members have forwarded.
  * 4. A client with few pending requests does not wait longer because other clients have many.
  * 5. An urgent request (client-queue.ts) never waits behind a backlog that other members may not see.
@@ -55,7 +55,7 @@ export class RequestQueue {
   readonly #clients = new Map<Digest, ClientQueue>();
   readonly #arrivals = new Set<PendingRequest>();
   /** Requests that were decided before this replica received them, and are not executed yet. */
-  readonly #decidedUnseen = new Map<string, { asked: boolean }>();
+  readonly #decidedUnseen = new Map<Digest, { asked: boolean }>();
   readonly #executedForwards = new Set<Digest>();
   readonly #mustSign = new Set<Digest>();
   readonly #unseen = new Unseen();
@@ -193,7 +193,7 @@ export class RequestQueue {
     const known = this.#byKey.get(request.key);
     if (known && !this.#yields(known, request, envelope)) return false;
     if (known) this.#drop(known);
-    if (this.#decidedUnseen.has(request.key)) return false;
+    if (this.#decidedUnseen.has(request.digest)) return false;
     const queue = this.#queueOf(request.client);
     const cost = costOf(request);
     const entry: PendingRequest = {
@@ -285,16 +285,16 @@ export class RequestQueue {
   }
 
   /** Records that the client resent the request. False if it is neither pending nor about to be executed. */
-  askedAgain(key: string): boolean {
-    const entry = this.#byKey.get(key) ?? this.#decidedUnseen.get(key);
+  askedAgain({ key, digest }: Request): boolean {
+    const entry = this.#byKey.get(key) ?? this.#decidedUnseen.get(digest);
     if (entry) entry.asked = true;
     return entry !== undefined;
   }
 
   /** True if the client sent the request to this replica, not only to the leader. Known only until it is executed. */
-  receivedDirectly(key: string): boolean {
-    const entry = this.#byKey.get(key);
-    return entry ? entry.asked || entry.replier !== COLLECTOR : this.#decidedUnseen.get(key)?.asked === true;
+  receivedDirectly({ digest }: Pick<Request, "digest">): boolean {
+    const entry = this.#byDigest.get(digest);
+    return entry ? entry.asked || entry.replier !== COLLECTOR : this.#decidedUnseen.get(digest)?.asked === true;
   }
 
   /**
@@ -331,16 +331,16 @@ export class RequestQueue {
     this.#hide(entry);
   }
 
-  proposalsDropped(): void {
+  proposalsDropped({ led } = { led: false }): void {
+    this.#choice.restart();
     for (const entry of [...this.#arrivals]) {
       if (entry.state === "proposed") {
         entry.state = "waiting";
         this.#waiting++;
       }
-      // Its forwarders may have barred it since, or have told only the old leader.
       if (this.#mustSign.has(entry.request.client) && !isSigned(entry.envelope)) {
-        entry.vouched = false;
-        entry.holders = NO_HOLDERS;
+        // Followers relay requests to the leader alone, so the next one may not know of these FORWARDs.
+        if (led) Object.assign(entry, { vouched: false, holders: NO_HOLDERS });
         this.#bar(entry);
       }
       this.#hide(entry);
@@ -358,7 +358,6 @@ export class RequestQueue {
     return this.take(limits);
   }
 
-  /** Removes whichever copy of the requests is pending here. */
   decided(requests: readonly Request[], nowUs: number): void {
     const clients = this.#clientsSeen;
     const total = this.pendingCost;
@@ -371,12 +370,12 @@ export class RequestQueue {
     for (const request of requests) {
       const each = costOf(request);
       cost += each;
-      const entry = this.#byKey.get(request.key);
+      const entry = this.#byDigest.get(request.digest);
       const account = entry?.queue.account ?? this.accounts.of(request.client);
       costs.set(account, (costs.get(account) ?? 0) + each);
       const queue = this.#clients.get(account);
       if (queue) queue.orderedUs = nowUs;
-      if (!entry) this.#decidedUnseen.set(request.key, { asked: false });
+      if (!entry) this.#decidedUnseen.set(request.digest, { asked: false });
       else if (entry.state !== "decided") this.#leave(entry);
     }
     this.#shares.decided(costs);
@@ -429,15 +428,15 @@ export class RequestQueue {
       if (queue) queue.paidUs = Math.max(queue.paidUs, this.#debts.paidUs(queue.account));
     }
     for (const request of batch.requests) {
-      const entry = this.#byKey.get(request.key);
+      const entry = this.#byDigest.get(request.digest);
       if (!entry) {
-        this.#decidedUnseen.delete(request.key);
+        this.#decidedUnseen.delete(request.digest);
         continue;
       }
       // A request may be decided twice. A copy queued between the two decisions stays until `dropSettled`.
       if (entry.state !== "decided") continue;
       this.#byKey.delete(request.key);
-      this.#byDigest.delete(entry.request.digest);
+      this.#byDigest.delete(request.digest);
       if (entry.holders.size > 0) remember(this.#executedForwards, request.digest, EXECUTED_FORWARDS_MAX);
     }
   }
@@ -523,12 +522,6 @@ export class RequestQueue {
     if (entry) this.#drop(entry);
   }
 
-  /** A client may send each replica a different request with the same sequence number. One in a batch stays. */
-  forgetTwinOf({ key, digest }: Request): void {
-    const twin = this.#byKey.get(key);
-    if (twin && twin.request.digest !== digest && (isIdle(twin) || twin.state === "barred")) this.#drop(twin);
-  }
-
   /**
    * Drops old requests that no leader could order: too few members have them, or have stopped forwarding them. A correct
    * client sends them again.
@@ -561,7 +554,7 @@ export class RequestQueue {
   }
 
   #drop(entry: PendingRequest): void {
-    this.#leave(entry);
+    if (entry.state !== "decided") this.#leave(entry);
     this.#byKey.delete(entry.request.key);
     this.#byDigest.delete(entry.request.digest);
   }

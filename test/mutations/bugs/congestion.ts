@@ -89,7 +89,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: a request that W members forward replaces its twin",
     foundBy: "test/unit/consensus/forwarding/forwarding.test.ts",
     file: "server/consensus/forwarding/forwarding.ts",
-    find: "if (urgent) this.#queue.forgetTwinOf(request);",
+    find: "if (urgent) this.#forgetTwinOf(request);",
     replace: "",
   },
   {

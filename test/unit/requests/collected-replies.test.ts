@@ -116,7 +116,7 @@ describe("a follower's reply to a client that asked for replies through the lead
       "is sent directly if the client's own request arrives after a forwarded copy",
       (queue, request, envelope) => {
         queue.add(request, envelope, COLLECTOR, EARLY, "replica");
-        queue.askedAgain(request.key);
+        queue.askedAgain(request);
         queue.decided([request], EARLY);
       },
       false,
@@ -125,7 +125,7 @@ describe("a follower's reply to a client that asked for replies through the lead
       "is sent directly if the client's own request arrives between decision and execution",
       (queue, request) => {
         queue.decided([request], EARLY);
-        queue.askedAgain(request.key);
+        queue.askedAgain(request);
       },
       false,
     ],
@@ -219,7 +219,7 @@ describe("the leader replying to clients", () => {
     const sent = client.send({ replier: COLLECTOR });
     const request = decodeRequest(nodeCrypto, sent.request);
     at(LEADER).queue.add(request, sent.envelope, COLLECTOR, 0);
-    at(LEADER).queue.askedAgain(request.key);
+    at(LEADER).queue.askedAgain(request);
     at(LEADER).execute([{ sent }]);
     expect(at(LEADER).frames).toMatchObject([{ type: "REPLY", status: "OK" }]);
   });

@@ -165,7 +165,7 @@ class Bench {
               this.asked.push(source);
               return this.room;
             },
-            askedAgain: (key) => this.pending.has(key),
+            askedAgain: ({ key }) => this.pending.has(key),
             receivedDirectly: () => false,
             find: () => undefined,
             capacity: 0,

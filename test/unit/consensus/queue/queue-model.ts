@@ -191,7 +191,7 @@ export class QueueModel {
       if (replica === this.#options.dead) continue;
       this.#at(this.#nowUs + this.#random.next() * SPREAD_US, () => {
         const queue = this.#queues[replica] as RequestQueue;
-        if (!this.#arrivedUs.has(request.key) || queue.askedAgain(request.key)) return;
+        if (!this.#arrivedUs.has(request.key) || queue.askedAgain(request)) return;
         const lot = lotOf(new TextEncoder().encode(request.key), Math.floor(this.#nowUs / 1_000_000));
         const wanted = { client: request.client, bytes: request.bytes.length, cost: costOf(request), lot };
         if (queue.room(wanted, "client") && queue.add(request, ENVELOPE, 0, this.#nowUs)) this.#have(replica, request);

@@ -217,7 +217,7 @@ describe("request queue limits", () => {
   it("overdue requests are forwarded, but under overload only the first eight and those that the client retries", () => {
     const queue = new RequestQueue();
     fill(queue, 1, 10_000, 10);
-    expect(queue.askedAgain(requestOf(1, 20, 10).key)).toBe(true);
+    expect(queue.askedAgain(requestOf(1, 20, 10))).toBe(true);
     const late = queue.overdue(10_000_000, forwardingTimes());
     expect(late.map(({ request }) => request.sequence)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 20]);
     expect(queue.pending).toBe(9);
