@@ -116,6 +116,8 @@ export class Machine {
   found: HostParts["found"];
   /** So long after each batch its service wants the next one. Null: it wants none. */
   wakeAfterMs: number | null = null;
+  /** The memory for pending requests, from the next start on. */
+  inFlightBytesMax: number | undefined;
   /** Changes each replica of a Byzantine machine before it runs. `sign` has its key. */
   corruptReplica: ((replica: Driver, sign: Signer) => void) | null = null;
   /** Milliseconds its wall clock is ahead. */
@@ -235,7 +237,9 @@ export class Machine {
       verifier: (checks, then) => this.#verify(process, checks, then),
       logger,
       hooks: new RequestHooks({ logger, verifier: picky ? (request) => this.#refusal(request) : undefined }),
-      ...(this.mayStall ? { heap: stallingHeap(() => this.stalledUntilUs > this.parts.scheduler.nowUs) } : {}),
+      ...(this.mayStall || this.inFlightBytesMax
+        ? { heap: stallingHeap(() => this.stalledUntilUs > this.parts.scheduler.nowUs, this.inFlightBytesMax) }
+        : {}),
       hasSpace: async () => !this.disk.full,
       retired: () => {
         this.retired = true;

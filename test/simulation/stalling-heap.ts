@@ -1,14 +1,17 @@
 import type { HostParts } from "../../server/process/host-contract.ts";
 
-/** A heap without limits, except that it has no room for unwritten state while `stalls`. Execution then waits for the state store. */
-export function stallingHeap(stalls: () => boolean): NonNullable<HostParts["heap"]> {
+/** A heap whose only limits are `inFlightBytesMax`, and no room for unwritten state while `stalls`. Execution then waits for the state store. */
+export function stallingHeap(
+  stalls: () => boolean,
+  inFlightBytesMax = Number.POSITIVE_INFINITY,
+): NonNullable<HostParts["heap"]> {
   const ignore = (): void => undefined;
   return {
     get unwrittenBytesMax() {
       return stalls() ? 0 : Number.POSITIVE_INFINITY;
     },
     cacheBytesMax: 1024 * 1024,
-    inFlightBytesMax: Number.POSITIVE_INFINITY,
+    inFlightBytesMax,
     alarm: null,
     passed: ignore,
     executed: ignore,

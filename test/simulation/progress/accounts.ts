@@ -19,5 +19,11 @@ export const CORRECT_CLIENT: Digest = idOf(CORRECT_NAME);
 /** The clients whose calls are judged. */
 export const VICTIMS: ReadonlySet<Digest> = new Set([CORRECT_CLIENT, idOf("administrator")]);
 
-const OWN_CLIENTS = Array.from({ length: OWN_ACCOUNTS }, (_, at) => idOf(crowdName(at)));
-export const LISTED_CLIENTS: readonly string[] = [CORRECT_CLIENT, ...OWN_CLIENTS].map((client) => hex(client));
+export const OWN_CLIENTS = Array.from({ length: OWN_ACCOUNTS }, (_, at) => idOf(crowdName(at)));
+
+/** The cluster file's list: the correct client and the first `crowd` others. */
+export function listClients(crowd: number): string[] {
+  return [CORRECT_CLIENT, ...Array.from({ length: crowd }, (_, at) => idOf(crowdName(at)))].map((client) =>
+    hex(client),
+  );
+}

@@ -72,6 +72,11 @@ export class BatchMaker {
     };
   }
 
+  /** It no longer ignores this request. */
+  release({ key }: Request): void {
+    this.#held.set(key, "released");
+  }
+
   #ignores(request: Request): boolean {
     const { ignores, ignoredClasses } = this.#policy;
     if (!this.#begun || ignores === "none" || !VICTIMS.has(request.client)) return false;

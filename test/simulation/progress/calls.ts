@@ -10,7 +10,7 @@ import { type FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 import { CORRECT_NAME } from "./accounts.ts";
 import type { CallKind } from "./bounds.ts";
 import { CORRECT, type Connector } from "./connector.ts";
-import type { FaultyPlan } from "./plan.ts";
+import type { Abandoned, FaultyPlan } from "./plan.ts";
 
 /** Fails the run unless `call` succeeds within the bound for its kind. */
 export type Timer = <T>(kind: CallKind, call: Promise<T>) => Promise<T>;
@@ -26,6 +26,8 @@ interface Sessions {
 const LEASE_S = 36_000;
 /** A replica fetches a short log, and a checkpoint instead of a longer one. */
 const MISSED_PUTS = [10, 80, 80];
+/** Before the SDK turns from the leader to the other replicas. */
+const ABANDON_US = 450_000;
 const POLL_US = SECOND_US / 4;
 
 function signLimit(administration: ViewAdministration): SignedStatement {
@@ -52,7 +54,7 @@ export class Calls {
 
   /** Runs before the fault begins. */
   async prepare(): Promise<void> {
-    const { calls, callers, policy } = this.#plan;
+    const { calls, callers, policy, abandoned } = this.#plan;
     const kv = await this.#connector.connect(CORRECT_NAME, CORRECT);
     await kv.put("k", "v");
     const ordered = calls.includes("orderedRead")
@@ -63,10 +65,25 @@ export class Calls {
     this.#prepared = { kv, ordered, side, lease };
     // The liar gets an executed statement to replay.
     if (policy.forgeries.length > 0) await this.#administer(signLimit);
+    if (abandoned) await this.#abandon(abandoned);
     if (!this.recovering) return;
     this.recovering.crash({ keep: "all", linger: false });
     this.recovering.disk.lose();
     for (let left = this.#world.scheduler.random.pick(MISSED_PUTS); left > 0; left--) await kv.put("k", "v");
+  }
+
+  async #abandon({ puts, valueBytes, way, pauseMs }: Abandoned): Promise<void> {
+    const { scheduler } = this.#world;
+    for (let left = puts; left > 0; left--) {
+      const kv = await this.#connector.connect(CORRECT_NAME, CORRECT);
+      const abort = new AbortController();
+      await kv.put("k", "v");
+      kv.put("abandoned", "v".repeat(valueBytes), { signal: abort.signal }).catch(() => undefined);
+      await scheduler.sleep(ABANDON_US);
+      if (way === "abort") abort.abort();
+      else await kv.close();
+    }
+    await scheduler.sleep(pauseMs * 1_000);
   }
 
   get #sessions(): Sessions {

@@ -1,5 +1,7 @@
 /** Opens the sessions of one run. Their numbers come from the run, so that earlier runs in the process do not affect it. */
+import { Administration } from "../../../client/admin/administration.ts";
 import { ViewAdministration } from "../../../client/admin/view-administration.ts";
+import type { Transport } from "../../../client/base/ports.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { open } from "../../../client/open.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";
@@ -19,13 +21,24 @@ export class Connector {
     this.#world = world;
   }
 
-  connect(name: string, endpoint: number, options: { signed?: true; orderedReads?: true } = {}): Promise<Kv<string>> {
+  connect(
+    name: string,
+    endpoint: number,
+    options: { signed?: true; orderedReads?: true; transport?: Transport } = {},
+  ): Promise<Kv<string>> {
     return open<string>({ identity: identityOf(name), ...this.#optionsAt(endpoint), ...options });
   }
 
   connectAdministrator(): Promise<ViewAdministration> {
     const administrators = [identityOf("administrator")] as const;
     return ViewAdministration.open({ administrators, validMs: TIMEOUT_MS, ...this.#optionsAt(CORRECT) });
+  }
+
+  async grant(rights: Parameters<Administration["grant"]>[0]): Promise<void> {
+    const administrators = [identityOf("administrator")] as const;
+    const administration = await Administration.open({ administrators, ...this.#optionsAt(CORRECT) });
+    await administration.grant(rights);
+    void administration.close();
   }
 
   #optionsAt(endpoint: number) {

@@ -43,6 +43,8 @@ const RESULTS_REQUESTS_MAX = { batch: 160, spread: 8 };
 /** And of commands in "commands" that may be executed. */
 const EXECUTED_COMMANDS_MAX = 40_000;
 const CHEAP_COMMAND = copyOf(encodeCommand({ type: "level" }));
+/** Added to the number of its usual session. */
+const PUTS_SESSION = 100;
 const SEEN_MAX = 256;
 const RESULT_BYTES = 1024 * 1024;
 const RESULTS_PER_REQUEST = 4;
@@ -72,6 +74,7 @@ export class Forger {
   #resultsRequests = 0;
   #commands = 0;
   #built = 0;
+  #puts = 0;
 
   constructor(world: FaultFreeWorld, self: number) {
     this.#world = world;
@@ -127,21 +130,53 @@ export class Forger {
   }
 
   #build(forgery: Forgery): Enveloped {
-    const { crypto, cluster } = this.#world;
     const number = ++this.#built;
-    const credentials = this.#credentialsOf(forgery, number);
     const fields = { ...this.#numbersOf(forgery, number), ...this.#contentOf(forgery, number) };
+    return this.#seal(this.#credentialsOf(forgery, number), fields, forgery.signed);
+  }
+
+  /** A valid put of one of its accounts, in a session in which no request acknowledges another. */
+  buildPut({ account, bytes }: { readonly account: number; readonly bytes: number }): Enveloped {
+    const sequence = ++this.#puts;
+    const numbers = { session: this.#session + PUTS_SESSION, sequence, ackedBelow: 1, deadlineMs: 0 };
+    const fields = { ...numbers, ...this.#contentOf({ content: "put", bytes }, sequence) };
+    this.forgedRequests++;
+    return this.#seal(this.#credentialsOf({ source: "own" }, account), fields, this.#world.view.rotation > 0);
+  }
+
+  /** A request under another client's id, which no member can authenticate. */
+  impersonate(client: Digest): Enveloped {
+    const { crypto, cluster } = this.#world;
+    const numbers = { session: 1, sequence: ++this.#built, ackedBelow: 0, deadlineMs: 0 };
+    const bytes = encodeRequest({
+      cluster: cluster.id,
+      client,
+      ...numbers,
+      kind: "ordered",
+      commands: [CHEAP_COMMAND],
+    });
+    const request = decodeRequest(crypto, copyOf(bytes));
+    const authenticator = { type: "vector", macs: WRONG_MAC.repeat(cluster.view.n) } as const;
+    const envelope = encodeEnvelope({ view: cluster.view.id, replier: EVERYBODY, keys: null, authenticator });
+    return { request, envelope: copyOf(envelope) };
+  }
+
+  #seal(credentials: Credentials, fields: Omit<RequestFields, "cluster" | "client">, signed: boolean): Enveloped {
+    const { crypto, cluster } = this.#world;
     const bytes = copyOf(encodeRequest({ cluster: cluster.id, client: credentials.client, ...fields }));
     const request = decodeRequest(crypto, bytes);
-    const { macs, signature } = credentials.prove(request.digest, forgery.signed);
+    const { macs, signature } = credentials.prove(request.digest, signed);
     const authenticator: Authenticator = signature
       ? { type: "signature", signature, mac: WRONG_MAC }
       : { type: "vector", macs };
     const keys = credentials.publicKeys;
-    return { request, envelope: encodeEnvelope({ view: cluster.view.id, replier: EVERYBODY, keys, authenticator }) };
+    return {
+      request,
+      envelope: copyOf(encodeEnvelope({ view: cluster.view.id, replier: EVERYBODY, keys, authenticator })),
+    };
   }
 
-  #credentialsOf({ source }: Forgery, number: number): Credentials {
+  #credentialsOf({ source }: Pick<Forgery, "source">, number: number): Credentials {
     const { crypto, cluster } = this.#world;
     if (source === "madeUp") return new Credentials(crypto, cluster, identityOf(`made up ${this.#self} ${number}`));
     const account = number % OWN_ACCOUNTS;
@@ -169,7 +204,10 @@ export class Forger {
     }
   }
 
-  #contentOf({ content, bytes }: Forgery, number: number): Pick<RequestFields, "kind" | "commands"> {
+  #contentOf(
+    { content, bytes }: Pick<Forgery, "content" | "bytes">,
+    number: number,
+  ): Pick<RequestFields, "kind" | "commands"> {
     const expired = { type: "revoke", number: 1, notAfterMs: 1, body: new Uint8Array(32) } as const;
     switch (content) {
       case "put": {

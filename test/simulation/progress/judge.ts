@@ -2,28 +2,29 @@
  * Runs a plan, and judges it at a correct client while the fault or the load lasts:
  * 1. With up to f faulty members, every call succeeds within its bound (bounds.ts). No correct replica stays behind the others,
  *    because the bounds count on that.
- * 2. Without one, the leader stays, every call succeeds, and the queues are empty afterwards.
+ * 2. Without one, every call succeeds, the queues are empty afterwards, and the leader stays (stable-leader.ts has the exceptions).
  * 3. In the malicious fault model, a leader that orders slowly is replaced, unless only the deadlines are in force.
  */
 import type { Kv } from "../../../client/kv/kv.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
-import { SMALL_BYTES } from "../../../server/consensus/deadlines/timing.ts";
 import type { Effect } from "../../../server/consensus/state/contract.ts";
 import { Violation } from "../contract.ts";
 import { type Failure, failureOf } from "../failures.ts";
 import type { Machine } from "../machine.ts";
 import { RELEASE_CONSENSUS } from "../release.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
-import { CORRECT_CLIENT, CORRECT_NAME, crowdName, LISTED_CLIENTS } from "./accounts.ts";
+import { CORRECT_CLIENT, CORRECT_NAME, crowdName, listClients, OWN_ACCOUNTS } from "./accounts.ts";
 import { boundUs, type CallKind } from "./bounds.ts";
 import { Calls } from "./calls.ts";
 import { CORRECT, Connector, CROWD, TIMEOUT_MS } from "./connector.ts";
 import { withDeadlinesOnly } from "./deadlines-only.ts";
+import { Equivocator } from "./equivocation.ts";
 import { isBuilt } from "./forgery.ts";
 import { Liar } from "./liar.ts";
 import { includes } from "./peers.ts";
 import { type FaultyPlan, faultsOf, type HealthyPlan, type Plan } from "./plan.ts";
 import type { Load } from "./policy.ts";
+import { allowsAnyChange, allowsChanges, type Suspicion } from "./stable-leader.ts";
 
 /** What occurred in a run, so that a test can assert that its plan had the intended effect. */
 export interface Occurred {
@@ -33,6 +34,14 @@ export interface Occurred {
   readonly alteredMessages: number;
   readonly ignoredRequests: number;
   readonly forgedRequests: number;
+  /** Abandoned requests of the correct client that the liar has forwarded later. */
+  readonly hoardedRequests: number;
+  /** Copies of a faulty client's second versions. */
+  readonly equivocations: number;
+  /** STOPs of correct replicas that name the correct client. */
+  readonly namingStops: number;
+  /** The most that was pending at a correct replica before any leader change. */
+  readonly pendingBytesMax: number;
   /** Of the batches that were decided before any leader change: how many were empty, and the size of the largest. */
   readonly emptyBatches: number;
   readonly batchBytesMax: number;
@@ -73,12 +82,12 @@ const ORDERING_US = T_US / 2;
 const EXCESS_US_MAX = 4 * T_US;
 
 /** The fault model allows large batches their transfer time, so rule 3 judges only runs with small requests. */
-function judgesSpeed({ rotation, deadlinesOnly, calls, policy: { load, forgeries } }: FaultyPlan): boolean {
+function judgesSpeed({ rotation, deadlinesOnly, calls, policy: { load, forgeries, backlog } }: FaultyPlan): boolean {
   const large = (load?.valueBytes ?? 0) >= 1_000 || calls.includes("put2kB") || calls.includes("put300kB");
   const bulky = forgeries.some(
     (each) => each.route === "batch" && (each.count > 1 || (isBuilt(each) && each.bytes >= 1_000)),
   );
-  return rotation > 0 && !deadlinesOnly && !large && !bulky && !calls.includes("removal");
+  return rotation > 0 && !deadlinesOnly && !large && !bulky && !backlog && !calls.includes("removal");
 }
 
 class Run {
@@ -89,32 +98,38 @@ class Run {
   /** The load goes on while this is true. */
   #loaded = true;
   #liars: readonly Liar[] = [];
+  #equivocator: Equivocator | null = null;
   readonly #connector: Connector;
-  readonly #counts = { loadPuts: 0, batchBytesMax: 0, fetches: 0 };
+  readonly #counts = { loadPuts: 0, batchBytesMax: 0, fetches: 0, namingStops: 0, pendingBytesMax: 0 };
   readonly #emptyInstances = new Set<number>();
 
-  constructor({ type, seed, mode, n, rotation }: Plan, listener?: (line: string) => void) {
+  constructor(plan: Plan, listener?: (line: string) => void) {
+    const { seed, mode, n, rotation } = plan;
+    const crowd = plan.type === "faulty" ? OWN_ACCOUNTS : plan.equivocation && plan.load.clients;
     this.world = new FaultFreeWorld({
       seed,
       mode,
       n,
       f: faultsOf({ n, mode }),
       rotation,
-      ...(type === "faulty" && { file: { clients: [...LISTED_CLIENTS] } }),
+      ...(crowd && { file: { clients: listClients(crowd) } }),
       ...(listener && { listener }),
     });
     this.#connector = new Connector(this.world);
-    this.world.effectWatchers.push(({ trusted }, effect) => trusted && this.#count(effect));
+    this.world.effectWatchers.push((machine, effect) => machine.trusted && this.#count(machine, effect));
   }
 
-  #count(effect: Effect): void {
+  #count({ replica }: Machine, effect: Effect): void {
     const counts = this.#counts;
     if (effect.type === "send" && ["FETCH_BATCH", "FETCH_HISTORY"].includes(effect.message.type)) counts.fetches++;
+    if ("message" in effect && effect.message.type === "STOP" && effect.message.named.includes(CORRECT_CLIENT))
+      counts.namingStops++;
     if (effect.type !== "decide" || this.world.highestRegency > 0) return;
     const { instance, batch } = effect.decision;
     if (batch.requests.length === 0) this.#emptyInstances.add(instance);
     const bytes = batch.requests.reduce((sum, request) => sum + request.bytes.length, 0);
     counts.batchBytesMax = Math.max(counts.batchBytesMax, bytes);
+    counts.pendingBytesMax = Math.max(counts.pendingBytesMax, replica?.core.queue.pendingBytes ?? 0);
   }
 
   get occurred(): Occurred {
@@ -123,6 +138,8 @@ class Run {
       alteredMessages: this.#liars.reduce((sum, liar) => sum + liar.alteredMessages, 0),
       ignoredRequests: this.#liars.reduce((sum, liar) => sum + liar.ignoredRequests, 0),
       forgedRequests: this.#liars.reduce((sum, liar) => sum + liar.forgedRequests, 0),
+      hoardedRequests: this.#liars.reduce((sum, liar) => sum + liar.hoardedRequests, 0),
+      equivocations: this.#equivocator?.equivocations ?? 0,
       emptyBatches: this.#emptyInstances.size,
       ...this.#counts,
     };
@@ -183,6 +200,7 @@ class Run {
       return result;
     });
     this.#liars = faulty.map((id) => new Liar(world, id, policy));
+    for (const machine of world.machines) machine.inFlightBytesMax = plan.inFlightBytesMax ?? undefined;
     world.network.distanceUs = () => rttMs * 500;
     return world.play(FAULTY_RUN_S, async () => {
       const crowd = load ? this.#crowd(load) : [];
@@ -266,25 +284,27 @@ class Run {
     };
   }
 
-  healthy({ links, load, rotation }: HealthyPlan): Promise<void> {
+  healthy(plan: HealthyPlan): Promise<void> {
+    const { links, load, equivocation } = plan;
     const { world } = this;
     const { network, scheduler, machines } = world;
-    // The malicious fault model takes the delays of lost packets and full links for the leader's (docs/concepts/modes.md).
-    const mayChange = rotation > 0 && (links.lossRate > 0 || (links.mbit !== null && load.valueBytes >= SMALL_BYTES));
-    const suspicions: string[] = [];
-    world.effectWatchers.push(({ name }, effect) => {
-      if (mayChange || effect.type !== "suspect" || effect.reason.startsWith("HELD_")) return;
-      suspicions.push(`${name} ${effect.reason}`);
+    const suspicions: Suspicion[] = [];
+    world.effectWatchers.push(({ name, replica }, effect) => {
+      if (allowsAnyChange(plan) || effect.type !== "suspect" || effect.reason.startsWith("HELD_")) return;
+      suspicions.push({ replica: name, regency: replica?.core.regency ?? 0, reason: effect.reason });
       this.harm = Math.min(1, 0.5 + suspicions.length / 10);
     });
     world.onSample = () => {
-      if (world.highestRegency > 0 && !mayChange)
-        scheduler.fail(new Violation("stable leader", `replaced for ${suspicions.join(", ")}`));
+      if (allowsChanges(plan, world.highestRegency, suspicions)) return;
+      const reasons = suspicions.map(({ replica, reason }) => `${replica} ${reason}`);
+      scheduler.fail(new Violation("stable leader", `replaced for ${reasons.join(", ")}`));
     };
+    this.#equivocator = equivocation ? new Equivocator(world, equivocation) : null;
     return world.play(900, async () => {
       network.distanceUs = () => links.rttMs * 500;
       const kv = await this.#connector.connect(CORRECT_NAME, CORRECT);
       await kv.put("k", "v");
+      const equivocate = await this.#equivocator?.prepare(this.#connector);
       network.lossRate = links.lossRate;
       for (const { number } of machines) if (links.mbit) network.bandwidth.limit(number, links.mbit);
       const crowd = this.#crowd(load);
@@ -292,7 +312,7 @@ class Run {
         this.#loaded = false;
       });
       let writing = true;
-      const written = this.#write(crowd, load).finally(() => {
+      const written = Promise.all([this.#write(crowd, load), equivocate?.()]).finally(() => {
         writing = false;
       });
       const call = async (): Promise<void> => {

@@ -3,20 +3,32 @@ import { copyOf, type Digest } from "../../../protocol/base/bytes.ts";
 import { assertNever } from "../../../protocol/base/errors.ts";
 import { decodeBatch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Message, MessageType } from "../../../protocol/ordering/messages.ts";
-import { decodeEnvelope, encodeEnvelope } from "../../../protocol/ordering/request.ts";
+import {
+  COLLECTOR,
+  decodeEnvelope,
+  EVERYBODY,
+  encodeEnvelope,
+  type Request,
+} from "../../../protocol/ordering/request.ts";
+import type { Driver } from "../../../server/replica/driver.ts";
 import type { Tactic } from "../byzantine/tactic.ts";
 import type { Answer, Attacker, Outgoing } from "../contract.ts";
 import type { Machine } from "../machine.ts";
 import type { FaultFreeWorld } from "../service/fault-free-world.ts";
+import { VICTIMS } from "./accounts.ts";
+import { type Accusation, buildFalseProposal, buildNamingStop } from "./accusation.ts";
+import { BacklogMaker } from "./backlog-maker.ts";
 import { BatchMaker } from "./batch-maker.ts";
 import { FALSE_ANSWERS } from "./false-answers.ts";
 import { FalseCheckpoint } from "./false-checkpoint.ts";
 import { type Enveloped, Forger, restrictedTo } from "./forger.ts";
 import type { Forgery } from "./forgery.ts";
-import { includes } from "./peers.ts";
+import { includes, type Peers } from "./peers.ts";
 import { GROUPS, type Noise, type Policy, type Rule } from "./policy.ts";
 
 const STOP_EVERY_US = 500_000;
+/** From the PROPOSE of an accusation to its STOP. */
+const ACCUSATION_US = 100_000;
 
 type Periodic = Noise | Forgery | "STOP";
 
@@ -31,6 +43,13 @@ function withGarbledEnvelopes(message: Message): Message {
   return "envelopes" in message ? { ...message, envelopes: message.envelopes.map(garbled) } : message;
 }
 
+function withCollector(message: Message): Message {
+  if (message.type !== "PROPOSE") return message;
+  const mark = (bytes: Uint8Array): Uint8Array =>
+    bytes.length === 0 ? bytes : copyOf(encodeEnvelope({ ...decodeEnvelope(bytes), replier: COLLECTOR }));
+  return { ...message, envelopes: message.envelopes.map(mark) };
+}
+
 function matches({ peers, group }: Rule, { to, message }: Outgoing): boolean {
   return includes(peers, to) && (group === "all" || (GROUPS[group] as readonly MessageType[]).includes(message.type));
 }
@@ -43,13 +62,16 @@ export class Liar implements Attacker {
   readonly #policy: Policy;
   readonly #forger: Forger;
   readonly #batches: BatchMaker;
+  readonly #backlog: BacklogMaker | null;
   readonly #checkpoint: FalseCheckpoint;
   /** The first message of each type that it sent. */
   readonly #old = new Map<MessageType, Message>();
   readonly #nextUs = new Map<Periodic, number>();
   readonly #announced = new Map<Digest, Enveloped>();
-  /** The announced requests that peers have asked for. */
-  readonly #fetched: Outgoing[] = [];
+  /** The requests of correct clients that have reached it since the fault began. */
+  readonly #calls = new Set<Digest>();
+  /** Sent at the next `idle`. */
+  readonly #outbox: Outgoing[] = [];
   readonly #others: readonly number[];
   #falseAnswers: Tactic | null = null;
   #begun = false;
@@ -63,8 +85,53 @@ export class Liar implements Attacker {
     this.#forger = new Forger(world, id);
     this.#batches = new BatchMaker(world, policy, this.#forger);
     this.#checkpoint = new FalseCheckpoint(world.crypto, policy.falseChunks);
-    this.#machine.corruptReplica = (replica) => this.#batches.corrupt(replica);
+    this.#machine.corruptReplica = (replica) => this.#corrupt(replica);
+    const [machine, forger] = [this.#machine, this.#forger];
+    const parts = { world, machine, forger, send: this.#send.bind(this), serve: this.#serve.bind(this) };
+    this.#backlog = policy.backlog && new BacklogMaker(parts, policy.backlog);
     world.corrupt(id, () => this);
+  }
+
+  #corrupt(replica: Driver): void {
+    this.#batches.corrupt(replica);
+    const { queue } = replica.core;
+    const add = queue.add.bind(queue);
+    queue.add = (request, envelope, ...rest) => {
+      this.#noteCall(request);
+      this.#backlog?.observe(request, envelope);
+      return !this.#backlog?.withholds(request.digest) && add(request, envelope, ...rest);
+    };
+  }
+
+  #noteCall({ client, digest }: Request): void {
+    if (!this.#begun || !VICTIMS.has(client) || this.#calls.has(digest)) return;
+    this.#calls.add(digest);
+    this.#accuse("call");
+  }
+
+  #accuse(trigger: Accusation["trigger"]): void {
+    const [world, machine] = [this.#world, this.#machine];
+    for (const each of this.#policy.accusations) {
+      if (each.trigger !== trigger) continue;
+      const delayUs = each.delayMs * 1_000;
+      world.scheduler.after(delayUs, () =>
+        this.#send(each.proposesTo, buildFalseProposal(world, machine, this.#forger)),
+      );
+      world.scheduler.after(delayUs + ACCUSATION_US, () => this.#send(each.stopsTo, buildNamingStop(machine, each)));
+    }
+  }
+
+  #send(peers: Peers, message: Message): void {
+    for (const to of this.#others) if (includes(peers, to)) this.#outbox.push({ to, message });
+  }
+
+  #serve({ request, envelope }: Enveloped): void {
+    this.#batches.release(request);
+    this.#machine.replica?.input({ type: "request", request, envelope, replier: EVERYBODY });
+  }
+
+  get hoardedRequests(): number {
+    return this.#backlog?.hoardedRequests ?? 0;
   }
 
   get ignoredRequests(): number {
@@ -81,6 +148,8 @@ export class Liar implements Attacker {
     const machine = this.#machine;
     this.#begun = true;
     this.#batches.begin();
+    this.#backlog?.begin();
+    this.#accuse("start");
     const { random } = this.#world.scheduler;
     const answerer = { self: machine.self, others: this.#others, guild: this.#world, random };
     this.#falseAnswers = falseAnswers && FALSE_ANSWERS[falseAnswers](answerer);
@@ -95,7 +164,7 @@ export class Liar implements Attacker {
     if (message.type === "FETCH_REQUESTS") {
       for (const digest of message.digests) {
         const announced = this.#announced.get(digest);
-        if (announced) this.#fetched.push({ to: from, message: this.#forwardOf(announced) });
+        if (announced) this.#outbox.push({ to: from, message: this.#forwardOf(announced) });
       }
     }
     if (message.type !== "PROPOSE" || this.#policy.forgeries.length === 0 || !this.#world.machines[from]?.trusted)
@@ -107,10 +176,14 @@ export class Liar implements Attacker {
   rewrite({ to, message }: Outgoing): readonly Outgoing[] {
     if (!this.#old.has(message.type)) this.#old.set(message.type, structuredClone(message));
     if (!this.#begun) return [{ to, message }];
-    const { resignsAfterMs } = this.#policy;
+    const { resignsAfterMs, collects } = this.#policy;
+    if (message.type === "FETCH_REQUESTS" && message.digests.every((each) => this.#backlog?.withholds(each))) return [];
     if (message.type === "STOP" && resignsAfterMs !== 0)
       return resignsAfterMs === null ? [] : [{ to, message, delayUs: resignsAfterMs * 1_000 }];
-    const sent = this.#applyRule({ to, message: this.#checkpoint.falsify(message) });
+    const sent = this.#applyRule({
+      to,
+      message: this.#checkpoint.falsify(collects ? withCollector(message) : message),
+    });
     const digests = message.type === "PROPOSE" ? [...this.#batches.forgedDigests] : [];
     return digests.length > 0 ? [...sent, { to, message: { type: "HAVE", ...this.#place, digests } }] : sent;
   }
@@ -152,7 +225,7 @@ export class Liar implements Attacker {
     if (!this.#begun) return [];
     const { noise, forgeries, asksForChange } = this.#policy;
     const others = this.#others;
-    const sent = this.#fetched.splice(0);
+    const sent = this.#outbox.splice(0);
     for (const each of noise) {
       if (!this.#isDue(each, each.everyMs * 1_000)) continue;
       const message = this.#junkOf(each.type, each.bytes);

@@ -3,11 +3,21 @@ import { type Mode, ROTATION_DEFAULT } from "../../../protocol/ordering/view.ts"
 import { type Random, seeded } from "../random.ts";
 import { rateUnderLoss } from "../tcp-loss.ts";
 import type { CallKind } from "./bounds.ts";
+import { drawEquivocation, type Equivocation } from "./equivocation.ts";
 import type { Setting } from "./peers.ts";
 import { crossed, drawDonorPolicy, drawPolicy, type Load, mutatedPolicy, type Policy } from "./policy.ts";
 
 interface Cluster extends Setting {
   readonly seed: number;
+}
+
+/** Large puts that the correct client gives up before the fault begins, each in a session of its own. */
+export interface Abandoned {
+  readonly puts: number;
+  readonly valueBytes: number;
+  readonly way: "abort" | "close";
+  /** From the last of them until the fault begins. */
+  readonly pauseMs: number;
 }
 
 /** Up to f members follow one policy, on fast links. */
@@ -25,6 +35,9 @@ export interface FaultyPlan extends Cluster {
   readonly startMs: number;
   /** Of a small put. */
   readonly valueBytes: number;
+  readonly abandoned?: Abandoned | null;
+  /** Each replica's memory for pending requests. Unlimited by default. */
+  readonly inFlightBytesMax?: number | null;
 }
 
 /** No member is faulty, and the links are the worst that are supported, or better. */
@@ -32,6 +45,7 @@ export interface HealthyPlan extends Cluster {
   readonly type: "healthy";
   readonly links: { readonly rttMs: number; readonly lossRate: number; readonly mbit: number | null };
   readonly load: Load;
+  readonly equivocation?: Equivocation | null;
 }
 
 export type Plan = FaultyPlan | HealthyPlan;
@@ -39,6 +53,8 @@ export type Plan = FaultyPlan | HealthyPlan;
 const HEALTHY_SHARE = 0.2;
 const REMOVAL_SHARE = 0.12;
 const RECOVERY_SHARE = 0.08;
+const EQUIVOCATION_SHARE = 0.3;
+const MIB = 1024 * 1024;
 const CALLS: readonly CallKind[] = [
   "put",
   "put",
@@ -70,7 +86,9 @@ function drawHealthy(random: Random, cluster: Cluster): HealthyPlan {
     pauseMs: random.pick([0, 170, 1_000]),
     signed: random.chance(0.1),
   };
-  return supported({ type: "healthy", ...cluster, links, load });
+  const equivocation =
+    cluster.mode === "bft" && random.chance(EQUIVOCATION_SHARE) ? drawEquivocation(random, cluster) : null;
+  return supported({ type: "healthy", ...cluster, links, load, equivocation });
 }
 
 function supported(plan: HealthyPlan): HealthyPlan {
@@ -88,23 +106,39 @@ function endingOf({ calls }: FaultyPlan): Ending {
   return last === "removal" || last === "recovery" ? last : null;
 }
 
+function drawAbandoned(random: Random): Abandoned {
+  return {
+    puts: random.pick([1, 3, 5]),
+    valueBytes: random.pick([2_000, 20_000, 20_000, 300_000]),
+    way: random.pick(["abort", "close"]),
+    pauseMs: random.pick([0, 3_000, 20_000]),
+  };
+}
+
 function drawFaulty(random: Random, cluster: Cluster, ending: Ending): FaultyPlan {
   const { n } = cluster;
   const recovers = ending === "recovery";
   // Member 0 leads first, and member 1 is the first choice of a donor.
   const first = random.pick(recovers ? [0, 1, 1, 1, random.below(n)] : [0, 0, 0, 0, random.below(n)]);
   const calls = Array.from({ length: ending ? random.below(2) : 2 + random.below(4) }, () => random.pick(CALLS));
+  const policy = recovers && random.chance(0.5) ? drawDonorPolicy(random, cluster) : drawPolicy(random, cluster);
+  // A backlog is aimed at a large call, and gains from abandoned calls and from little memory.
+  if (policy.backlog && random.chance(0.8)) calls.unshift("put300kB");
+  const share = policy.backlog ? 0.6 : 0.05;
   return {
     type: "faulty",
     ...cluster,
     rttMs: random.pick([2, 10, 20]),
     faulty: Array.from({ length: faultsOf(cluster) - (recovers ? 1 : 0) }, (_, at) => (first + at) % n),
-    policy: recovers && random.chance(0.5) ? drawDonorPolicy(random, cluster) : drawPolicy(random, cluster),
+    policy,
     deadlinesOnly: random.chance(1 / 3),
     calls: ending ? [...calls, ending] : calls,
     callers: random.pick([1, 1, 3]),
     startMs: random.pick([0, 500, 3_000, 3_000, 9_000]),
     valueBytes: random.pick([1, 1_000]),
+    abandoned: random.chance(share) ? drawAbandoned(random) : null,
+    // A real replica has at least 4 MiB.
+    inFlightBytesMax: random.chance(share) ? random.pick([4 * MIB, 4 * MIB, 4 * MIB, 16 * MIB]) : null,
   };
 }
 
@@ -133,6 +167,10 @@ export function mutatedPlan(random: Random, plan: Plan): Plan {
   const cluster = { seed: random.below(2 ** 31), mode, n, rotation };
   if (plan.type === "healthy") {
     const fresh = drawHealthy(random, cluster);
+    if (plan.equivocation && random.chance(0.5)) {
+      const equivocation = crossed(random, plan.equivocation, drawEquivocation(random, cluster));
+      return { ...plan, ...cluster, equivocation };
+    }
     const part = random.chance(0.5)
       ? { links: crossed(random, plan.links, fresh.links) }
       : { load: crossed(random, plan.load, fresh.load) };

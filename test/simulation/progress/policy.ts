@@ -3,6 +3,8 @@ import type { MessageType } from "../../../protocol/ordering/messages.ts";
 import type { BulkType } from "../../../protocol/ordering/progress.ts";
 import type { Random } from "../random.ts";
 import { OWN_ACCOUNTS } from "./accounts.ts";
+import { type Accusation, drawAccusation } from "./accusation.ts";
+import { type Backlog, drawBacklog } from "./backlog.ts";
 import { FALSE_ANSWERS, type FalseAnswers } from "./false-answers.ts";
 import { drawForgery, type Forgery, fillsResults } from "./forgery.ts";
 import { allPeers, drawPeers, type Peers, type Setting } from "./peers.ts";
@@ -64,6 +66,10 @@ export interface Policy {
   readonly rules: readonly Rule[];
   readonly noise: readonly Noise[];
   readonly forgeries: readonly Forgery[];
+  readonly accusations: readonly Accusation[];
+  readonly backlog: Backlog | null;
+  /** Its proposals tell the followers to send their replies to it, instead of to the client. */
+  readonly collects: boolean;
   /** The rate of its links to these peers. */
   readonly pace: { readonly peers: Peers; readonly mbit: number } | null;
   /** What correct clients get from it. */
@@ -95,6 +101,9 @@ export const HONEST: Policy = {
   rules: [],
   noise: [],
   forgeries: [],
+  accusations: [],
+  backlog: null,
+  collects: false,
   pace: null,
   answers: "all",
   lateAnswerMs: 900,
@@ -179,6 +188,9 @@ function drawLies(random: Random, setting: Setting): Policy {
     ...drawOmissions(random, setting),
     noise: some(random, 2, () => drawNoise(random, setting)),
     forgeries: some(random, 2, () => drawForgery(random, setting)),
+    accusations: random.chance(0.25) ? [drawAccusation(random, setting)] : [],
+    backlog: random.chance(0.1) ? drawBacklog(random, setting) : null,
+    collects: random.chance(0.3),
     ignores: random.pick(["none", "none", "all", "some"]),
     ignoredClasses: random.pick([REQUEST_CLASSES, someClasses, ["large", "statement"]]),
     servesAfterMs: random.chance(0.25) ? random.pick(DELAYS_MS) : null,
@@ -208,8 +220,25 @@ function drawStealth(random: Random, setting: Setting): Policy {
   return spares ? { ...policy, ignoredClasses: ["read"], servesAfterMs: 1_900 } : policy;
 }
 
+/** This liar has one means of attack, so that no other lie gets it replaced first. */
+function drawFocused(random: Random, setting: Setting): Policy {
+  const quiet = { ...HONEST, resignsAfterMs: null, emptyEveryMs: random.pick([700, 1_500, 1_500]) };
+  if (random.chance(0.6)) {
+    const ignoredClasses = random.pick<Policy["ignoredClasses"]>([REQUEST_CLASSES, ["large"]]);
+    return { ...quiet, backlog: drawBacklog(random, setting), ignores: "all", ignoredClasses };
+  }
+  return {
+    ...quiet,
+    accusations: [drawAccusation(random, setting)],
+    collects: random.chance(0.5),
+    answers: random.pick(["all", "none"]),
+    ignores: random.pick(["none", "all"]),
+  };
+}
+
 export function drawPolicy(random: Random, setting: Setting): Policy {
   if (setting.mode === "cft") return drawOmissions(random, setting);
+  if (random.chance(0.25)) return drawFocused(random, setting);
   return random.chance(0.55) ? drawStealth(random, setting) : drawLies(random, setting);
 }
 
@@ -235,7 +264,22 @@ function mutatedList<T extends object>(random: Random, list: readonly T[], fresh
 }
 
 export function mutatedPolicy(random: Random, policy: Policy, setting: Setting): Policy {
-  const part = random.pick(["rules", "rules", "noise", "forgeries", "forgeries", "load", "any", "any"]);
+  const part = random.pick([
+    "rules",
+    "rules",
+    "noise",
+    "forgeries",
+    "forgeries",
+    "load",
+    "focus",
+    "focus",
+    "any",
+    "any",
+  ]);
+  if (part === "focus" && policy.backlog)
+    return { ...policy, backlog: crossed(random, policy.backlog, drawBacklog(random, setting)) };
+  if (part === "focus" && setting.mode === "bft")
+    return { ...policy, accusations: mutatedList(random, policy.accusations, drawAccusation(random, setting)) };
   if (part === "rules") return { ...policy, rules: mutatedList(random, policy.rules, drawRule(random, setting)) };
   if (part === "noise" && setting.mode === "bft")
     return { ...policy, noise: mutatedList(random, policy.noise, drawNoise(random, setting)) };

@@ -14,8 +14,9 @@ interface Kept {
 /** Plans of different kinds do not compete, because they approach different limits. */
 function kindOf(plan: Plan): string {
   const cluster = `${plan.mode} ${plan.rotation}`;
-  if (plan.type === "healthy") return cluster;
-  const { ignores, load } = plan.policy;
+  if (plan.type === "healthy") return `${cluster} ${Boolean(plan.equivocation)}`;
+  const { ignores, load, backlog } = plan.policy;
+  if (backlog) return `${cluster} backlog ${backlog.largeRequests > 0}`;
   const ending = plan.calls.find((kind) => kind === "removal" || kind === "recovery");
   return `${cluster} ${plan.deadlinesOnly} ${ending ?? `${ignores === "none"} ${(load?.valueBytes ?? 0) > 10_000}`}`;
 }

@@ -9,7 +9,7 @@ function listSteps({ policy, calls }: FaultyPlan): Step[] {
   const inPolicy = (change: (policy: Policy) => Partial<Policy>): Step => {
     return (plan) => ({ ...plan, policy: { ...plan.policy, ...change(plan.policy) } });
   };
-  const items = (["rules", "noise", "forgeries"] as const).flatMap((list) =>
+  const items = (["rules", "noise", "forgeries", "accusations"] as const).flatMap((list) =>
     policy[list].map((item) => inPolicy((now) => ({ [list]: now[list].filter((each) => each !== item) }))),
   );
   return [
@@ -21,6 +21,8 @@ function listSteps({ policy, calls }: FaultyPlan): Step[] {
       .reverse(),
     (plan) => ({ ...plan, callers: 1 }),
     (plan) => ({ ...plan, deadlinesOnly: false }),
+    (plan) => ({ ...plan, abandoned: null }),
+    (plan) => ({ ...plan, inFlightBytesMax: null }),
     ...items,
     ...Object.entries(HONEST).map(([field, value]) => inPolicy(() => ({ [field]: value }))),
   ];

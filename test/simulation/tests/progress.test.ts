@@ -1,12 +1,15 @@
 /** The search for progress (test/simulation/progress/): a few seeds, and the plans with which it has found bugs. */
 import { describe, expect, it } from "vitest";
 import { SEARCH_MS_MAX, SEED, searched, variants } from "../../support/soak.ts";
+import type { Accusation } from "../progress/accusation.ts";
+import type { Backlog } from "../progress/backlog.ts";
 import { CALL_KINDS } from "../progress/bounds.ts";
 import type { Forgery } from "../progress/forgery.ts";
 import { judge, type Occurred } from "../progress/judge.ts";
 import { drawPlan, type FaultyPlan, type HealthyPlan } from "../progress/plan.ts";
 import { formatPlan, parsePlan } from "../progress/plan-text.ts";
 import { HONEST, type Policy } from "../progress/policy.ts";
+import { allowsChanges } from "../progress/stable-leader.ts";
 
 const FOUR = { seed: 1, mode: "bft", n: 4, rotation: 0 } as const;
 const SMALL_PUTS = { clients: 4, callers: 1, valueBytes: 100, pauseMs: 170, signed: false };
@@ -134,6 +137,80 @@ describe("a call succeeds within its bound", () => {
     expectAtLeast(occurred, { forgedRequests: 1 });
   });
 });
+
+describe("a call succeeds within its bound, although the leader", () => {
+  const quiet = { emptyEveryMs: 1_500, resignsAfterMs: null } as const;
+  const censor = { ...quiet, ignores: "all" } as const;
+  const accusation: Accusation = { trigger: "start", delayMs: 300, proposesTo: 0b10, stopsTo: 0b10, named: "victim" };
+  const backlog: Backlog = {
+    trigger: "call",
+    peers: ALL_PEERS,
+    hoards: true,
+    smallRequests: 9,
+    largeRequests: 0,
+    largeBytes: 2_090_000,
+    largeRoute: "client",
+    announces: true,
+    forwardsCall: true,
+    servesAfterMs: 1_700,
+    servesLargeAfterMs: null,
+  };
+
+  it.each<[string, Partial<Policy>, Partial<FaultyPlan>, Partial<Occurred>]>([
+    [
+      "makes one follower name the client, and withholds the replies that it collects",
+      { ...quiet, accusations: [accusation], collects: true, answers: "none" },
+      { calls: ["put"] },
+      { namingStops: 1 },
+    ],
+    [
+      "ignores it, and makes one follower name the client just after it has queued the request",
+      { ...censor, accusations: [{ ...accusation, trigger: "call", delayMs: 1_100 }] },
+      { calls: ["put"], deadlinesOnly: true },
+      { namingStops: 1, ignoredRequests: 1 },
+    ],
+    [
+      "forwards the client's aborted puts ahead of it",
+      { ...censor, backlog },
+      { calls: ["put300kB"], abandoned: { puts: 5, valueBytes: 300_000, way: "abort", pauseMs: 20_000 } },
+      { hoardedRequests: 5, forgedRequests: 9, ignoredRequests: 1 },
+    ],
+    [
+      "fills the followers' memory with urgent requests that it leaves pending",
+      { ...censor, backlog: { ...backlog, trigger: "start", largeRequests: 4 } },
+      { calls: ["put300kB"], inFlightBytesMax: 4 * 1024 * 1024 },
+      { forgedRequests: 13, pendingBytesMax: 2_090_000, ignoredRequests: 1 },
+    ],
+  ])("%s", async (_, policy, changes, least) => {
+    const { failure, occurred } = await judge({ ...faultyLeader(policy), ...changes });
+    expectAtLeast(occurred, least);
+    expect(failure).toBeNull();
+  });
+});
+
+it("a client in debt that sends the leader an expired version of each request causes at most one leader change", async () => {
+  const equivocation = { debt: "forbidden", peers: "leader", deadline: "past", gapMs: 150, pauseMs: 4_000 } as const;
+  const links = { rttMs: 2, lossRate: 0, mbit: null };
+  const { failure, occurred } = await judge({ type: "healthy", ...FOUR, links, load: SMALL_PUTS, equivocation });
+  expectAtLeast(occurred, { equivocations: 2 });
+  expect(failure).toBeNull();
+});
+
+it.each([
+  [true, 0.02, 1_400, ["BACKSTOP_OVERDUE"]],
+  [false, 0.02, 1_400, ["BACKSTOP_OVERDUE", "REQUEST_OVERDUE"]],
+  [false, 0.02, 1_400, []],
+  [false, 0.02, 1_399, ["BACKSTOP_OVERDUE"]],
+  [false, 0, 1_400, ["BACKSTOP_OVERDUE"]],
+])(
+  "a leader change is allowed (%s) at loss rate %d with values of %d bytes for %j",
+  (allowed, lossRate, valueBytes, reasons) => {
+    const links = { rttMs: 400, lossRate, mbit: null };
+    const plan: HealthyPlan = { type: "healthy", ...FOUR, links, load: { ...SMALL_PUTS, valueBytes } };
+    const suspicions = reasons.map((reason) => ({ replica: "1", regency: 0, reason }));
+    expect(allowsChanges(plan, 1, suspicions)).toBe(allowed);
+  },
+);
 
 it("a follower keeps up in crash mode although the leader sends it no batches", async () => {
   const rules = [{ peers: 0b100, group: "batches", action: "drop", delayMs: 0, share: 1 } as const];
