@@ -30,10 +30,10 @@ export interface Accusation {
 export function drawAccusation(random: Random, setting: Setting): Accusation {
   // Several peers that stop replace the leader, which ends the attack.
   const one = 1 << (1 + random.below(setting.n - 1));
-  const draw = (): Peers => random.pick([one, one, one, one, drawPeers(random, setting), 0]);
+  const draw = (): Peers => random.pick([one, one, one, one, one, one, drawPeers(random, setting), 0]);
   return {
-    trigger: random.pick(["start", "call"]),
-    delayMs: random.pick([0, 300, 1_100, 1_100, 1_800, 3_500]),
+    trigger: random.pick(["start", "call", "call"]),
+    delayMs: random.pick([0, 100, 300, 600, 1_100, 3_500]),
     proposesTo: draw(),
     stopsTo: draw(),
     named: random.pick(["nobody", "victim", "victim", "victim", "own", "all"]),

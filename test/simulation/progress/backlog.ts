@@ -26,16 +26,18 @@ export interface Backlog {
 
 export function drawBacklog(random: Random, setting: Setting): Backlog {
   const all = allPeers(setting);
-  const largeBytes = random.pick([40_000, 900_000, 2_090_000, 2_090_000]);
+  const largeBytes = random.pick([40_000, 900_000, 2_090_000, 2_090_000, 2_090_000]);
+  // More of the largest would take much real time.
+  const largeRequests = random.chance(0.5) ? 0 : largeBytes > 1_000_000 ? 4 : OWN_ACCOUNTS;
   return {
-    trigger: random.pick(["start", "call"]),
+    // Memory must be full before a call arrives, and a place in the queue is fixed when it does.
+    trigger: random.chance(largeRequests > 0 ? 0.75 : 0.15) ? "start" : "call",
     peers: random.pick([all, all, all, drawPeers(random, setting)]),
     hoards: random.chance(0.75),
     smallRequests: random.pick([0, 3, OWN_ACCOUNTS, OWN_ACCOUNTS, OWN_ACCOUNTS, OWN_ACCOUNTS]),
-    // More of the largest would take much real time.
-    largeRequests: random.pick([0, largeBytes > 1_000_000 ? 4 : OWN_ACCOUNTS]),
+    largeRequests,
     largeBytes,
-    largeRoute: random.pick(["forward", "client", "client"]),
+    largeRoute: random.pick(["forward", "client", "client", "client"]),
     announces: random.chance(0.8),
     forwardsCall: random.chance(0.8),
     servesAfterMs: random.pick([400, 1_700, 1_700, 1_700, 3_900, null]),

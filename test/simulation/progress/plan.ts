@@ -124,7 +124,7 @@ function drawFaulty(random: Random, cluster: Cluster, ending: Ending): FaultyPla
   const policy = recovers && random.chance(0.5) ? drawDonorPolicy(random, cluster) : drawPolicy(random, cluster);
   // A backlog is aimed at a large call, and gains from abandoned calls and from little memory.
   if (policy.backlog && random.chance(0.8)) calls.unshift("put300kB");
-  const share = policy.backlog ? 0.6 : 0.05;
+  const share = policy.backlog ? 0.8 : 0.05;
   return {
     type: "faulty",
     ...cluster,

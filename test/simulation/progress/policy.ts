@@ -223,22 +223,19 @@ function drawStealth(random: Random, setting: Setting): Policy {
 /** This liar has one means of attack, so that no other lie gets it replaced first. */
 function drawFocused(random: Random, setting: Setting): Policy {
   const quiet = { ...HONEST, resignsAfterMs: null, emptyEveryMs: random.pick([700, 1_500, 1_500]) };
-  if (random.chance(0.6)) {
+  if (random.chance(0.5)) {
     const ignoredClasses = random.pick<Policy["ignoredClasses"]>([REQUEST_CLASSES, ["large"]]);
     return { ...quiet, backlog: drawBacklog(random, setting), ignores: "all", ignoredClasses };
   }
-  return {
-    ...quiet,
-    accusations: [drawAccusation(random, setting)],
-    collects: random.chance(0.5),
-    answers: random.pick(["all", "none"]),
-    ignores: random.pick(["none", "all"]),
-  };
+  const accusing = { ...quiet, accusations: [drawAccusation(random, setting)] };
+  // It withholds either the ordering or the replies.
+  if (random.chance(0.5)) return { ...accusing, ignores: "all" };
+  return { ...accusing, collects: random.chance(0.8), answers: "none" };
 }
 
 export function drawPolicy(random: Random, setting: Setting): Policy {
   if (setting.mode === "cft") return drawOmissions(random, setting);
-  if (random.chance(0.25)) return drawFocused(random, setting);
+  if (random.chance(0.3)) return drawFocused(random, setting);
   return random.chance(0.55) ? drawStealth(random, setting) : drawLies(random, setting);
 }
 

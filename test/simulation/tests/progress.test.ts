@@ -165,7 +165,7 @@ describe("a call succeeds within its bound, although the leader", () => {
     ],
     [
       "ignores it, and makes one follower name the client just after it has queued the request",
-      { ...censor, accusations: [{ ...accusation, trigger: "call", delayMs: 1_100 }] },
+      { ...censor, emptyEveryMs: 700, accusations: [{ ...accusation, trigger: "call" }] },
       { calls: ["put"], deadlinesOnly: true },
       { namingStops: 1, ignoredRequests: 1 },
     ],
