@@ -273,8 +273,9 @@ export class ClientTable {
    *   correct client. A higher target is `unknown`, to bound memory.
    * - An unseen session is opened by the usual rules, so that a late target stays cancelled. A removed or expired session gives `unknown`.
    * - The target `SESSION_END` ends the RESOLVE's session, if it is known. The answer is `unknown`.
+   * - A cached result above `resultBytesMax` gives `executed`.
    */
-  resolve(request: Request, place: BatchPlace): Answer {
+  resolve(request: Request, place: BatchPlace, resultBytesMax = Number.POSITIVE_INFINITY): Answer {
     const target = readTarget(request);
     const ends = target?.sequence === SESSION_END;
     if (target === null || (ends && (target.session !== request.session || this.#level() < SINCE.sessionEnd))) {
@@ -296,7 +297,9 @@ export class ClientTable {
       return opened.answer.status === "SESSION_EXPIRED" ? this.#resolution({ type: "unknown" }, place) : opened.answer;
     }
     this.#used(opened.session.client, place);
-    return this.#resolution(this.#resolveIn(opened.session, target.sequence, place), place);
+    const resolution = this.#resolveIn(opened.session, target.sequence, place);
+    const fits = resolution.type !== "replied" || resolution.results.length <= resultBytesMax;
+    return this.#resolution(fits ? resolution : { type: "executed" }, place);
   }
 
   /**

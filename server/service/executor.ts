@@ -532,7 +532,7 @@ export class Executor {
     if (request.kind === "administer") return this.#clients.answerOf(this.#administer(request, place), place.instance);
     const rights = this.#parties.rightsOf(request.client, place.timestampMs);
     if (rights === null || !this.#maySpeak(rights)) return this.#refuse(request, "NOT_PERMITTED", place.instance);
-    if (request.kind === "resolve") return this.#clients.resolve(request, place);
+    if (request.kind === "resolve") return this.#clients.resolve(request, place, room.bytesForResolve);
     const refusal = this.#refusalWith(rights, request);
     if (refusal !== null) return this.#refuse(request, refusal, place.instance);
     const judgement = this.#clients.judge(request, place);

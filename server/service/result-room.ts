@@ -1,5 +1,7 @@
 /** Bounds the results of one batch, because all are hashed in one turn of the event loop (protocol section 8). */
 import type { Digest } from "../../protocol/base/bytes.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
+import { LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
 import { BatchReserves } from "./batch-reserves.ts";
 
 /** Once a batch's results reach this size, the service refuses large ones, except within an account's reserve. */
@@ -11,9 +13,11 @@ export class ResultRoom {
   readonly #accountOf: (client: Digest) => Digest;
   /** By account, the results that were charged while the batch was more than half full. */
   readonly #lateBytes = new Map<Digest, number>();
+  readonly #level: number;
   #leftBytes = BATCH_RESULTS_BYTES_MAX;
 
   constructor(level: number, accountOf: (client: Digest) => Digest) {
+    this.#level = level;
     this.#reserves = new BatchReserves(level);
     this.#accountOf = accountOf;
   }
@@ -24,6 +28,11 @@ export class ResultRoom {
     const account = this.#accountOf(client);
     const reservedBytes = this.#reserves.claim(account) * BATCH_RESULTS_BYTES_MAX - (this.#lateBytes.get(account) ?? 0);
     return Math.max(this.#leftBytes, reservedBytes);
+  }
+
+  /** A RESOLVE needs no reserve, because gateways answer one of a large result without ordering it. */
+  get bytesForResolve(): number {
+    return this.#level < SINCE.accountShares ? Number.POSITIVE_INFINITY : Math.max(LARGE_RESULT_BYTES, this.#leftBytes);
   }
 
   /** Only for an executed request: the leader could use up a reserve by replaying the account's old ones. */

@@ -111,6 +111,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "Math.max(expiries, 0 * stalls)",
   },
   {
+    name: "forged-twin-removes-a-request",
+    breaks: "availability",
+    rule: "5: only a request's own decision removes it",
+    foundBy: "test/unit/consensus/queue/request-queue.test.ts",
+    file: "server/consensus/queue/request-queue.ts",
+    find: "cost += each;\n      const entry = this.#byDigest.get(request.digest);",
+    replace: "cost += each;\n      const entry = this.#byKey.get(request.key);",
+  },
+  {
     name: "a-have-admits-a-statement",
     breaks: "availability",
     rule: "5: only the FORWARDs of W members admit a request that may repeat",

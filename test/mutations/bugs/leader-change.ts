@@ -316,7 +316,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: what a lost regency proposed and did not decide waits again",
     foundBy: { suite: "targeted", seed: 1 },
     file: "server/consensus/ordering/ordering.ts",
-    find: "this.#queue.proposalsDropped();",
+    find: "this.#queue.proposalsDropped({ led: failed === this.#context.self });",
     replace: "",
   },
   {

@@ -8,7 +8,7 @@ import { BATCH_RESULTS_BYTES_MAX } from "../../../server/service/result-room.ts"
 import { Refusal, refusable } from "../../../server/service/store/refusal.ts";
 import { type Work, WorkMeter } from "../../../server/service/store/work.ts";
 import { LEVEL_8, LEVEL_9 } from "../../support/levels.ts";
-import { ALICE, Bench, type BenchOptions, command, get, put, request, resultsOf } from "./fixtures.ts";
+import { ALICE, Bench, type BenchOptions, command, get, put, request, resolve, resultsOf } from "./fixtures.ts";
 
 const MIB = 1024 * 1024;
 const LEVELS = [LEVEL_8, LEVEL_9];
@@ -34,6 +34,15 @@ describe("the results of a batch", () => {
       return resultsOf(replies.at(-1) ?? { result: null })[1];
     });
     expect(answers).toMatchObject([{ code: "BUSY" }, { type: "found" }]);
+  });
+
+  test("stay bounded if RESOLVEs repeat a cached result, from protocol level 9 on", () => {
+    const bounded = LEVELS.map((level) => {
+      const again = Array.from({ length: 700 }, (_, at) => resolve({ sequence: 1 }, { sequence: 2 + at }));
+      const replies = benchAt(level).batch([request({ commands: noop(60_000) }), ...again]);
+      return replies.reduce((sum, { result }) => sum + (result?.length ?? 0), 0) < BATCH_RESULTS_BYTES_MAX + MIB;
+    });
+    expect(bounded).toEqual([false, true]);
   });
 
   test("stay bounded however many accounts it has", () => {

@@ -261,7 +261,10 @@ it("a request that f+1 members forward replaces a queued one with the same seque
     forward(forwarded, [member]);
     return queue.find(twin.key)?.request.digest;
   };
+  forward(twin, [1]);
   expect([2, 3].map(queuedAfter)).toEqual([twin.digest, forwarded.digest]);
+  forward(twin, [2]);
+  expect(queue.find(twin.key)?.request.digest, "the twin's first FORWARD still counts").toBe(twin.digest);
 });
 
 it.each(["before", "after"])(

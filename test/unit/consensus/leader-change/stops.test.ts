@@ -144,6 +144,7 @@ describe("the tally of clients that leader change votes (STOP) accuse of unverif
     stops.add(2, { regency: 1, named: [carol, alice] });
     expect(stops.namedBy(2)).toEqual([alice, bob]);
     expect(stops.namedBy(3)).toEqual([]);
+    expect(stops.namedBy(2, { above: 1 }), "in STOPs for an installed regency").toEqual([]);
     stops.add(1, { regency: 2, named: [] });
     expect(stops.namedBy(2)).toEqual([alice]);
     expect(stops.namedBy(1)).toEqual([alice, bob, carol]);

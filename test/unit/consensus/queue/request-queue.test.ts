@@ -36,6 +36,30 @@ function batchOf(...requests: Request[]): ExecutedBatch {
 }
 
 describe("a replica's request queue", () => {
+  it("keeps a request when a different one with its sequence number is decided, and accepts it meanwhile", () => {
+    const queue = new RequestQueue();
+    const [pending, late] = [requestOf(1, 1, 10), requestOf(1, 2, 10)];
+    const forged = [pending, late].map((each) => ({ ...each, digest: fastCrypto.sha256(utf8(each.key)) }));
+    queue.add(pending, ENVELOPE, 0, 0);
+    queue.decided(forged, 0);
+    expect([queue.askedAgain(late), queue.add(late, ENVELOPE, 0, 0)]).toEqual([false, true]);
+    queue.executed(batchOf(...forged), 0);
+    expect(queue.take(LIMITS).map((entry) => entry.request)).toEqual([pending, late]);
+  });
+
+  it.each([
+    ["keeps", "followed", false, "waiting"],
+    ["bars", "led", true, "barred"],
+  ])("%s an unsigned request that W members forwarded at a leader change, if it %s before", (_, __, led, state) => {
+    const queue = new RequestQueue();
+    const unsigned = requestOf(1, 1, 10);
+    queue.add(unsigned, ENVELOPE, 0, 0);
+    queue.vouch(queue.find(unsigned.key) as PendingRequest);
+    queue.mustSign(unsigned.client);
+    queue.proposalsDropped({ led });
+    expect(queue.find(unsigned.key)?.state).toBe(state);
+  });
+
   it("rejects a duplicate that arrives between decision and execution, since nothing would remove it", () => {
     const queue = new RequestQueue();
     const [first, second] = [request(1), request(2)];
