@@ -78,7 +78,8 @@ export class Suspicion {
   }
 
   verdict(waiting: Waiting): Reason | null {
-    if (waiting.backstopExpired) return "BACKSTOP_OVERDUE";
+    // A leader that is merely slow does not resign, because the next one would be no faster.
+    if (waiting.backstopExpired && !waiting.leading) return "BACKSTOP_OVERDUE";
     const overdue = this.#decision.missed(waiting, { onProbation: this.isOnProbation(waiting.acting) });
     if (overdue !== null || !waiting.synced) return overdue;
     if (waiting.passedOver) return "INCLUSION_OVERDUE";

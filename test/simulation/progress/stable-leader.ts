@@ -27,7 +27,9 @@ export function allowsChanges(plan: HealthyPlan, regency: number, suspicions: re
   if (regency === 0 || allowsAnyChange(plan)) return true;
   const isExcused = (ended: number): boolean => {
     const reasons = suspicions.filter((each) => each.regency === ended).map(({ reason }) => reason);
-    return allowsBackstop(plan) && reasons.length > 0 && reasons.every((reason) => reason === "BACKSTOP_OVERDUE");
+    // On such links the next synchronizer may be too far behind to take over.
+    const excuses = ended > 0 && isExcused(ended - 1) ? ["BACKSTOP_OVERDUE", "NO_SYNC"] : ["BACKSTOP_OVERDUE"];
+    return allowsBackstop(plan) && reasons.length > 0 && reasons.every((reason) => excuses.includes(reason));
   };
   const unexcused = Array.from({ length: regency }, (_, ended) => ended).filter((ended) => !isExcused(ended));
   return unexcused.length <= (plan.equivocation ? 1 : 0);

@@ -110,6 +110,13 @@ describe("a replica's leader failure detector", () => {
     expect(verdictAfter(0, { passedOver: true })).toBe("INCLUSION_OVERDUE");
   });
 
+  it("suspects another member at an expired backstop, even before its SYNC, but does not resign", () => {
+    const verdicts = [{}, { synced: false }, { leading: true }].map((more) =>
+      verdictAfter(0, { backstopExpired: true, ...more }),
+    );
+    expect(verdicts).toEqual(["BACKSTOP_OVERDUE", "BACKSTOP_OVERDUE", null]);
+  });
+
   it("suspects the leader after two timeouts without a decision while the replica itself may not vote", () => {
     expect(verdictAfter(2 * T_US - 1, { abstaining: true })).toBeNull();
     expect(verdictAfter(2 * T_US, { abstaining: true })).toBe("BATCH_OVERDUE");
