@@ -21,7 +21,7 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { PendingRequest } from "../queue/client-queue.ts";
-import type { Holders } from "../queue/holders.ts";
+import { type Holders, remember } from "../queue/holders.ts";
 import type { Source } from "../queue/quotas.ts";
 import { isSigned, type RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
@@ -82,6 +82,8 @@ export class Forwarding implements Listener {
   readonly announcer: Announcer;
   readonly missing: MissingRequests;
   readonly #decided = new RecentlyDecided();
+  /** Recently decided requests that could be ordered again. */
+  readonly #mayRecur = new Set<Digest>();
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #regency: Regency;
@@ -141,7 +143,7 @@ export class Forwarding implements Listener {
       const pending = this.#queue.authentic(digest);
       if (pending) this.#heldBy(from, pending);
       else if (this.#decided.instanceOf(digest) > decided) known.push(digest);
-      else lacking.push(digest);
+      else if (!this.#mayRecur.has(digest) || this.#leads) lacking.push(digest);
     }
     if (echo) return;
     this.announcer.echo(from, known);
@@ -158,8 +160,12 @@ export class Forwarding implements Listener {
 
   onDecided(_: LedInstance | null, batch: Batch): void {
     this.#decided.add(batch);
-    // These may leave no trace in the state. FORWARDs from before the decision must not add up with late ones.
-    for (const { kind, digest } of batch.requests) if (kind !== "ordered") this.#holders.take(digest, () => undefined);
+    for (const request of batch.requests) {
+      if (!mayRepeat(request, this.#context.wallMs)) continue;
+      // FORWARDs from before the decision must not add up with late ones.
+      this.#holders.take(request.digest, () => undefined);
+      remember(this.#mayRecur, request.digest, DIGESTS_KEPT_MAX);
+    }
     if (this.missing.size > 0) for (const { digest } of batch.requests) this.missing.forget(digest);
   }
 
@@ -188,10 +194,11 @@ export class Forwarding implements Listener {
       else if (member.mayAnswer(digest)) this.#context.send(from, { ...message, regency: this.#regency.number });
       return null;
     }
+    // Some requests, such as RESOLVE, leave no trace in the state, so two followers could forward one to each other forever, or confirm it
+    // by FORWARDs that the leader has used up. Only the leader accepts such a repeat, because the client may have resent it.
+    const repeats = this.#mayRecur.has(digest) || this.#queue.hasExecutedForward(digest);
+    if (repeats && !this.#leads) return null;
     this.#holders.add({ replica: from, kind: "forwarded" }, digest);
-    // Some requests, such as RESOLVE, leave no trace in the state, so two followers could forward one to each other forever. Only the
-    // leader accepts such a repeat, because the client may have resent it.
-    if (this.#queue.hasExecutedForward(digest) && this.#ordering.chain.leader !== this.#context.self) return null;
     // A HAVE does not count here, because a member also lists what it has only seen in a proposal.
     const urgent = this.#holders.countForwarders(digest) >= view.weakQuorum;
     if (!urgent && mayRepeat(request, this.#context.wallMs)) return null;
@@ -214,6 +221,10 @@ export class Forwarding implements Listener {
     if (!twin || twin.request.digest === digest) return;
     for (const replica of twin.holders.keys()) this.#holders.add({ replica, kind: "forwarded" }, twin.request.digest);
     this.#queue.forget(key);
+  }
+
+  get #leads(): boolean {
+    return this.#ordering.chain.leader === this.#context.self;
   }
 
   #mayPropose(envelope: Uint8Array): boolean {

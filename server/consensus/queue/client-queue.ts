@@ -111,7 +111,6 @@ export class ClientQueue {
 
   leave(entry: PendingRequest): void {
     this.#tally(entry, -1);
-    this.urgent?.delete(entry);
     if (entry.state !== "decided") this.entries.splice(this.entries.indexOf(entry), 1);
     this.#trim();
   }

@@ -72,14 +72,15 @@ export class OverdueRequests {
       state !== "barred" && forwardedUs <= nowUs - forwardAgainUs;
     const forward = (entry: PendingRequest, most: number): void => {
       const forwarded = ofClient.get(entry.queue.account) ?? 0;
-      if (late.length >= most || forwarded >= eachMax || entry.state === "unseen") return;
+      if (late.length >= most || forwarded >= eachMax) return;
       ofClient.set(entry.queue.account, forwarded + 1);
       entry.forwardedUs = nowUs;
       entry.announcedUs ??= nowUs;
       late.push(entry);
     };
     for (const { oldest } of clients.values()) {
-      if (oldest && oldest.arrivedUs <= beforeUs && isDue(oldest)) forward(oldest, FORWARDED_MAX);
+      if (oldest && oldest.state !== "unseen" && oldest.arrivedUs <= beforeUs && isDue(oldest))
+        forward(oldest, FORWARDED_MAX);
     }
     const most = late.length + 2 * FORWARDED_MAX;
     // A follower joins W forwarders at once, so that a client need not have reached it.
@@ -94,13 +95,13 @@ export class OverdueRequests {
       const hasTurn = !isFetched || !withFetched.has(entry.queue);
       if (isFetched && !isForwarded(entry)) withFetched.add(entry.queue);
       if (!isDue(entry)) continue;
+      const isWanted = entry.asked || (entry.assured && !isForwarded(entry));
       const joins = entry.holders.size > 0 || entry.urgentUs !== null;
       const latestUs = entry.arrivedUs + (TIMES_T.forwardAll - 1) * forwardAfterUs;
       if (!joins && Math.min(fairTime.missedSinceUs(entry), latestUs) > beforeUs) continue;
-      const refusable = entry.source === "client" && !entry.asked && (entry.state === "unseen" || !entry.assured);
-      const refused = this.#crowded && !joins && isIdle(entry) && refusable;
+      const refused = this.#crowded && !joins && isIdle(entry) && entry.source === "client" && !isWanted;
       if (refused && (entry.state === "unseen" || (!leads && entry !== entry.queue.oldest))) drop(entry);
-      else if (!refused && (joins || hasTurn)) forward(entry, most);
+      else if (!refused && (joins || hasTurn) && (isWanted || entry.state !== "unseen")) forward(entry, most);
     }
     return late;
   }

@@ -15,7 +15,7 @@
  * 4. A client with few pending requests does not wait longer because other clients have many.
  * 5. An urgent request (client-queue.ts) never waits behind a backlog that other members may not see.
  * 6. For fairness, a client is an account (section 8, "Accounts"). After each executed batch, every entry is in the queue
- *    of its current account, so replicas agree on whose debts delay it.
+ *    of its current account, or of its last if it has lost its parent, so replicas agree on whose debts delay it.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -35,6 +35,7 @@ import { type ForwardingTimes, OverdueRequests, OverdueUpgrades } from "./overdu
 import { type ClientSource, type Forwarder, Quotas, type Source, sourceOf } from "./quotas.ts";
 import { Room, type Wanted } from "./room.ts";
 import { Unseen } from "./unseen.ts";
+import { UrgentAccounts } from "./urgent.ts";
 
 export type { PendingRequest };
 
@@ -64,8 +65,7 @@ export class RequestQueue {
   #seen = 0;
   #commands = 0;
   #clientsSeen = 0;
-  /** The accounts that have an urgent request. */
-  readonly #urgent = new Set<ClientQueue>();
+  readonly #urgent = new UrgentAccounts();
   readonly #admission = new Admission();
   readonly #debts = new Debts();
   readonly #fairTime = new FairTime();
@@ -401,20 +401,24 @@ export class RequestQueue {
     const { queue } = entry;
     queue.leave(entry);
     this.#quotas.charge(entry, queue.fills[entry.source], -1);
-    if (queue.urgent?.size === 0) this.#urgent.delete(queue);
+    this.#urgent.delete(entry);
     if (queue.count === 0) this.#clients.delete(queue.account);
   }
 
-  /** Moves the entry to its current account's queue. Dropping it would lose the record of who forwarded it. */
+  /**
+   * Moves the entry to its current account's queue. Dropping it would lose the record of who forwarded it. A revoked client's entry stays
+   * with its former parent, who could otherwise turn its added clients into accounts.
+   */
   #regroup(entry: PendingRequest): void {
     const { queue, request, state } = entry;
-    if (queue.account === this.accounts.of(request.client)) return;
+    const account = this.accounts.of(request.client);
+    if (account === queue.account || account === request.client) return;
     if (state !== "unseen") this.#tally(entry, -1);
     this.#leaveQueue(entry);
     entry.queue = this.#queueOf(request.client);
     entry.fairTime = this.#fairTime.turnOf(entry.queue, entry.cost);
     this.#joinQueue(entry);
-    if (entry.urgentUs !== null) this.#listUrgent(entry);
+    if (entry.urgentUs !== null) this.#urgent.add(entry);
     if (state !== "unseen") this.#tally(entry, 1);
   }
 
@@ -458,17 +462,12 @@ export class RequestQueue {
   makeUrgent(entry: PendingRequest, nowUs: number): void {
     if (entry.urgentUs !== null || entry.state === "decided") return;
     entry.urgentUs = nowUs;
-    this.#listUrgent(entry);
-    entry.place = entry.queue.placeOf(entry, this.#urgent.size);
-  }
-
-  #listUrgent(entry: PendingRequest): void {
-    entry.queue.urgent = (entry.queue.urgent ?? new Set()).add(entry);
-    this.#urgent.add(entry.queue);
+    this.#urgent.add(entry);
+    entry.place = entry.queue.placeOf(entry, this.#urgent.competing);
   }
 
   get urgentAccounts(): number {
-    return this.#urgent.size;
+    return this.#urgent.queues.size;
   }
 
   overdue(nowUs: number, times: ForwardingTimes, leads = false): PendingRequest[] {
@@ -476,7 +475,7 @@ export class RequestQueue {
   }
 
   confirmed(): Confirmed[] {
-    return confirmedIn(this.#urgent);
+    return confirmedIn(this.#urgent.queues);
   }
 
   /** Since when any account's oldest request could have been proposed, whether or not other members have it. */
@@ -548,7 +547,7 @@ export class RequestQueue {
       if (isIdle(entry) && settled(entry.request)) this.#drop(entry);
     }
     // The scan above is limited, but none may remain that would get the leader blamed.
-    for (const { urgent } of this.#urgent) {
+    for (const { urgent } of this.#urgent.queues) {
       for (const entry of urgent ?? []) if (isIdle(entry) && settled(entry.request)) this.#drop(entry);
     }
   }

@@ -54,7 +54,8 @@ export class Unseen {
   }
 
   /**
-   * Forwards each request once, newest first. Under overload, forwards only resent requests, because the other members have refused the rest.
+   * Forwards requests sooner than overdue-requests.ts would: each once, newest first.
+   * Under overload, forwards only resent requests, because the other members have refused the rest.
    */
   toForward(nowUs: number, { beforeUs, crowded }: { beforeUs: number; crowded: boolean }): PendingRequest[] {
     const found: PendingRequest[] = [];
@@ -63,12 +64,12 @@ export class Unseen {
     for (const entry of [...this.#entries].reverse()) {
       if (entry.arrivedUs > beforeUs || entry.forwardedUs !== Number.NEGATIVE_INFINITY) continue;
       if (crowded && !entry.asked) continue;
-      const { client, bytes: encoded } = entry.request;
-      const forwarded = ofClient.get(client) ?? 0;
+      const { account } = entry.queue;
+      const forwarded = ofClient.get(account) ?? 0;
       if (forwarded >= FORWARDED_PER_CLIENT_MAX) continue;
-      bytes += encoded.length;
+      bytes += entry.request.bytes.length;
       if (found.length >= FORWARDED_MAX || (found.length > 0 && bytes > FORWARDED_BYTES_MAX)) break;
-      ofClient.set(client, forwarded + 1);
+      ofClient.set(account, forwarded + 1);
       entry.forwardedUs = nowUs;
       entry.announcedUs ??= nowUs;
       found.push(entry);

@@ -279,3 +279,14 @@ it.each(["before", "after"])(
     expect(queue.overdue(0, forwardingTimes()).map((entry) => entry.request.digest)).toEqual([request.digest]);
   },
 );
+
+it("a follower does not confirm a resent request outside its window by FORWARDs from before its decision", () => {
+  const { cluster, queue, send, forward } = replicaOf(1);
+  const request = requestOf(1 + SESSION_WINDOW);
+  forward(request, [2]);
+  cluster.input(cluster.replicas[0] as SimulatedReplica, { type: "request", request, envelope: WITH_MACS, replier: 0 });
+  cluster.settle();
+  forward(request, [3]);
+  send(request);
+  expect(queue.find(request.key)?.holders.size).toBe(0);
+});

@@ -145,7 +145,7 @@ describe("a replica's request queue", () => {
     queue.add(shared, ENVELOPE, 0, 2);
     for (const replica of [1, 2]) queue.addHolder(shared.digest, replica, "forwarded", 0);
     expect(queue.oldestReadyUs, "it does not blame a leader on probation").toBe(2);
-    expect(queue.overdue(2_000_000, forwardingTimes()).map(({ request }) => request)).toEqual([shared]);
+    expect(queue.overdue(2_000_000, forwardingTimes())[0]?.request).toBe(shared);
     queue.dropSettled(1_000_000, () => true, 256);
     expect(queue.find(shared.key)).toBeUndefined();
   });

@@ -1,6 +1,6 @@
 /** What members and other accounts cannot keep out of the queue (protocol section 8, "Admission"). */
 import { describe, expect, it } from "vitest";
-import { EMPTY } from "../../../../protocol/base/bytes.ts";
+import { type Digest, EMPTY } from "../../../../protocol/base/bytes.ts";
 import { PENDING_STATEMENTS_MAX, UNSEEN_MAX } from "../../../../protocol/base/limits.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
 import { costOf } from "../../../../server/consensus/queue/client-queue.ts";
@@ -96,4 +96,30 @@ it("urgent requests beyond a member's quota take no memory from clients, and do 
   expect(queue.room({ client: own.client, bytes: 300_000, cost: 1, lot: 0, bytesMax: 1_000_000 }, "client")).toBe(true);
   confirm(queue, [own]);
   expect(queue.confirmed()).toMatchObject([{ place: { rank: 1, backlog: 21 } }]);
+});
+
+it("a cautious replica forwards a request that too few members have, however many newer ones it holds", () => {
+  const queue = new RequestQueue();
+  queue.demandMembers(3);
+  const oldest = requestOf(VICTIM, 1, 10);
+  queue.add(oldest, EMPTY, 0, 0);
+  for (let sequence = 1; sequence <= 900; sequence++)
+    queue.add(requestOf(1 + (sequence % 9), sequence, 10), EMPTY, 0, 1);
+  expect(queue.overdue(3_000_000, forwardingTimes())[0]?.request).toBe(oldest);
+});
+
+it("neither revoked clients nor the keys that wrap statements count as accounts for a backstop", () => {
+  let revoked = false;
+  const isAdded = (client: Digest) => client !== clientOf(VICTIM) && !revoked;
+  const queue = new RequestQueue({ of: (client) => (isAdded(client) ? clientOf(1) : client), version: () => +revoked });
+  const add = (request: Request): void => {
+    queue.add(request, EMPTY, 0, 0);
+    confirm(queue, [request]);
+  };
+  for (let client = 2; client < 12; client++) add(requestOf(client, 1, 10));
+  revoked = true;
+  queue.executed({ requests: [], costs: new Map(), timestampMs: 0 }, 0);
+  for (let client = 12; client < 22; client++) add({ ...requestOf(client, 1, 10), kind: "administer" });
+  add(requestOf(VICTIM, 1, 10));
+  expect(queue.confirmed().at(-1)?.place.accounts).toBe(3);
 });
