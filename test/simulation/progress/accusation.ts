@@ -7,7 +7,7 @@ import type { Random } from "../random.ts";
 import type { FaultFreeWorld } from "../service/fault-free-world.ts";
 import { CORRECT_CLIENT, OWN_CLIENTS } from "./accounts.ts";
 import type { Forger } from "./forger.ts";
-import { drawPeers, type Peers, type Setting } from "./peers.ts";
+import { allPeers, drawPeers, type Peers, type Setting } from "./peers.ts";
 
 const NAMED = {
   nobody: [],
@@ -25,6 +25,12 @@ export interface Accusation {
   /** These get a STOP right afterwards. */
   readonly stopsTo: Peers;
   readonly named: keyof typeof NAMED;
+  /** The STOP is for the current regency, so it asks for no leader change. */
+  readonly stale?: boolean;
+  /** With the STOP, the next leader gets a put of this size that only it can authenticate. */
+  readonly baitBytes?: number;
+  /** From the PROPOSE on, the liar's replica sends only STATUS messages. */
+  readonly fallsSilent?: boolean;
 }
 
 export function drawAccusation(random: Random, setting: Setting): Accusation {
@@ -37,6 +43,23 @@ export function drawAccusation(random: Random, setting: Setting): Accusation {
     proposesTo: draw(),
     stopsTo: draw(),
     named: random.pick(["nobody", "victim", "victim", "victim", "own", "all"]),
+    stale: random.chance(0.2),
+    baitBytes: random.pick([0, 0, 0, 40_000]),
+    fallsSilent: random.chance(0.1),
+  };
+}
+
+/** Aims at the leader change that the backstop of a small call causes after 20 s. */
+export function drawLateAccusation(random: Random, setting: Setting): Accusation {
+  const accusation = drawAccusation(random, setting);
+  return {
+    ...accusation,
+    trigger: "call",
+    delayMs: random.pick([18_500, 19_000, 19_500, 19_800]),
+    stopsTo: random.chance(0.8) ? allPeers(setting) : accusation.stopsTo,
+    stale: random.chance(0.8),
+    baitBytes: random.pick([0, 900_000, 2_090_000, 2_090_000, 2_090_000]),
+    fallsSilent: random.chance(0.8),
   };
 }
 
@@ -48,6 +71,7 @@ export function buildFalseProposal(world: FaultFreeWorld, { replica }: Machine, 
   return { type: "PROPOSE", view: 0, regency: replica?.core.regency ?? 0, instance, batch, envelopes: [envelope] };
 }
 
-export function buildNamingStop({ replica }: Machine, { named }: Accusation): Message {
-  return { type: "STOP", view: 0, regency: (replica?.core.regency ?? 0) + 1, named: NAMED[named].toSorted() };
+export function buildNamingStop({ replica }: Machine, { named, stale }: Accusation): Message {
+  const regency = (replica?.core.regency ?? 0) + (stale ? 0 : 1);
+  return { type: "STOP", view: 0, regency, named: NAMED[named].toSorted() };
 }

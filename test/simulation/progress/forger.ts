@@ -1,12 +1,17 @@
 /**
  * Makes the requests of forgeries (forgery.ts). It uses only the keys of the liar's own accounts, keys that it makes up, and
- * what has reached the liar. The one exception is a statement that expired long ago, which stands for one from the log.
+ * what has reached the liar. The exceptions stand for entries of the log: a founding UPGRADE, and a statement that expired long ago.
  */
 import { Credentials } from "../../../client/connections/credentials.ts";
 import { bytesOf, copyOf, type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { assertNever } from "../../../protocol/base/errors.ts";
 import { REQUEST_COMMANDS_MAX, SESSION_WINDOW, STATEMENT_BODY_BYTES_MAX } from "../../../protocol/base/limits.ts";
-import { encodeSignedStatement, type Statement, signStatement } from "../../../protocol/ordering/administration.ts";
+import {
+  encodeSignedStatement,
+  type Statement,
+  signStatement,
+  upgradeIn,
+} from "../../../protocol/ordering/administration.ts";
 import {
   AUTHENTICATOR_BYTES,
   type Authenticator,
@@ -25,7 +30,7 @@ import {
 import { encodeCommand } from "../../../protocol/store/commands.ts";
 import { identityOf } from "../crypto.ts";
 import { type FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
-import { crowdName, OWN_ACCOUNTS } from "./accounts.ts";
+import { crowdName, OWN_ACCOUNTS, VICTIMS } from "./accounts.ts";
 import { type Forgery, isBuilt } from "./forgery.ts";
 import { includes, type Peers } from "./peers.ts";
 
@@ -64,6 +69,7 @@ export function restrictedTo(authenticator: Authenticator, peers: Peers): Authen
 
 export class Forger {
   forgedRequests = 0;
+  twinRequests = 0;
   readonly #world: FaultFreeWorld;
   readonly #self: number;
   readonly #seen = new Map<Digest, Enveloped>();
@@ -71,6 +77,7 @@ export class Forger {
   readonly #buckets = new Map<Forgery, Map<Peers, { bytes: number; atUs: number }>>();
   readonly #session: number;
   #seenStatement: Uint8Array | null = null;
+  #seenCall: Request | null = null;
   #resultsRequests = 0;
   #commands = 0;
   #built = 0;
@@ -84,6 +91,7 @@ export class Forger {
 
   remember(request: Request, envelope: Uint8Array): void {
     if (this.#seen.has(request.digest) || envelope.length === 0) return;
+    if (VICTIMS.has(request.client)) this.#seenCall = request;
     if (request.kind === "administer") this.#seenStatement = request.commands[0] ?? null;
     if (this.#seen.size >= SEEN_MAX) this.#seen.delete([...this.#seen.keys()][SEEN_MAX / 2] as Digest);
     this.#seen.set(request.digest, { request, envelope: copyOf(envelope) });
@@ -105,8 +113,9 @@ export class Forger {
       if (!next) break;
       bucket.bytes -= Math.max(REQUEST_BYTES_MIN, next.request.bytes.length);
       const envelope = this.#alter(decodeEnvelope(next.envelope), forgery, validFor);
+      const bare = forgery.route === "batch" && upgradeIn(next.request) !== null;
       this.forgedRequests++;
-      yield { request: next.request, envelope: copyOf(encodeEnvelope(envelope)) };
+      yield { request: next.request, envelope: bare ? EMPTY : copyOf(encodeEnvelope(envelope)) };
     }
   }
 
@@ -129,10 +138,14 @@ export class Forger {
     return { ...envelope, ...changes[forgery.envelope], authenticator: restrictedTo(envelope.authenticator, validFor) };
   }
 
-  #build(forgery: Forgery): Enveloped {
+  #build(forgery: Forgery): Enveloped | null {
     const number = ++this.#built;
     const fields = { ...this.#numbersOf(forgery, number), ...this.#contentOf(forgery, number) };
-    return this.#seal(this.#credentialsOf(forgery, number), fields, forgery.signed);
+    if (forgery.source !== "twin") return this.#seal(this.#credentialsOf(forgery, number), fields, forgery.signed);
+    if (!this.#seenCall) return null;
+    const { client, session, sequence } = this.#seenCall;
+    this.twinRequests++;
+    return this.#sealFalsely({ ...fields, client, session, sequence, ackedBelow: 0 });
   }
 
   /** A valid put of one of its accounts, in a session in which no request acknowledges another. */
@@ -144,18 +157,23 @@ export class Forger {
     return this.#seal(this.#credentialsOf({ source: "own" }, account), fields, this.#world.view.rotation > 0);
   }
 
+  /** A put of one of its accounts that only these members can authenticate, unless it must be signed. */
+  buildPutFor(peers: Peers, bytes: number): Enveloped {
+    const { request, envelope } = this.buildPut({ account: 0, bytes });
+    const decoded = decodeEnvelope(envelope);
+    const authenticator = restrictedTo(decoded.authenticator, peers);
+    return { request, envelope: copyOf(encodeEnvelope({ ...decoded, authenticator })) };
+  }
+
   /** A request under another client's id, which no member can authenticate. */
   impersonate(client: Digest): Enveloped {
-    const { crypto, cluster } = this.#world;
     const numbers = { session: 1, sequence: ++this.#built, ackedBelow: 0, deadlineMs: 0 };
-    const bytes = encodeRequest({
-      cluster: cluster.id,
-      client,
-      ...numbers,
-      kind: "ordered",
-      commands: [CHEAP_COMMAND],
-    });
-    const request = decodeRequest(crypto, copyOf(bytes));
+    return this.#sealFalsely({ client, ...numbers, kind: "ordered", commands: [CHEAP_COMMAND] });
+  }
+
+  #sealFalsely(fields: Omit<RequestFields, "cluster">): Enveloped {
+    const { crypto, cluster } = this.#world;
+    const request = decodeRequest(crypto, copyOf(encodeRequest({ cluster: cluster.id, ...fields })));
     const authenticator = { type: "vector", macs: WRONG_MAC.repeat(cluster.view.n) } as const;
     const envelope = encodeEnvelope({ view: cluster.view.id, replier: EVERYBODY, keys: null, authenticator });
     return { request, envelope: copyOf(envelope) };
@@ -229,6 +247,10 @@ export class Forger {
         return { kind: "administer", commands: [this.#sign(expired, "administrator")] };
       case "seenStatement":
         return { kind: "administer", commands: [this.#seenStatement ?? this.#sign(expired, "administrator")] };
+      case "foundingUpgrade": {
+        const upgrade = this.#world.machines[this.#self]?.foundingUpgrades[0];
+        return { kind: "administer", commands: upgrade?.commands ?? [this.#sign(expired, "administrator")] };
+      }
       case "unsignedStatement": {
         const nowMs = Math.floor(this.#world.clock.wallMs());
         const body = new Uint8Array(Math.min(bytes, STATEMENT_BODY_BYTES_MAX));

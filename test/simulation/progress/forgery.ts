@@ -2,11 +2,14 @@
 import type { Random } from "../random.ts";
 import { allPeers, drawPeers, type Peers, type Setting } from "./peers.ts";
 
-const STATEMENTS = ["expiredStatement", "seenStatement", "unsignedStatement"] as const;
+const STATEMENTS = ["expiredStatement", "seenStatement", "unsignedStatement", "foundingUpgrade"] as const;
 
 export interface Forgery {
-  /** Built with the keys of its own accounts or with new keys, or a replay of the newest or of any requests that it has seen. */
-  readonly source: "own" | "madeUp" | "newest" | "old";
+  /**
+   * Built with the keys of its own accounts or with new keys, or a replay of the newest or of any requests that it has seen.
+   * A "twin" is built with the client, session and sequence number of a correct client's newest request.
+   */
+  readonly source: "own" | "madeUp" | "twin" | "newest" | "old";
   /** Of a built request. "commands" are many cheap ones, and "results" asks for the largest reply. */
   readonly content: "put" | "commands" | "results" | "resolve" | (typeof STATEMENTS)[number];
   /** The approximate size of a "put", of "commands" and of an "unsignedStatement". */
@@ -30,7 +33,7 @@ export interface Forgery {
 const RESULTS_REQUESTS = 8;
 
 export function drawForgery(random: Random, setting: Setting): Forgery {
-  const source = random.pick(["own", "own", "own", "own", "madeUp", "madeUp", "newest", "old"] as const);
+  const source = random.pick(["own", "own", "own", "own", "madeUp", "madeUp", "twin", "newest", "old"] as const);
   const route = random.pick([
     "batch",
     "batch",
@@ -61,8 +64,15 @@ export function drawForgery(random: Random, setting: Setting): Forgery {
   };
 }
 
+export function drawTwin(random: Random, setting: Setting): Forgery {
+  const forgery = drawForgery(random, setting);
+  // Only an UPGRADE needs no envelope, so other content soon gets the leader replaced.
+  const content = random.chance(0.5) ? "foundingUpgrade" : forgery.content;
+  return { ...forgery, source: "twin", content, route: "batch", count: 1, everyMs: random.pick([0, 0, 2_000]) };
+}
+
 export function isBuilt({ source }: Forgery): boolean {
-  return source === "own" || source === "madeUp";
+  return source === "own" || source === "madeUp" || source === "twin";
 }
 
 export function fillsResults(forgery: Forgery): boolean {

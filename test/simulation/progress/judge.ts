@@ -34,6 +34,8 @@ export interface Occurred {
   readonly alteredMessages: number;
   readonly ignoredRequests: number;
   readonly forgedRequests: number;
+  /** Those of them with the client, session and sequence number of a correct client's request. */
+  readonly twinRequests: number;
   /** Abandoned requests of the correct client that the liar has forwarded later. */
   readonly hoardedRequests: number;
   /** Copies of a faulty client's second versions. */
@@ -138,6 +140,7 @@ class Run {
       alteredMessages: this.#liars.reduce((sum, liar) => sum + liar.alteredMessages, 0),
       ignoredRequests: this.#liars.reduce((sum, liar) => sum + liar.ignoredRequests, 0),
       forgedRequests: this.#liars.reduce((sum, liar) => sum + liar.forgedRequests, 0),
+      twinRequests: this.#liars.reduce((sum, liar) => sum + liar.twinRequests, 0),
       hoardedRequests: this.#liars.reduce((sum, liar) => sum + liar.hoardedRequests, 0),
       equivocations: this.#equivocator?.equivocations ?? 0,
       emptyBatches: this.#emptyInstances.size,
@@ -265,12 +268,12 @@ class Run {
     const { world } = this;
     const sentUs = new Map<string, number>();
     let [excessUs, countedUs] = [0, 0];
-    world.onRequest = (_, request) => request.client === client && sentUs.set(request.key, world.nowUs);
+    world.onRequest = (_, request) => request.client === client && sentUs.set(request.digest, world.nowUs);
     world.effectWatchers.push(({ trusted }, effect) => {
       if (!trusted || effect.type !== "decide" || world.highestRegency > 0) return;
-      for (const { key } of effect.decision.batch.requests) {
-        const lateUs = Math.max(countedUs, (sentUs.get(key) ?? Infinity) + ORDERING_US);
-        sentUs.delete(key);
+      for (const { digest } of effect.decision.batch.requests) {
+        const lateUs = Math.max(countedUs, (sentUs.get(digest) ?? Infinity) + ORDERING_US);
+        sentUs.delete(digest);
         if (lateUs >= world.nowUs) continue;
         excessUs += world.nowUs - lateUs;
         countedUs = world.nowUs;

@@ -75,6 +75,7 @@ export class Liar implements Attacker {
   readonly #others: readonly number[];
   #falseAnswers: Tactic | null = null;
   #begun = false;
+  #silent = false;
   #junk = 0;
 
   constructor(world: FaultFreeWorld, id: number, policy: Policy) {
@@ -114,11 +115,20 @@ export class Liar implements Attacker {
     for (const each of this.#policy.accusations) {
       if (each.trigger !== trigger) continue;
       const delayUs = each.delayMs * 1_000;
-      world.scheduler.after(delayUs, () =>
-        this.#send(each.proposesTo, buildFalseProposal(world, machine, this.#forger)),
-      );
-      world.scheduler.after(delayUs + ACCUSATION_US, () => this.#send(each.stopsTo, buildNamingStop(machine, each)));
+      world.scheduler.after(delayUs, () => {
+        this.#silent ||= each.fallsSilent === true;
+        this.#send(each.proposesTo, buildFalseProposal(world, machine, this.#forger));
+      });
+      world.scheduler.after(delayUs + ACCUSATION_US, () => {
+        this.#send(each.stopsTo, buildNamingStop(machine, each));
+        if (each.baitBytes) this.#baitNextLeader(each.baitBytes);
+      });
     }
+  }
+
+  #baitNextLeader(bytes: number): void {
+    const next = 1 << (((this.#machine.replica?.core.leader ?? 0) + 1) % this.#world.machines.length);
+    this.#send(next, this.#forwardOf(this.#forger.buildPutFor(next, bytes)));
   }
 
   #send(peers: Peers, message: Message): void {
@@ -140,6 +150,10 @@ export class Liar implements Attacker {
 
   get forgedRequests(): number {
     return this.#forger.forgedRequests;
+  }
+
+  get twinRequests(): number {
+    return this.#forger.twinRequests;
   }
 
   /** `endpoint` is where the correct clients are. */
@@ -176,6 +190,7 @@ export class Liar implements Attacker {
   rewrite({ to, message }: Outgoing): readonly Outgoing[] {
     if (!this.#old.has(message.type)) this.#old.set(message.type, structuredClone(message));
     if (!this.#begun) return [{ to, message }];
+    if (this.#silent && message.type !== "STATUS") return [];
     const { resignsAfterMs, collects } = this.#policy;
     if (message.type === "FETCH_REQUESTS" && message.digests.every((each) => this.#backlog?.withholds(each))) return [];
     if (message.type === "STOP" && resignsAfterMs !== 0)

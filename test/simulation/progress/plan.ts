@@ -54,6 +54,7 @@ const HEALTHY_SHARE = 0.2;
 const REMOVAL_SHARE = 0.12;
 const RECOVERY_SHARE = 0.08;
 const EQUIVOCATION_SHARE = 0.3;
+const LATE_MS = 10_000;
 const MIB = 1024 * 1024;
 const CALLS: readonly CallKind[] = [
   "put",
@@ -124,6 +125,9 @@ function drawFaulty(random: Random, cluster: Cluster, ending: Ending): FaultyPla
   const policy = recovers && random.chance(0.5) ? drawDonorPolicy(random, cluster) : drawPolicy(random, cluster);
   // A backlog is aimed at a large call, and gains from abandoned calls and from little memory.
   if (policy.backlog && random.chance(0.8)) calls.unshift("put300kB");
+  // A late accusation is aimed at a small call's backstop, which the other reasons for a leader change precede.
+  const late = policy.accusations.some(({ delayMs }) => delayMs > LATE_MS);
+  if (late) calls.unshift("put");
   const share = policy.backlog ? 0.8 : 0.05;
   return {
     type: "faulty",
@@ -131,7 +135,7 @@ function drawFaulty(random: Random, cluster: Cluster, ending: Ending): FaultyPla
     rttMs: random.pick([2, 10, 20]),
     faulty: Array.from({ length: faultsOf(cluster) - (recovers ? 1 : 0) }, (_, at) => (first + at) % n),
     policy,
-    deadlinesOnly: random.chance(1 / 3),
+    deadlinesOnly: random.chance(late ? 0.9 : 1 / 3),
     calls: ending ? [...calls, ending] : calls,
     callers: random.pick([1, 1, 3]),
     startMs: random.pick([0, 500, 3_000, 3_000, 9_000]),

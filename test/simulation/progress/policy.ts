@@ -3,10 +3,10 @@ import type { MessageType } from "../../../protocol/ordering/messages.ts";
 import type { BulkType } from "../../../protocol/ordering/progress.ts";
 import type { Random } from "../random.ts";
 import { OWN_ACCOUNTS } from "./accounts.ts";
-import { type Accusation, drawAccusation } from "./accusation.ts";
+import { type Accusation, drawAccusation, drawLateAccusation } from "./accusation.ts";
 import { type Backlog, drawBacklog } from "./backlog.ts";
 import { FALSE_ANSWERS, type FalseAnswers } from "./false-answers.ts";
-import { drawForgery, type Forgery, fillsResults } from "./forgery.ts";
+import { drawForgery, drawTwin, type Forgery, fillsResults } from "./forgery.ts";
 import { allPeers, drawPeers, type Peers, type Setting } from "./peers.ts";
 
 export const GROUPS = {
@@ -223,6 +223,8 @@ function drawStealth(random: Random, setting: Setting): Policy {
 /** This liar has one means of attack, so that no other lie gets it replaced first. */
 function drawFocused(random: Random, setting: Setting): Policy {
   const quiet = { ...HONEST, resignsAfterMs: null, emptyEveryMs: random.pick([700, 1_500, 1_500]) };
+  if (random.chance(0.15)) return { ...quiet, ignores: "all", forgeries: [drawTwin(random, setting)] };
+  if (random.chance(0.3)) return { ...quiet, ignores: "all", accusations: [drawLateAccusation(random, setting)] };
   if (random.chance(0.5)) {
     const ignoredClasses = random.pick<Policy["ignoredClasses"]>([REQUEST_CLASSES, ["large"]]);
     return { ...quiet, backlog: drawBacklog(random, setting), ignores: "all", ignoredClasses };
@@ -235,7 +237,7 @@ function drawFocused(random: Random, setting: Setting): Policy {
 
 export function drawPolicy(random: Random, setting: Setting): Policy {
   if (setting.mode === "cft") return drawOmissions(random, setting);
-  if (random.chance(0.3)) return drawFocused(random, setting);
+  if (random.chance(0.4)) return drawFocused(random, setting);
   return random.chance(0.55) ? drawStealth(random, setting) : drawLies(random, setting);
 }
 

@@ -142,6 +142,7 @@ describe("a call succeeds within its bound, although the leader", () => {
   const quiet = { emptyEveryMs: 1_500, resignsAfterMs: null } as const;
   const censor = { ...quiet, ignores: "all" } as const;
   const accusation: Accusation = { trigger: "start", delayMs: 300, proposesTo: 0b10, stopsTo: 0b10, named: "victim" };
+  const late: Accusation = { ...accusation, trigger: "call", delayMs: 19_000, proposesTo: 0b1000, stopsTo: ALL_PEERS };
   const backlog: Backlog = {
     trigger: "call",
     peers: ALL_PEERS,
@@ -168,6 +169,26 @@ describe("a call succeeds within its bound, although the leader", () => {
       { ...censor, emptyEveryMs: 700, accusations: [{ ...accusation, trigger: "call" }] },
       { calls: ["put"], deadlinesOnly: true },
       { namingStops: 1, ignoredRequests: 1 },
+    ],
+    [
+      "ignores it, and orders an old UPGRADE with its session and sequence number",
+      {
+        ...censor,
+        emptyEveryMs: 700,
+        forgeries: [{ ...OWN_PUT, source: "twin", content: "foundingUpgrade", everyMs: 0 }],
+      },
+      { calls: ["put"] },
+      { twinRequests: 2, ignoredRequests: 1 },
+    ],
+    [
+      "accuses the client just before the backstop, and gives the next leader a large put that only it can authenticate",
+      {
+        ...censor,
+        emptyEveryMs: 700,
+        accusations: [{ ...late, stale: true, baitBytes: 2_090_000, fallsSilent: true }],
+      },
+      { calls: ["put"], deadlinesOnly: true },
+      { namingStops: 1, forgedRequests: 1, ignoredRequests: 1 },
     ],
     [
       "forwards the client's aborted puts ahead of it",
