@@ -197,7 +197,7 @@ class Run {
     const { scheduler } = world;
     const { load } = policy;
     const calls = new Calls(world, this.#connector, plan, async (kind, call) => {
-      const limitUs = boundUs(kind, { faulty: faulty.length, rotates: rotation > 0 });
+      const limitUs = boundUs(kind, { n: plan.n, faulty: faulty.length, rotates: rotation > 0 });
       const result = await this.#timed(kind, call, limitUs);
       this.harm = Math.max(this.harm, (this.waitsUs[kind] ?? 0) / limitUs);
       return result;

@@ -209,6 +209,13 @@ describe("a call succeeds within its bound, although the leader", () => {
   });
 });
 
+it("a small put succeeds within its bound, although two of seven members ignore it as leaders in turn", async () => {
+  const plan = faultyLeader({ ignores: "all", emptyEveryMs: 1_500 });
+  const { failure, leaderChanges, longestUs } = await judge({ ...plan, n: 7, faulty: [0, 1], deadlinesOnly: true });
+  expect({ failure, leaderChanges }).toEqual({ failure: null, leaderChanges: 2 });
+  expect(longestUs / 1e6, "both backstops expired").toBeGreaterThan(90);
+});
+
 it("a client in debt that sends the leader an expired version of each request causes at most one leader change", async () => {
   const equivocation = { debt: "forbidden", peers: "leader", deadline: "past", gapMs: 150, pauseMs: 4_000 } as const;
   const links = { rttMs: 2, lossRate: 0, mbit: null };
