@@ -258,11 +258,7 @@ export class Intake {
     if (this.#replica.draining) return this.#busy(connection, request);
     if (envelope.view !== this.#parts.cluster.view.id) return this.#advise(connection, request, "NEWER_VIEW");
     if (this.#replica.authenticity.mustSign(request.client) && envelope.authenticator.type !== "signature") {
-      // This replica alone may demand it, and the client may need its reply.
-      const known = request.kind === "unordered" ? null : this.#lookup(request);
-      if (!known) return this.#advise(connection, request, "MUST_SIGN");
-      this.#repeat({ connection, request, envelope, envelopeBytes }, known);
-      return null;
+      return this.#demandSignature({ connection, request, envelope, envelopeBytes });
     }
     switch (proof) {
       case "authentic":
@@ -275,6 +271,15 @@ export class Intake {
       default:
         return assertNever(proof);
     }
+  }
+
+  /** This replica alone may demand it, and the client may need its reply, or its FORWARD for a confirmation. */
+  #demandSignature(received: Received): null {
+    const { connection, request } = received;
+    const known = request.kind === "unordered" ? null : this.#lookup(request);
+    if (known) this.#repeat(received, known);
+    else this.#replica.core.queue.askedAgain(request);
+    return known ? null : this.#advise(connection, request, "MUST_SIGN");
   }
 
   #room({ client, account }: ClientConnection, { kind, name, lone }: Glance, { bytes, cost }: Size): boolean {

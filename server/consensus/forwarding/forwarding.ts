@@ -21,7 +21,7 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { PendingRequest } from "../queue/client-queue.ts";
-import { type Holders, remember } from "../queue/holders.ts";
+import type { Holders } from "../queue/holders.ts";
 import type { Source } from "../queue/quotas.ts";
 import { isSigned, type RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
@@ -82,8 +82,6 @@ export class Forwarding implements Listener {
   readonly announcer: Announcer;
   readonly missing: MissingRequests;
   readonly #decided = new RecentlyDecided();
-  /** Recently decided requests that could be ordered again. */
-  readonly #mayRecur = new Set<Digest>();
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #regency: Regency;
@@ -143,7 +141,7 @@ export class Forwarding implements Listener {
       const pending = this.#queue.authentic(digest);
       if (pending) this.#heldBy(from, pending);
       else if (this.#decided.instanceOf(digest) > decided) known.push(digest);
-      else if (!this.#mayRecur.has(digest) || this.#leads) lacking.push(digest);
+      else if (!this.#ignoresRepeat(digest)) lacking.push(digest);
     }
     if (echo) return;
     this.announcer.echo(from, known);
@@ -164,7 +162,7 @@ export class Forwarding implements Listener {
       if (!mayRepeat(request, this.#context.wallMs)) continue;
       // FORWARDs from before the decision must not add up with late ones.
       this.#holders.take(request.digest, () => undefined);
-      remember(this.#mayRecur, request.digest, DIGESTS_KEPT_MAX);
+      this.#queue.markSpent(request.digest);
     }
     if (this.missing.size > 0) for (const { digest } of batch.requests) this.missing.forget(digest);
   }
@@ -194,10 +192,7 @@ export class Forwarding implements Listener {
       else if (member.mayAnswer(digest)) this.#context.send(from, { ...message, regency: this.#regency.number });
       return null;
     }
-    // Some requests, such as RESOLVE, leave no trace in the state, so two followers could forward one to each other forever, or confirm it
-    // by FORWARDs that the leader has used up. Only the leader accepts such a repeat, because the client may have resent it.
-    const repeats = this.#mayRecur.has(digest) || this.#queue.hasExecutedForward(digest);
-    if (repeats && !this.#leads) return null;
+    if (this.#ignoresRepeat(digest)) return null;
     this.#holders.add({ replica: from, kind: "forwarded" }, digest);
     // A HAVE does not count here, because a member also lists what it has only seen in a proposal.
     const urgent = this.#holders.countForwarders(digest) >= view.weakQuorum;
@@ -223,8 +218,12 @@ export class Forwarding implements Listener {
     this.#queue.forget(key);
   }
 
-  get #leads(): boolean {
-    return this.#ordering.chain.leader === this.#context.self;
+  /**
+   * Some requests, such as RESOLVE, leave no trace in the state, so two followers could forward one to each other forever, or confirm it by
+   * FORWARDs that the leader has used up. Only the leader accepts such a repeat, because the client may have resent it.
+   */
+  #ignoresRepeat(digest: Digest): boolean {
+    return this.#queue.isSpent(digest) && this.#ordering.chain.leader !== this.#context.self;
   }
 
   #mayPropose(envelope: Uint8Array): boolean {

@@ -45,7 +45,7 @@ export type Accounts = Readonly<{ of: (client: Digest) => Digest; version: () =>
 const NOBODY: ReadonlySet<ReplicaId> = new Set();
 const NO_HOLDERS: ReadonlyMap<ReplicaId, number> = new Map();
 
-const EXECUTED_FORWARDS_MAX = 4_096;
+const SPENT_MAX = 8_192;
 const MISSED_SCAN_MAX = 1_024;
 
 export class RequestQueue {
@@ -57,7 +57,7 @@ export class RequestQueue {
   readonly #arrivals = new Set<PendingRequest>();
   /** Requests that were decided before this replica received them, and are not executed yet. */
   readonly #decidedUnseen = new Map<Digest, { asked: boolean }>();
-  readonly #executedForwards = new Set<Digest>();
+  readonly #spent = new Set<Digest>();
   readonly #mustSign = new Set<Digest>();
   readonly #unseen = new Unseen();
   #waiting = 0;
@@ -286,6 +286,7 @@ export class RequestQueue {
 
   /** Records that the client resent the request. False if it is neither pending nor about to be executed. */
   askedAgain({ key, digest }: Request): boolean {
+    if (this.#spent.size > 0) this.#spent.delete(digest);
     const entry = this.#byKey.get(key) ?? this.#decidedUnseen.get(digest);
     if (entry) entry.asked = true;
     return entry !== undefined;
@@ -340,7 +341,7 @@ export class RequestQueue {
       }
       if (this.#mustSign.has(entry.request.client) && !isSigned(entry.envelope)) {
         // Followers relay requests to the leader alone, so the next one may not know of these FORWARDs.
-        if (led) Object.assign(entry, { vouched: false, holders: NO_HOLDERS });
+        if (led) [entry.vouched, entry.holders] = [false, NO_HOLDERS];
         this.#bar(entry);
       }
       this.#hide(entry);
@@ -441,13 +442,17 @@ export class RequestQueue {
       if (entry.state !== "decided") continue;
       this.#byKey.delete(request.key);
       this.#byDigest.delete(request.digest);
-      if (entry.holders.size > 0) remember(this.#executedForwards, request.digest, EXECUTED_FORWARDS_MAX);
+      if (entry.holders.size > 0) this.markSpent(request.digest);
     }
   }
 
-  /** True if another member forwarded the request and it has since been executed. Only recent requests are remembered. */
-  hasExecutedForward(digest: Digest): boolean {
-    return this.#executedForwards.has(digest);
+  /** A request is *spent* from its decision, if it was forwarded or may repeat, until its client sends it again. Recent ones are remembered. */
+  markSpent(digest: Digest): void {
+    remember(this.#spent, digest, SPENT_MAX);
+  }
+
+  isSpent(digest: Digest): boolean {
+    return this.#spent.has(digest);
   }
 
   addHolder(digest: Digest, replica: ReplicaId, kind: Holding, nowUs: number): void {

@@ -134,7 +134,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: a follower ignores FORWARDs of a decided request that may repeat",
     foundBy: "test/unit/consensus/forwarding/forwarding.test.ts",
     file: "server/consensus/forwarding/forwarding.ts",
-    find: "remember(this.#mayRecur, request.digest, DIGESTS_KEPT_MAX);",
+    find: "this.#queue.markSpent(request.digest);",
     replace: "",
   },
   {

@@ -286,7 +286,17 @@ it("a follower does not confirm a resent request outside its window by FORWARDs 
   forward(request, [2]);
   cluster.input(cluster.replicas[0] as SimulatedReplica, { type: "request", request, envelope: WITH_MACS, replier: 0 });
   cluster.settle();
-  forward(request, [3]);
+  expect(queue.isSpent(request.digest), "later FORWARDs are ignored").toBe(true);
   send(request);
   expect(queue.find(request.key)?.holders.size).toBe(0);
+});
+
+it("a follower takes a decided RESOLVE from f+1 members again once its client has resent it", () => {
+  const { queue, forward } = replicaOf(1);
+  const request = requestOf(1, { kind: "resolve", commands: [encodeResolve({ session: 1, sequence: 1 })] });
+  queue.markSpent(request.digest);
+  forward(request, [2, 3]);
+  expect([queue.pending, queue.askedAgain(request)]).toEqual([0, false]);
+  forward(request, [2, 3]);
+  expect(queue.pending).toBe(1);
 });
