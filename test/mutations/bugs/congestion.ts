@@ -231,7 +231,7 @@ export const BUGS: readonly Mutation[] = [
     name: "one-slow-batch-in-each-turn",
     breaks: "availability",
     rule: "5, rotating leaders: a member on probation is judged before its batch is complete",
-    foundBy: "test/simulation/tests/slow-sender.test.ts",
+    foundBy: "test/unit/consensus/suspicion/suspicion.test.ts",
     file: "server/consensus/suspicion/suspicion.ts",
     find: "|| record.sendsTooLong(acting, sendingUs)",
     replace: "",

@@ -17,7 +17,7 @@ export const BUGS: readonly Mutation[] = [
     name: "sync-after-a-clean-restart",
     breaks: "safety",
     rule: "4, restart rules: a clean stop permits no SYNC in its regency",
-    foundBy: { suite: "recovery", seed: 37 },
+    foundBy: { suite: "recovery", seed: 13 },
     file: "server/consensus/ordering/permission.ts",
     find: "Math.max(this.#startRegency, this.#voteRecovery.recoveredIn)",
     replace: "Math.max(this.#forgetful ? this.#startRegency : 0, this.#voteRecovery.recoveredIn)",

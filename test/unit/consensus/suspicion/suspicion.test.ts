@@ -223,6 +223,15 @@ describe("the leader failure detector under leader rotation", () => {
     }
   });
 
+  it("suspects a recently failed leader while its slow batch is still arriving, and no other", () => {
+    const suspicion = inTurn();
+    suspicion.decided(START_US, null);
+    suspicion.regencyInstalled(START_US, 2);
+    const transfer = { fromUs: START_US, untilUs: START_US + 10 * T_US };
+    const allowance = { transfer, diskUs: 0, distanceUs: 0, requestsFromUs: 0 };
+    expect([2, 1].map((acting) => judge(suspicion, T_US, { acting, allowance }))).toEqual(["SLOW_LEADER", null]);
+  });
+
   it("also backs off a recently failed leader's shorter timeout, so a slow network does not exclude it forever", () => {
     const suspicion = inTurn();
     suspicion.regencyInstalled(START_US, 2);
