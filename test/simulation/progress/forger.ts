@@ -111,7 +111,7 @@ export class Forger {
       const at = forgery.source === "old" ? scheduler.random.below(seen.length) : seen.length - 1;
       const next = isBuilt(forgery) ? this.#build(forgery) : seen.splice(at, 1)[0];
       if (!next) break;
-      bucket.bytes -= Math.max(REQUEST_BYTES_MIN, next.request.bytes.length);
+      bucket.bytes -= Math.max(forgery.floods ? 0 : REQUEST_BYTES_MIN, next.request.bytes.length);
       const envelope = this.#alter(decodeEnvelope(next.envelope), forgery, validFor);
       const bare = forgery.route === "batch" && upgradeIn(next.request) !== null;
       this.forgedRequests++;
@@ -165,6 +165,18 @@ export class Forger {
     return { request, envelope: copyOf(encodeEnvelope({ ...decoded, authenticator })) };
   }
 
+  /** A valid request of its first account that can be ordered any number of times. */
+  buildTraceless(request: "outsideWindow" | "resolve"): Enveloped {
+    const number = ++this.#built;
+    const numbers = this.#numbersOf({ numbering: request === "resolve" ? "next" : "gap" }, number);
+    const content = this.#contentOf({ content: request === "resolve" ? "resolve" : "put", bytes: 1 }, number);
+    return this.#seal(
+      this.#credentialsOf({ source: "own" }, 0),
+      { ...numbers, ...content },
+      this.#world.view.rotation > 0,
+    );
+  }
+
   /** A request under another client's id, which no member can authenticate. */
   impersonate(client: Digest): Enveloped {
     const numbers = { session: 1, sequence: ++this.#built, ackedBelow: 0, deadlineMs: 0 };
@@ -203,7 +215,10 @@ export class Forger {
     return credentials;
   }
 
-  #numbersOf({ numbering }: Forgery, number: number): Omit<RequestFields, "cluster" | "client" | "kind" | "commands"> {
+  #numbersOf(
+    { numbering }: Pick<Forgery, "numbering">,
+    number: number,
+  ): Omit<RequestFields, "cluster" | "client" | "kind" | "commands"> {
     const nowMs = Math.floor(this.#world.clock.wallMs());
     const next = { session: this.#session, sequence: number, ackedBelow: number, deadlineMs: 0 };
     switch (numbering) {

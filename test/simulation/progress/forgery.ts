@@ -27,6 +27,8 @@ export interface Forgery {
   readonly count: number;
   /** In batches, the least time between two uses. */
   readonly everyMs: number;
+  /** The forger's budget counts only their true size, and another burst follows each copy of a correct client's call. */
+  readonly floods?: boolean;
 }
 
 /** Together they fill the results of a batch. */
@@ -69,6 +71,26 @@ export function drawTwin(random: Random, setting: Setting): Forgery {
   // Only an UPGRADE needs no envelope, so other content soon gets the leader replaced.
   const content = random.chance(0.5) ? "foundingUpgrade" : forgery.content;
   return { ...forgery, source: "twin", content, route: "batch", count: 1, everyMs: random.pick([0, 0, 2_000]) };
+}
+
+/** Small forwarded requests that only their receiver can authenticate. */
+export function drawFlood(random: Random, setting: Setting, peers: Peers): Forgery {
+  const puts = {
+    source: "own",
+    content: "put",
+    bytes: 1,
+    numbering: "next",
+    signed: false,
+    envelope: "intact",
+  } as const;
+  const rate = { count: random.pick([10, 40, 40]), everyMs: 50, floods: true };
+  return {
+    ...puts,
+    ...rate,
+    validFor: "receiver",
+    route: "forward",
+    peers: random.pick([peers, peers, allPeers(setting)]),
+  };
 }
 
 export function isBuilt({ source }: Forgery): boolean {

@@ -1,12 +1,13 @@
 /**
  * Runs a plan, and judges it at a correct client while the fault or the load lasts:
  * 1. With up to f faulty members, every call succeeds within its bound (bounds.ts). No correct replica stays behind the others,
- *    because the bounds count on that.
+ *    and no backstop allows for more accounts than are listed, because the bounds count on that.
  * 2. Without one, every call succeeds, the queues are empty afterwards, and the leader stays (stable-leader.ts has the exceptions).
  * 3. In the malicious fault model, a leader that orders slowly is replaced, unless only the deadlines are in force.
  */
 import type { Kv } from "../../../client/kv/kv.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
+import { EVERYBODY } from "../../../protocol/ordering/request.ts";
 import type { Effect } from "../../../server/consensus/state/contract.ts";
 import { Violation } from "../contract.ts";
 import { type Failure, failureOf } from "../failures.ts";
@@ -19,11 +20,13 @@ import { Calls } from "./calls.ts";
 import { CORRECT, Connector, CROWD, TIMEOUT_MS } from "./connector.ts";
 import { withDeadlinesOnly } from "./deadlines-only.ts";
 import { Equivocator } from "./equivocation.ts";
+import { Forger } from "./forger.ts";
 import { isBuilt } from "./forgery.ts";
 import { Liar } from "./liar.ts";
 import { includes } from "./peers.ts";
 import { type FaultyPlan, faultsOf, type HealthyPlan, type Plan } from "./plan.ts";
 import type { Load } from "./policy.ts";
+import { resend } from "./resending.ts";
 import { allowsAnyChange, allowsChanges, type Suspicion } from "./stable-leader.ts";
 
 /** What occurred in a run, so that a test can assert that its plan had the intended effect. */
@@ -40,6 +43,10 @@ export interface Occurred {
   readonly hoardedRequests: number;
   /** Copies of a faulty client's second versions. */
   readonly equivocations: number;
+  /** Copies of a faulty client's requests that leave no trace. */
+  readonly resentCopies: number;
+  /** When the fault began. */
+  readonly cautiousReplicas: number;
   /** STOPs of correct replicas that name the correct client. */
   readonly namingStops: number;
   /** The most that was pending at a correct replica before any leader change. */
@@ -79,6 +86,8 @@ const LOAD_BYTES_MAX = 4_000_000;
 const SETTLING_US = 10 * T_US;
 /** The catch-up deadline, a second source after a faulty one, and the STATUS messages and samples that show the lag. */
 const LAG_US_MAX = 5 * T_US;
+/** The listed accounts, and one for all statements. */
+const ACCOUNTS_MAX = OWN_ACCOUNTS + 2;
 /** Rule 3 allows each put this long to be ordered, and a leader this much excess in all. */
 const ORDERING_US = T_US / 2;
 const EXCESS_US_MAX = 4 * T_US;
@@ -102,12 +111,20 @@ class Run {
   #liars: readonly Liar[] = [];
   #equivocator: Equivocator | null = null;
   readonly #connector: Connector;
-  readonly #counts = { loadPuts: 0, batchBytesMax: 0, fetches: 0, namingStops: 0, pendingBytesMax: 0 };
+  readonly #counts = {
+    loadPuts: 0,
+    batchBytesMax: 0,
+    fetches: 0,
+    namingStops: 0,
+    pendingBytesMax: 0,
+    resentCopies: 0,
+    cautiousReplicas: 0,
+  };
   readonly #emptyInstances = new Set<number>();
 
   constructor(plan: Plan, listener?: (line: string) => void) {
     const { seed, mode, n, rotation } = plan;
-    const crowd = plan.type === "faulty" ? OWN_ACCOUNTS : plan.equivocation && plan.load.clients;
+    const crowd = plan.type === "faulty" ? OWN_ACCOUNTS : (plan.equivocation || plan.resending) && plan.load.clients;
     this.world = new FaultFreeWorld({
       seed,
       mode,
@@ -208,11 +225,15 @@ class Run {
     return world.play(FAULTY_RUN_S, async () => {
       const crowd = load ? this.#crowd(load) : [];
       await Promise.all([calls.prepare(), ...crowd]);
+      if (plan.cautious) await this.#makeCautious();
       for (const liar of this.#liars) liar.begin(world.endpointOf(CORRECT));
       this.#shapeLinks(plan);
       // The liar's own clients have no guarantee.
       if (load) this.#write(crowd, load).catch(() => undefined);
       this.#watchLag(calls.recovering);
+      world.effectWatchers.push(
+        (machine, { type }) => machine.trusted && type === "decide" && this.#checkPlaces(machine),
+      );
       await scheduler.sleep(startMs * 1_000);
       const ordering = judgesSpeed(plan) ? this.#watchOrdering(CORRECT_CLIENT) : null;
       const untilUs = world.nowUs + FAULT_US;
@@ -227,6 +248,22 @@ class Run {
       await Promise.all(Array.from({ length: callers }, call));
       ordering?.();
     });
+  }
+
+  /** The first leader proposes a request that only it can authenticate, and is replaced. */
+  async #makeCautious(): Promise<void> {
+    const { machines, scheduler } = this.world;
+    const put = new Forger(this.world, machines.length).buildPutFor(1, 1);
+    machines[0]?.replica?.input({ type: "request", ...put, replier: EVERYBODY });
+    await scheduler.sleep(3 * T_US);
+    this.#counts.cautiousReplicas = machines.filter(({ replica }) => replica?.core.queue.cautious).length;
+  }
+
+  #checkPlaces({ name, replica }: Machine): void {
+    for (const { place } of replica?.core.queue.confirmed() ?? []) {
+      if (place.accounts > ACCOUNTS_MAX)
+        this.world.scheduler.fail(new Violation("backstop", `${name} counts ${place.accounts} accounts`));
+    }
   }
 
   #shapeLinks({ faulty, policy: { pace, clientMbit, loadMbit, loadAvoids } }: FaultyPlan): void {
@@ -288,7 +325,7 @@ class Run {
   }
 
   healthy(plan: HealthyPlan): Promise<void> {
-    const { links, load, equivocation } = plan;
+    const { links, load, equivocation, resending } = plan;
     const { world } = this;
     const { network, scheduler, machines } = world;
     const suspicions: Suspicion[] = [];
@@ -315,7 +352,12 @@ class Run {
         this.#loaded = false;
       });
       let writing = true;
-      const written = Promise.all([this.#write(crowd, load), equivocate?.()]).finally(() => {
+      const resent =
+        resending &&
+        resend(world, resending).then((copies) => {
+          this.#counts.resentCopies = copies;
+        });
+      const written = Promise.all([this.#write(crowd, load), equivocate?.(), resent]).finally(() => {
         writing = false;
       });
       const call = async (): Promise<void> => {

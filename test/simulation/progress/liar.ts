@@ -2,7 +2,7 @@
 import { copyOf, type Digest } from "../../../protocol/base/bytes.ts";
 import { assertNever } from "../../../protocol/base/errors.ts";
 import { decodeBatch, encodeBatch } from "../../../protocol/ordering/batch.ts";
-import type { Message, MessageType } from "../../../protocol/ordering/messages.ts";
+import { encodeMessage, type Message, type MessageType } from "../../../protocol/ordering/messages.ts";
 import {
   COLLECTOR,
   decodeEnvelope,
@@ -105,9 +105,17 @@ export class Liar implements Attacker {
   }
 
   #noteCall({ client, digest }: Request): void {
-    if (!this.#begun || !VICTIMS.has(client) || this.#calls.has(digest)) return;
+    if (!this.#begun || !VICTIMS.has(client)) return;
+    for (const forgery of this.#policy.forgeries) if (forgery.floods) this.#sendBurst(forgery);
+    if (this.#calls.has(digest)) return;
     this.#calls.add(digest);
     this.#accuse("call");
+  }
+
+  /** Does not wait for `idle`, so that the burst arrives right behind a copy of the call. */
+  #sendBurst(forgery: Forgery): void {
+    const { parts, number } = this.#machine;
+    for (const { to, message } of this.#spread(forgery)) parts.links.send(number, to, [encodeMessage(message)]);
   }
 
   #accuse(trigger: Accusation["trigger"]): void {
@@ -248,12 +256,7 @@ export class Liar implements Attacker {
     }
     for (const forgery of forgeries) {
       if (forgery.route === "batch" || !this.#isDue(forgery, forgery.everyMs * 1_000)) continue;
-      sent.push(
-        ...this.#spread(
-          forgery,
-          others.filter((to) => includes(forgery.peers, to)),
-        ),
-      );
+      sent.push(...this.#spread(forgery));
     }
     const core = this.#machine.replica?.core;
     if (asksForChange && core && core.leader !== this.#machine.self && this.#isDue("STOP", STOP_EVERY_US)) {
@@ -270,7 +273,8 @@ export class Liar implements Attacker {
     return true;
   }
 
-  #spread(forgery: Forgery, peers: readonly number[]): Outgoing[] {
+  #spread(forgery: Forgery): Outgoing[] {
+    const peers = this.#others.filter((to) => includes(forgery.peers, to));
     const { validFor, route } = forgery;
     const shared = validFor === "receiver" ? null : [...this.#forger.make(forgery, validFor)];
     return peers.flatMap((to): Outgoing[] => {

@@ -5,7 +5,16 @@ import { rateUnderLoss } from "../tcp-loss.ts";
 import type { CallKind } from "./bounds.ts";
 import { drawEquivocation, type Equivocation } from "./equivocation.ts";
 import type { Setting } from "./peers.ts";
-import { crossed, drawDonorPolicy, drawPolicy, type Load, mutatedPolicy, type Policy } from "./policy.ts";
+import {
+  crossed,
+  drawDonorPolicy,
+  drawFloodPolicy,
+  drawPolicy,
+  type Load,
+  mutatedPolicy,
+  type Policy,
+} from "./policy.ts";
+import { drawResending, type Resending } from "./resending.ts";
 
 interface Cluster extends Setting {
   readonly seed: number;
@@ -35,6 +44,8 @@ export interface FaultyPlan extends Cluster {
   readonly startMs: number;
   /** Of a small put. */
   readonly valueBytes: number;
+  /** Before the fault begins, wrong MACs cause a leader change, after which every replica is cautious and member 1 leads. */
+  readonly cautious?: boolean;
   readonly abandoned?: Abandoned | null;
   /** Each replica's memory for pending requests. Unlimited by default. */
   readonly inFlightBytesMax?: number | null;
@@ -46,6 +57,7 @@ export interface HealthyPlan extends Cluster {
   readonly links: { readonly rttMs: number; readonly lossRate: number; readonly mbit: number | null };
   readonly load: Load;
   readonly equivocation?: Equivocation | null;
+  readonly resending?: Resending | null;
 }
 
 export type Plan = FaultyPlan | HealthyPlan;
@@ -54,6 +66,8 @@ const HEALTHY_SHARE = 0.2;
 const REMOVAL_SHARE = 0.12;
 const RECOVERY_SHARE = 0.08;
 const EQUIVOCATION_SHARE = 0.3;
+const RESENDING_SHARE = 0.4;
+const CAUTIOUS_SHARE = 0.08;
 const LATE_MS = 10_000;
 const MIB = 1024 * 1024;
 const CALLS: readonly CallKind[] = [
@@ -89,7 +103,9 @@ function drawHealthy(random: Random, cluster: Cluster): HealthyPlan {
   };
   const equivocation =
     cluster.mode === "bft" && random.chance(EQUIVOCATION_SHARE) ? drawEquivocation(random, cluster) : null;
-  return supported({ type: "healthy", ...cluster, links, load, equivocation });
+  const resending =
+    cluster.mode === "bft" && !equivocation && random.chance(RESENDING_SHARE) ? drawResending(random, cluster) : null;
+  return supported({ type: "healthy", ...cluster, links, load, equivocation, resending });
 }
 
 function supported(plan: HealthyPlan): HealthyPlan {
@@ -129,7 +145,7 @@ function drawFaulty(random: Random, cluster: Cluster, ending: Ending): FaultyPla
   const late = policy.accusations.some(({ delayMs }) => delayMs > LATE_MS);
   if (late) calls.unshift("put");
   const share = policy.backlog ? 0.8 : 0.05;
-  return {
+  const plan: FaultyPlan = {
     type: "faulty",
     ...cluster,
     rttMs: random.pick([2, 10, 20]),
@@ -143,6 +159,19 @@ function drawFaulty(random: Random, cluster: Cluster, ending: Ending): FaultyPla
     abandoned: random.chance(share) ? drawAbandoned(random) : null,
     // A real replica has at least 4 MiB.
     inFlightBytesMax: random.chance(share) ? random.pick([4 * MIB, 4 * MIB, 4 * MIB, 16 * MIB]) : null,
+  };
+  // Wrong MACs need a fault model without signatures.
+  if (ending || cluster.mode === "cft" || cluster.rotation > 0 || !random.chance(CAUTIOUS_SHARE)) return plan;
+  const cautious = { ...plan, cautious: true, faulty: plan.faulty.map((_, at) => 1 + at) };
+  if (random.chance(0.6)) return cautious;
+  // A flood takes much real time, so it meets one call.
+  return {
+    ...cautious,
+    policy: drawFloodPolicy(random, cluster),
+    calls: ["put"],
+    callers: 1,
+    startMs: 1_000,
+    abandoned: null,
   };
 }
 
@@ -175,6 +204,7 @@ export function mutatedPlan(random: Random, plan: Plan): Plan {
       const equivocation = crossed(random, plan.equivocation, drawEquivocation(random, cluster));
       return { ...plan, ...cluster, equivocation };
     }
+    if (plan.resending && random.chance(0.5)) return { ...plan, ...cluster, resending: drawResending(random, cluster) };
     const part = random.chance(0.5)
       ? { links: crossed(random, plan.links, fresh.links) }
       : { load: crossed(random, plan.load, fresh.load) };

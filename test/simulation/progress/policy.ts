@@ -6,7 +6,7 @@ import { OWN_ACCOUNTS } from "./accounts.ts";
 import { type Accusation, drawAccusation, drawLateAccusation } from "./accusation.ts";
 import { type Backlog, drawBacklog } from "./backlog.ts";
 import { FALSE_ANSWERS, type FalseAnswers } from "./false-answers.ts";
-import { drawForgery, drawTwin, type Forgery, fillsResults } from "./forgery.ts";
+import { drawFlood, drawForgery, drawTwin, type Forgery, fillsResults } from "./forgery.ts";
 import { allPeers, drawPeers, type Peers, type Setting } from "./peers.ts";
 
 export const GROUPS = {
@@ -239,6 +239,21 @@ export function drawPolicy(random: Random, setting: Setting): Policy {
   if (setting.mode === "cft") return drawOmissions(random, setting);
   if (random.chance(0.4)) return drawFocused(random, setting);
   return random.chance(0.55) ? drawStealth(random, setting) : drawLies(random, setting);
+}
+
+/** It makes one peer demand signatures from the correct client, and floods the others, which must then forward its request. */
+export function drawFloodPolicy(random: Random, setting: Setting): Policy {
+  const accusation = drawAccusation(random, setting);
+  const one = 1 << random.pick([0, 2, 3]);
+  const aimed: Accusation = { trigger: "start", delayMs: 0, proposesTo: one, stopsTo: one, named: "victim" };
+  return {
+    ...HONEST,
+    ignores: "all",
+    resignsAfterMs: null,
+    emptyEveryMs: random.pick([0, 0, 1_500]),
+    accusations: [random.chance(0.7) ? aimed : accusation],
+    forgeries: [drawFlood(random, setting, allPeers(setting) - one)],
+  };
 }
 
 /** A slow donor, which the other draws rarely give. */

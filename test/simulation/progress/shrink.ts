@@ -21,6 +21,7 @@ function listSteps({ policy, calls }: FaultyPlan): Step[] {
       .reverse(),
     (plan) => ({ ...plan, callers: 1 }),
     (plan) => ({ ...plan, deadlinesOnly: false }),
+    (plan) => ({ ...plan, cautious: false }),
     (plan) => ({ ...plan, abandoned: null }),
     (plan) => ({ ...plan, inFlightBytesMax: null }),
     ...items,

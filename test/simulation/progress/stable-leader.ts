@@ -32,5 +32,5 @@ export function allowsChanges(plan: HealthyPlan, regency: number, suspicions: re
     return allowsBackstop(plan) && reasons.length > 0 && reasons.every((reason) => excuses.includes(reason));
   };
   const unexcused = Array.from({ length: regency }, (_, ended) => ended).filter((ended) => !isExcused(ended));
-  return unexcused.length <= (plan.equivocation ? 1 : 0);
+  return unexcused.length <= (plan.equivocation || plan.resending ? 1 : 0);
 }

@@ -191,6 +191,28 @@ describe("a call succeeds within its bound, although the leader", () => {
       { namingStops: 1, forgedRequests: 1, ignoredRequests: 1 },
     ],
     [
+      "ignores it in cautious mode, makes one follower name the client, and floods the others with small requests",
+      {
+        ignores: "all",
+        resignsAfterMs: null,
+        accusations: [{ ...accusation, delayMs: 0, proposesTo: 0b1000, stopsTo: 0b1000 }],
+        forgeries: [
+          {
+            ...OWN_PUT,
+            bytes: 1,
+            validFor: "receiver",
+            route: "forward",
+            peers: 0b101,
+            count: 40,
+            everyMs: 50,
+            floods: true,
+          },
+        ],
+      },
+      { cautious: true, rttMs: 2, faulty: [1], calls: ["put"], startMs: 1_000 },
+      { cautiousReplicas: 4, namingStops: 1, forgedRequests: 1_000, ignoredRequests: 1 },
+    ],
+    [
       "forwards the client's aborted puts ahead of it",
       { ...censor, backlog },
       { calls: ["put300kB"], abandoned: { puts: 5, valueBytes: 300_000, way: "abort", pauseMs: 20_000 } },
@@ -222,6 +244,21 @@ it("a client in debt that sends the leader an expired version of each request ca
   const { failure, occurred } = await judge({ type: "healthy", ...FOUR, links, load: SMALL_PUTS, equivocation });
   expectAtLeast(occurred, { equivocations: 2 });
   expect(failure).toBeNull();
+});
+
+it("a client that resends a request outside its window to single replicas causes at most one leader change", async () => {
+  const steps = [
+    { followers: 0b1110, delayMs: 1_200 },
+    { followers: 0b0100, delayMs: 1_200 },
+    { followers: 0b1000, delayMs: 1_200 },
+    { followers: 0b0010, delayMs: 3_000 },
+    { followers: 0b0100, delayMs: 3_000 },
+  ];
+  const links = { rttMs: 2, lossRate: 0, mbit: null };
+  const resending = { request: "outsideWindow", steps } as const;
+  const { failure, occurred } = await judge({ type: "healthy", ...FOUR, links, load: SMALL_PUTS, resending });
+  expect(failure).toBeNull();
+  expectAtLeast(occurred, { resentCopies: 36 });
 });
 
 it.each([
