@@ -66,10 +66,12 @@ const HEALTHY_SHARE = 0.2;
 const REMOVAL_SHARE = 0.12;
 const RECOVERY_SHARE = 0.08;
 const EQUIVOCATION_SHARE = 0.3;
-const RESENDING_SHARE = 0.4;
+const RESENDING_SHARE = 0.25;
 const CAUTIOUS_SHARE = 0.08;
 const LATE_MS = 10_000;
 const MIB = 1024 * 1024;
+const FAST_LINKS = { rttMs: 2, lossRate: 0, mbit: null };
+const LIGHT_LOAD = { clients: 1, callers: 1, valueBytes: 100, pauseMs: 170 };
 const CALLS: readonly CallKind[] = [
   "put",
   "put",
@@ -105,7 +107,9 @@ function drawHealthy(random: Random, cluster: Cluster): HealthyPlan {
     cluster.mode === "bft" && random.chance(EQUIVOCATION_SHARE) ? drawEquivocation(random, cluster) : null;
   const resending =
     cluster.mode === "bft" && !equivocation && random.chance(RESENDING_SHARE) ? drawResending(random, cluster) : null;
-  return supported({ type: "healthy", ...cluster, links, load, equivocation, resending });
+  // Its delays are tuned to the timeouts, and slow links would blur them.
+  if (resending) return { type: "healthy", ...cluster, links: FAST_LINKS, load: { ...load, ...LIGHT_LOAD }, resending };
+  return supported({ type: "healthy", ...cluster, links, load, equivocation });
 }
 
 function supported(plan: HealthyPlan): HealthyPlan {

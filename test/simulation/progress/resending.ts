@@ -25,14 +25,15 @@ const STEP_US = 100_000;
 const SESSION_OFFSET = 500;
 
 export function drawResending(random: Random, setting: Setting): Resending {
-  const followers = allPeers(setting) - 1;
+  const first = random.below(setting.n - 1);
+  // All followers get it, and then each in turn, which lets their FORWARDs add up.
   const drawStep = (_: unknown, at: number): Step => ({
-    followers: random.chance(at === 0 ? 0.8 : 0.1) ? followers : 2 << random.below(setting.n - 1),
-    delayMs: random.pick([300, 1_200, 1_200, 1_200, 3_000, 3_000]),
+    followers: at === 0 ? allPeers(setting) - 1 : 2 << (random.chance(0.9) ? (first + at) % (setting.n - 1) : first),
+    delayMs: random.pick(at < setting.n - 1 ? [300, 1_200, 1_200, 1_200, 1_200] : [1_200, 3_000, 3_000, 3_000]),
   });
   return {
     request: random.pick(["outsideWindow", "outsideWindow", "resolve"]),
-    steps: Array.from({ length: 4 + random.below(4) }, drawStep),
+    steps: Array.from({ length: setting.n + 1 + random.below(2) }, drawStep),
   };
 }
 
