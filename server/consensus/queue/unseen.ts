@@ -5,7 +5,7 @@
  * oldest, and do not count for a client's share.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import { UNSEEN_BYTES_MAX, UNSEEN_MAX } from "../../../protocol/base/limits.ts";
+import { QUEUE_CLIENTS_ASSURED, UNSEEN_BYTES_MAX, UNSEEN_MAX } from "../../../protocol/base/limits.ts";
 import type { PendingRequest } from "./client-queue.ts";
 
 /** Limits on the requests forwarded at one time. */
@@ -13,10 +13,18 @@ const FORWARDED_PER_CLIENT_MAX = 8;
 const FORWARDED_MAX = 32;
 const FORWARDED_BYTES_MAX = 512 * 1024;
 
+/** One account's unseen requests, oldest first. */
+interface Held {
+  readonly account: Digest;
+  readonly entries: Set<PendingRequest>;
+  bytes: number;
+}
+
 export class Unseen {
   /** How many members must have a request, including this replica. */
   needed = 1;
-  readonly #entries = new Set<PendingRequest>();
+  readonly #entries = new Map<PendingRequest, Held>();
+  readonly #byAccount = new Map<Digest, Held>();
   #bytes = 0;
 
   get size(): number {
@@ -32,25 +40,33 @@ export class Unseen {
   }
 
   add(entry: PendingRequest): void {
-    this.#entries.add(entry);
+    const { account } = entry.queue;
+    const held = this.#byAccount.get(account) ?? { account, entries: new Set(), bytes: 0 };
+    this.#byAccount.set(account, held);
+    this.#entries.set(entry, held);
+    held.entries.add(entry);
+    held.bytes += entry.request.bytes.length;
     this.#bytes += entry.request.bytes.length;
   }
 
   delete(entry: PendingRequest): void {
-    if (this.#entries.delete(entry)) this.#bytes -= entry.request.bytes.length;
+    const held = this.#entries.get(entry);
+    if (!held) return;
+    this.#entries.delete(entry);
+    held.entries.delete(entry);
+    held.bytes -= entry.request.bytes.length;
+    this.#bytes -= entry.request.bytes.length;
+    if (held.entries.size === 0) this.#byAccount.delete(held.account);
   }
 
+  /** Among very many accounts it is simply the oldest, so that a flood of new keys causes no long scans. */
   get surplus(): PendingRequest | undefined {
     const tooMany = this.#entries.size > UNSEEN_MAX;
     if (!tooMany && this.#bytes <= UNSEEN_BYTES_MAX) return undefined;
-    const amountOf = ({ queue }: PendingRequest): number => (tooMany ? queue.count - queue.seen : queue.cost);
-    let found: PendingRequest | undefined;
-    for (const entry of this.#entries) {
-      // A single flood needs no scan.
-      if (entry.queue.count - entry.queue.seen > this.#entries.size / 2) return entry;
-      if (!found || amountOf(entry) > amountOf(found)) found = entry;
-    }
-    return found;
+    if (this.#byAccount.size > QUEUE_CLIENTS_ASSURED) return this.#entries.keys().next().value;
+    const amountOf = ({ entries, bytes }: Held): number => (tooMany ? entries.size : bytes);
+    const most = [...this.#byAccount.values()].reduce((a, b) => (amountOf(b) > amountOf(a) ? b : a));
+    return most.entries.values().next().value;
   }
 
   /**
@@ -61,7 +77,7 @@ export class Unseen {
     const found: PendingRequest[] = [];
     const ofClient = new Map<Digest, number>();
     let bytes = 0;
-    for (const entry of [...this.#entries].reverse()) {
+    for (const entry of [...this.#entries.keys()].reverse()) {
       if (entry.arrivedUs > beforeUs || entry.forwardedUs !== Number.NEGATIVE_INFINITY) continue;
       if (crowded && !entry.asked) continue;
       const { account } = entry.queue;
