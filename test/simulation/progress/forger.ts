@@ -43,6 +43,8 @@ export interface Enveloped {
 const BURST_BYTES = 3_000_000;
 const BYTES_PER_S = 80_000;
 const REQUEST_BYTES_MIN = 5_000;
+/** A flood has no such minimum, so it ends, but only after the bound for a small call with one faulty member. */
+const FLOOD_UNTIL_US = 50 * SECOND_US;
 /** Likewise, the total of requests for the largest reply: in its own batches, enough to fill 20. */
 const RESULTS_REQUESTS_MAX = { batch: 160, spread: 8 };
 /** And of commands in "commands" that may be executed. */
@@ -111,7 +113,10 @@ export class Forger {
       const at = forgery.source === "old" ? scheduler.random.below(seen.length) : seen.length - 1;
       const next = isBuilt(forgery) ? this.#build(forgery) : seen.splice(at, 1)[0];
       if (!next) break;
-      bucket.bytes -= Math.max(forgery.floods ? 0 : REQUEST_BYTES_MIN, next.request.bytes.length);
+      bucket.bytes -= Math.max(
+        forgery.floods && nowUs < FLOOD_UNTIL_US ? 0 : REQUEST_BYTES_MIN,
+        next.request.bytes.length,
+      );
       const envelope = this.#alter(decodeEnvelope(next.envelope), forgery, validFor);
       const bare = forgery.route === "batch" && upgradeIn(next.request) !== null;
       this.forgedRequests++;

@@ -25,12 +25,13 @@ function allowsBackstop({ links: { lossRate, rttMs }, load, n }: HealthyPlan): b
 /** Whether the plan allows that every regency before `regency` has ended. A faulty client may end one. */
 export function allowsChanges(plan: HealthyPlan, regency: number, suspicions: readonly Suspicion[]): boolean {
   if (regency === 0 || allowsAnyChange(plan)) return true;
-  const isExcused = (ended: number): boolean => {
+  const isBackstop = (ended: number): boolean => {
     const reasons = suspicions.filter((each) => each.regency === ended).map(({ reason }) => reason);
-    // On such links the next synchronizer may be too far behind to take over.
-    const excuses = ended > 0 && isExcused(ended - 1) ? ["BACKSTOP_OVERDUE", "NO_SYNC"] : ["BACKSTOP_OVERDUE"];
-    return allowsBackstop(plan) && reasons.length > 0 && reasons.every((reason) => excuses.includes(reason));
+    return reasons.length > 0 && reasons.every((reason) => reason === "BACKSTOP_OVERDUE");
   };
-  const unexcused = Array.from({ length: regency }, (_, ended) => ended).filter((ended) => !isExcused(ended));
-  return unexcused.length <= (plan.equivocation || plan.resending ? 1 : 0);
+  // Such links also carry a SYNC more slowly than its deadline allows, so further changes may follow the first.
+  const first = allowsBackstop(plan)
+    ? Array.from({ length: regency }, (_, ended) => ended).find(isBackstop)
+    : undefined;
+  return (first ?? regency) <= (plan.equivocation || plan.resending ? 1 : 0);
 }
