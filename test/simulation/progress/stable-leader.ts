@@ -25,10 +25,8 @@ function allowsBackstop({ links: { lossRate, rttMs }, load, n }: HealthyPlan): b
 /** Whether the plan allows that every regency before `regency` has ended. A faulty client may end one. */
 export function allowsChanges(plan: HealthyPlan, regency: number, suspicions: readonly Suspicion[]): boolean {
   if (regency === 0 || allowsAnyChange(plan)) return true;
-  const isBackstop = (ended: number): boolean => {
-    const reasons = suspicions.filter((each) => each.regency === ended).map(({ reason }) => reason);
-    return reasons.length > 0 && reasons.every((reason) => reason === "BACKSTOP_OVERDUE");
-  };
+  const isBackstop = (ended: number): boolean =>
+    suspicions.some(({ regency, reason }) => regency === ended && reason === "BACKSTOP_OVERDUE");
   // Such links also carry a SYNC more slowly than its deadline allows, so further changes may follow the first.
   const first = allowsBackstop(plan)
     ? Array.from({ length: regency }, (_, ended) => ended).find(isBackstop)

@@ -263,7 +263,8 @@ it("a client that resends a request outside its window to single replicas causes
 
 it.each([
   [true, 0.02, 1_400, ["BACKSTOP_OVERDUE"]],
-  [false, 0.02, 1_400, ["BACKSTOP_OVERDUE", "REQUEST_OVERDUE"]],
+  [true, 0.02, 1_400, ["BACKSTOP_OVERDUE", "REQUEST_OVERDUE"]],
+  [false, 0.02, 1_400, ["REQUEST_OVERDUE"]],
   [false, 0.02, 1_400, []],
   [false, 0.02, 1_399, ["BACKSTOP_OVERDUE"]],
   [false, 0, 1_400, ["BACKSTOP_OVERDUE"]],
