@@ -1,4 +1,8 @@
-/** Publishes this member's disk and memory shortages to the replicated state (protocol section 8, "Space"). */
+/**
+ * Publishes this member's disk and memory shortages to the replicated state (protocol section 8, "Space").
+ *
+ * A recovering member also repeats its entry when nothing is decided. It needs more batches, and the others blame a leader only for a request.
+ */
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { Signer } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysBytes } from "../../protocol/crypto/identity.ts";
@@ -12,10 +16,13 @@ import {
 } from "../../protocol/ordering/request.ts";
 import { encodeSpaceReport } from "../../protocol/ordering/space-report.ts";
 import type { InputOf } from "../consensus/state/contract.ts";
+import type { Forgotten } from "../consensus/state/restart.ts";
 import type { Space } from "../requests/space.ts";
 import type { ReplicaParts } from "./contract.ts";
 
 const RESEND_US = 1_000_000;
+/** A correct leader orders empty batches for a recovering member several times as often. */
+const RECOVERY_STALLED_US = 2_000_000;
 /** A placeholder: only gateways check the MAC of a signed request. */
 const NO_MAC = "\0".repeat(AUTHENTICATOR_BYTES);
 
@@ -25,7 +32,7 @@ type Parts = Pick<ReplicaParts, "crypto" | "cluster" | "self" | "identity" | "ex
 
 interface ReportingReplica {
   readonly space: Pick<Space, "shortage" | "diskFull">;
-  readonly core: { readonly regency: number };
+  readonly core: { readonly regency: number; readonly lastDecided: number; readonly forgotten: Forgotten | null };
   readonly member: boolean;
   readonly recovered: boolean;
   input(input: InputOf<"request">): void;
@@ -36,6 +43,7 @@ export class SpaceReporter {
   readonly #parts: Parts;
   readonly #replica: ReportingReplica;
   #sent = { sequence: 0, atUs: 0 };
+  #recovery: { readonly decided: number; readonly sinceUs: number } | null = null;
   #clusterShort = false;
 
   constructor(parts: Parts, replica: ReportingReplica) {
@@ -48,12 +56,22 @@ export class SpaceReporter {
     const replica = this.#replica;
     this.#logChange();
     const reported = executor.spaceReports.of(self);
-    if (reported.shortage === replica.space.shortage || executor.level < SINCE.spaceReports) return;
+    const due = this.#isRecoveryStalled() || reported.shortage !== replica.space.shortage;
+    if (!due || executor.level < SINCE.spaceReports) return;
     if (!replica.member || !replica.recovered || replica.space.diskFull) return;
     const sequence = reported.sequence + 1;
     if (sequence === this.#sent.sequence && clock.nowUs() < this.#sent.atUs + RESEND_US) return;
     this.#sent = { sequence, atUs: clock.nowUs() };
     this.#send(sequence);
+  }
+
+  #isRecoveryStalled(): boolean {
+    const { forgotten, lastDecided: decided } = this.#replica.core;
+    // Without a bound, it is waiting for answers instead of batches.
+    if (forgotten === null || forgotten.until === null) return false;
+    const nowUs = this.#parts.clock.nowUs();
+    if (this.#recovery?.decided !== decided) this.#recovery = { decided, sinceUs: nowUs };
+    return nowUs - this.#recovery.sinceUs >= RECOVERY_STALLED_US;
   }
 
   #send(sequence: number): void {

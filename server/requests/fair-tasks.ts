@@ -10,7 +10,7 @@ import {
   WAITING_PER_CLIENT_MAX,
 } from "../../protocol/base/limits.ts";
 import { type Lane, takeRoundRobin } from "../consensus/queue/round-robin.ts";
-import { hasRoom, type QueueLimits } from "./room.ts";
+import { hasRoom, type QueueLimits } from "./queue-limits.ts";
 
 const LIMITS: QueueLimits = {
   total: { requests: WAITING_MAX, bytes: WAITING_BYTES_MAX },

@@ -11,7 +11,7 @@ import {
   INTAKE_REQUESTS_PER_CLIENT_MAX,
 } from "../../../protocol/base/limits.ts";
 import type { ClientConnection } from "../../network/base/contract.ts";
-import { hasRoom, type QueueLimits } from "../room.ts";
+import { hasRoom, type QueueLimits } from "../queue-limits.ts";
 import type { Outcome } from "./contract.ts";
 
 const LIMITS: QueueLimits = {

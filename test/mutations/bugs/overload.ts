@@ -151,7 +151,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "availability",
     rule: "8: half of a shared queue is reserved for accounts within their share",
     foundBy: "test/unit/requests/fair-tasks.test.ts",
-    file: "server/requests/room.ts",
+    file: "server/requests/queue-limits.ts",
     find: "limits.total, 1 / 2)",
     replace: "limits.total, 1)",
   },

@@ -448,4 +448,13 @@ export const BUGS: readonly Mutation[] = [
     find: "(replicas.length < this.#view.quorum)",
     replace: "(replicas.length < this.#view.f)",
   },
+  {
+    name: "recovery-trusts-the-leader-for-batches",
+    breaks: "availability",
+    rule: "4: a recovering member forwards a request when nothing is decided",
+    foundBy: "test/simulation/tests/progress.test.ts",
+    file: "server/replica/space-reporter.ts",
+    find: "this.#isRecoveryStalled() || reported.shortage",
+    replace: "reported.shortage",
+  },
 ];

@@ -238,6 +238,13 @@ it("a small put succeeds within its bound, although two of seven members ignore 
   expect(longestUs / 1e6, "both backstops expired").toBeGreaterThan(90);
 });
 
+it("a replica recovers in an idle cluster, although the leader withholds the empty batches", async () => {
+  const rules = [{ peers: 0b111_1111, group: "batches", action: "old", delayMs: 900, share: 1 }] as const;
+  const plan = faultyLeader({ rules, resignsAfterMs: null });
+  const { failure, leaderChanges } = await judge({ ...plan, n: 7, calls: ["recovery"] });
+  expect({ failure, leaderChanges }).toEqual({ failure: null, leaderChanges: 1 });
+});
+
 it("a client in debt that sends the leader an expired version of each request causes at most one leader change", async () => {
   const equivocation = { debt: "forbidden", peers: "leader", deadline: "past", gapMs: 150, pauseMs: 4_000 } as const;
   const links = { rttMs: 2, lossRate: 0, mbit: null };
