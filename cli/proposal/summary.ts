@@ -6,7 +6,7 @@
 import type { ClientList, ClientRights } from "../../client/admin/administration.ts";
 import { rightsWords } from "../../client/governance/describe.ts";
 import type { Description, RightsWords } from "../../client/governance/description.ts";
-import { EFFECTS_UNKNOWN } from "../../client/governance/effects.ts";
+import { EFFECTS_UNKNOWN } from "../../client/governance/effects/effects.ts";
 import type { Governance } from "../../client/governance/governance.ts";
 import { partyOfKey } from "../../client/governance/parties.ts";
 import type { Review } from "../../client/governance/review.ts";
@@ -50,12 +50,14 @@ export function summaryLines(review: Review, present: PresentAccess | null): str
   const findings = review.warnings.length + review.risks.length;
   return [
     review.title,
-    ...(knowsEffects(review) ? shortEffects(review) : grantLines(review, present)),
+    ...(knowsEffects(review) ? [] : grantLines(review, present)),
+    ...shortEffects(review),
     ...(findings > 0 ? [`  read the ${findings === 1 ? "warning" : `${findings} warnings`} above`] : []),
   ];
 }
 
-function shortEffects({ effects = [] }: Review): string[] {
+function shortEffects(review: Review): string[] {
+  const effects = review.effects?.filter(({ code }) => code !== EFFECTS_UNKNOWN) ?? [];
   const hidden = effects.length - EFFECTS_MAX;
   const short = (text: string): string =>
     text.length > EFFECT_LENGTH_MAX

@@ -29,31 +29,42 @@ export interface AccessState {
   readonly changing: readonly string[];
 }
 
-/** Parties have no effect on rights below level 7. */
+/** Parties have no effect on rights below level 7, and successors none below level 8. */
 export function successionOf({ level, view, names, successors }: AccessState): Succession {
   const named = level < SINCE.rules ? [] : view.administrators.flatMap((key) => names.get(hex(key)) ?? []);
-  return { parties: partiesNamed(named), successors };
+  return { parties: partiesNamed(named), successors: level < SINCE.successors ? new Map() : successors };
 }
 
 export type ClientPermissions = Permissions & { readonly expiresMs: number | null };
 
-export function permissionsIn(state: AccessState, { ignoresExpiry = false } = {}): (id: string) => ClientPermissions {
+interface RecordSources extends Pick<PermissionSources, "parties" | "sharedPrefixes" | "nameOf"> {
+  recordOf(client: string): ClientRecord | null;
+}
+
+export function permissionsFrom(sources: RecordSources, id: string, { ignoresExpiry = false } = {}): ClientPermissions {
+  const parentOf = (client: string): string | null => sources.recordOf(client)?.parent ?? null;
+  const grantOf: PermissionSources["grantOf"] = (client) => {
+    const record = sources.recordOf(client);
+    if (!record || record.state === "revoked" || (record.state === "expired" && !ignoresExpiry)) return null;
+    return { read: record.read.map(latin1), write: record.write.map(latin1) };
+  };
+  const ends = [id, parentOf(id) ?? id].flatMap((each) => sources.recordOf(each)?.expiresMs ?? []);
+  const expiresMs = ends.length === 0 ? null : Math.min(...ends);
+  return { ...permissionsOf({ ...sources, parentOf, grantOf }, id), expiresMs };
+}
+
+export function permissionsIn(
+  state: AccessState,
+  options = { ignoresExpiry: false },
+): (id: string) => ClientPermissions {
   const { clients, names, rules } = state;
-  const sources: PermissionSources = {
+  const sources: RecordSources = {
     parties: successionOf(state).parties,
     sharedPrefixes: rules.filter(({ shared }) => shared).map(({ prefix }) => prefix),
     nameOf: (id) => names.get(id) ?? null,
-    parentOf: (id) => clients.get(id)?.parent ?? null,
-    grantOf(id) {
-      const client = clients.get(id);
-      if (!client || client.state === "revoked" || (client.state === "expired" && !ignoresExpiry)) return null;
-      return { read: client.read.map(latin1), write: client.write.map(latin1) };
-    },
+    recordOf: (id) => clients.get(id) ?? null,
   };
-  return (id) => {
-    const ends = [id, sources.parentOf(id) ?? id].flatMap((each) => clients.get(each)?.expiresMs ?? []);
-    return { ...permissionsOf(sources, id), expiresMs: ends.length === 0 ? null : Math.min(...ends) };
-  };
+  return (id) => permissionsFrom(sources, id, options);
 }
 
 export function clientListOf(state: AccessState): ClientList {

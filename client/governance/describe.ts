@@ -11,7 +11,7 @@ import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
 import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
 import { clientIdOf, type PublicKeys, publicKeysFrom } from "../../protocol/crypto/identity.ts";
-import { isPartyName, partyOf, shownName } from "../../protocol/governance/names.ts";
+import { isPartyName, shownName } from "../../protocol/governance/names.ts";
 import { type PartyRevocation, partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import { STATEMENTS } from "../../protocol/governance/statements.ts";
 import type { Address, Change, Ready, Reconfiguration } from "../../protocol/membership/reconfiguration.ts";
@@ -197,13 +197,7 @@ function nameWords(context: DescriptionContext, body: Uint8Array): Words {
     name === ""
       ? `delete the name of ${role} ${whoIs(names, key)}`
       : `name ${role}: ${shownName(name, digits)}${present === name ? "" : `, whose name is ${present} now`}`;
-  const keys = partyOf(names.get(digits) ?? "") === partyOf(name) ? 0 : (context.present?.keysOf(digits) ?? 0);
-  const notes = [
-    ...(keys > 0
-      ? [`the ${keys} keys last written by this client, and their quota usage, move to ${partyOf(name) || "no party"}`]
-      : []),
-    ...(roles.length === 0 && isPartyName(name) ? [`from level ${SINCE.rules} on, ${MAIN_CLIENT}`] : []),
-  ];
+  const notes = roles.length === 0 && isPartyName(name) ? [`from level ${SINCE.rules} on, ${MAIN_CLIENT}`] : [];
   return { title, fields: [field("key", digits)], notes };
 }
 

@@ -1,5 +1,5 @@
 /** Describes an APPLY statement (a joint write), with the guarantees of describe.ts. The unsigned `now` fields show the current values. */
-import { bytesOf, hex, latin1, prefixEnd } from "../../protocol/base/bytes.ts";
+import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { JointOperation, JointWrite } from "../../protocol/governance/joint-write.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
@@ -13,7 +13,7 @@ import {
   SUCCESSOR_PREFIX,
   successorFault,
 } from "../../protocol/governance/rules.ts";
-import { type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { type KeyRange, overlaps, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { rangeText } from "../../protocol/store/refusal-text.ts";
 import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import { formatBytes, quotedBytes } from "../base/text.ts";
@@ -126,10 +126,8 @@ function meaningOf(context: DescriptionContext, operation: JointOperation): Word
   return { title: `${value === null ? "delete" : "put"} ${isShort ? keysText(range) : "keys with long names"}` };
 }
 
-function reachesPolicy({ from, to }: KeyRange): boolean {
-  return [RULE_PREFIX, QUOTA_PREFIX, SUCCESSOR_PREFIX].some(
-    (prefix) => from < (prefixEnd(prefix) as string) && (to === null || to > prefix),
-  );
+function reachesPolicy(range: KeyRange): boolean {
+  return [RULE_PREFIX, QUOTA_PREFIX, SUCCESSOR_PREFIX].some((prefix) => overlaps(range, rangeOfPrefix(prefix)));
 }
 
 function ruleWords(context: DescriptionContext, prefix: string, value: string | null): Words {

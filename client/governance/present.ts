@@ -3,25 +3,22 @@ import { bytesOf, fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decodeJointWrite, type JointOperation } from "../../protocol/governance/joint-write.ts";
+import { decodeJointWrite, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
-import { RULE_PREFIX } from "../../protocol/governance/rules.ts";
-import { type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { OFFER_PREFIX, RULE_PREFIX } from "../../protocol/governance/rules.ts";
+import { type KeyRange, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { accessChangeOf } from "./access.ts";
 import type { Access } from "./access-reads.ts";
-import { rangeOf, stateAfter } from "./after-steps.ts";
-import { ownerMoves } from "./owner-moves.ts";
+import { rangeOf } from "./after-steps.ts";
+import { type Contents, rangesOfOwners } from "./effects/owners.ts";
+import { PossibleStates } from "./effects/possible-states.ts";
 import type { GovernanceReads } from "./reads.ts";
-import type { PresentRange } from "./settling.ts";
 
-export interface Present extends Access {
+/** `of` knows each range that a step writes or offers, the prefix of each rule that it sets, and the ranges whose owners can change. */
+export interface Present extends Access, Contents {
   readonly rulePrefixes: readonly string[];
-  /** The current content of each range that a step writes, of the prefix of each rule that it sets, and of those whose owners change. */
-  of(range: KeyRange): PresentRange | undefined;
-  /** The number of keys last written by a client that a step names. */
-  keysOf(client: string): number;
 }
 
 export function concernsAccess({ type }: Step): boolean {
@@ -41,9 +38,7 @@ export async function readPresent(
   if (!steps.some(concernsAccess)) return undefined;
   const access = await reads.access(wait, names);
   const { state } = access;
-  const moving = state
-    ? ownerMoves(state, stateAfter(crypto, state, steps)).map(({ prefix }) => rangeOfPrefix(prefix))
-    : [];
+  const moving = state ? rangesOfOwners(new PossibleStates(crypto, state, steps)) : [];
   // The ranges share one limit, so those that a comparison needs come first, and none is read twice.
   const ranges = [...new Map([...steps.flatMap(rangesIn), ...moving].map((range) => [idOf(range), range])).values()];
   const named = steps
@@ -61,16 +56,23 @@ export async function readPresent(
   };
 }
 
-export function operationsIn({ type, body }: Step): readonly JointOperation[] {
+/** Null for other steps, and for malformed ones. */
+export function jointWriteIn({ type, body }: Step): JointWrite | null {
   const write = type === "apply" ? decoded(() => decodeJointWrite(body)) : null;
-  return write === null || isRejection(write) || write.type === "compact" ? [] : write.operations;
+  return write === null || isRejection(write) ? null : write;
+}
+
+export function operationsIn(step: Step): readonly JointOperation[] {
+  const write = jointWriteIn(step);
+  return write?.type === "txn" ? write.operations : [];
 }
 
 function rangesIn(step: Step): KeyRange[] {
   return operationsIn(step).flatMap((operation) => {
     const range = rangeOf(operation);
-    const setsRule = operation.type === "put" && range.from.startsWith(RULE_PREFIX);
-    return setsRule ? [range, rangeOfPrefix(range.from.slice(RULE_PREFIX.length))] : [range];
+    const key = operation.type === "put" ? range.from : "";
+    if (key.startsWith(RULE_PREFIX)) return [range, rangeOfPrefix(key.slice(RULE_PREFIX.length))];
+    return key.startsWith(OFFER_PREFIX) ? [range, rangeOfKey(key.slice(OFFER_PREFIX.length))] : [range];
   });
 }
 

@@ -28,7 +28,7 @@ import { reconfigurationsIn } from "./absence.ts";
 import { accessChangeOf, accessWarnings } from "./access.ts";
 import { describeStatement, descriptionLines } from "./describe.ts";
 import type { Description, DescriptionContext, Field, Finding } from "./description.ts";
-import { effectsOf, keysToConfirm } from "./effects.ts";
+import { effectsOf, keysToConfirm } from "./effects/effects.ts";
 import { levelOfJointWrite } from "./joint-words.ts";
 import {
   concentrations,
@@ -59,7 +59,7 @@ export interface Review {
   readonly dropsOldClients: boolean;
   /** A one-line summary, derived from the steps. */
   readonly title: string;
-  /** The difference between now and afterwards: seats and rights gained and lost, and keys that change their owner. Always set by the SDK. */
+  /** What can change, also if only some steps are executed: seats, rights, rules, owners, quotas, history and data. Always set by the SDK. */
   readonly effects?: readonly Finding[];
   /** The new keys, which approvers should confirm with their owners. Always set by the SDK. */
   readonly keysToConfirm?: readonly Field[];
@@ -106,18 +106,19 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const canName = (dryRun.level ?? SINCE.names) >= SINCE.names;
   const others = context.pending.filter((other) => other.id !== id);
   const access = accessWarnings(crypto, { steps: proposal.steps, before, after: dryRun, level: context.level, others });
-  const proposed = { steps: proposal.steps, before, after: dryRun, present: context.present };
+  const { steps } = proposal;
+  const title = titleOf(dryRun, partyTitle(crypto, { steps, described: dryRun.steps, before, after: dryRun }));
+  const { level, present } = context;
+  const proposed = { steps, described: dryRun.steps, title, before, stages, level, present };
+  const { effects, warnings } = effectsOf(crypto, proposed);
   return {
     id,
     number,
     notAfterMs,
     note: note === "" ? "" : quoted(note),
     dropsOldClients,
-    title: titleOf(
-      dryRun,
-      partyTitle(crypto, { steps: proposal.steps, described: dryRun.steps, before, after: dryRun }),
-    ),
-    effects: effectsOf(crypto, proposed),
+    title,
+    effects,
     keysToConfirm: keysToConfirm(crypto, proposed),
     steps: dryRun.steps,
     raisesLevelTo: dryRun.raisesLevelTo,
@@ -134,6 +135,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
       ...(canName ? unnamed : []),
     ],
     warnings: [
+      ...warnings,
       ...atAnyStage("NEW_KEYS", newKeys),
       ...(canName ? [] : unnamed),
       ...atAnyStage("THRESHOLD", weakThreshold),

@@ -26,6 +26,10 @@ export function rangeOfPrefix(prefix: string): KeyRange {
   return { from: prefix, to: prefixEnd(prefix) };
 }
 
+export function overlaps(a: KeyRange, b: KeyRange): boolean {
+  return [a, b].every(({ to }) => to === null || (a.from < to && b.from < to));
+}
+
 /** Normalizes ranges: the result is sorted, and has no empty, overlapping or adjacent ranges. */
 export function joinedRanges(ranges: readonly KeyRange[]): KeyRange[] {
   const joined: KeyRange[] = [];

@@ -1,18 +1,41 @@
 /** A review shows the difference that the signed steps make, and warns of a rule whose keys can still change. */
 import { describe, expect, test } from "vitest";
-import { readPresent } from "../../../../client/governance/present.ts";
+import { type Present, readPresent } from "../../../../client/governance/present.ts";
 import { reviewLines } from "../../../../client/governance/review.ts";
 import type { ProposedChange } from "../../../../client/governance/steps.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
-import { hex, latin1 } from "../../../../protocol/base/bytes.ts";
+import { bytesOf, hex, latin1 } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
+import { encodeNamedGrant } from "../../../../protocol/governance/party-access.ts";
+import type { Step } from "../../../../protocol/governance/proposal.ts";
+import { encodeStep } from "../../../../protocol/governance/statements.ts";
+import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { crypto } from "../../protocol/view-fixture.ts";
-import { adding, id, keyOf, LONER, only, outcome, PARTIES, rule, Shared } from "../../service/rules/fixture.ts";
+import { CLUSTER } from "../../service/fixtures.ts";
+import {
+  adding,
+  type Granted,
+  grantOf,
+  id,
+  jointWrite,
+  keyOf,
+  LONER,
+  offer,
+  only,
+  outcome,
+  PARTIES,
+  quota,
+  rule,
+  Shared,
+  successor,
+  type Writes,
+} from "../../service/rules/fixture.ts";
 import { put, remove, txn } from "../../service/store/fixture.ts";
 import { joiningParty, reviewed, steps } from "./named-parties.ts";
 import { readsOf } from "./party-reads.ts";
 
-function registry(level = 8): Shared {
+function registry(level = LEVEL_NEWEST): Shared {
   const cluster = Shared.with(rule("names/", "owned shared"), { level });
   for (const party of PARTIES) cluster.grant(party, { read: [""], write: [`${party}/`] });
   cluster.run("dave", adding("dave", "dave/app", only("names/")));
@@ -20,21 +43,156 @@ function registry(level = 8): Shared {
   return cluster;
 }
 
-async function proposed(cluster: Shared, change: ProposedChange) {
+async function proposed(cluster: Shared, ...changes: (ProposedChange | Step)[]) {
   const { reads, chain, view } = readsOf(cluster);
   const context = { view, level: cluster.executor.level, names: await reads.names() };
-  const present = await readPresent({ crypto, reads }, { ...context, steps: steps(change, context) }, {});
-  const signed = steps(change, { ...context, present });
+  const stepsWith = (present?: Present) =>
+    changes.flatMap((change) => ("body" in change ? [change] : steps(change, { ...context, present })));
+  const present = await readPresent({ crypto, reads }, { ...context, steps: stepsWith() }, {});
+  const signed = stepsWith(present);
   const review = reviewed(signed, { ...context, chain, present });
   const plain = (findings: readonly { text: string }[]) => findings.map(({ text }) => text.replace(/ \(\w{8}\)/g, ""));
   return { signed, review, effects: plain(review.effects ?? []), warnings: plain(review.warnings).join("\n") };
 }
+
+const granting = (label: string, rights: Granted, name?: string): Step => {
+  const grant = encodeGrant(grantOf(label, rights));
+  return { type: "grant", body: name ? encodeNamedGrant(grant, name) : grant };
+};
+const writing = (writes: Writes): Step => ({ type: "apply", body: jointWrite(writes) });
+const naming = (label: string, name: string): Step => encodeStep("name", { key: bytesOf(id(label)), name });
+const ERIN = { file: joiningParty("erin", 4, CLUSTER).file };
+const MOTD = writing({ motd: "hello" });
+
+describe("a proposal that kv would not write shows", () => {
+  const own = { read: [""], write: ["dave/"] };
+  const partly = (text: string) => `if only some steps run: ${text}`;
+
+  test.each<[string, Step[], string]>([
+    ["an offer", [writing({ motd: "", [offer("names/elm")]: "bob" })], 'bob may take "names/elm" from dave'],
+    [
+      "a grant that is taken back",
+      [granting("dave", {}), MOTD, granting("dave", own)],
+      partly("dave may write every key, without expiry"),
+    ],
+    [
+      "a revocation that is taken back",
+      [{ type: "revoke", body: bytesOf(id("dave/app")) }, granting("dave/app", only("names/"))],
+      partly('dave/app may no longer read "names/"; write "names/"; act for dave'),
+    ],
+    [
+      "a rule that is restored",
+      [writing(rule("names/", null)), writing(rule("names/", "owned shared"))],
+      partly(
+        'under "names/", any client with write rights may change any key (before: only a key\'s owner may change it)',
+      ),
+    ],
+    [
+      "a name within a grant",
+      [granting("dave/app", only("names/"), "bob/shop")],
+      "the keys last written by dave/app, 2 in all, and their quota usage move to bob",
+    ],
+    [
+      "old rights under a new name, if the grant that narrows them is withheld",
+      [granting(LONER, only("x/")), naming(LONER, "bob/app")],
+      partly("bob/app may read every key; write every key; act for bob, without expiry"),
+    ],
+    [
+      "a successor of a party that has not left",
+      [writing(successor("alice", "dave"))],
+      "whenever alice is not a party, its keys and leases belong to dave",
+    ],
+    ["a name for a key without rights", [naming("spare", "alice")], expect.stringMatching(/will belong to alice/)],
+    [
+      "who may take a deleted key",
+      [writing({ "names/elm": null })],
+      'after their deletion, any party may create "names/elm"',
+    ],
+    ["a quota among other writes", [writing({ motd: "", ...quota("alice", 0) })], "the quota of alice will be 0 B"],
+    [
+      "a compaction behind another step",
+      [MOTD, encodeStep("apply", { type: "compact", revision: 3 })],
+      "delete the history before revision 3",
+    ],
+    [
+      "a shorter retention behind another step",
+      [MOTD, encodeStep("history", { seconds: 60, changes: 100_000, bytes: 2 ** 26 })],
+      expect.stringMatching(/^keep at most 60 seconds of history/),
+    ],
+    [
+      "the last of many prefixes",
+      [granting("spare", only(..."abcdefghijk", "names/"))],
+      expect.stringMatching(/write "a", .*"k", "names\/"/),
+    ],
+  ])("%s", async (_, list, effect) => {
+    expect((await proposed(registry(), ...list)).effects).toContainEqual(effect);
+  });
+
+  test("first, and with a warning, what only a part of it gives", async () => {
+    const { effects, warnings } = await proposed(
+      registry(),
+      granting("spare", only("x/")),
+      granting("dave", {}),
+      granting("dave", own),
+    );
+    expect([effects[0], warnings]).toEqual([
+      expect.stringMatching(/^if only/),
+      expect.stringMatching(/which steps run/),
+    ]);
+  });
+
+  test("an old offer that a new name makes valid", async () => {
+    const cluster = new Shared();
+    cluster.tries("alice", put("names/elm", ""));
+    cluster.tries(LONER, put(offer("names/elm"), "dave"));
+    cluster.apply(rule("names/", "owned shared"));
+    expect((await proposed(cluster, naming(LONER, "alice/old"))).effects).toContainEqual(
+      expect.stringMatching(/^1 offer of keys under "names\/" may begin to count/),
+    );
+  });
+
+  test("a successor that was stored before the level that gives it a meaning", async () => {
+    const cluster = registry(7);
+    cluster.apply(successor("alice", "dave"));
+    expect((await proposed(cluster, encodeStep("upgrade", 8))).effects).toContainEqual(
+      expect.stringMatching(/^1 key under ".quorate\/successor\/" will name successors/),
+    );
+  });
+
+  test("its offers and rules even without a connection", () => {
+    const { effects = [] } = reviewed([writing({ [offer("a")]: "bob", ...rule("b/", null) })]);
+    expect(effects.slice(1).map(({ text }) => text)).toEqual([
+      'the rule for "b/" will be deleted',
+      'bob may take "a" from any owner',
+    ]);
+  });
+
+  test.each<[string, Step, number]>([
+    ["a step that cannot be read", { type: "grant", body: bytesOf("?") }, LEVEL_NEWEST],
+    ["an unknown reserved key", writing({ ".quorate/later/x": "" }), LEVEL_NEWEST],
+    ["a level that this release does not know", MOTD, LEVEL_NEWEST + 1],
+  ])("a warning and an effect for %s", (_, step, level) => {
+    const { warnings, effects } = reviewed([step], { level });
+    expect([warnings[0]?.code, effects?.[0]?.code]).toEqual(["UNKNOWN_STEP", "UNKNOWN_STEP"]);
+  });
+});
+
+test.each<[string, ProposedChange]>([
+  ["a new party", { type: "addParty", party: ERIN }],
+  ["a removal", { type: "removeParty", name: "dave", successor: "alice" }],
+  ["a replacement", { type: "replaceParty", name: "dave", party: ERIN, successor: "erin" }],
+  ["a new client", { type: "grant", keys: publicKeysBytes(keyOf("spare")), name: "bob/app", ...only("bob/") }],
+])("the proposal that kv writes for %s has no effect that only a part of it causes", async (_, change) => {
+  const { effects } = await proposed(registry(), change);
+  expect(effects.filter((text) => text.startsWith("if only"))).toEqual([]);
+});
 
 describe("the effects listed in a proposal's review", () => {
   test("include, for a party's removal, the clients that it added and the keys that it owns", async () => {
     expect((await proposed(registry(), { type: "removeParty", name: "dave" })).effects).toEqual([
       "seats of dave: none (before: 0 replicas and 1 administrator key)",
       '2 keys under "names/" will no longer belong to dave, and have no owner',
+      "set the administrators' keys: 3 of 3 must sign: view 0 -> 1",
       'dave may no longer read every key; write "dave/", "names/"; act for dave; add and revoke the clients of dave',
       'dave/app may no longer read "names/"; write "names/"; act for dave',
     ]);
@@ -58,14 +216,18 @@ describe("the effects listed in a proposal's review", () => {
     const { effects } = await proposed(registry(), { type: "write", do: [op.deleteRange({ prefix: "." })] });
     expect(effects).toEqual([
       'under "names/", any client with write rights may change any key (before: only a key\'s owner may change it)',
+      'the successors among all keys under "." will be deleted',
+      "without a default quota, clients may delete the history, and those without a party may add data",
+      'the quotas among all keys under "." will be deleted',
       '2 keys under "names/" will no longer belong to dave',
+      'it deletes all keys under "."',
       'alice, bob, carol, dave, dave/app may no longer write "names/"',
     ]);
   });
 
   test("name the owner of an owned key that the proposal overwrites", async () => {
     const { effects } = await proposed(registry(), { type: "write", do: [op.put("names/elm", "x")] });
-    expect(effects).toEqual(['dave will no longer own "names/elm"']);
+    expect(effects).toEqual(['dave will no longer own "names/elm"', 'it writes "names/elm"']);
   });
 
   test("include, for a new grant to a client, that its rights no longer expire", async () => {

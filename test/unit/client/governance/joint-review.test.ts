@@ -127,11 +127,9 @@ it("the review of a proposed grant shows the existing rights that it removes", (
   expect(shown({ ...grant, write: ["b"] })).not.toContain("and removes");
 });
 
-it("the review of a proposal to rename a client shows how many keys change owner and which rights the name gives", () => {
+it("the review of a proposal to rename a client says which rights a party's name gives", () => {
   const text = shown({ type: "name", names: [{ key: appId, name: "carol" }] });
-  expect(text).toMatch(
-    /the 3 keys last written by this client.* move to carol[\s\S]*may add and revoke that party's clients/,
-  );
+  expect(text).toContain("may add and revoke that party's clients");
   expect(shown({ type: "name", names: [{ key: appId, name: "bob/shop" }] })).not.toContain("note:");
 });
 

@@ -46,9 +46,9 @@ export function reviewed(what: Proposal | readonly Step[], context: Partial<Revi
   return reviewOf("steps" in what ? what : proposalOf(what), { ...known, chartered: true, pending: [], ...context });
 }
 
-export function joiningParty(name: string, replica = 4) {
+export function joiningParty(name: string, replica = 4, cluster = view.cluster) {
   const identities = { replica: newIdentity(crypto), admin: newIdentity(crypto), client: newIdentity(crypto) };
-  const join = { clusterId: hex(view.cluster), replica };
+  const join = { clusterId: hex(cluster), replica };
   const file = signPartyFile(crypto, { name, level: LEVEL_NEWEST, address: addressOf(replica), join }, identities);
   return { file, identities };
 }

@@ -18,12 +18,8 @@ export type Answering = (
 /** One executor answers for every member, so a test changes it between two answers to make them differ. */
 export function readsOf(cluster: Shared, answering: Answering = (_, __, answer) => answer()) {
   const { administrators, cluster: id } = cluster.executor.view;
-  const view = viewOf(crypto, {
-    ...new Reconfigured().genesis,
-    cluster: id,
-    administrators,
-    administratorThreshold: 3,
-  });
+  const genesis = { ...new Reconfigured().genesis, cluster: id, administrators, administratorThreshold: 3 };
+  const view = cluster.executor.view.n > 1 ? cluster.executor.view : viewOf(crypto, genesis);
   const chain = ViewChain.of(view);
   const handlers = new Map(readHandlers({ crypto, readable: () => cluster.executor, nowMs: () => cluster.nowMs }));
   const ask = async (member: Member, { path, body = EMPTY }: MemberRequest) =>

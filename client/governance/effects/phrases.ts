@@ -1,0 +1,17 @@
+/** Wording that the effects share. Lists are never shortened, because a proposer could hide an item behind others. */
+import { bytesOf } from "../../../protocol/base/bytes.ts";
+import { quotedBytes } from "../../base/text.ts";
+import type { Finding } from "../description.ts";
+
+/** An effect that is `partial` occurs only if some steps are not executed. */
+export interface Effect extends Finding {
+  readonly partial?: boolean;
+}
+
+export const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? "" : "s"}`;
+
+export const quotedKey = (key: string): string => quotedBytes(bytesOf(key));
+
+export function append<K, V>(groups: Map<K, V[]>, key: K, value: V): void {
+  if (!groups.get(key)?.push(value)) groups.set(key, [value]);
+}
