@@ -14,7 +14,15 @@ const timeMs = count.max(8_640_000_000_000_000);
 /** By member: when its vote arrived, in microseconds after the PROPOSE. */
 const stepTimes = z.record(z.string().regex(/^\d{1,9}$/), z.number());
 
-const usageSchema = z.object({ party: z.string().max(128), quota: count.nullable(), used: count }).array();
+const usageSchema = z
+  .object({
+    party: z.string().max(128),
+    quota: count.nullable(),
+    used: count,
+    changes: count.optional(),
+    changeBytes: count.optional(),
+  })
+  .array();
 
 export const EXPIRY_WARNING_MS = 7 * 24 * 60 * 60 * 1000;
 export const EXPIRING_SHOWN = 10;

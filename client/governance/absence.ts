@@ -29,7 +29,7 @@ import type { Finding } from "./description.ts";
 
 export const STOPS_CLUSTER = "STOPS_CLUSTER";
 
-const STATUS = { path: "/status", timeoutMs: 2_000, bytesMax: 1024 * 1024 };
+export const STATUS = { path: "/status", timeoutMs: 2_000, bytesMax: 1024 * 1024 };
 /** How long to wait for a member that is not voting, as happens briefly after startup or a view change. */
 const SETTLE_MS = 1_000;
 

@@ -20,6 +20,7 @@ import {
   WHOLE_RECORD_READ,
 } from "../../protocol/governance/reads.ts";
 import { decodeRecordEntry, type RecordEntry, subjectOf } from "../../protocol/governance/record.ts";
+import { USAGE_READ, type UsagePage, type UsageQuestion } from "../../protocol/governance/usage-read.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import {
   decodeAdministrationResult,
@@ -33,7 +34,7 @@ import type { CallOptions } from "../base/kv-types.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
 import { type Access, AccessReads } from "./access-reads.ts";
 import { type Asking, equalAnswer } from "./equal-answers.ts";
-import { type SettledPresent, settlePresent } from "./settling.ts";
+import { type SettledPresent, settlePresent, settleUsage } from "./settling.ts";
 
 const LOG_ENTRIES = 100;
 const UNNUMBERED = new Set<Statement["type"]>(["reconfigure", "invite", "list"]);
@@ -112,6 +113,10 @@ export class GovernanceReads {
     const settle = (pages: readonly PresentPage[], confirming: number): SettledPresent =>
       settlePresent(question, pages, confirming);
     return equalAnswer(this.#options, PRESENT_READ, question, { ...this.#waitOf(options), settle });
+  }
+
+  usage(question: UsageQuestion, options: CallOptions = {}): Promise<UsagePage> {
+    return equalAnswer(this.#options, USAGE_READ, question, { ...this.#waitOf(options), settle: settleUsage });
   }
 
   /** RECONFIGURE, INVITE and LIST consume no statement number, so they are always "open". */

@@ -5,6 +5,7 @@
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import type { Naming } from "../../protocol/governance/names.ts";
 import type { ManagedClient, PresentPage, PresentQuestion } from "../../protocol/governance/reads.ts";
+import { HISTORY_CUTS, type UsagePage } from "../../protocol/governance/usage-read.ts";
 
 export type PresentRange = PresentPage["ranges"][number] & {
   /** Set if the answers differed. It is the median of their numbers of keys; `writers` and `value` are then unknown. */
@@ -25,7 +26,7 @@ function confirmed<T>(values: readonly T[], confirming: number): T | undefined {
 }
 
 /** With at least 2f+1 values, it lies between two correct ones. */
-function median(values: readonly number[]): number {
+export function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0;
 }
 
@@ -94,5 +95,36 @@ export function settlePresent(
         pages.map(({ rules }) => rules),
         confirming,
       ) ?? [],
+  };
+}
+
+/** Each number is the median of the answers. A missing one counts as 0. */
+export function settleUsage(pages: readonly UsagePage[], confirming: number): UsagePage {
+  const medianOf = <T>(rows: readonly (T | undefined)[], numberOf: (row: T) => number): number =>
+    median(rows.map((row) => (row === undefined ? 0 : numberOf(row))));
+  const eachCut = <T>(make: (at: number) => T): T[] => Array.from({ length: HISTORY_CUTS }, (_, at) => make(at));
+  const byHolder = pages.map(({ holders }) => new Map(holders.map((each) => [each.holder, each])));
+  const holders = [...new Set(byHolder.flatMap((page) => [...page.keys()]))].map((holder) => {
+    const rows = byHolder.map((page) => page.get(holder));
+    const history = eachCut((at) => {
+      const uses = rows.map((row) => row?.history[at]);
+      return {
+        changes: medianOf(uses, ({ changes }) => changes),
+        changeBytes: medianOf(uses, ({ changeBytes }) => changeBytes),
+        created: medianOf(uses, ({ created }) => created),
+      };
+    });
+    return { holder, used: medianOf(rows, ({ used }) => used), history };
+  });
+  return {
+    quotas:
+      confirmed(
+        pages.map(({ quotas }) => quotas),
+        confirming,
+      ) ?? [],
+    retainedSeconds: medianOf(pages, ({ retainedSeconds }) => retainedSeconds),
+    changes: medianOf(pages, ({ changes }) => changes),
+    cutsMs: eachCut((at) => medianOf(pages, ({ cutsMs }) => cutsMs[at] ?? 0)),
+    holders,
   };
 }

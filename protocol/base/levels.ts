@@ -70,6 +70,12 @@ export const SINCE = {
   successors: 8,
   /** Other accounts cannot use up an account's part of a batch's results and work, or of the client table. */
   accountShares: 9,
+  /** What a removed party leaves behind counts towards no other party's quota or bounds, and shortens no history. */
+  freeInheritance: 9,
+  /** Old changes that await removal do not suspend the parties' shares of a full history. */
+  recentHistoryLimit: 9,
+  /** Neither a leased key nor a client's write under a prefix of the policy can make a new rule or quota fail. */
+  unvetoedRules: 9,
 } as const;
 
 /** The replicated state entry that holds the current level. It does not exist at level 0. */

@@ -17,7 +17,10 @@ export interface HistoryUse {
   readonly created: number;
 }
 
-/** The share of its bounds that the party uses. Above 1/2 the history is shortened, and above 1 puts are refused. */
+/** Above this `historyShare`, the history is shortened. */
+export const SHORTENING_SHARE = 1 / 2;
+
+/** The share of its bounds that the party uses. Above 1, puts are refused. */
 export function historyShare({ changes, changeBytes, created }: HistoryUse, quota: number): number {
   const base = Math.max(quota, BOUNDS_QUOTA_MIN);
   return Math.max(created / (2 * base), (changeBytes + CHANGE_WEIGHT * changes) / (4 * base));

@@ -40,7 +40,7 @@ export interface Read<Q, P> {
   readonly answer: Schema<{ view: number; page: P }>;
 }
 
-function read<Q, P>(name: string, question: Schema<Q>, page: Schema<P>): Read<Q, P> {
+export function read<Q, P>(name: string, question: Schema<Q>, page: Schema<P>): Read<Q, P> {
   return { path: `/governance/${name}`, question, answer: record({ view: u32, page }) };
 }
 

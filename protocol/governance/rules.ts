@@ -52,6 +52,12 @@ export function quotaIn(party: string, value: string): number | string {
   return /^(?:0|[1-9]\d{0,14})$/.test(value) ? Number(value) : "a quota is a number of bytes with at most 15 digits";
 }
 
+/** Null means unlimited. With a default quota, clients without a party have a quota of 0. */
+export function quotaOfParty(quotas: ReadonlyMap<string, number>, party: string | null): number | null {
+  if (party === null) return quotas.has(EVERY_PARTY) ? 0 : null;
+  return quotas.get(party) ?? quotas.get(EVERY_PARTY) ?? null;
+}
+
 /** Why this cannot be stored at `SUCCESSOR_PREFIX + party`, or null. */
 export function successorFault(party: string, successor: string): string | null {
   if (!isPartyName(party) || !isPartyName(successor)) return "a successor and its predecessor are names of parties";

@@ -32,9 +32,11 @@ import {
 } from "../../protocol/governance/reads.ts";
 import { decodeRecordEntry, encodeRecordEntry } from "../../protocol/governance/record.ts";
 import { encodeStep } from "../../protocol/governance/statements.ts";
+import { USAGE_READ } from "../../protocol/governance/usage-read.ts";
 import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import type { Executor } from "../service/executor.ts";
 import { presentPage } from "./present.ts";
+import { usagePage } from "./usage.ts";
 
 export interface ReadsOptions {
   readonly crypto: Crypto;
@@ -154,6 +156,7 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
       }),
     ),
     row(PRESENT_READ, overseer, (executor, asked, keys) => presentPage(executor, asked, seesValues(executor, keys))),
+    row(USAGE_READ, overseer, usagePage),
     row(STANDING_READ, overseer, ({ statements, level }, asked) => ({
       level,
       highest: statements.number,

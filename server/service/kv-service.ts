@@ -110,7 +110,16 @@ export class KvService implements Service {
     const { usage } = this.#store;
     this.#guard = new Guard({ store: this.#store, level: this.#level, leaseOwnerOf: (id) => this.#leases.ownerOf(id) });
     usage.successors = () => this.#guard.policy.successors;
-    const leased = new LeasedStore(this.#store, (writes) => this.#guard.check(writes));
+    usage.countsInherited = () => this.#guard.chargesLeftovers;
+    const leased = new LeasedStore(
+      this.#store,
+      (writes) => this.#guard.check(writes),
+      (key, commit) => {
+        this.#store.stampWith(this.#batch.timestampMs, this.#store.authorOf(key)?.writer ?? STORE_WRITER);
+        commit();
+        this.#store.stampWith(this.#batch.timestampMs, STORE_WRITER);
+      },
+    );
     const count = usage.countLease.bind(usage);
     this.#leases = new Leases(this.#store.named, leased, this.#level, { access: this.#guard, count });
     this.#meter = new WorkMeter(this.#level, (client) => this.#guard.directory.accountOf(client));

@@ -43,6 +43,9 @@ export class ChangeLog {
   #start = 1;
   #end = 1;
   #bytesSum = 0;
+  /** The last position given to `bytesFrom`, and the size of the changes before it. */
+  #mark = 1;
+  #bytesBeforeMark = 0;
 
   get start(): number {
     return this.#start;
@@ -60,6 +63,13 @@ export class ChangeLog {
     return this.#bytesSum;
   }
 
+  /** The size of the changes from this position on. The cost is the distance from the previous call's position. */
+  bytesFrom(at: number): number {
+    while (this.#mark < at) this.#bytesBeforeMark += this.entryBytes(this.#mark++);
+    while (this.#mark > at) this.#bytesBeforeMark -= this.entryBytes(--this.#mark);
+    return this.#bytesSum - this.#bytesBeforeMark;
+  }
+
   /** The log's storage, for saving the index. The values at a position never change. */
   get columns(): readonly Column[] {
     return [this.#changes, this.#indexes];
@@ -68,6 +78,7 @@ export class ChangeLog {
   /** Call this on an empty log, before restoring its `columns`. */
   restore({ start, end, bytes }: { readonly start: number; readonly end: number; readonly bytes: number }): void {
     this.#start = start;
+    this.#mark = start;
     this.#end = end;
     this.#bytesSum = bytes;
     for (const column of this.columns) column.dropBelow(start);
@@ -146,7 +157,10 @@ export class ChangeLog {
   }
 
   drop(): void {
-    this.#bytesSum -= this.entryBytes(this.#start);
+    const bytes = this.entryBytes(this.#start);
+    this.#bytesSum -= bytes;
+    if (this.#mark > this.#start) this.#bytesBeforeMark -= bytes;
+    else this.#mark += 1;
     this.#start += 1;
     this.#changes.dropBelow(this.#start);
     this.#indexes.dropBelow(this.#start);

@@ -5,6 +5,7 @@
  * 1. All changes of one `commit` get the next revision. A `commit` without changes creates no revision.
  * 2. While revision R is kept, a read at R always gives the same result.
  */
+import type { UsageSurvey } from "../../../protocol/governance/usage-read.ts";
 import type { Retention } from "../../../protocol/ordering/settings.ts";
 import type { Stamp } from "../../../protocol/store/stamp.ts";
 
@@ -137,6 +138,8 @@ export interface StoreHistory {
   authorOf?(key: string): { readonly writer: string | null; readonly valueBytes: number } | null;
   /** @internal The number of keys whose newest version the client wrote. */
   keysOf?(client: string): number;
+  /** @internal What the clients store, summed by `holderOf`. */
+  survey?(holderOf: (client: string) => string): UsageSurvey;
   /** The changes above the revision `after`, oldest first. `after` must not be below `compacted`. */
   changes(after: number): Iterable<StoredChange>;
   /** The kept changes of a key below the revision `below`, newest first. Yields only the last change of each revision. */

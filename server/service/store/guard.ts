@@ -1,6 +1,6 @@
 /**
  * Enforces rules and quotas (docs/internals/rules.md). `check` sees the changes of every command before they are committed,
- * so no form of command can bypass it. Only deletions at the expiry of a lease are exempt.
+ * so no form of command can bypass it. Only the expiry of a lease is exempt, and it asks `outlivesLease`.
  *
  * Invariants
  * 1. Changes are judged against the state before the command, and one forbidden change refuses the whole command.
@@ -12,9 +12,15 @@ import type { ErrorCode } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { LEASES_MAX, LEASES_PER_CLIENT_MAX } from "../../../protocol/base/limits.ts";
 import { NAME_LENGTH_MAX, shownName } from "../../../protocol/governance/names.ts";
-import { historyShare, readerLeasesMax } from "../../../protocol/governance/party-bounds.ts";
+import { historyShare, readerLeasesMax, SHORTENING_SHARE } from "../../../protocol/governance/party-bounds.ts";
 import { ownerNamed } from "../../../protocol/governance/permissions.ts";
-import { isPolicyKey, OFFER_PREFIX, type StoredRule, weightOf } from "../../../protocol/governance/rules.ts";
+import {
+  isPolicyKey,
+  OFFER_PREFIX,
+  quotaOfParty,
+  type StoredRule,
+  weightOf,
+} from "../../../protocol/governance/rules.ts";
 import { prefixOf } from "../../../protocol/store/key-ranges.ts";
 import { keyText } from "../../../protocol/store/refusal-text.ts";
 import { JOINT_WRITER, STORE_WRITER } from "../../../protocol/store/stamp.ts";
@@ -24,6 +30,7 @@ import type { KvStore } from "./kv-store.ts";
 import type { LeaseAccess, Sender } from "./leases.ts";
 import { Policy } from "./policy.ts";
 import { refuse } from "./refusal.ts";
+import { Sums } from "./usage.ts";
 import type { Work } from "./work.ts";
 
 const LEASE_WEIGHT = weightOf({ keys: 0, keyBytes: 0, valueBytes: 0, leases: 1 });
@@ -56,7 +63,7 @@ export class Guard implements LeaseAccess {
 
   /** Quotas do not apply in an open cluster, where anyone can create new clients. */
   quotaOf(party: string | null): number | null {
-    return this.directory.isOpen ? null : this.policy.quotaOf(party);
+    return this.directory.isOpen ? null : quotaOfParty(this.policy.quotas, party);
   }
 
   get protectsHistory(): boolean {
@@ -67,8 +74,13 @@ export class Guard implements LeaseAccess {
   get shortensHistory(): boolean {
     if (this.policy.quotas.size === 0 || !this.#hasBounds) return false;
     const isHalfFull = (party: string | null): boolean =>
-      historyShare(this.#store.usage.of(party), this.quotaOf(party) ?? Infinity) > 1 / 2;
-    return this.directory.parties.some(isHalfFull) || isHalfFull(null);
+      historyShare(this.#store.usage.of(party), this.quotaOf(party) ?? Infinity) > SHORTENING_SHARE;
+    return this.directory.parties.some(isHalfFull) || (this.chargesLeftovers && isHalfFull(null));
+  }
+
+  /** Whether a removed party's data counts for its successor, or else for the clients without a party. */
+  get chargesLeftovers(): boolean {
+    return this.#options.level() < SINCE.freeInheritance;
   }
 
   get #hasBounds(): boolean {
@@ -140,6 +152,14 @@ export class Guard implements LeaseAccess {
         );
       this.#checkRule({ key, value: null, lease: "" }, party);
     }
+  }
+
+  /** A rule may be newer than a key's lease. It then protects the key, unless the key's owner also holds the lease. */
+  outlivesLease(key: string, holder: Digest): boolean {
+    const { policy } = this;
+    const rule = policy.level < SINCE.unvetoedRules || policy.reserves(key) ? null : policy.finder.of(key);
+    if (rule?.kind !== "owned") return rule !== null;
+    return this.#ownerOf(this.#store.authorOf(key)?.writer) !== this.#ownerOf(holder);
   }
 
   get #writablePrefixes(): readonly string[] {
@@ -237,7 +257,7 @@ export class Guard implements LeaseAccess {
       const before = this.#store.authorOf(key);
       const isOwn = isLone
         ? before?.writer === this.#caller.client
-        : before?.writer && before.writer !== JOINT_WRITER && this.#ownerOf(before.writer) === party;
+        : before?.writer && before.writer !== JOINT_WRITER && this.#payerOf(before.writer) === party;
       growth += (value ? weight + value.length : 0) - (isOwn && before ? weight + before.valueBytes : 0);
     }
     if (growth > 0) this.#requireRoom(party, growth, put);
@@ -253,7 +273,11 @@ export class Guard implements LeaseAccess {
   }
 
   #checkHistoryBounds(writes: readonly StoreWrite[], party: string | null, put: StoreWrite): void {
-    let { changes, changeBytes, created } = this.#store.usage.of(party);
+    const { usage } = this.#store;
+    const isLone = party === null && !this.chargesLeftovers;
+    let { changes, changeBytes, created } = isLone
+      ? (usage.ofClient(this.#caller.client) ?? new Sums())
+      : usage.of(party);
     for (const { key, value } of writes) {
       changes += 1;
       changeBytes += key.length + (value?.length ?? 0);
@@ -261,11 +285,10 @@ export class Guard implements LeaseAccess {
         created += weightOf({ keys: 1, keyBytes: key.length, valueBytes: 0, leases: 0 });
     }
     if (historyShare({ changes, changeBytes, created }, this.quotaOf(party) ?? Infinity) <= 1) return;
-    const why = `the recent changes and deleted keys of ${party ?? "clients without a party"} have reached the bound that follows from the quota`;
-    this.#refuse(
-      "HISTORY_FULL",
-      `write ${keyText(put.key)} now: ${why}; retry in 5 minutes, or propose a higher quota`,
-    );
+    const why = isLone
+      ? "its changes in the history have reached the bound for a client without a party; administrators can name it PARTY/LABEL"
+      : `the recent changes and deleted keys of ${party ?? "clients without a party"} have reached the bound that follows from the quota; retry in 5 minutes, or propose a higher quota`;
+    this.#refuse("HISTORY_FULL", `write ${keyText(put.key)} now: ${why}`);
   }
 
   /** A client of a removed party would use up the successor's quota. @throws Refusal */
@@ -285,6 +308,11 @@ export class Guard implements LeaseAccess {
         ? "it belongs to no party, and only parties have a quota; administrators can name it PARTY/LABEL"
         : `party ${party} uses ${used} of its quota of ${quota} bytes, and this needs ${growth} more; delete keys, or propose a higher quota with kv rule quota`;
     this.#refuse("QUOTA_EXCEEDED", `${put ? `write ${keyText(put.key)}` : "get a lease"}: ${why}`);
+  }
+
+  /** The party towards whose quota this client's keys count. */
+  #payerOf(client: Digest): string | null {
+    return this.chargesLeftovers ? this.#ownerOf(client) : this.directory.partyOf(client);
   }
 
   /** The party that owns this client's keys and leases. */

@@ -89,10 +89,15 @@ export class KeyIndex {
   }
 
   #countChange(at: number, sign: 1 | -1): void {
+    this.usage.countChange(this.log.writer(at), sign, this.log.entryBytes(at), this.createdKeyBytes(at));
+  }
+
+  /** The length of the key if the change at this position created it, and otherwise 0. */
+  createdKeyBytes(at: number): number {
     const { keys, log } = this;
     const [slot, previous] = [log.slot(at), log.previous(at)];
     const creates = previous === 0 ? keys.baseRevisions.get(slot) === 0 : log.deletes(previous);
-    this.usage.countChange(log.writer(at), sign, log.entryBytes(at), creates ? keys.key(slot).length : 0);
+    return creates ? keys.key(slot).length : 0;
   }
 
   /** Sets the size of a key's base version, and returns the growth. */

@@ -18,6 +18,7 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, Malformed, QuorateError } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
+import type { UsageSurvey } from "../../../protocol/governance/usage-read.ts";
 import { DEFAULT_RETENTION, type Retention } from "../../../protocol/ordering/settings.ts";
 import { STAMP_BYTES, STORE_WRITER } from "../../../protocol/store/stamp.ts";
 import type { NamedEntries, ServiceState } from "../contract.ts";
@@ -61,9 +62,17 @@ import {
   writeSummary,
 } from "./entries.ts";
 import { type Author, KeyIndex } from "./key-index.ts";
-import { keptMsByLimits, protectedMs, REMOVED_AGE_MS_MIN, retainedMs } from "./retention.ts";
+import {
+  type ExceededLimits,
+  keptMsByLimits,
+  limitsExceededAbove,
+  protectedMs,
+  REMOVED_AGE_MS_MIN,
+  retainedMs,
+} from "./retention.ts";
 import { SavedIndex } from "./saved-index.ts";
 import { Stamps } from "./stamps.ts";
+import { surveyUsage } from "./usage-survey.ts";
 import { changeIn, Versions } from "./versions.ts";
 
 /** Below level 2, this entry holds the revision of the store. A client's key is never empty. */
@@ -219,16 +228,16 @@ export class KvStore implements Store, StoreHistory {
     return { changes: this.#log.size, bytes: this.#log.bytes, most: this.#retention };
   }
 
-  /**
-   * The retention limits that the history exceeds only because recent changes may not be removed; null if none. A limit that is met is Infinity.
-   */
-  exceededLimits(nowMs: number): Pick<Retention, "changes" | "bytes"> | null {
-    const log = this.#log;
-    const { changes, bytes } = this.#retention;
-    if (log.size <= changes && log.bytes <= bytes) return null;
-    const unprotected = this.#ages.before(nowMs - protectedMs(this.#retention), this.#lastRevision);
-    if (log.revision(log.start) <= Math.max(unprotected, this.#compacted)) return null;
-    return { changes: log.size > changes ? changes : Infinity, bytes: log.bytes > bytes ? bytes : Infinity };
+  /** The retention limits that the history exceeds only because recent changes may not be removed. */
+  exceededLimits(nowMs: number): ExceededLimits | null {
+    const retention = this.#retention;
+    if (this.#log.size <= retention.changes && this.#log.bytes <= retention.bytes) return null;
+    const unprotected = this.#ages.before(nowMs - protectedMs(retention), this.#lastRevision);
+    return limitsExceededAbove(this.#log, Math.max(unprotected, this.#compacted), { retention, level: this.#level() });
+  }
+
+  survey(holderOf: (client: Digest) => string): UsageSurvey {
+    return surveyUsage(this.#index, this.#ages, holderOf);
   }
 
   state(): HistoryState {

@@ -10,16 +10,25 @@ import type { Scan, Store, StoreWrite, Version } from "./contract.ts";
 /** The approximate overhead of a key in the index. */
 const INDEXED_BYTES = 60;
 
+/** Runs `commit` with the stamp of the key's last writer, so that its owner and quota stay the same. */
+type AsWriterOf = (key: string, commit: () => void) => void;
+
 export class LeasedStore implements Store {
   readonly #store: Store;
   readonly #check: (writes: readonly StoreWrite[]) => void;
+  readonly #asWriterOf: AsWriterOf;
   /** Keys by lease id. Most leases have one key and need no tree. */
   readonly #keys = new Map<string, string | Tree<true>>();
   #size = 0;
   #keyBytes = 0;
 
   /** `check` sees the writes of each command before they are committed, and may throw a `Refusal`. */
-  constructor(store: Store, check: (writes: readonly StoreWrite[]) => void = () => undefined) {
+  constructor(
+    store: Store,
+    check: (writes: readonly StoreWrite[]) => void = () => undefined,
+    asWriterOf: AsWriterOf = (_, commit) => commit(),
+  ) {
+    this.#asWriterOf = asWriterOf;
     this.#store = store;
     this.#check = check;
   }
@@ -63,6 +72,14 @@ export class LeasedStore implements Store {
   deleteUnder(lease: string, keys: readonly string[]): number {
     for (const key of keys) this.#remove(lease, key);
     return this.#store.commit(keys.map((key) => ({ key, value: null, lease: "" })));
+  }
+
+  /** Writes the key again without its lease, at a revision of its own. Returns the length of key and value. */
+  detach(lease: string, key: string): number {
+    const value = (this.#store.find(key) as Version).value();
+    this.#remove(lease, key);
+    this.#asWriterOf(key, () => this.#store.commit([{ key, value, lease: "" }]));
+    return key.length + value.length;
   }
 
   /** Builds the index after loading. False if a key has a lease that does not exist. */

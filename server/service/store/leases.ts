@@ -10,6 +10,7 @@
  *    leases end.
  * 5. Lease expiry deletes at most `ENDED_MAX` keys in one batch; a lease without keys counts as one. If more have
  *    expired, the service asks for the next batch at once.
+ *    A key that outlives its lease is written again without it, and counts as one more for each KiB.
  * 6. From level 6 on, an id that replicas chose is never granted again, and an id that a client chose is visible only to that
  *    client. So the id of an ended lease never refers to another client's lease.
  */
@@ -46,6 +47,7 @@ import type { Work } from "./work.ts";
 export const ENDED_MAX = 2_048;
 /** How many keys of an expired lease are deleted at one revision. */
 export const ENDED_KEYS_MAX = 1_024;
+const DETACHED_BYTES_EACH = 1_024;
 const LISTED_MAX = 4_096;
 
 const NO_LEASE = "\0".repeat(8);
@@ -63,6 +65,8 @@ export interface LeaseAccess {
   checkNewLease(): void;
   /** @throws Refusal if the sender may not delete one of a lease's keys */
   checkRevocation(keys: Iterable<string>, work: Work): void;
+  /** Whether a rule keeps the key when its lease, which `holder` has, ends. */
+  outlivesLease(key: string, holder: Digest): boolean;
   /** The other owners whose leases the sender may use and list. Null if there are none. */
   oversight(sender: Sender): ((owner: Digest) => boolean) | null;
 }
@@ -145,8 +149,8 @@ export class Leases {
       let unfinished: Lease | null = null;
       for (const lease of due) {
         if (left <= 0 || unfinished) break;
-        const { deleted, more } = this.#deleteKeys(lease, Math.min(left, ENDED_KEYS_MAX));
-        left -= Math.max(1, deleted);
+        const { work, more } = this.#expireKeys(lease, Math.min(left, ENDED_KEYS_MAX));
+        left -= Math.min(left, Math.max(1, work));
         if (more) unfinished = lease;
         else ended += 1;
       }
@@ -167,11 +171,23 @@ export class Leases {
     return batchMs + Math.max(0, Math.min(first.endMs - nowMs, LEASE_STEP_MS_MAX));
   }
 
-  /**
-   * Deletes at most `keysMax` keys of the lease at one revision. `count` is called for each key beforehand, so nothing
-   * is deleted if it throws.
-   */
-  #deleteKeys(lease: Lease, keysMax: number, count = () => {}) {
+  /** Deletes some of the lease's keys at one revision, and detaches those among them that a rule keeps. */
+  #expireKeys(lease: Lease, workMax: number): { readonly work: number; readonly more: boolean } {
+    const { keys, more } = this.#firstKeys(lease, workMax);
+    const deleted: string[] = [];
+    const kept: string[] = [];
+    for (const key of keys) (this.#access.outlivesLease(key, lease.owner.client) ? kept : deleted).push(key);
+    this.#store.deleteUnder(lease.id, deleted);
+    let work = deleted.length;
+    for (const key of kept) {
+      if (work >= workMax) return { work, more: true };
+      work += 1 + Math.floor(this.#store.detach(lease.id, key) / DETACHED_BYTES_EACH);
+    }
+    return { work, more };
+  }
+
+  /** At most `keysMax` keys of the lease that one revision can delete. `count` is called for each. */
+  #firstKeys(lease: Lease, keysMax: number, count = () => {}): { readonly keys: string[]; readonly more: boolean } {
     const keys: string[] = [];
     let bytes = 0;
     let more = false;
@@ -182,8 +198,7 @@ export class Leases {
       count();
       keys.push(key);
     }
-    const revision = keys.length === 0 ? this.#store.revision : this.#store.deleteUnder(lease.id, keys);
-    return { revision, deleted: keys.length, more };
+    return { keys, more };
   }
 
   // ---- clients' commands
@@ -315,10 +330,11 @@ export class Leases {
   #end(id: string, work: Work): StoreResult {
     const lease = this.#table.get(id) as Lease;
     this.#access.checkRevocation(this.#store.keysOf(id), work);
-    const { revision, deleted, more } = this.#deleteKeys(lease, DELETED_KEYS_MAX, () => work.remove());
+    const { keys, more } = this.#firstKeys(lease, DELETED_KEYS_MAX, () => work.remove());
+    const revision = this.#store.deleteUnder(id, keys);
     if (more) this.#table.move(lease, OVER);
     else this.#table.remove(lease);
-    return { type: "leaseRevoked", revision, deleted };
+    return { type: "leaseRevoked", revision, deleted: keys.length };
   }
 
   #stateOf({ id, owner, seconds, endMs }: Lease): LeaseState {

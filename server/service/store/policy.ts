@@ -2,14 +2,13 @@
  * The *policy*: the rules, quotas and successors in force (docs/internals/rules.md, "Rules"). They are the keys under their
  * prefixes whose newest version comes from a joint write.
  *
- * Invariant: every rule and quota is valid, no rule is nested in another, and no key under a rule had a lease when the rule began.
+ * Invariant: every rule and quota is valid, and no rule is nested in another. Below level 9, no key under a rule had a lease when the rule began.
  */
 
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, SINCE } from "../../../protocol/base/levels.ts";
 import { RULES_MAX } from "../../../protocol/base/limits.ts";
 import {
-  EVERY_PARTY,
   isPolicyKey,
   QUOTA_PREFIX,
   quotaIn,
@@ -74,12 +73,6 @@ export class Policy {
     return isPolicyKey(key) || (this.level >= SINCE.successors && key.startsWith(SUCCESSOR_PREFIX));
   }
 
-  /** Null means unlimited. With a default quota, clients without a party have a quota of 0. */
-  quotaOf(party: string | null): number | null {
-    if (party === null) return this.quotas.has(EVERY_PARTY) ? 0 : null;
-    return this.quotas.get(party) ?? this.quotas.get(EVERY_PARTY) ?? null;
-  }
-
   /** The policy after a joint write that is not committed yet. @throws Refusal if it would break the invariant */
   after(writes: readonly StoreWrite[], store: Source): Policy {
     const changes = writes.filter(({ key }) => this.reserves(key));
@@ -93,6 +86,7 @@ export class Policy {
     if (next.#fault !== null) refuse("INVALID_ARGUMENT", next.#fault);
     for (const { key, value } of changes)
       if (value && key.startsWith(SUCCESSOR_PREFIX)) next.#requireSuccessor(key, latin1(value));
+    if (this.level >= SINCE.unvetoedRules) return next;
     const written = new Set(writes.map(({ key }) => key));
     for (const { prefix, kind } of store.leasedKeys === 0 ? [] : next.rules) {
       if (this.rules.some((rule) => rule.prefix === prefix && rule.kind === kind)) continue;

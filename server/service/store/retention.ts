@@ -30,3 +30,18 @@ export function keptMsByLimits(log: ChangeLog, retention: Retention, level: numb
   if (log.size > youngChanges || log.bytes > bytes) return 0;
   return log.size > changes ? REMOVED_AGE_MS_MIN : retainedMs(retention);
 }
+
+export type ExceededLimits = Pick<Retention, "changes" | "bytes">;
+
+/** The limits that the changes above the revision `removable` exceed; null if none. A limit that is met is Infinity. */
+export function limitsExceededAbove(
+  log: ChangeLog,
+  removable: number,
+  { retention, level }: { readonly retention: Retention; readonly level: number },
+): ExceededLimits | null {
+  const first = log.firstAbove(removable);
+  if (first > log.start && level < SINCE.recentHistoryLimit) return null;
+  const changes = log.end - first > retention.changes ? retention.changes : Infinity;
+  const bytes = log.bytesFrom(first) > retention.bytes ? retention.bytes : Infinity;
+  return Math.min(changes, bytes) === Infinity ? null : { changes, bytes };
+}

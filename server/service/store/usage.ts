@@ -10,7 +10,7 @@
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";
-import { ownerNamed, type Succession } from "../../../protocol/governance/permissions.ts";
+import { ownerNamed, partyNamed, type Succession } from "../../../protocol/governance/permissions.ts";
 import { weightOf } from "../../../protocol/governance/rules.ts";
 import { JOINT_WRITER, STORE_WRITER } from "../../../protocol/store/stamp.ts";
 import { NO_PARTIES, type PartyDirectory } from "../party-contract.ts";
@@ -40,20 +40,27 @@ export class Sums {
 interface Writer {
   readonly id: Digest;
   readonly own: Sums;
-  /** Shared by all writers of the party. */
+  /** Shared by all writers of the party, or by all whose keys it inherits. */
   party: Sums;
+}
+
+function sumsIn(groups: Map<string | null, Sums>, party: string | null): Sums {
+  return groups.get(party) ?? (groups.set(party, new Sums()).get(party) as Sums);
 }
 
 export class Usage {
   directory: Pick<PartyDirectory, "parties" | "nameOf"> = NO_PARTIES;
   /** Reads the store, so it is never called while a change is recorded. */
   successors: () => Succession["successors"] = () => NO_SUCCESSORS;
+  countsInherited: () => boolean = () => true;
   readonly #numbers = new Map<Digest, number>();
   readonly #writers: (Writer | undefined)[] = [undefined];
   readonly #free: number[] = [];
   /** The null key is for clients without a party. */
   readonly #parties = new Map<string | null, Sums>();
-  /** What `#parties` was computed for. */
+  /** By successor. */
+  readonly #inherited = new Map<string | null, Sums>();
+  /** What `#parties` and `#inherited` were computed for. */
   #grouped: Succession = { parties: [], successors: NO_SUCCESSORS };
 
   get heldBytes(): number {
@@ -132,15 +139,29 @@ export class Usage {
     return own !== undefined && own.keys + own.leases > 0;
   }
 
-  /** A party's usage. Pass null for all clients without a party. */
+  /** What counts towards a party's quota and bounds. Pass null for all clients whose keys belong to no party. */
   of(party: string | null): Readonly<Sums> {
+    const inherited = this.inheritedBy(party);
+    const own = sumsIn(this.#parties, party);
+    if (!inherited || !this.countsInherited()) return own;
+    const both = new Sums();
+    both.add(own, 1);
+    both.add(inherited, 1);
+    return both;
+  }
+
+  inheritedBy(party: string | null): Readonly<Sums> | undefined {
     const { parties } = this.directory;
     const successors = this.successors();
     if (parties !== this.#grouped.parties || successors !== this.#grouped.successors) {
       this.#grouped = { parties, successors };
       for (const client of this.#numbers.keys()) this.regroup(client);
     }
-    return this.#sumsOf(party);
+    return this.#inherited.get(party);
+  }
+
+  *writers(): Generator<readonly [number: number, id: Digest, sums: Readonly<Sums>]> {
+    for (const [id, number] of this.#numbers) yield [number, id, this.#writer(number).own];
   }
 
   regroup(client: Digest): void {
@@ -152,13 +173,10 @@ export class Usage {
   }
 
   #groupOf(client: Digest): Sums {
-    return client === JOINT_WRITER
-      ? new Sums()
-      : this.#sumsOf(ownerNamed(this.#grouped, this.directory.nameOf(client)));
-  }
-
-  #sumsOf(party: string | null): Sums {
-    return this.#parties.get(party) ?? (this.#parties.set(party, new Sums()).get(party) as Sums);
+    if (client === JOINT_WRITER) return new Sums();
+    const name = this.directory.nameOf(client);
+    const owner = ownerNamed(this.#grouped, name);
+    return sumsIn(owner === partyNamed(this.#grouped.parties, name) ? this.#parties : this.#inherited, owner);
   }
 
   #add(id: Digest, number: number): number {

@@ -7,7 +7,11 @@ import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { consentBytes } from "../../../../protocol/governance/added-clients.ts";
 import { encodeJointWrite, type JointOperation } from "../../../../protocol/governance/joint-write.ts";
 import { encodeNaming } from "../../../../protocol/governance/names.ts";
-import { decodeAdministrationResult, type Statement } from "../../../../protocol/ordering/administration.ts";
+import {
+  decodeAdministrationResult,
+  encodeUpgrade,
+  type Statement,
+} from "../../../../protocol/ordering/administration.ts";
 import { encodeGrant, type Grant } from "../../../../protocol/ordering/grants.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
 import { decodeResults } from "../../../../protocol/store/commands.ts";
@@ -20,6 +24,7 @@ import {
 } from "../../../../protocol/store/store-commands.ts";
 import type { OrderedReply } from "../../../../server/service/executor.ts";
 import type { FirstState } from "../../../../server/service/founding-entries.ts";
+import type { KeptHistory } from "../../../../server/service/store/contract.ts";
 import { type BenchOptions, CLUSTER, request, viewWith } from "../fixtures.ts";
 import { Governed, idOf } from "../record-fixture.ts";
 import { deleteRange, get, type Plain, plain } from "../store/fixture.ts";
@@ -158,6 +163,30 @@ export class Shared extends Governed {
 
   usage(party: string) {
     return this.executor.rules?.usage.find((each) => each.party === party);
+  }
+
+  /** Its administrator loses the name, which ends the party. */
+  removeParty(party: string): void {
+    this.name(latin1(administratorOf(party)), "");
+  }
+
+  upgrade(level: number): string {
+    const batch = { instance: this.executor.applied.instance + 1, timestampMs: this.nowMs, upgrade: level };
+    const replies = this.executor.execute(
+      { ...batch, requests: [this.signed("upgrade", encodeUpgrade(level))] },
+      CLUSTER,
+    );
+    return replies.flatMap(resultsIn).map(outcome).join();
+  }
+
+  /** Executes the batches that the service asks for now. */
+  settle(): void {
+    do this.batch([], this.nowMs);
+    while ((this.executor.wakeMs ?? Infinity) <= this.nowMs);
+  }
+
+  get kept(): KeptHistory {
+    return this.executor.history?.kept as KeptHistory;
   }
 
   /** One empty batch a second, because the clock of leases advances no faster. */

@@ -21,6 +21,7 @@ import { ALICE, byteOrder } from "../fixtures.ts";
 export const BY_RIGHTS: LeaseAccess = {
   checkNewLease: () => undefined,
   checkRevocation: () => undefined,
+  outlivesLease: () => false,
   oversight: ({ allRights }) => (allRights ? () => true : null),
 };
 
