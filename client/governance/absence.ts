@@ -25,7 +25,7 @@ import { hasVotingState } from "../admin/serving.ts";
 import { pause } from "../base/cancelling.ts";
 import type { Clock } from "../base/ports.ts";
 import { quoted } from "../base/text.ts";
-import type { Finding } from "./description.ts";
+import type { Finding } from "./finding.ts";
 
 export const STOPS_CLUSTER = "STOPS_CLUSTER";
 

@@ -22,8 +22,8 @@ import {
 } from "../../protocol/governance/usage-read.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { formatBytes, timeText } from "../base/text.ts";
-import type { Finding } from "./description.ts";
 import { OLDER_RELEASE } from "./equal-answers.ts";
+import type { Finding } from "./finding.ts";
 import { estimateUsage, type OlderSources } from "./older-usage.ts";
 import type { GovernanceReads } from "./reads.ts";
 

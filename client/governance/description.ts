@@ -5,12 +5,6 @@ import type { StatementType } from "../../protocol/ordering/administration.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { Present } from "./present.ts";
 
-/** Something that an approver must know. `code` is stable, and `text` is one line that is safe to print. */
-export interface Finding {
-  readonly code: string;
-  readonly text: string;
-}
-
 /** One signed value. */
 export interface Field {
   readonly label: string;

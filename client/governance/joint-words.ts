@@ -18,6 +18,7 @@ import { rangeText } from "../../protocol/store/refusal-text.ts";
 import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import { formatBytes, quotedBytes } from "../base/text.ts";
 import { rangeOf } from "./after-steps.ts";
+import { leasedKeysText } from "./consequences.ts";
 import type { DescriptionContext, Field, Words } from "./description.ts";
 import { guardedBy, idOf } from "./present.ts";
 import { ruleWarnings } from "./rule-warnings.ts";
@@ -136,6 +137,8 @@ function ruleWords(context: DescriptionContext, prefix: string, value: string | 
   if (typeof rule === "string") return { title: "set an invalid rule", fault: rule };
   const { present } = context;
   const found = present?.rulePrefixes.includes(prefix) ? undefined : present?.of(rangeOfPrefix(prefix));
+  const isSame = present?.state?.rules.some((each) => each.prefix === prefix && each.kind === rule.kind);
+  const leased = isSame ? 0 : present?.of(rangeOfPrefix(prefix))?.leased;
   const other = present?.rulePrefixes.find(
     (each) => each !== prefix && (each.startsWith(prefix) || prefix.startsWith(each)),
   );
@@ -143,7 +146,7 @@ function ruleWords(context: DescriptionContext, prefix: string, value: string | 
     rule.shared && "every party's main client may read and write these keys",
     found?.writers.length &&
       `there are ${keysIn(context, rangeOfPrefix(prefix))}${rule.kind === "owned" ? "; each belongs to the party of its writer" : ""}`,
-    found?.leased && `${found.leased} of them have a lease; the rule is refused while any key has one`,
+    leased && leasedKeysText(present?.state?.level ?? SINCE.rules, { kind: rule.kind, leased }),
     other !== undefined && `rules cannot be nested, so this one is refused while ${text(other)} has a rule`,
   ];
   return {
@@ -157,7 +160,7 @@ function successorWords(context: DescriptionContext, party: string, successor: s
   const fault = successorFault(party, successor);
   if (fault !== null) return { title: "set an invalid successor", fault };
   const notes = [
-    `while ${party} is not a party, the keys and leases of its clients belong to ${successor}, and count towards its quota; no grant changes`,
+    `while ${party} is not a party, the keys and leases of its clients belong to ${successor}; no grant changes`,
     ...(partiesIn(context).includes(successor) ? [] : [`there is no party ${successor} now`]),
   ];
   return { title: `make ${successor} the successor of ${party}`, notes };

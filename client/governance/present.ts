@@ -1,17 +1,18 @@
 /** Reads what a proposal would replace. None of it is signed, and it may change before the proposal is executed. */
 import { bytesOf, fromHex, latin1 } from "../../protocol/base/bytes.ts";
-import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { decodeJointWrite, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
-import { OFFER_PREFIX, RULE_PREFIX } from "../../protocol/governance/rules.ts";
-import { type KeyRange, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { OFFER_PREFIX, QUOTA_PREFIX, RULE_PREFIX, SUCCESSOR_PREFIX } from "../../protocol/governance/rules.ts";
+import { type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { accessChangeOf } from "./access.ts";
 import type { Access } from "./access-reads.ts";
 import { rangeOf } from "./after-steps.ts";
+import { type ClusterUsage, readUsage, type UsageSources } from "./consequences.ts";
 import { type Contents, rangesOfOwners } from "./effects/owners.ts";
 import { PossibleStates } from "./effects/possible-states.ts";
 import type { GovernanceReads } from "./reads.ts";
@@ -19,15 +20,29 @@ import type { GovernanceReads } from "./reads.ts";
 /** `of` knows each range that a step writes or offers, the prefix of each rule that it sets, and the ranges whose owners can change. */
 export interface Present extends Access, Contents {
   readonly rulePrefixes: readonly string[];
+  /** Undefined if the steps cannot change it; null if it could not be read. */
+  readonly usage?: ClusterUsage | null | undefined;
 }
 
 export function concernsAccess({ type }: Step): boolean {
   return ["grant", "revoke", "name", "apply", "reconfigure", "upgrade"].includes(type);
 }
 
+function concernsUsage(step: Step): boolean {
+  const reaches = (operation: JointOperation): boolean =>
+    [QUOTA_PREFIX, SUCCESSOR_PREFIX].some((prefix) => overlaps(rangeOf(operation), rangeOfPrefix(prefix)));
+  return step.type === "apply" ? operationsIn(step).some(reaches) : step.type !== "revoke" && concernsAccess(step);
+}
+
+/** Turns a failed read into null, unless the caller aborted it. */
+export function asUnknown(error: unknown): null {
+  if (error instanceof QuorateError && error.code !== "ABORTED") return null;
+  throw error;
+}
+
 /** Undefined if no step concerns keys or clients. */
 export async function readPresent(
-  { crypto, reads }: { readonly crypto: Crypto; readonly reads: Pick<GovernanceReads, "access" | "present"> },
+  sources: UsageSources & { readonly crypto: Crypto; readonly reads: Pick<GovernanceReads, "access"> },
   {
     steps,
     level,
@@ -36,6 +51,7 @@ export async function readPresent(
   wait: CallOptions,
 ): Promise<Present | undefined> {
   if (!steps.some(concernsAccess)) return undefined;
+  const { crypto, reads } = sources;
   const access = await reads.access(wait, names);
   const { state } = access;
   const moving = state ? rangesOfOwners(new PossibleStates(crypto, state, steps)) : [];
@@ -46,10 +62,14 @@ export async function readPresent(
     .flatMap((each) => ("key" in each ? each.key : []));
   const asked = ranges.map(({ from, to }) => ({ from: bytesOf(from), to: to === null ? null : bytesOf(to) }));
   const isNeeded = level >= SINCE.rules && ranges.length + named.length > 0;
-  const page = isNeeded ? await reads.present({ ranges: asked, clients: named.map(fromHex) }, wait) : null;
+  const [page, usage] = await Promise.all([
+    isNeeded ? reads.present({ ranges: asked, clients: named.map(fromHex) }, wait) : null,
+    level >= SINCE.rules && steps.some(concernsUsage) ? readUsage(sources, named, wait).catch(asUnknown) : undefined,
+  ]);
   const found = new Map(ranges.map((range, at) => [idOf(range), page?.ranges[at]]));
   return {
     ...access,
+    usage,
     rulePrefixes: page?.rules.map(latin1) ?? [],
     of: (range) => found.get(idOf(range)),
     keysOf: (client) => page?.keysOfClients[named.indexOf(client)] ?? 0,

@@ -27,8 +27,9 @@ import { quoted, timeText } from "../base/text.ts";
 import { reconfigurationsIn } from "./absence.ts";
 import { accessChangeOf, accessWarnings } from "./access.ts";
 import { describeStatement, descriptionLines } from "./describe.ts";
-import type { Description, DescriptionContext, Field, Finding } from "./description.ts";
+import type { Description, DescriptionContext, Field } from "./description.ts";
 import { effectsOf, keysToConfirm } from "./effects/effects.ts";
+import type { Finding } from "./finding.ts";
 import { levelOfJointWrite } from "./joint-words.ts";
 import {
   concentrations,
@@ -44,7 +45,7 @@ import { partyTitle } from "./party-title.ts";
 import { planOf } from "./plan.ts";
 import { type PendingProposal, rivalries } from "./rivals.ts";
 
-export type { Finding } from "./description.ts";
+export type { Finding } from "./finding.ts";
 export type { PendingProposal } from "./rivals.ts";
 
 /** A description of every signed field of a proposal, and any reasons not to approve it. */

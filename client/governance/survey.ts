@@ -1,12 +1,11 @@
 /** Reads what the cluster knows about proposals, and assembles it for display (protocol section 11). */
 import { hex } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Ballot } from "../../protocol/governance/ballot.ts";
 import { type Proposal, type Step, statementsOf } from "../../protocol/governance/proposal.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
 import { type AbsenceSources, absenceWarnings, leaderMoveWarnings, reconfigurationsIn } from "./absence.ts";
 import type { BallotBox } from "./ballot-box.ts";
-import { type Present, readPresent } from "./present.ts";
+import { asUnknown, type Present, readPresent } from "./present.ts";
 import { isOpen, needsRights, rightsInForce, stateOf, stepInfosOf } from "./progress.ts";
 import type { ProposalInfo, StepInfo, Voter } from "./proposal-info.ts";
 import type { GovernanceReads, Outcome } from "./reads.ts";
@@ -18,7 +17,7 @@ const LOOK_MS = 10_000;
 export interface Sources extends AbsenceSources {
   readonly session: Pick<Session, "chain" | "clusterMs">;
   readonly box: Pick<BallotBox, "read">;
-  readonly reads: Pick<GovernanceReads, "names" | "clients" | "access" | "standing" | "present">;
+  readonly reads: Pick<GovernanceReads, "names" | "clients" | "access" | "standing" | "present" | "usage">;
   readonly tallies: Tallies;
   /** True if the parties founded the cluster together. */
   readonly chartered: boolean;
@@ -94,8 +93,8 @@ export class Survey {
       { steps, level: this.level, names: this.names },
       { ...wait, timeoutMs },
     ).catch((error: unknown) => {
-      if (required || !(error instanceof QuorateError) || error.code === "ABORTED") throw error;
-      return null;
+      if (required) throw error;
+      return asUnknown(error);
     });
     this.absence =
       steps.length === 1 && steps[0]?.type === "move"

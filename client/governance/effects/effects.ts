@@ -9,7 +9,8 @@ import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Step } from "../../../protocol/governance/proposal.ts";
 import type { StatementType } from "../../../protocol/ordering/administration.ts";
 import { accessChangeOf } from "../access.ts";
-import type { Description, Field, Finding } from "../description.ts";
+import type { Description, Field } from "../description.ts";
+import type { Finding } from "../finding.ts";
 import type { NamedView } from "../parties.ts";
 import { concernsAccess, jointWriteIn, operationsIn, type Present } from "../present.ts";
 import { ownerEffects } from "./owners.ts";
@@ -17,6 +18,7 @@ import type { Effect } from "./phrases.ts";
 import { PossibleStates } from "./possible-states.ts";
 import { nameEffects, rightsEffects, ruleEffects } from "./rights.ts";
 import { seatEffects } from "./seats.ts";
+import { predictUsage } from "./usage.ts";
 import { unknownIn, writeEffects } from "./writes.ts";
 
 export const EFFECTS_UNKNOWN = "EFFECTS_UNKNOWN";
@@ -34,14 +36,16 @@ interface Proposed {
 }
 
 /** Gains come first, so that a shortened list cannot hide them. */
-const GAINS = ["SEATS", "RIGHTS_GAINED", "RULE", "OFFER", "OWNER", "USAGE", "NAME"];
+const GAINS = ["SEATS", "RIGHTS_GAINED", "RULE", "OFFER", "OWNER", "USAGE_MOVED", "NAME"];
 const ORDER = [
   "UNKNOWN_STEP",
   EFFECTS_UNKNOWN,
+  "PARTIAL_GAINS",
   ...GAINS,
   "SUCCESSOR",
   "HISTORY",
   "QUOTA",
+  "USAGE",
   "OWNER_LOST",
   "DATA",
   "SETTING",
@@ -66,22 +70,39 @@ const TITLED: Readonly<Record<StatementType, string | null>> = {
 
 export function effectsOf(crypto: Crypto, proposed: Proposed): { effects: Finding[]; warnings: Finding[] } {
   const unknown = unknownParts(proposed);
+  const usage = usageFindings(crypto, proposed);
   const all: Effect[] = [
     ...unknown,
     ...seatEffects(proposed.before, proposed.stages),
     ...accessEffects(crypto, proposed),
+    ...usage.effects,
     ...titledEffects(proposed),
   ];
   const isPartialGain = ({ code, partial }: Effect): boolean => partial === true && GAINS.includes(code);
   const rankOf = (effect: Effect): number =>
-    isPartialGain(effect) ? 1.5 : ORDER.indexOf(effect.code) + (effect.partial ? ORDER.length : 0);
-  const effects = all
-    .sort((a, b) => rankOf(a) - rankOf(b))
-    .map(({ code, text, partial }) => ({ code, text: partial ? `if only some steps run: ${text}` : text }));
+    isPartialGain(effect)
+      ? ORDER.indexOf(PARTIAL_GAINS.code)
+      : ORDER.indexOf(effect.code) + (effect.partial ? ORDER.length : 0);
   return {
-    effects: [...new Map(effects.map((effect) => [effect.text, effect])).values()],
-    warnings: [...unknown, ...(all.some(isPartialGain) ? [PARTIAL_GAINS] : [])],
+    effects: findingsOf(all.toSorted((a, b) => rankOf(a) - rankOf(b))),
+    warnings: findingsOf([...unknown, ...(all.some(isPartialGain) ? [PARTIAL_GAINS] : []), ...usage.warnings]),
   };
+}
+
+function findingsOf(effects: readonly Effect[]): Finding[] {
+  const all = effects.map(({ code, text, partial }) => ({
+    code,
+    text: partial ? `if only some steps run: ${text}` : text,
+  }));
+  return [...new Map(all.map((finding) => [finding.text, finding])).values()];
+}
+
+function usageFindings(crypto: Crypto, { steps, present }: Proposed): ReturnType<typeof predictUsage> {
+  const { state, usage } = present ?? {};
+  if (state && usage) return predictUsage(crypto, steps, { state, usage });
+  const text =
+    "the usage could not be read, so it is not known whether a quota will be exceeded or the history shortened";
+  return { effects: [], warnings: usage === null ? [{ code: "USAGE_UNKNOWN", text }] : [] };
 }
 
 const PARTIAL_GAINS: Finding = {

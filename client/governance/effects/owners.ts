@@ -111,7 +111,7 @@ export function ownerEffects(possible: PossibleStates, contents: Contents): Effe
     ...moves.map(({ text, partial, to }) => ({ code: typeof to === "string" ? "OWNER" : "OWNER_LOST", text, partial })),
     ...revivedOffers(possible, contents, moves),
     ...storedSuccessors(possible, contents),
-    ...usageEffects(possible, contents),
+    ...movedUsage(possible, contents),
   ];
 }
 
@@ -135,7 +135,7 @@ function storedSuccessors(possible: PossibleStates, contents: Contents): Effect[
   return count === null ? [] : [{ code: "SUCCESSOR", text }];
 }
 
-function usageEffects(possible: PossibleStates, contents: Contents): Effect[] {
+function movedUsage(possible: PossibleStates, contents: Contents): Effect[] {
   const { before, after } = possible;
   return possible.names.assignedKeys.flatMap((client) => {
     const keys = contents.keysOf(client);
@@ -148,7 +148,7 @@ function usageEffects(possible: PossibleStates, contents: Contents): Effect[] {
       .ownersOf(client)
       .filter((party) => party !== was)
       .map((party) => ({
-        code: "USAGE",
+        code: "USAGE_MOVED",
         text: `${written} and their quota usage move to ${party ?? "no party"}`,
         partial: party !== will,
       }));

@@ -11,7 +11,6 @@ import { encodeNamedGrant } from "../../../../protocol/governance/party-access.t
 import type { Step } from "../../../../protocol/governance/proposal.ts";
 import { encodeStep } from "../../../../protocol/governance/statements.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
-import { crypto } from "../../protocol/view-fixture.ts";
 import { CLUSTER } from "../../service/fixtures.ts";
 import {
   adding,
@@ -44,11 +43,12 @@ function registry(level = LEVEL_NEWEST): Shared {
 }
 
 async function proposed(cluster: Shared, ...changes: (ProposedChange | Step)[]) {
-  const { reads, chain, view } = readsOf(cluster);
+  const sources = readsOf(cluster);
+  const { reads, chain, view } = sources;
   const context = { view, level: cluster.executor.level, names: await reads.names() };
   const stepsWith = (present?: Present) =>
     changes.flatMap((change) => ("body" in change ? [change] : steps(change, { ...context, present })));
-  const present = await readPresent({ crypto, reads }, { ...context, steps: stepsWith() }, {});
+  const present = await readPresent(sources, { ...context, steps: stepsWith() }, {});
   const signed = stepsWith(present);
   const review = reviewed(signed, { ...context, chain, present });
   const plain = (findings: readonly { text: string }[]) => findings.map(({ text }) => text.replace(/ \(\w{8}\)/g, ""));
@@ -141,6 +141,11 @@ describe("a proposal that kv would not write shows", () => {
     ]);
   });
 
+  test("a quota that is lowered below the usage and raised again", async () => {
+    const { warnings } = await proposed(registry(), writing(quota("dave", 1)), writing(quota("dave", 2 ** 30)));
+    expect(warnings).toMatch(/^if only some steps run: dave will use .* of its quota of 1 B, so it can add no data/m);
+  });
+
   test("an old offer that a new name makes valid", async () => {
     const cluster = new Shared();
     cluster.tries("alice", put("names/elm", ""));
@@ -201,6 +206,17 @@ describe("the effects listed in a proposal's review", () => {
   test("name, for a party's removal with a successor, the new owner of its keys", async () => {
     const { effects } = await proposed(registry(), { type: "removeParty", name: "dave", successor: "alice" });
     expect(effects).toContain('2 keys under "names/" will pass from dave to alice');
+  });
+
+  test.each([
+    [8, /alice will use .* including .* that it inherits, so it can add no data/],
+    [9, /alice inherits .*, but has only .* of its quota left/],
+  ])("come with a warning at level %i if a successor's quota is too small", async (level, expected) => {
+    const cluster = registry(level);
+    cluster.apply(quota("alice", 1_000));
+    expect((await proposed(cluster, { type: "removeParty", name: "dave", successor: "alice" })).warnings).toMatch(
+      expected,
+    );
   });
 
   test("include, when a client is given a party's name, the rights that come with the name", async () => {

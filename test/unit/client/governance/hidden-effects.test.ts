@@ -72,10 +72,15 @@ const putting = (text: string, value: string): JointOperation => ({
 const reserved = (kind: string, rest: fc.Arbitrary<string>) => rest.map((each) => `.quorate/${kind}/${each}`);
 const ruleKey = reserved("rule", fc.constantFrom(...RULED));
 const operation = fc.oneof(
+  fc.tuple(reserved("offer", fc.constantFrom(...KEYS.slice(0, 4))), party).map((each) => putting(...each)),
+  fc.constantFrom<JointOperation>(
+    { type: "delete", key: bytesOf(".quorate/rule/names/") },
+    putting(".quorate/rule/names/", "owned shared"),
+  ),
   fc
     .tuple(ruleKey, fc.constantFrom("owned", "owned shared", "append", "joint", "joint shared"))
     .map((each) => putting(...each)),
-  fc.tuple(fc.oneof(key, reserved("offer", key), reserved("successor", party)), party).map((each) => putting(...each)),
+  fc.tuple(fc.oneof(key, reserved("successor", party)), party).map((each) => putting(...each)),
   fc
     .oneof(key, ruleKey, ruleKey, reserved("successor", party))
     .map((each): JointOperation => ({ type: "delete", key: bytesOf(each) })),
@@ -111,12 +116,11 @@ const draft = fc.oneof<fc.Arbitrary<Draft>[]>(
       fc.option(name),
     )
     .map(([named, given]) => encodeStep("name", { key: named, name: given ?? "" })),
-  fc
-    .array(operation, { minLength: 1, maxLength: 2 })
-    .map((operations) => encodeStep("apply", { type: "txn", conditions: [], operations })),
-  fc
-    .array(operation, { minLength: 1, maxLength: 1 })
-    .map((operations) => encodeStep("apply", { type: "txn", conditions: [], operations })),
+  ...[1, 1, 2].map((length) =>
+    fc
+      .array(operation, { minLength: length, maxLength: length })
+      .map((operations) => encodeStep("apply", { type: "txn", conditions: [], operations })),
+  ),
   fc.subarray(["bob", "dave", "erin"]).map((administrators) => ({ administrators })),
 );
 
@@ -142,7 +146,8 @@ function populated(): Shared {
   cluster.run(LONER, put(offer("names/elm"), "dave"));
   cluster.apply({ ...rule("names/", "owned shared"), ...rule("log/", "append shared"), ...rule("fees/", "joint") });
   cluster.apply(successor("erin", "dave"));
-  for (const each of ["bob", "dave"]) cluster.grant(each, only(`${each}/`));
+  cluster.grant("bob", only("bob/"));
+  cluster.grant("dave", only("fees/", "log/", "names/"));
   return cluster;
 }
 
@@ -242,7 +247,8 @@ function hiddenMoves(
   return CLIENTS.flatMap((label) => {
     const [was, now] = [before.get(id(label))?.split("/")[0], parties.partyOf(id(label))];
     const isShown = effects.some(
-      ({ code, text }) => code === "USAGE" && text.includes(hex(id(label)).slice(0, 8)) && text.endsWith(`to ${now}`),
+      ({ code, text }) =>
+        code === "USAGE_MOVED" && text.includes(hex(id(label)).slice(0, 8)) && text.endsWith(`to ${now}`),
     );
     // A former party's keys may have counted for its successor already.
     const counted = was !== undefined && !PARTIES.some((each) => each === was);
@@ -255,19 +261,20 @@ function hiddenMoves(
 it(
   "a review shows every gain of a right or a key, whichever steps are executed",
   async () => {
-    const sent = fc.array(fc.nat(4), { minLength: 1, maxLength: 5 });
+    const sent = fc.shuffledSubarray([0, 1, 2, 3, 4], { minLength: 3 });
     const gains = { rights: 0, keys: 0 };
-    const property = fc.asyncProperty(fc.array(draft, { minLength: 1, maxLength: 5 }), sent, async (drafts, order) => {
+    const property = fc.asyncProperty(fc.array(draft, { minLength: 2, maxLength: 5 }), sent, async (drafts, order) => {
       const cluster = populated();
-      const { reads, chain } = readsOf(cluster);
+      const sources = readsOf(cluster);
+      const { reads, chain } = sources;
       const steps = stepsOf(drafts, chain.newest);
       if (steps.length === 0) return;
       const context = { level: cluster.executor.level, names: await reads.names() };
-      const present = await readPresent({ crypto, reads }, { ...context, steps }, {});
+      const present = await readPresent(sources, { ...context, steps }, {});
       const { effects = [], refusals } = reviewed(steps, { ...context, chain, present });
       if (refusals.length > 0) return;
       const [before, names] = [observe(cluster), new Map(cluster.executor.names.all)];
-      for (const at of new Set(order.map((each) => each % steps.length))) {
+      for (const at of order.filter((each) => each < steps.length)) {
         const statement = { ...(steps[at] as Step), number: 1_000 + at, notAfterMs: cluster.nowMs + 1_000 };
         if (outcome(cluster.submit(cluster.requestOf(statement))) !== "executed") continue;
         const now = observe(cluster);
@@ -280,7 +287,7 @@ it(
         );
       }
     });
-    await fc.assert(property, { seed: SEED, numRuns: searched(3_000, 250) });
+    await fc.assert(property, { seed: SEED, numRuns: searched(3_000, 200) });
     expect(Math.min(gains.rights, gains.keys), "stages with each kind of gain").toBeGreaterThan(20);
   },
   SEARCH_MS_MAX,

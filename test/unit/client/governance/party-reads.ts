@@ -49,5 +49,6 @@ export function readsOf(cluster: Shared, answering: Answering = (_, __, answer) 
     return { cancel: () => clearTimeout(timer) };
   };
   const clock = { ...systemClock(), after, monotonicMs: () => nowMs };
-  return { chain, view, reads: new GovernanceReads({ crypto, clock, timeoutMs: 20_000, members: { ask }, session }) };
+  const reads = new GovernanceReads({ crypto, clock, timeoutMs: 20_000, members: { ask }, session });
+  return { chain, view, reads, crypto, members: { ask }, known: () => session.known };
 }
