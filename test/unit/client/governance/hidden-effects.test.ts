@@ -14,10 +14,11 @@ import type { Step } from "../../../../protocol/governance/proposal.ts";
 import { encodeStep } from "../../../../protocol/governance/statements.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { type View, viewOf } from "../../../../protocol/ordering/view.ts";
+import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 import type { Parties } from "../../../../server/service/parties.ts";
 import { SEARCH_MS_MAX, SEED, searched } from "../../../support/soak.ts";
 import { crypto, Reconfigured } from "../../protocol/view-fixture.ts";
-import { CLUSTER } from "../../service/fixtures.ts";
+import { CLUSTER, request } from "../../service/fixtures.ts";
 import {
   adding,
   administratorOf,
@@ -159,12 +160,10 @@ function writableKeys(cluster: Shared, label: string): string[] {
   for (const [entry, value] of cluster.store) copy.store.set(entry, value);
   copy.executor = cluster.executor;
   copy.restart();
-  copy.nowMs = cluster.nowMs + 1;
-  const replies = copy.batch(
-    KEYS.map((text) => copy.requestBy(label, put(text, "new"))),
-    copy.nowMs,
-  );
-  return KEYS.filter((_, at) => replies.flatMap(resultsIn)[at]?.code === undefined);
+  const commands = KEYS.map((text) => encodeStoreCommand(put(text, "new")));
+  const results = resultsIn(copy.one(request({ client: id(label), session: cluster.nowMs * 1_000 + 999, commands })));
+  expect(results).toHaveLength(KEYS.length);
+  return KEYS.filter((_, at) => results[at]?.code === undefined);
 }
 
 function observe(cluster: Shared) {
