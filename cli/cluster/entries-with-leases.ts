@@ -6,19 +6,20 @@ import type { StoreEntry } from "../../protocol/store/store-commands.ts";
 import type { KeyValue } from "../input/jsonl.ts";
 import type { BytesKv } from "./session.ts";
 
-type Selection = Pick<ScanOptions, "prefix" | "from" | "to" | "consistency" | "revision">;
+type Selection = Pick<ScanOptions, "prefix" | "from" | "to" | "consistency" | "revision" | "stamps">;
 
-/** Like `Kv.range`, and needs no other rights. @throws QuorateError */
+/** Like `Kv.range`, and needs no other rights. `writer` is null without `stamps`. @throws QuorateError */
 export async function* entriesWithLeases(
   kv: BytesKv,
   options: Selection,
-): AsyncGenerator<KeyValue & { readonly modRevision: bigint }, undefined> {
-  const [{ bytes }, { Commands }, { systemClock }, { pageReader }, { Scope }] = await Promise.all([
+): AsyncGenerator<KeyValue & { readonly modRevision: bigint; readonly writer: string | null }, undefined> {
+  const [{ bytes }, { Commands }, { systemClock }, { pageReader }, { Scope }, { stampOf }] = await Promise.all([
     import("../../client/base/codecs.ts"),
     import("../../client/commands/commands.ts"),
     import("../../client/base/clock.ts"),
     import("../../client/commands/ranges.ts"),
     import("../../client/commands/scope.ts"),
+    import("../../client/commands/stamps.ts"),
   ]);
   const { consistency = "linearizable" } = options;
   const commands = new Commands(kv.service, { clock: systemClock(), orderedReads: false, consistency });
@@ -29,12 +30,14 @@ export async function* entriesWithLeases(
   let continuation: string | undefined;
   do {
     const page = await read({ continuation });
-    for (const { key, value, lease, modRevision } of page.entries as Partial<StoreEntry>[] as StoreEntry[]) {
+    for (const entry of page.entries as Partial<StoreEntry>[] as StoreEntry[]) {
+      const { key, value, lease, modRevision } = entry;
       yield {
         key: new Uint8Array(key),
         value: new Uint8Array(value ?? []),
         lease: lease?.length ? hex(lease) : undefined,
         modRevision: BigInt(modRevision),
+        writer: stampOf(entry).writer,
       };
     }
     continuation = page.continuation ?? undefined;

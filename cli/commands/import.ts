@@ -3,18 +3,18 @@
 import { Command, Option } from "commander";
 import { below, loadEtcd } from "../../apps/etcd/index.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
+import { EMPTY } from "../../protocol/base/bytes.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
 import type { EtcdOptions } from "../import/etcd-options.ts";
-import { openFile, readerOf } from "../import/files.ts";
+import { markedLines } from "../import/extent.ts";
 import type { EtcdCopy } from "../import/from-etcd.ts";
 import { type ImportCount, importRecords } from "../import/records.ts";
 import { argumentBytes, bytesOption } from "../input/exact-arguments.ts";
 import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { recordLine } from "../input/jsonl.ts";
 import { base64Option } from "../input/keys.ts";
-import { isStdin } from "../input/piped-files.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
@@ -30,6 +30,12 @@ interface ImportOptions extends EtcdOptions, Partial<ArrivalOptions> {
   readonly prefix?: string;
 }
 
+interface ExportOptions extends RangeBounds {
+  readonly consistency: Consistency;
+  readonly revision?: bigint;
+  readonly marks: boolean;
+}
+
 type Imported = ImportCount & Partial<EtcdCopy> & { readonly leftOut?: number; readonly incomplete?: true };
 type Copy = (kv: BytesKv, arrival: Arrival) => Promise<Imported>;
 
@@ -38,7 +44,10 @@ export function importCommand(io: Io): Command {
     "how to import keys that have a lease: copy the lease (default with --from-etcd), skip them (default for files), or make them permanent";
   return new Command("import")
     .description("import keys from a file or from a running etcd cluster")
-    .argument("[file]", "JSON lines, or the output of etcdctl get -w json or consul kv export; - for stdin")
+    .argument(
+      "[file]",
+      "JSON lines, a snapshot of this cluster, or the output of etcdctl get -w json or consul kv export; - for stdin",
+    )
     .option(
       "--from-etcd <endpoint>",
       "copy the keys of this etcd cluster at one revision and verify the copy; separate endpoints with commas",
@@ -60,7 +69,7 @@ export function importCommand(io: Io): Command {
       helpTail({
         notes:
           'Input has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
-          "The JSON output of kv get, kv range, kv list and kv snapshot dump is accepted too.\n" +
+          "The JSON output of kv get, kv range, kv list and kv snapshot dump is accepted too. An export that lacks lines gets a warning.\n" +
           "At the first invalid line, the import prints the line number and exits with code 2. Earlier records remain written. It is safe\n" +
           "to repeat an import. --timeout limits each put (default: 15s).\n" +
           "To migrate from etcd, stop its writers and run: kv import --from-etcd 127.0.0.1:2379\n" +
@@ -81,7 +90,9 @@ export function importCommand(io: Io): Command {
       const { fromEtcd, keepRevision = false, leasedKeys = fromEtcd === undefined ? "skip" : "lease" } = options;
       if (file !== undefined && fromEtcd !== undefined) throw usageError("specify a file or --from-etcd, not both");
       const copy =
-        fromEtcd === undefined ? await fileCopy(file, options, io) : await etcdCopy(fromEtcd, options, { globals, io });
+        fromEtcd === undefined
+          ? await fileCopy(file, options, { globals, io })
+          : await etcdCopy(fromEtcd, options, { globals, io });
       const started = performance.now();
       const run = async (kv: BytesKv): Promise<Imported> => {
         const arrival = new Arrival(kv, io, { leasedKeys, keepRevision, yes: options.yes });
@@ -94,7 +105,11 @@ export function importCommand(io: Io): Command {
 }
 
 /** @throws CommandExit (usage) */
-async function fileCopy(file: string | undefined, options: ImportOptions, io: Io): Promise<Copy> {
+async function fileCopy(
+  file: string | undefined,
+  options: ImportOptions,
+  { globals, io }: { globals: Globals; io: Io },
+): Promise<Copy> {
   if (file === undefined)
     throw usageError("specify a file, - for stdin, or --from-etcd ENDPOINT; see kv import --help");
   const { prefix, etcdCacert, etcdCert, etcdKey, etcdUser, leasedKeys } = options;
@@ -103,15 +118,15 @@ async function fileCopy(file: string | undefined, options: ImportOptions, io: Io
   }
   if (leasedKeys === "lease")
     throw usageError("a file does not contain the TTLs of its leases; use --leased-keys skip or permanent");
-  // A file is opened first, so that a snapshot file is diagnosed even without a cluster. Stdin is read last, so that a
+  // A file is opened first, so that a wrong one is diagnosed even without a cluster. Stdin is read last, so that a
   // wrong cluster file is reported at once.
-  const opened = isStdin(file) ? null : await readerOf(openFile(file));
-  return async (kv, arrival) => {
-    const read = opened ?? (await readerOf({ stream: io.stdin, bytesTotal: null }));
-    const groups = arrival.withoutLeases(
-      read({ onEtcdRevision: arrival.expectRevision, note: arrival.note, omit: arrival.omit }),
+  const { openSource } = await import("../import/sources.ts");
+  const source = await openSource(io, globals, file);
+  return (kv, arrival) => {
+    const { expectRevision: onEtcdRevision, checkExtent: onExtent, note, omit } = arrival;
+    return source.read({ onEtcdRevision, onExtent, note, omit }, (groups) =>
+      importRecords(kv, arrival.withoutLeases(groups), progressOn(io, { label: "imported", unit: "records" })),
     );
-    return await importRecords(kv, groups, progressOn(io, { label: "imported", unit: "records" }));
   };
 }
 
@@ -155,6 +170,7 @@ export function exportCommand(io: Io): Command {
     .description("export keys as JSON lines, sorted bytewise by key")
     .addOption(bytesOption("--prefix <prefix>", "only keys with this prefix; the right to read them is enough"))
     .addOption(revisionOption())
+    .option("--no-marks", "write only the records, without the prefix and the number of keys")
     .addOption(base64Option())
     .addOption(consistencyOption())
     .addHelpText(
@@ -164,7 +180,9 @@ export function exportCommand(io: Io): Command {
           "All records are read at one revision, even while clients are writing. Below level 2 (kv status shows the level), the file may\n" +
           "contain only some of the concurrent writes, so stop the writers first.\n" +
           'Output has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
-          'A key with a lease also has a "lease" field; kv import skips such keys unless you pass --leased-keys permanent.',
+          'A key with a lease also has a "lease" field; kv import skips such keys unless you pass --leased-keys permanent.\n' +
+          'The first record also has "version":{"exportOf":PREFIX}, and the last "version":{"exportedKeys":COUNT}. By these marks, kv restore\n' +
+          "recognizes a file that is cut short or covers another prefix. An export without keys is empty.",
         examples: [
           "kv export > backup.jsonl",
           "kv export --prefix shop/ --revision 12",
@@ -172,14 +190,17 @@ export function exportCommand(io: Io): Command {
         ],
       }),
     )
-    .action(async (options: RangeBounds & { consistency: Consistency; revision?: bigint }, command: Command) => {
+    .action(async (options: ExportOptions, command: Command) => {
       const globals = globalsOf(command);
       requireFormat(globals, ["simple", "json"]);
       const { consistency, revision } = options;
       if (options.prefix === "") throw usageError("--prefix is empty; omit it to export all keys");
-      const selection = { ...rangeOf(options), consistency, revision };
-      await withKv(globals, io, (kv) => writeLines(io, entriesWithLeases(kv, selection), recordLine), {
-        consistency,
-      });
+      const range = rangeOf(options);
+      const write = (kv: BytesKv): Promise<number> => {
+        const records = entriesWithLeases(kv, { ...range, consistency, revision });
+        if (!options.marks) return writeLines(io, records, recordLine);
+        return writeLines(io, markedLines(records, "prefix" in range ? range.prefix : EMPTY), (line) => line);
+      };
+      await withKv(globals, io, write, { consistency });
     });
 }

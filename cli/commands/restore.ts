@@ -1,16 +1,17 @@
 /** `kv restore`: returns the keys with a prefix to an earlier state, after a preview. */
 import { Command, Option } from "commander";
-import { bytesField, latin1 } from "../../protocol/base/bytes.ts";
-import { RuleFinder } from "../../protocol/governance/rules.ts";
+import { bytesField } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { bytesOption } from "../input/exact-arguments.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { parseRevision } from "../input/numbers.ts";
 import type { Change, Plan } from "../restore/changes.ts";
+import type { Earlier } from "../restore/earlier.ts";
 import { ask } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Io, writeErr, writeOut } from "../terminal/io.ts";
+import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { printable } from "../terminal/text.ts";
 import { writeLines } from "./range.ts";
 
@@ -18,19 +19,24 @@ interface RestoreOptions extends ArgumentForm {
   readonly prefix?: string;
   readonly revision?: bigint;
   readonly keepNew?: true;
+  readonly skipForbidden?: true;
   readonly dryRun?: true;
   readonly yes?: true;
 }
 
+type JudgedPlan = Plan & { readonly forbidden: number };
+type Counts = Record<Change["type"] | "unchanged" | "leased", number> & { readonly forbidden?: number };
+
 export function restoreCommand(io: Io): Command {
   return new Command("restore")
     .description("return the keys with a prefix to their state in a backup or at an earlier revision")
-    .argument("[file]", "a snapshot of this cluster, or a file that kv import reads; - for stdin")
+    .argument("[file]", "an export, a snapshot of this cluster, or another file that kv import reads; - for stdin")
     .addOption(bytesOption("--prefix <prefix>", "the keys to restore (required)"))
     .addOption(
       new Option("--revision <revision>", "restore from this revision instead of a file").argParser(parseRevision),
     )
     .option("--keep-new", "do not delete keys that did not exist then")
+    .option("--skip-forbidden", "leave the keys alone that rights or rules do not let this client change")
     .option("--dry-run", "only print the changes")
     .option("--yes", "do not ask for confirmation")
     .addOption(base64Option())
@@ -39,10 +45,15 @@ export function restoreCommand(io: Io): Command {
       helpTail({
         notes:
           "The command prints each change (create, change or delete) and asks for confirmation. The changes are new writes of this\n" +
-          "client, so rights, rules and quotas apply. Up to 128 changes and 512 KiB are made at one revision; more take several\n" +
-          "transactions. If a key changes after the preview, the command stops with exit code 4 and can be run again.\n" +
+          "client. If its rights, a rule or its quota forbid one, the command names the key, changes nothing and exits with code 4.\n" +
+          "Up to 128 changes and 512 KiB are made at one revision; more take several transactions, with deletions last unless the quota\n" +
+          "needs their space. If a key changes after the preview, the command stops with exit code 4 and can be run again.\n" +
+          "It refuses to delete by an export that lacks lines or covers less than the prefix (exit code 2), and warns before it deletes\n" +
+          "by a file without the marks of kv export.\n" +
           "Keys that had a lease, and new keys that have one, are left alone. The earlier values must fit in memory.",
-        json: 'one line per change, {"type":"create","key"}, and then {"type":"summary","create":1,"change":0,"delete":2,"unchanged":7,"leased":0,"restored":true}',
+        json:
+          'one line per change, {"type":"create","key"}, and then {"type":"summary","create":1,"change":0,"delete":2,"unchanged":7,"leased":0,"restored":true}; ' +
+          '"forbidden":1 if changes were skipped; "incomplete":true if the file may lack keys with the prefix',
         examples: ["kv restore --prefix shop/ --revision 12 --dry-run", "kv restore backup.qsnap --prefix shop/"],
       }),
     )
@@ -56,52 +67,74 @@ export function restoreCommand(io: Io): Command {
         );
       const { revision, keepNew = false } = options;
       if ((file === undefined) === (revision === undefined)) throw usageError("specify either a file or --revision");
-      const { earlierFile, earlierRevision } = await import("../restore/sources.ts");
-      const { makeChanges, planOf, stepsOf } = await import("../restore/changes.ts");
-      const saved = file === undefined ? null : await earlierFile(io, globals, file, prefix);
+      const { earlierFile, earlierRevision } = await import("../restore/earlier.ts");
+      const saved = file === undefined ? null : await earlierFile(io, globals, { file, prefix, keepNew });
       await withKv(globals, io, async (kv) => {
         const earlier = saved ?? (await earlierRevision(kv, prefix, revision as bigint));
         // A wrong file or a mistyped prefix would otherwise delete every key.
-        if (earlier.size === 0)
+        if (earlier.values.size === 0) {
+          const count = keepNew ? 0 : await kv.count({ prefix });
+          const loss = count > 0 ? `, so a restore would delete every such key (now ${count})` : "";
+          const lack = earlier.lack === null ? "" : `${earlier.lack}. `;
           throw usageError(
-            `${file ?? `revision ${revision}`} has no key that begins with ${printable(prefix)}; nothing was changed`,
+            `${lack}${file ?? `revision ${revision}`} has no key that begins with ${printable(prefix)}${loss}; nothing was changed`,
           );
-        const plan = await planOf(kv, prefix, earlier, keepNew);
-        const { changes } = plan;
-        await writeLines(io, changes, ({ type, key }) =>
-          format === "json" ? JSON.stringify({ type, ...bytesField("key", key) }) : `${type}\t${printable(key)}`,
-        );
-        const steps = stepsOf(changes).length;
-        if (steps > 1)
-          writeErr(io, `kv: the changes take ${steps} transactions, so readers can see the states between them\n`);
-        await warnOfNewOwners(io, kv, changes);
-        const restored = !options.dryRun;
-        if (restored && !options.yes && changes.length > 0) await ask(io, [countsText(plan)]);
-        if (restored) await makeChanges(kv, changes);
-        const summary = JSON.stringify({ type: "summary", ...countsOf(plan), restored });
-        await writeOut(
-          io,
-          `${format === "json" ? summary : `${restored ? "restored" : "dry run"}: ${countsText(plan)}`}\n`,
-        );
+        }
+        await restore(kv, { io, format, prefix, earlier, options });
       });
     });
 }
 
-function countsOf({ changes, unchanged, leased }: Plan): Record<Change["type"] | "unchanged" | "leased", number> {
-  const counts = { create: 0, change: 0, delete: 0, unchanged, leased };
+async function restore(
+  kv: BytesKv,
+  given: { io: Io; format: Format; prefix: Uint8Array; earlier: Earlier; options: RestoreOptions },
+): Promise<void> {
+  const { io, format, prefix, earlier, options } = given;
+  const { makeChanges, planOf } = await import("../restore/changes.ts");
+  const { judgeSource } = await import("../restore/earlier.ts");
+  const { orderedSteps } = await import("../restore/order.ts");
+  const { standingOf } = await import("../restore/standing.ts");
+  const note = (text: string): void => writeErr(io, `kv: ${text}\n`);
+
+  const wanted = await planOf(kv, prefix, earlier.values, options.keepNew ?? false);
+  const { forbidden, space, party, isOwned } = await standingOf(kv, wanted.changes);
+  const changes = options.skipForbidden ? wanted.changes.filter((change) => !forbidden.has(change)) : wanted.changes;
+  const plan = { ...wanted, changes, forbidden: forbidden.size };
+  const warnings = judgeSource(earlier, changes);
+  await writeLines(io, changes, ({ type, key }) =>
+    format === "json" ? JSON.stringify({ type, ...bytesField("key", key) }) : `${type}\t${printable(key)}`,
+  );
+  for (const [{ type, key }, why] of forbidden) note(`cannot ${type} ${printable(key)}: ${why}`);
+  if (forbidden.size > 0 && !options.skipForbidden) {
+    const what = `rights or rules forbid ${forbidden.size} of the ${changes.length} changes, so nothing was changed`;
+    throw new QuorateError("NOT_PERMITTED", `${what}; add --skip-forbidden to make the others`);
+  }
+  const steps = orderedSteps(changes, space);
+  if (steps.length > 1) {
+    note(`the changes take ${steps.length} transactions, so readers can see the states between them`);
+    if (options.revision !== undefined)
+      note(`a second run needs revision ${options.revision} to be still in the history; kv export --revision saves it`);
+  }
+  const taken = changes.filter(({ type, key }) => type === "create" && isOwned(key)).length;
+  if (taken > 0) warnings.push(`${party} will own ${taken} of the created keys, whoever owned them before`);
+  for (const warning of warnings) note(`warning: ${warning}`);
+
+  const restored = !options.dryRun;
+  if (restored && !options.yes && changes.length > 0) await ask(io, [countsText(plan)]);
+  if (restored) await makeChanges(kv, steps, (why) => note(`waiting: ${why}`));
+  const incomplete = earlier.lack === null ? {} : { incomplete: true };
+  const summary = JSON.stringify({ type: "summary", ...countsOf(plan), restored, ...incomplete });
+  await writeOut(io, `${format === "json" ? summary : `${restored ? "restored" : "dry run"}: ${countsText(plan)}`}\n`);
+}
+
+function countsOf({ changes, unchanged, leased, forbidden }: JudgedPlan): Counts {
+  const counts = { create: 0, change: 0, delete: 0, unchanged, leased, ...(forbidden > 0 ? { forbidden } : {}) };
   for (const { type } of changes) counts[type]++;
   return counts;
 }
 
-function countsText(plan: Plan): string {
-  const { create, change, delete: remove, unchanged, leased } = countsOf(plan);
-  return `create ${create}, change ${change}, delete ${remove}, unchanged ${unchanged}${leased > 0 ? `, skip ${leased} with a lease` : ""}`;
-}
-
-async function warnOfNewOwners(io: Io, kv: BytesKv, changes: readonly Change[]): Promise<void> {
-  const me = await kv.whoami().catch(() => null);
-  const rules = new RuleFinder((me?.rules ?? []).map(({ prefix, kind }) => ({ prefix: latin1(prefix), kind })));
-  const taken = changes.filter(({ type, key }) => type === "create" && rules.of(latin1(key))?.kind === "owned").length;
-  if (taken > 0 && me?.party)
-    writeErr(io, `kv: warning: ${me.party} will own ${taken} of the created keys, whoever owned them before\n`);
+function countsText(plan: JudgedPlan): string {
+  const { create, change, delete: remove, unchanged, leased, forbidden } = countsOf(plan);
+  const skipped = `${leased > 0 ? `, skip ${leased} with a lease` : ""}${forbidden ? `, skip ${forbidden} forbidden` : ""}`;
+  return `create ${create}, change ${change}, delete ${remove}, unchanged ${unchanged}${skipped}`;
 }

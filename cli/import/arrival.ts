@@ -11,6 +11,7 @@ import { ask } from "../terminal/ask.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import { eraseLine } from "../terminal/progress.ts";
 import { printable } from "../terminal/text.ts";
+import type { Extent } from "./extent.ts";
 import { NamedKeys } from "./named-keys.ts";
 import type { RecordGroup } from "./records.ts";
 
@@ -28,6 +29,10 @@ export interface ArrivalOptions {
  */
 const REVISION_STEP = 1_000_000_000;
 const READS_IN_FLIGHT_MAX = 64;
+
+export function emptyingWarning(command: "import" | "restore", firstKey: string): string {
+  return `the ${command} is about to overwrite values with empty ones, beginning with ${firstKey}`;
+}
 
 export class Arrival {
   readonly leasedKeys: ArrivalOptions["leasedKeys"];
@@ -63,6 +68,11 @@ export class Arrival {
     this.note(`warning: ${text}`);
   };
 
+  readonly checkExtent = (extent: Extent): void => {
+    const gap = extent.gapIn("");
+    if (gap !== null) this.omit(gap);
+  };
+
   readonly expectRevision = (etcdRevision: number): void => {
     this.#etcdRevision = Math.max(this.#etcdRevision, etcdRevision);
   };
@@ -90,7 +100,7 @@ export class Arrival {
     const keysOnly = this.#etcdRevision > 0 && !this.#sawValue;
     const hint = keysOnly ? "; a file from etcdctl must be written without --keys-only" : "";
     const which = present[at] ? key : `${key}, which this client cannot read`;
-    this.note(`warning: the import is about to overwrite values with empty ones, beginning with ${which}${hint}`);
+    this.note(`warning: ${emptyingWarning("import", which)}${hint}`);
     if (keysOnly && !this.#yes && this.#io.stdin.isTTY && this.#io.stderr.isTTY)
       await ask(this.#io, ["overwrite values with empty ones"], { question: "continue?" });
   }

@@ -1,4 +1,4 @@
-/** Reads the files of `kv import`: JSON lines, the output of `etcdctl get -w json`, and that of `consul kv export`. */
+/** Reads the files of `kv import` and `kv restore`: JSON lines, the output of `etcdctl get -w json`, and that of `consul kv export`. */
 
 import { createReadStream, statSync } from "node:fs";
 import { JsonObjects } from "../../files/json-objects.ts";
@@ -10,6 +10,7 @@ import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
 import {
   checkedRecord,
   decodedPieces,
+  type Fields,
   fromBase64,
   isBlank,
   type KeyValue,
@@ -22,6 +23,7 @@ import {
   UNCHANGED_ETCD,
 } from "../input/jsonl.ts";
 import { usageError } from "../terminal/exit.ts";
+import { Extent } from "./extent.ts";
 import type { RecordGroup } from "./records.ts";
 
 export interface ImportFile {
@@ -35,10 +37,14 @@ export interface FileEvents {
   readonly note: (text: string) => void;
   /** Reports that the source has keys that are missing from the file. */
   readonly omit: (text: string) => void;
+  /** Called at the end of a file of JSON lines. */
+  readonly onExtent?: (extent: Extent) => void;
 }
 
-type Fields = Readonly<Record<string, unknown>>;
 export type Reader = (events: FileEvents) => AsyncIterable<RecordGroup>;
+
+export const FROM_SNAPSHOT =
+  "create a cluster from it with: kv init --from-snapshot FILE (parties: kv party found --from-snapshot FILE)";
 
 const HEAD_BYTES = 64;
 /** File types that cannot be imported: an offset, the magic bytes there, and advice. */
@@ -53,7 +59,7 @@ const SNAPSHOTS = [
   [
     0,
     SNAPSHOT_MAGIC,
-    "this is a Quorate snapshot; create a cluster from it with: kv init --from-snapshot FILE (parties: kv party found --from-snapshot FILE), or restore some keys with: kv restore FILE --prefix PREFIX",
+    `this is a Quorate snapshot, which kv import and kv restore read only from a regular file; specify one, or ${FROM_SNAPSHOT}`,
   ],
 ] as const;
 
@@ -61,7 +67,7 @@ function compressionAdvice(begin: Uint8Array): string | null {
   const format = compressionOf(begin);
   if (format === null) return null;
   const consul = ". If it is a Consul snapshot, restore it there, and import the output of: consul kv export";
-  return `this file is compressed with ${format.name}; use: ${format.unpack} FILE | kv import -${format.name === "gzip" ? consul : ""}`;
+  return `this file is compressed with ${format.name}; use: ${format.unpack} FILE | kv import - (or kv restore -)${format.name === "gzip" ? consul : ""}`;
 }
 
 /** Detects a file's format from its first bytes. @throws CommandExit (usage) for a snapshot */
@@ -115,32 +121,34 @@ function placed(error: unknown, place: string): unknown {
   return error instanceof LineError ? new LineError(`${place}: ${error.message}`) : error;
 }
 
-async function* lineRecords(file: ImportFile, { note }: FileEvents): AsyncGenerator<RecordGroup> {
+async function* lineRecords(file: ImportFile, { note, onExtent }: FileEvents): AsyncGenerator<RecordGroup> {
+  const extent = new Extent();
   let number = 0;
-  let isListing: boolean | null = null;
+  let isListing = false;
   let last: LineRecord | null = null;
+  const inspect = (fields: Fields): void => {
+    extent.add(fields);
+    if (isListing || !("modRevision" in fields) || "type" in fields) return;
+    isListing = true;
+    note("kv range, list and get do not print leases, so all these keys become permanent; kv export includes them");
+  };
   try {
     for await (const { lines, bytesRead } of lineGroups(file.stream)) {
       yield* groupOf(lines, shareOf(file, bytesRead), (line) => {
         number++;
         if (isBlank(line)) return null;
-        if (isListing === null) {
-          isListing = Buffer.from(line).includes('"modRevision":') && !Buffer.from(line).includes('{"type":"key",');
-          if (isListing)
-            note(
-              "kv range and kv get do not print leases, so all these keys become permanent; kv export includes them",
-            );
-        }
-        const record = parseRecordLine(line);
+        const record = parseRecordLine(line, inspect);
         if (record === null || isOlder(record, last)) return null;
-        if (record.isDeletion) throw new LineError("an import cannot delete a key; remove the line, or use kv restore");
+        if (record.isDeletion) throw new LineError("a deletion is not a record; remove the line, and use kv delete");
         last = record;
         return record;
       });
     }
   } catch (error) {
-    throw placed(error, `line ${error instanceof LineError && error.unread ? number + 1 : number}`);
+    const line = `line ${error instanceof LineError && error.unread ? number + 1 : number}`;
+    throw placed(error, extent.isOpen ? `the export is cut short or damaged at ${line}` : line);
   }
+  onExtent?.(extent);
 }
 
 /** `kv history` prints the newest version first, and that one must win. */

@@ -6,6 +6,15 @@ const NAMED_MAX = 3;
 export class NamedKeys {
   count = 0;
   readonly #first: string[] = [];
+  readonly #noun: string;
+
+  constructor(noun = "key") {
+    this.#noun = noun;
+  }
+
+  get first(): string | undefined {
+    return this.#first[0];
+  }
 
   add(key: Uint8Array): void {
     if (this.count++ < NAMED_MAX) this.#first.push(printable(key.subarray(0, 100)));
@@ -13,6 +22,6 @@ export class NamedKeys {
 
   toString(): string {
     const names = [...this.#first, ...(this.count > NAMED_MAX ? ["…"] : [])].join(", ");
-    return `${this.count} ${this.count === 1 ? "key" : "keys"} (${names})`;
+    return `${this.count} ${this.#noun}${this.count === 1 ? "" : "s"} (${names})`;
   }
 }

@@ -139,11 +139,8 @@ class PutWindow {
         await this.#target.put(record.key, record.value, { lease: record.lease });
         return;
       } catch (error) {
-        // HISTORY_FULL clears within minutes, and a restarted import would only fill the history again.
-        if (error instanceof QuorateError && error.code === "HISTORY_FULL") {
-          await new Promise((resolve) => setTimeout(resolve, HISTORY_PAUSE_MS));
-          attempt--;
-        } else if (attempt >= ATTEMPTS_MAX || !mayRepeat(error)) throw error;
+        if (await awaitsHistory(error)) attempt--;
+        else if (attempt >= ATTEMPTS_MAX || !mayRepeat(error)) throw error;
         if (unknown === null && error instanceof UnknownOutcomeError) unknown = error;
       }
     }
@@ -169,6 +166,14 @@ class PutWindow {
     if (type === "unknown") throw unknown;
     return type !== "cancelled";
   }
+}
+
+/** Pauses and returns true after HISTORY_FULL. It clears within minutes, and a restarted command would only fill the history again. */
+export async function awaitsHistory(error: unknown, onWait?: (why: string) => void): Promise<boolean> {
+  if (!(error instanceof QuorateError) || error.code !== "HISTORY_FULL") return false;
+  onWait?.(error.message);
+  await new Promise((resolve) => setTimeout(resolve, HISTORY_PAUSE_MS));
+  return true;
 }
 
 const REPEATABLE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([

@@ -15,6 +15,8 @@ export interface KeyValue {
   readonly lease?: string | undefined;
 }
 
+export type Fields = Readonly<Record<string, unknown>>;
+
 /** Enough for the largest key and the largest value with every byte escaped (`\u0000`). */
 export const LINE_BYTES_MAX = 10 * 1024 * 1024;
 
@@ -39,18 +41,20 @@ export class LineError extends Error {
   }
 }
 
-export function recordLine(record: KeyValue): string {
+/** `mark` is that of an export (cli/import/extent.ts). */
+export function recordLine(record: KeyValue, mark?: object): string {
   return JSON.stringify({
     ...bytesField("key", record.key),
     ...bytesField("value", record.value),
     lease: record.lease,
+    version: mark,
   });
 }
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Null for a line of `kv` that is not an entry. @throws LineError */
-export function parseRecordLine(line: Uint8Array): LineRecord | null {
+/** Null for a line of `kv` that is not an entry. `inspect` sees the fields of every object. @throws LineError */
+export function parseRecordLine(line: Uint8Array, inspect?: (fields: Fields) => void): LineRecord | null {
   let text: string;
   try {
     text = strictUtf8.decode(line);
@@ -66,7 +70,8 @@ export function parseRecordLine(line: Uint8Array): LineRecord | null {
   if (typeof json !== "object" || json === null || Array.isArray(json)) {
     throw new LineError('not an object; each line must be {"key":"…","value":"…"}');
   }
-  const fields = json as Record<string, unknown>;
+  const fields = json as Fields;
+  inspect?.(fields);
   const { type = "key", revision } = fields;
   if (OTHER_TYPES.includes(type) && !("key" in fields && "value" in fields)) return null;
   if (type === "delete")
@@ -85,7 +90,7 @@ export function parseRecordLine(line: Uint8Array): LineRecord | null {
 }
 
 /** Warns of etcd and Consul records, whose base64 would otherwise be stored as text. */
-function fieldAdvice(fields: Readonly<Record<string, unknown>>): string {
+function fieldAdvice(fields: Fields): string {
   const advice = "a record must have a key and a value";
   if ("mod_revision" in fields) return `${advice}; etcd's keys and values are base64, so ${UNCHANGED_ETCD}`;
   if (!("flags" in fields || "Flags" in fields)) return advice;
@@ -111,7 +116,7 @@ export function checkedRecord(record: KeyValue): KeyValue {
 }
 
 /** The bytes of the field `name`, or of `nameBase64`. @throws LineError */
-export function part(fields: Readonly<Record<string, unknown>>, name: string): Uint8Array {
+export function part(fields: Fields, name: string): Uint8Array {
   const text = fields[name];
   const base64 = fields[`${name}Base64`];
   if (text !== undefined && base64 !== undefined) throw new LineError(`both ${name} and ${name}Base64; use only one`);

@@ -1,22 +1,32 @@
-/** Finds and makes the changes that return a prefix to an earlier state. A key that changes after the preview is never overwritten. */
+/**
+ * Finds and makes the changes that return a prefix to an earlier state. A key that changes after the preview is never overwritten. The
+ * plan follows from the present state alone, so a second run continues where the first has failed.
+ */
 import { compare, op } from "../../client/kv/operations.ts";
-import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
+import { bytesOf, concat, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
-import type { Earlier } from "./sources.ts";
+import { awaitsHistory } from "../import/records.ts";
+import { printable } from "../terminal/text.ts";
 
 const STEP_CHANGES_MAX = 128;
 const STEP_BYTES_MAX = 512 * 1024;
+
+/** Values by key, as latin1. Null for a key that had a lease. */
+export type EarlierValues = Map<string, Uint8Array | null>;
 
 export interface Change {
   readonly type: "create" | "change" | "delete";
   readonly key: Uint8Array;
   /** Null for a deletion. */
   readonly value: Uint8Array | null;
-  /** The key's current modRevision; 0n if it is absent. */
-  readonly revision: bigint;
+  /** The key's version at the preview; null if it is absent. */
+  readonly present: { readonly revision: bigint; readonly valueBytes: number; readonly writer: string | null } | null;
 }
+
+/** The changes of one transaction. */
+export type Step = readonly Change[];
 
 export interface Plan {
   /** Sorted by key. */
@@ -27,29 +37,35 @@ export interface Plan {
 }
 
 /** Empties `earlier`. */
-export async function planOf(kv: BytesKv, prefix: Uint8Array, earlier: Earlier, keepsNew: boolean): Promise<Plan> {
+export async function planOf(
+  kv: BytesKv,
+  prefix: Uint8Array,
+  earlier: EarlierValues,
+  keepsNew: boolean,
+): Promise<Plan> {
   const changes: Change[] = [];
   let [unchanged, leased] = [0, 0];
-  for await (const { key, value: now, lease, modRevision: revision } of entriesWithLeases(kv, { prefix })) {
+  for await (const { key, value: now, lease, modRevision, writer } of entriesWithLeases(kv, { prefix, stamps: true })) {
     const value = earlier.get(latin1(key));
     earlier.delete(latin1(key));
+    const present = { revision: modRevision, valueBytes: now.length, writer };
     if (value === null || (value === undefined && lease)) leased++;
     else if (value === undefined ? keepsNew : !lease && Buffer.compare(value, now) === 0) unchanged++;
-    else changes.push({ type: value ? "change" : "delete", key, value: value ?? null, revision });
+    else changes.push({ type: value ? "change" : "delete", key, value: value ?? null, present });
   }
   for (const [key, value] of earlier) {
-    if (value) changes.push({ type: "create", key: bytesOf(key), value, revision: 0n });
+    if (value) changes.push({ type: "create", key: bytesOf(key), value, present: null });
     else leased++;
   }
   earlier.clear();
   return { changes: changes.sort((a, b) => Buffer.compare(a.key, b.key)), unchanged, leased };
 }
 
-/** Divides the changes into transactions. Deletions come first, because they free quota. */
-export function stepsOf(changes: readonly Change[]): Change[][] {
+/** Divides the changes into transactions, in their order. */
+export function stepsOf(changes: readonly Change[]): Step[] {
   const steps: Change[][] = [];
   let bytes = 0;
-  for (const change of [...changes.filter(({ value }) => !value), ...changes.filter(({ value }) => value)]) {
+  for (const change of changes) {
     const size = 3 * change.key.length + (change.value?.length ?? 0);
     const step = steps.at(-1);
     const fits = step && step.length < STEP_CHANGES_MAX && bytes + size <= STEP_BYTES_MAX;
@@ -60,22 +76,43 @@ export function stepsOf(changes: readonly Change[]): Change[][] {
   return steps;
 }
 
-/** @throws QuorateError CONFLICT, and the errors of a transaction; the message says how many changes were made */
-export async function makeChanges(kv: BytesKv, changes: readonly Change[]): Promise<void> {
+/**
+ * `onWait` gets the reason when a step must wait for room in the history.
+ * @throws QuorateError CONFLICT, and the errors of a transaction; the message names a key, and says how many changes were made
+ */
+export async function makeChanges(kv: BytesKv, steps: readonly Step[], onWait: (why: string) => void): Promise<void> {
   let made = 0;
-  for (const step of stepsOf(changes)) {
+  for (const step of steps) {
     try {
-      const { succeeded } = await kv
-        .txn()
-        .if(...step.map(({ key, revision }) => compare(key).modRevision("=", revision)))
-        .do(...step.map(({ key, value }) => (value ? op.put(key, value) : op.delete(key))))
-        .commit();
-      if (!succeeded) throw new QuorateError("CONFLICT", "a key has changed since the preview");
+      await commit(kv, step, onWait);
       made += step.length;
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      const done = `${made} of ${changes.length} changes are confirmed; the command can be run again`;
+      const next = `the next transaction begins with ${printable((step[0] as Change).key)}`;
+      const done = `${made} of ${steps.flat().length} changes are confirmed, and ${next}; the command can be run again`;
       throw new QuorateError(error.code, `${error.message} (${done})`, error.detail, error);
     }
   }
+}
+
+async function commit(kv: BytesKv, step: Step, onWait: (why: string) => void): Promise<void> {
+  const revisionOf = ({ present }: Change): bigint => present?.revision ?? 0n;
+  for (let attempt = 1; ; attempt++) {
+    try {
+      const { succeeded } = await kv
+        .txn()
+        .if(...step.map((change) => compare(change.key).modRevision("=", revisionOf(change))))
+        .do(...step.map(({ key, value }) => (value ? op.put(key, value) : op.delete(key))))
+        .commit();
+      if (succeeded) return;
+      break;
+    } catch (error) {
+      if (!(await awaitsHistory(error, attempt === 1 ? onWait : undefined))) throw error;
+    }
+  }
+  const pages = await Promise.all(
+    step.map(({ key }) => kv.page({ from: key, to: concat([key, Uint8Array.of(0)]), keysOnly: true })),
+  );
+  const changed = step.find((change, at) => (pages[at]?.entries[0]?.modRevision ?? 0n) !== revisionOf(change));
+  throw new QuorateError("CONFLICT", `${changed ? printable(changed.key) : "a key"} has changed since the preview`);
 }

@@ -1,8 +1,9 @@
 /** Turns the entries that replicas send into those that callers get, with stamps and owners, and without invalid ones. */
 import { concat, latin1 } from "../../protocol/base/bytes.ts";
 import { shownName } from "../../protocol/governance/names.ts";
-import { ownerNamed } from "../../protocol/governance/permissions.ts";
+import { ownerNamed, type Succession } from "../../protocol/governance/permissions.ts";
 import { RuleFinder } from "../../protocol/governance/rules.ts";
+import type { StoreResultOf } from "../../protocol/store/store-commands.ts";
 import type { CallOptions, Entry, EntryOptions, KeyEntry } from "../base/kv-types.ts";
 import { expected } from "../base/results.ts";
 import type { Commands } from "./commands.ts";
@@ -50,26 +51,39 @@ export async function withWriter(
 
 export type AddOwners = (entries: readonly (KeyEntry | null)[]) => Promise<void>;
 
+export interface OwnerPolicy extends Succession {
+  /** Null below level 7. */
+  readonly me: StoreResultOf<"whoami"> | null;
+  /** The rules for keys that the client may read or write. */
+  readonly rules: RuleFinder<{ readonly prefix: string; readonly kind: string }>;
+  /** False below level 8. */
+  readonly hasSuccessors: boolean;
+}
+
+/** Reads what decides the owner of a key, besides the name of its writer. */
+export async function readOwnerPolicy(commands: Commands, options: CallOptions): Promise<OwnerPolicy> {
+  const atLevel = <R>(read: Promise<R>) => read.catch((error) => (isBelowLevel(error) ? null : Promise.reject(error)));
+  const ask = <K extends "whoami" | "succession">(type: K) =>
+    atLevel(commands.repeat(options, () => ({ type }) as { type: "whoami" }, expected(type)));
+  const [me, succession] = await Promise.all([ask("whoami"), ask("succession")]);
+  return {
+    me,
+    rules: new RuleFinder((me?.rules ?? []).map(({ prefix, kind }) => ({ prefix: latin1(prefix), kind }))),
+    parties: me?.parties ?? [],
+    successors: new Map(succession?.successors.map(({ party, successor }) => [party, successor])),
+    hasSuccessors: succession !== null,
+  };
+}
+
 /** Sets `owner` in entries that have stamps. Rules and names are read once, when the first entry needs them. */
 export function ownersOf(commands: Commands, scope: Scope<unknown>, { signal, timeoutMs }: CallOptions): AddOwners {
   const options = { signal, timeoutMs };
   const names = new WriterNames(commands);
-  const atLevel = <R>(read: Promise<R>) => read.catch((error) => (isBelowLevel(error) ? null : Promise.reject(error)));
-  const ask = <K extends "whoami" | "succession">(type: K) =>
-    atLevel(commands.repeat(options, () => ({ type }) as { type: "whoami" }, expected(type)));
-  const readPolicy = async () => {
-    const [me, succession] = await Promise.all([ask("whoami"), ask("succession")]);
-    return {
-      rules: new RuleFinder((me?.rules ?? []).map(({ prefix, kind }) => ({ prefix: latin1(prefix), kind }))),
-      parties: me?.parties ?? [],
-      successors: new Map(succession?.successors.map(({ party, successor }) => [party, successor])),
-    };
-  };
-  let reading: ReturnType<typeof readPolicy> | undefined;
+  let reading: Promise<OwnerPolicy> | undefined;
   return async (all) => {
     const entries = all.filter((entry) => entry !== null);
     if (entries.length === 0) return;
-    reading ??= readPolicy();
+    reading ??= readOwnerPolicy(commands, options);
     const policy = await reading;
     const prefix = latin1(scope.prefix);
     const writers = entries.map(({ keyBytes, writer }) =>

@@ -2,6 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { FORMATS } from "../../../cli/terminal/io.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { kv as run } from "../../unit/cli/streams.ts";
 
@@ -56,8 +57,8 @@ test("kv lists, exports, imports and restores the keys under a prefix", async ()
     expect(await kv("restore", saved(exported), "--prefix", prefix, "--yes")).toMatchObject({ code: 2 });
 
   await client.put("köln", "€");
-  expect(await out("export", "--prefix", "k")).toBe('{"key":"k\\u00f6ln","value":"\\u20ac"}\n');
-  expect(await out("export", "--prefix", "k", "--utf8")).toBe('{"key":"köln","value":"€"}\n');
+  expect(await out("export", "--prefix", "k", "--no-marks")).toBe('{"key":"k\\u00f6ln","value":"\\u20ac"}\n');
+  expect(await out("export", "--prefix", "k", "--no-marks", "--utf8")).toBe('{"key":"köln","value":"€"}\n');
 
   await client.put("shop/b", "newest");
   const listings = [
@@ -72,6 +73,43 @@ test("kv lists, exports, imports and restores the keys under a prefix", async ()
     await out("import", path);
     expect(await out("get", "shop/b"), listing.join(" ")).toBe("newest\n");
   }
-  await out("import", saved(await out("snapshot", "dump", snapshot)));
-  expect(await out("get", "shop/c/2")).toBe("old\n");
+  const dump = saved(await out("snapshot", "dump", snapshot));
+  const warned = { code: 0, err: expect.stringContaining("the restore deletes 1 key (shop/new)") };
+  expect(await kv("restore", dump, "--prefix", "shop/", "--dry-run")).toMatchObject(warned);
+  for (const source of [dump, snapshot]) {
+    await client.delete("shop/c/2");
+    expect(await kv("import", source)).toMatchObject({
+      code: 0,
+      err: expect.stringContaining("skipped 1 key (shop/session)"),
+    });
+    expect(await out("get", "shop/c/2")).toBe("old\n");
+  }
+  const lost = await run(["import", snapshot, "--cluster", join(cluster.folder, "none.json")]);
+  expect(lost).toMatchObject({ code: 2, err: expect.stringContaining("kv init --from-snapshot") });
+});
+
+test("the reports of other commands, in every format, make kv import and kv restore change nothing", async () => {
+  const cluster = await TestCluster.start({ replicas: 1 });
+  const kv = (line: string, stdin = "") =>
+    run([...line.split(" "), "--cluster", cluster.clusterPath, "--timeout", "60s"], { stdin });
+  const [snapshot, receipt] = [join(cluster.folder, "night.qsnap"), join(cluster.folder, "a.receipt")];
+  for (const line of ["put p/a 1", "put p/b 2 --ttl 1d", `snapshot save ${snapshot}`])
+    expect(await kv(line)).toMatchObject({ code: 0 });
+  writeFileSync(receipt, (await kv("receipt p/a -o raw")).out);
+  const { out: before } = await kv("export");
+  const lists = ["lease", "client", "name", "rule", "proposal"].map((noun) => `${noun} list`);
+  const reports = ["status", "view show", "whoami", "id", "retention show", "receipt p/a", "proposal log", "import -"];
+  for (const command of [...lists, ...reports, `verify ${receipt}`, `snapshot verify ${snapshot}`]) {
+    let accepted = 0;
+    for (const format of FORMATS) {
+      const { code, out } = await kv(`${command} -o ${format}`);
+      if (code !== 0) continue;
+      accepted++;
+      expect((await kv("restore - --prefix p/ --yes", out)).code, `${command} -o ${format}`).toBe(2);
+      const imported = await kv("import -", out);
+      if (imported.code !== 2) expect(imported.out, `${command} -o ${format}`).toContain("imported 0 records");
+    }
+    expect(accepted, command).toBeGreaterThan(0);
+  }
+  expect((await kv("export")).out).toBe(before);
 });

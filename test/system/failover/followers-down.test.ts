@@ -39,7 +39,7 @@ async function everyVerb(cluster: TestCluster): Promise<void> {
   const keys = await cluster.kv(["range", "--prefix", "cli/", "--keys-only", "-o", "json"]);
   expect(keys.code).toBe(0);
   expect(keys.stdout).toContain("cli/b");
-  const exported = await cluster.kv(["export"]);
+  const exported = await cluster.kv(["export", "--no-marks"]);
   expect(exported.stdout.split("\n").filter((line) => line.includes('"cli/'))).toEqual(records.split("\n").slice(0, 2));
   const status = await cluster.kv(["status", "-o", "json", "--timeout", "10s"]);
   expect(JSON.parse(status.stdout)).toMatchObject({ n: 4, f: 1, quorum: 3, reachable: 3 });

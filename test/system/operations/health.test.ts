@@ -84,7 +84,7 @@ if (SOAK)
     for (const survivor of [0, 1]) {
       await cluster.startOne(survivor);
       expect(await local("get", "kept")).toMatchObject({ code: 0, stdout: "1\n" });
-      expect(await local("export")).toMatchObject(exported);
+      expect(await local("export", "--no-marks")).toMatchObject(exported);
       expect(await cluster.kv(["get", "kept", "--timeout", "1s"])).toMatchObject({ code: 3 });
       await cluster.kill(survivor, "SIGKILL");
     }

@@ -11,34 +11,13 @@ import { clientOptionsOf } from "../../../../cli/import/etcd-options.ts";
 import { readerOf } from "../../../../cli/import/files.ts";
 import { copyEtcd, type EtcdSource } from "../../../../cli/import/from-etcd.ts";
 import { type ImportTarget, importRecords } from "../../../../cli/import/records.ts";
-import { systemClock } from "../../../../client/base/clock.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
-import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
-import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
-import { LEVEL_4, LEVEL_6 } from "../../../support/levels.ts";
-import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
-import { RuledService } from "../../client/ruled-service.ts";
-import { kv as run, temporaryFolder, testIo } from "../streams.ts";
+import { LEVEL_4 } from "../../../support/levels.ts";
+import { testIo } from "../streams.ts";
+import { newCluster } from "./fake-cluster.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
-
-function newCluster(level: number = LEVEL_6, policy: Record<string, string> = {}) {
-  const folder = temporaryFolder();
-  onTestFinished(folder.remove);
-  const transport = new FakeCluster({
-    clock: systemClock(),
-    n: 4,
-    service: (state) => new RuledService(state, () => level, policy),
-  });
-  const cluster = folder.in("cluster.json");
-  writeFileSync(cluster, clusterFileText(transport.file));
-  writeFileSync(folder.in("client.key"), keyFileText("client", newIdentity(crypto)), { mode: 0o600 });
-  const network = { transport, fetch };
-  const kv = (line: string, stdin: string | Uint8Array = "", terminal = false) =>
-    run(["--cluster", cluster, "--timeout", "20s", ...line.split(" ")], { stdin, network, terminal });
-  return { kv, folder, cluster, network, listed: async () => (await kv("range")).out };
-}
 
 test("kv import skips exported keys with a lease unless --leased-keys permanent is given", async () => {
   const [from, to] = [newCluster(), newCluster()];
@@ -53,7 +32,7 @@ test("kv import skips exported keys with a lease unless --leased-keys permanent 
   });
   expect(await to.listed()).toBe("plain\t2\n");
   expect(await to.kv("import - --leased-keys permanent", out)).toMatchObject({ code: 0, err: "" });
-  expect((await to.kv("export")).out).toBe('{"key":"leased","value":"1"}\n{"key":"plain","value":"2"}\n');
+  expect((await to.kv("export --no-marks")).out).toBe('{"key":"leased","value":"1"}\n{"key":"plain","value":"2"}\n');
 });
 
 test.each([

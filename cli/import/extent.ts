@@ -1,0 +1,87 @@
+/**
+ * The *marks* of an export, and what a file of JSON lines says about its *extent*: the keys of which it has all (decision 107).
+ *
+ * The first record of an export has `"version":{"exportOf":PREFIX}`, and the last has `"version":{"exportedKeys":COUNT}`. Every released
+ * `kv import` ignores that field, but rejects other lines and new fields. Marks are only counted, so the order of the lines does not
+ * matter, and exports may be concatenated.
+ */
+import { bytesField, bytesOf, latin1 } from "../../protocol/base/bytes.ts";
+import { canonicalPrefixes, covers, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { type Fields, type KeyValue, LineError, part, recordLine } from "../input/jsonl.ts";
+import { printable } from "../terminal/text.ts";
+import { NamedKeys } from "./named-keys.ts";
+
+/** If `records` throws, no line has the closing mark. */
+export async function* markedLines(records: AsyncIterable<KeyValue>, prefix: Uint8Array): AsyncGenerator<string> {
+  const { key: exportOf, keyBase64: exportOfBase64 } = bytesField("key", prefix);
+  let mark: object | undefined = { exportOf, exportOfBase64 };
+  let held: KeyValue | null = null;
+  let exportedKeys = 0;
+  for await (const record of records) {
+    if (held) {
+      yield recordLine(held, mark);
+      mark = undefined;
+    }
+    held = record;
+    exportedKeys++;
+  }
+  if (held) yield recordLine(held, { ...mark, exportedKeys });
+}
+
+/** Prefixes are latin1 strings. */
+export class Extent {
+  readonly #prefixes: string[] = [];
+  readonly #folders: string[] = [];
+  #ends = 0;
+  #exported = 0;
+  #records = 0;
+  #hasChanges = false;
+
+  /** @throws LineError if the line has a damaged mark */
+  add(fields: Fields): void {
+    const { type = "key", version } = fields;
+    if (type === "folder" && (fields.key ?? fields.keyBase64)) this.#folders.push(latin1(part(fields, "key")));
+    if (type === "put" || type === "delete") this.#hasChanges = true;
+    if (type !== "key") return;
+    this.#records++;
+    if (typeof version !== "object" || version === null) return;
+    const mark = version as Fields;
+    if ("exportOf" in mark || "exportOfBase64" in mark) this.#prefixes.push(latin1(part(mark, "exportOf")));
+    const { exportedKeys } = mark;
+    if (exportedKeys === undefined) return;
+    if (!Number.isSafeInteger(exportedKeys) || (exportedKeys as number) < 1)
+      throw new LineError("exportedKeys is not a positive integer");
+    this.#ends++;
+    this.#exported += exportedKeys as number;
+  }
+
+  /** Whether an export has begun, but not ended. */
+  get isOpen(): boolean {
+    return this.#prefixes.length > this.#ends;
+  }
+
+  /** Whether all records come from marked exports. */
+  get isMarked(): boolean {
+    return this.#ends > 0 && this.#records <= this.#exported;
+  }
+
+  /** Why the file may lack keys with this prefix that were meant to be in it, or null. */
+  gapIn(prefix: string): string | null {
+    if (this.isOpen) return "the export is cut short or was filtered: its last line is missing";
+    if (this.#prefixes.length < this.#ends) return "the first line of the export is missing";
+    if (this.#records < this.#exported)
+      return `the file has only ${this.#records} of the ${this.#exported} keys that were exported`;
+    const folders = new NamedKeys("folder");
+    for (const folder of this.#folders)
+      if (folder.startsWith(prefix) || prefix.startsWith(folder)) folders.add(bytesOf(folder));
+    return folders.count > 0 ? `kv list does not print the keys in ${folders}; kv export includes them` : null;
+  }
+
+  /** Why the file was never meant to have all keys with this prefix, or null. */
+  limitIn(prefix: string): string | null {
+    if (this.#hasChanges) return "the file is from kv history or kv watch, so it has only keys that changed";
+    const exported = canonicalPrefixes(this.#prefixes);
+    if (exported.length === 0 || covers(exported, rangeOfPrefix(prefix))) return null;
+    return `the export covers only ${exported.map((each) => printable(bytesOf(each))).join(" and ")}`;
+  }
+}

@@ -1,0 +1,59 @@
+/** Orders the changes of a restore, so that one that fails halfway has deleted as little as possible. */
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { printable } from "../terminal/text.ts";
+import { type Change, type Step, stepsOf } from "./changes.ts";
+
+/** A quota, in bytes as `weightOf` counts them. */
+export interface Space {
+  readonly party: string | null;
+  readonly quota: number;
+  readonly used: number;
+  /** Negative if the change frees space. */
+  growthOf(change: Change): number;
+}
+
+/** Deletions come last, except for those that make room for a put. @throws QuorateError QUOTA_EXCEEDED if a step would be refused */
+export function orderedSteps(changes: readonly Change[], space: Space | null): Step[] {
+  const puts = changes.filter(({ value }) => value);
+  const deletions = changes.filter(({ value }) => !value);
+  if (space === null) return stepsOf([...puts, ...deletions]);
+  const { quota, growthOf } = space;
+  const byGrowth = (a: Change, b: Change): number => growthOf(a) - growthOf(b);
+  deletions.sort(byGrowth);
+  const ordered: Change[] = [];
+  let [used, deleted] = [space.used, 0];
+  for (const put of puts.sort(byGrowth)) {
+    used += growthOf(put);
+    for (; growthOf(put) > 0 && used > quota; deleted++) {
+      const deletion = deletions[deleted];
+      if (!deletion || growthOf(deletion) === 0) break;
+      ordered.push(deletion);
+      used += growthOf(deletion);
+    }
+    ordered.push(put);
+  }
+  const steps = stepsOf([...ordered, ...deletions.slice(deleted)]);
+  requireRoom(steps, space);
+  return steps;
+}
+
+/** The replicas judge each transaction as a whole, and accept one that does not raise the usage. */
+function requireRoom(steps: readonly Step[], { party, quota, used, growthOf }: Space): void {
+  const growthIn = (step: Step): number => step.reduce((sum, change) => sum + growthOf(change), 0);
+  let before = used;
+  for (const step of steps) {
+    const growth = growthIn(step);
+    if (growth > 0 && before + growth > quota) {
+      const { key } = step.find((change) => {
+        before += growthOf(change);
+        return growthOf(change) > 0 && before > quota;
+      }) as Change;
+      const why =
+        party === null
+          ? "this client belongs to no party, and only parties have a quota"
+          : `party ${party} would use ${used + growthIn(steps.flat())} of its quota of ${quota} bytes; delete keys, or propose a higher quota with kv rule quota`;
+      throw new QuorateError("QUOTA_EXCEEDED", `${printable(key)} does not fit, so nothing was changed: ${why}`);
+    }
+    before += growth;
+  }
+}

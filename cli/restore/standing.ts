@@ -1,0 +1,156 @@
+/**
+ * Predicts what the replicas will say to this client's changes: its rights, the rules and its quota (docs/internals/rules.md). The replicas'
+ * `Guard` needs their store, so it cannot run here; `test/unit/cli/restore/preview.test.ts` compares the two.
+ */
+import { systemClock } from "../../client/base/clock.ts";
+import { Commands } from "../../client/commands/commands.ts";
+import { type OwnerPolicy, readOwnerPolicy } from "../../client/commands/decoding.ts";
+import { WriterNames } from "../../client/commands/stamps.ts";
+import { op } from "../../client/kv/operations.ts";
+import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
+import { ownerNamed, partyNamed } from "../../protocol/governance/permissions.ts";
+import { isPolicyKey, OFFER_PREFIX, SUCCESSOR_PREFIX, weightOf } from "../../protocol/governance/rules.ts";
+import { canonicalPrefixes, prefixOf } from "../../protocol/store/key-ranges.ts";
+import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
+import type { BytesKv } from "../cluster/session.ts";
+import { type Change, stepsOf } from "./changes.ts";
+import type { Space } from "./order.ts";
+
+const JOINT = hex(bytesOf(JOINT_WRITER));
+const NO_RIGHT = "this client has no right to write it";
+const BY_PROPOSAL = "it changes only by proposal";
+
+export interface Standing {
+  /** The changes that the replicas will refuse in any order, each with the reason. */
+  readonly forbidden: ReadonlyMap<Change, string>;
+  /** Null without a quota. */
+  readonly space: Space | null;
+  /** The client's party, if it has one. */
+  readonly party: string | null;
+  /** Whether the key is under an `owned` rule. */
+  isOwned(key: Uint8Array): boolean;
+}
+
+export async function standingOf(kv: BytesKv, changes: readonly Change[]): Promise<Standing> {
+  const commands = new Commands(kv.service, { clock: systemClock(), orderedReads: false, consistency: "linearizable" });
+  const policy = await readOwnerPolicy(commands, {});
+  const judge = policy.me && new Judge(kv, policy, policy.me);
+  const forbidden = new Map<Change, string>();
+  for (const step of stepsOf(changes)) {
+    const objections = await (judge ? Promise.all(step.map((each) => judge.objectionTo(each))) : probeRights(kv, step));
+    for (const [at, why] of objections.entries()) if (why !== null) forbidden.set(step[at] as Change, why);
+  }
+  return {
+    forbidden,
+    space: (await judge?.spaceFor(changes)) ?? null,
+    party: judge?.party ?? null,
+    isOwned: (key) => policy.rules.of(latin1(key))?.kind === "owned",
+  };
+}
+
+/** Below level 7 a client cannot read its rights. But they are checked for both branches of a transaction, and `else` never runs here. */
+async function probeRights(kv: BytesKv, changes: readonly Change[]): Promise<(string | null)[]> {
+  const txn = kv.txn().else(...changes.map(({ key }) => op.delete(key)));
+  if ((await unlessForbidden(txn.commit())) !== undefined) return changes.map(() => null);
+  if (changes.length === 1) return [NO_RIGHT];
+  return (await Promise.all(changes.map((change) => probeRights(kv, [change])))).flat();
+}
+
+function unlessForbidden<T>(call: Promise<T>): Promise<T | undefined> {
+  const isForbidden = (error: unknown): boolean => error instanceof QuorateError && error.code === "NOT_PERMITTED";
+  return call.catch((error: unknown) => (isForbidden(error) ? undefined : Promise.reject(error)));
+}
+
+type Me = NonNullable<OwnerPolicy["me"]>;
+
+/** What depends on a key that this client cannot read is left to the replicas. */
+class Judge {
+  readonly party: string | null;
+  readonly #kv: BytesKv;
+  readonly #policy: OwnerPolicy;
+  readonly #me: Me;
+  readonly #writable: readonly string[];
+  readonly #names = new Map<string | null, Promise<string | null>>();
+
+  constructor(kv: BytesKv, policy: OwnerPolicy, me: Me) {
+    this.party = me.usage.party || null;
+    this.#kv = kv;
+    this.#policy = policy;
+    this.#me = me;
+    this.#writable = canonicalPrefixes(me.write.map(latin1));
+  }
+
+  async objectionTo(change: Change): Promise<string | null> {
+    const { hasPolicy, name } = this.#me;
+    const key = latin1(change.key);
+    const isOffer = hasPolicy && key.startsWith(OFFER_PREFIX);
+    const offered = key.slice(OFFER_PREFIX.length);
+    if (prefixOf(this.#writable, isOffer ? offered : key) === null) return NO_RIGHT;
+    if (!hasPolicy) return null;
+    if (isPolicyKey(key) || (this.#policy.hasSuccessors && key.startsWith(SUCCESSOR_PREFIX))) return BY_PROPOSAL;
+    if (change.value && this.party === null && ownerNamed(this.#policy, name || null) !== null)
+      return "this client's party was removed, so it can add no data";
+    const kind = this.#policy.rules.of(key)?.kind;
+    if (kind === "joint") return BY_PROPOSAL;
+    if (kind === "append") return change.present ? "keys under an append rule can only be created" : null;
+    if (kind === undefined && !isOffer) return null;
+    if (this.party === null) return "this client belongs to no party";
+    return await (isOffer ? this.#objectionToOffer(change, offered) : this.#objectionOfOwner(change));
+  }
+
+  async #objectionOfOwner({ key, value, present }: Change): Promise<string | null> {
+    if (!present) return null;
+    const owner = await this.#ownerOf(present.writer);
+    if (owner === this.party) return null;
+    const offer = value && (await this.#read(OFFER_PREFIX + latin1(key)));
+    if (offer === undefined) return null;
+    if (offer && offer.modRevision >= present.revision && latin1(offer.value) === this.party) {
+      const from = partyNamed(this.#policy.parties, await this.#nameOf(offer.writer ?? null));
+      if (offer.writer === JOINT || (owner !== null && from === owner)) return null;
+    }
+    return owner === null ? `it has no owner, so ${BY_PROPOSAL}` : `it belongs to ${owner}`;
+  }
+
+  async #objectionToOffer({ key, value, present }: Change, offered: string): Promise<string | null> {
+    if (value && !this.#policy.parties.includes(latin1(value))) return "its value is not the name of a party";
+    const entry = this.#policy.rules.of(offered)?.kind === "owned" ? await this.#read(offered) : null;
+    if (entry === undefined || (await this.#ownerOf(entry?.writer ?? null)) === this.party) return null;
+    if (value) return "only the owner of a key offers it";
+    const offer = await this.#read(latin1(key));
+    const parties = [await this.#ownerOf(present?.writer ?? null), offer && latin1(offer.value)];
+    return parties.includes(this.party) ? null : "only the key's owner and the two parties of an offer may delete it";
+  }
+
+  async spaceFor(changes: readonly Change[]): Promise<Space | null> {
+    const { quota, used } = this.#me.usage;
+    if (quota === null) return null;
+    const own = new Set<string | null>([this.#kv.service.clientId]);
+    // From level 8 on, a client without a party reuses only its own space.
+    if (this.party !== null || !this.#policy.hasSuccessors) {
+      for (const writer of new Set(changes.map(({ present }) => present?.writer)))
+        if (writer && writer !== JOINT && (await this.#ownerOf(writer)) === this.party) own.add(writer);
+    }
+    const growthOf = ({ key, value, present }: Change): number => {
+      const weight = (valueBytes: number): number => weightOf({ keys: 1, keyBytes: key.length, valueBytes, leases: 0 });
+      return (value ? weight(value.length) : 0) - (present && own.has(present.writer) ? weight(present.valueBytes) : 0);
+    };
+    return { party: this.party, quota, used, growthOf };
+  }
+
+  /** Undefined if this client may not read the key. */
+  async #read(key: string) {
+    return key.length > KEY_BYTES_MAX ? null : await unlessForbidden(this.#kv.get(bytesOf(key), { stamps: true }));
+  }
+
+  async #ownerOf(writer: string | null): Promise<string | null> {
+    return ownerNamed(this.#policy, await this.#nameOf(writer));
+  }
+
+  #nameOf(writer: string | null): Promise<string | null> {
+    const name = this.#names.get(writer) ?? new WriterNames(this.#kv).of(writer);
+    this.#names.set(writer, name);
+    return name;
+  }
+}

@@ -1,0 +1,44 @@
+/** Planted bugs in `kv export` and `kv restore`. */
+import type { Mutation } from "../mutation.ts";
+
+const FILES = "test/unit/cli/commands/restore.test.ts";
+const PREVIEW = "test/unit/cli/restore/preview.test.ts";
+
+export const BUGS: readonly Mutation[] = [
+  {
+    name: "restore-trusts-a-cut-export",
+    breaks: "durability",
+    rule: "decision 107: an export without its last line deletes nothing",
+    foundBy: FILES,
+    file: "cli/import/extent.ts",
+    find: "return this.#prefixes.length > this.#ends;",
+    replace: "return false;",
+  },
+  {
+    name: "restore-trusts-a-narrow-export",
+    breaks: "durability",
+    rule: "decision 107: an export that covers less than the prefix deletes nothing",
+    foundBy: FILES,
+    file: "cli/restore/earlier.ts",
+    find: "?? extent.limitIn(start)",
+    replace: "",
+  },
+  {
+    name: "restore-deletes-first",
+    breaks: "durability",
+    rule: "decision 107: a deletion precedes a put only to make room for it",
+    foundBy: PREVIEW,
+    file: "cli/restore/order.ts",
+    find: "growthOf(put) > 0 && used > quota;",
+    replace: "growthOf(put) > 0;",
+  },
+  {
+    name: "restore-preview-ignores-owners",
+    breaks: "durability",
+    rule: "decision 107: a restore does not begin if a rule forbids one of its changes",
+    foundBy: PREVIEW,
+    file: "cli/restore/standing.ts",
+    find: "if (owner === this.party) return null;",
+    replace: "if (owner !== null) return null;",
+  },
+];
