@@ -286,7 +286,7 @@ it(
         );
       }
     });
-    await fc.assert(property, { seed: SEED, numRuns: searched(3_000, 200) });
+    await fc.assert(property, { seed: SEED, numRuns: searched(3_000, 200), endOnFailure: true });
     expect(Math.min(gains.rights, gains.keys), "stages with each kind of gain").toBeGreaterThan(20);
   },
   SEARCH_MS_MAX,
