@@ -77,7 +77,7 @@ function successorCommand(io: Io): Command {
       "after",
       helpTail({
         notes:
-          "No key is rewritten. The keys count towards the successor's quota. To write them, its clients need the usual rights.",
+          "No key is rewritten. A key counts towards the successor's quota once the successor writes it (below level 9: at once). To write them, its clients need the usual rights.",
         json: `{"applied":true,"steps":[…]}; ${PROPOSED_JSON}`,
         examples: ["kv party successor dave alice --propose"],
       }),

@@ -88,7 +88,7 @@ function listCommand(io: Io): Command {
       helpTail({
         json:
           '{"rules":[{"prefix":{"text","hex"},"kind","shared"}],"quotas":[{"party","bytes"}],"usage":[{"party" or null,"quotaBytes" or null,' +
-          '"usedBytes","keys","valueBytes","leases","historyChanges","historyBytes"}]}',
+          '"usedBytes","keys","valueBytes","leases","historyChanges","historyBytes"}]}; a successor also has "inherited":{"bytes","keys","leases"}',
         examples: ["kv rule list", "kv rule list -o json"],
       }),
     )
@@ -105,10 +105,11 @@ function listCommand(io: Io): Command {
           .map(({ party, bytes }) => [party, formatBytes(bytes)]),
       ];
       const ruleTable = rules.length === 0 ? "there are no rules\n" : tableText(["PREFIX", "RULE", "SHARED"], ruleRows);
-      await writeOut(
-        io,
-        `${ruleTable}\n${tableText(["PARTY", "QUOTA", "USED", "KEYS", "VALUES", "LEASES", "HISTORY"], usageRows)}`,
+      const usageTable = tableText(["PARTY", "QUOTA", "USED", "KEYS", "VALUES", "LEASES", "HISTORY"], usageRows);
+      const heirs = usage.flatMap(({ party, inherited }) =>
+        inherited ? `${party} has inherited ${inheritedText(inherited)}\n` : [],
       );
+      await writeOut(io, `${ruleTable}\n${usageTable}${heirs.length > 0 ? "\n" : ""}${heirs.join("")}`);
     });
 }
 
@@ -133,6 +134,10 @@ function usageRow({
     `${leases}`,
     history,
   ];
+}
+
+export function inheritedText({ bytes, keys, leases }: NonNullable<PartyUsage["inherited"]>): string {
+  return `${formatBytes(bytes)} (keys: ${keys}, leases: ${leases}); a key counts towards the quota once the party writes it`;
 }
 
 export function ruleJson(rule: Rule): object {

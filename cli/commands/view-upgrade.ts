@@ -8,7 +8,7 @@ import { Command, Option } from "commander";
 import type { Network } from "../../client/admin/network.ts";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL, LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { askerFor } from "../cluster/asker.ts";
@@ -16,7 +16,7 @@ import { followViews } from "../cluster/follow.ts";
 import { networkOf } from "../cluster/session.ts";
 import { DEFAULT_TIMEOUT_MS, helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
-import { invocationOf } from "../proposal/connection.ts";
+import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
 import { PROPOSED_JSON, type ProposeOptions, withoutOption, withPropose } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -51,9 +51,10 @@ export function upgradeCommand(io: Io): Command {
           "The level determines which commands all replicas can execute. First install the new release on every replica, then raise the\n" +
           "level. Until then, a replica can be rolled back to the earlier release; afterwards it cannot. A replica that does not support\n" +
           "the new level stops, and resumes when you start the new release on its data.\n" +
+          "With quotas, level 8 can shorten the history; the command says how much before it asks.\n" +
           "With --propose, each approver checks the releases again. Below level 6, any executed change voids all earlier proposals.",
         json:
-          '{"change":"raise the level","applied":true,"before":{"level":1},"after":{"level":2}}; with --dry-run "applied":false; ' +
+          '{"change":"raise the level","applied":true,"before":{"level":1},"after":{"level":2}}; with --dry-run "applied":false; "warnings":[…] if there are any; ' +
           PROPOSED_JSON,
         examples: ["kv view upgrade --dry-run", "kv view upgrade --without 3", "kv view upgrade --propose"],
       }),
@@ -84,7 +85,10 @@ export function upgradeCommand(io: Io): Command {
         level: before,
         async preview() {
           requireEverybody(view, levels, { level: to, without: options.without ?? [] });
-          const plan = planText({ before, to }, options.without);
+          const warnings = await readWarnings(invocation, options, { before, to });
+          const plan =
+            planText({ before, to }, options.without) + warnings.map((text) => `warning: ${text}\n`).join("");
+          if (warnings.length > 0) Object.assign(json, { warnings });
           if (options.dryRun) return await say(plan);
           writeErr(io, plan);
           if (signOnly !== undefined && to > before + 1)
@@ -103,6 +107,24 @@ export function upgradeCommand(io: Io): Command {
         },
       });
     });
+}
+
+/** Level 8 brings the bounds on the history. They follow from quotas, which need level 7. */
+async function readWarnings(
+  invocation: Invocation,
+  options: UpgradeOptions,
+  { before, to }: { before: number; to: number },
+): Promise<string[]> {
+  if (before !== SINCE.rules || to < SINCE.partyBounds) return [];
+  try {
+    const findings = await reading(invocation, options, (governance) => governance.upgradeWarnings(to));
+    return findings.map(({ text }) => text);
+  } catch (error) {
+    if (!(error instanceof QuorateError) || error.code === "ABORTED") throw error;
+    return [
+      `if there are quotas, level 8 may cut the history of all parties to 5 minutes; the usage could not be read: ${error.message}`,
+    ];
+  }
 }
 
 function planText({ before, to }: { before: number; to: number }, without: readonly ReplicaId[] = []): string {

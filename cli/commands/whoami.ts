@@ -9,7 +9,7 @@ import { invocationOf } from "../proposal/connection.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { formatBytes, prefixJson, timeText } from "../terminal/text.ts";
 import { prefixCell } from "./client-list.ts";
-import { ruleJson } from "./rule.ts";
+import { inheritedText, ruleJson } from "./rule.ts";
 
 export function whoamiCommand(io: Io): Command {
   return new Command("whoami")
@@ -62,6 +62,7 @@ function whoamiText({
     ["write", keys(write)],
     ["expires", expiresMs === null ? "never" : timeText(expiresMs)],
     ["quota", `${formatBytes(usage.usedBytes)} used${quota} (keys: ${usage.keys}, leases: ${usage.leases})`],
+    ...(usage.inherited ? [["inherits", inheritedText(usage.inherited)]] : []),
     ...rules.map((rule) => ["rule", `${prefixCell(rule.prefix)} ${ruleValue(rule)}`]),
     ...others.map((client) => [
       "client",

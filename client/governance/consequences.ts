@@ -22,6 +22,7 @@ import {
 } from "../../protocol/governance/usage-read.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { formatBytes, timeText } from "../base/text.ts";
+import { successionOf } from "./access-state.ts";
 import { OLDER_RELEASE } from "./equal-answers.ts";
 import type { Finding } from "./finding.ts";
 import { estimateUsage, type OlderSources } from "./older-usage.ts";
@@ -131,6 +132,19 @@ export function historyWarnings(usage: ClusterUsage, before: Stage, after: Stage
   const causes = pressures.map((pressure) => causeText(pressure, before, untilMs !== undefined)).join("; ");
   const text = `the history of all parties ${loss} as soon as they are 5 minutes old: ${causes}`;
   return [{ code: "HISTORY_SHORTENED", text }];
+}
+
+/** The warnings of an upgrade to level `to`, for a command that makes no proposal. @throws QuorateError the errors of `equalAnswer` */
+export async function upgradeWarnings(
+  sources: UsageSources & { readonly reads: Pick<GovernanceReads, "access"> },
+  to: number,
+  wait: CallOptions,
+): Promise<Finding[]> {
+  const [{ state }, usage] = await Promise.all([sources.reads.access(wait), readUsage(sources, [], wait)]);
+  if (!state || state.open || !usage) return [];
+  const before = { ...successionOf(state), level: state.level, quotas: usage.quotas, names: state.names };
+  const after = { ...before, level: to };
+  return [...historyWarnings(usage, before, after), ...quotaWarnings(usage, before, after)];
 }
 
 function causeText({ party, use, quota }: Pressure, before: Stage, isSure: boolean): string {

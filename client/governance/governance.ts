@@ -24,6 +24,8 @@ import type { CallOptions } from "../base/kv-types.ts";
 import { timeText } from "../base/text.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
 import { BallotBox } from "./ballot-box.ts";
+import { upgradeWarnings } from "./consequences.ts";
+import type { Finding } from "./description.ts";
 import { closed, Finisher, type FinishParts } from "./finish.ts";
 import { type ChangeLog, loggedChange } from "./logged-change.ts";
 import { isOpen } from "./progress.ts";
@@ -261,6 +263,11 @@ export class Governance implements AsyncDisposable {
   /** @internal For the review of a change that is signed without a proposal. */
   reviewContext(options: CallOptions = {}): Promise<ReviewContext & { readonly level: number }> {
     return this.#call(options, async (wait) => (await Survey.take(this.#parts, wait)).reviewContext());
+  }
+
+  /** @internal For an upgrade that is signed without a proposal. */
+  upgradeWarnings(to: number): Promise<Finding[]> {
+    return this.#call({}, (wait) => upgradeWarnings({ ...this.#parts, reads: this.#reads }, to, wait));
   }
 
   /** @internal The steps of a change that is signed without a proposal, and the context of their review. */

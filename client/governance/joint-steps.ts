@@ -6,6 +6,7 @@ import { TXN_LIST_MAX } from "../../protocol/base/limits.ts";
 import { JOINT_WRITE_BYTES_MAX, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import {
+  isPolicyOrSuccessorKey,
   QUOTA_PREFIX,
   RULE_PREFIX,
   type RuleKind,
@@ -14,6 +15,7 @@ import {
 } from "../../protocol/governance/rules.ts";
 import { encodeStep } from "../../protocol/governance/statements.ts";
 import { isOneKey, type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import { boundOf, numberOf } from "../base/arguments.ts";
 import { bytes, type Codec, utf8 } from "../base/codecs.ts";
@@ -69,7 +71,10 @@ export function jointStep(change: JointChange, present?: Present | null, level: 
   for (const range of change.compare === false ? [] : pinned) {
     const found = present?.of(range);
     if (!found || found.more || guarded.has(idOf(range))) continue;
-    const comparison = unchanged(range, found.modRevision);
+    // What a client wrote under a prefix of the policy counts as absent, so that it cannot void the proposal.
+    const isOfPolicy = level >= SINCE.unvetoedRules && isOneKey(range) && isPolicyOrSuccessorKey(range.from);
+    const isAbsent = isOfPolicy && !found.writers.some(({ id }) => latin1(id) === JOINT_WRITER);
+    const comparison = unchanged(range, isAbsent ? 0 : found.modRevision);
     conditions.push(comparison);
     if (level >= SINCE.keyCounts && !isOneKey(range))
       conditions.push({

@@ -10,6 +10,7 @@ import type { StoreResult, StoreResultOf } from "../../protocol/store/store-comm
 import { clientIdIn, grantBody } from "../base/grant-arguments.ts";
 import type { CallOptions, Deleted, Key, ReadOptions, WriteOptions, Written } from "../base/kv-types.ts";
 import { deletedOf, refusal, writtenOf } from "../base/results.ts";
+import { isBelowLevel } from "../commands/stamps.ts";
 import { checkCall } from "./kv-options.ts";
 import type { KvParts } from "./kv-parts.ts";
 import type { AddClientOptions, PartyUsage, Rule, RuleKind, RuleList, Whoami } from "./party-types.ts";
@@ -36,7 +37,11 @@ export abstract class PartyCalls {
     checkCall("whoami", options);
     const { commands } = this.#parts;
     const decode = (result: StoreResult): Whoami => whoamiOf(commands.service.clientId, result);
-    return commands.repeat(options, () => ({ type: "whoami" }) as const, decode);
+    const read = commands.repeat(options, () => ({ type: "whoami" }) as const, decode);
+    const { signal, timeoutMs } = options;
+    return Promise.all([read, this.#readHeirs({ signal, timeoutMs, consistency: "linearizable", ordered: true })]).then(
+      ([me, heirs]) => ({ ...me, usage: withInherited(me.usage, heirs) }),
+    );
   }
 
   /**
@@ -49,7 +54,11 @@ export abstract class PartyCalls {
    */
   rules(options: ReadOptions = {}): Promise<RuleList> {
     checkCall("rules", options);
-    return this.#parts.commands.read(options, () => ({ type: "rules" }) as const, ruleListOf);
+    const read = this.#parts.commands.read(options, () => ({ type: "rules" }) as const, ruleListOf);
+    return Promise.all([read, this.#readHeirs(options)]).then(([list, heirs]) => ({
+      ...list,
+      usage: list.usage.map((usage) => withInherited(usage, heirs)),
+    }));
   }
 
   /**
@@ -130,6 +139,12 @@ export abstract class PartyCalls {
     return this.#parts.commands.write(options, command, requireChanged);
   }
 
+  #readHeirs(options: ReadOptions): Promise<Heirs> {
+    return this.#parts.commands
+      .read(options, () => ({ type: "inheritance" }) as const, heirsOf)
+      .catch((error: unknown) => (isBelowLevel(error) ? [] : Promise.reject(error)));
+  }
+
   #offerKey(key: Key): Uint8Array {
     const offer = concat([bytesOf(OFFER_PREFIX), this.#parts.scope.key(key)]);
     if (offer.length <= KEY_BYTES_MAX) return offer;
@@ -161,6 +176,18 @@ function usageOf(usage: WireRules["usage"][number]): PartyUsage {
   const { party, quota: quotaBytes, used: usedBytes, keys, valueBytes, leases } = usage;
   const history = { historyChanges: usage.changes, historyBytes: usage.changeBytes };
   return { party: party || null, quotaBytes, usedBytes, keys, valueBytes, leases, ...history };
+}
+
+type Heirs = StoreResultOf<"inheritance">["heirs"];
+
+function heirsOf(result: StoreResult): Heirs {
+  if (result.type !== "inheritance") throw refusal(result);
+  return result.heirs;
+}
+
+function withInherited(usage: PartyUsage, heirs: Heirs): PartyUsage {
+  const heir = heirs.find(({ party }) => party === usage.party);
+  return heir ? { ...usage, inherited: { bytes: heir.bytes, keys: heir.keys, leases: heir.leases } } : usage;
 }
 
 function ruleListOf(result: StoreResult): RuleList {

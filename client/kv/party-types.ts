@@ -28,6 +28,11 @@ export interface PartyUsage {
   /** The party's changes in the history, and their size. */
   readonly historyChanges: number;
   readonly historyBytes: number;
+  /**
+   * What the party owns as a successor, weighed like `usedBytes`; missing if there is nothing. A key counts towards the quota, and the
+   * fields above, once the party writes it. Below level 9 this field is missing, and those above include the inheritance.
+   */
+  readonly inherited?: { readonly bytes: number; readonly keys: number; readonly leases: number };
 }
 
 /** The rules and quotas in force. */

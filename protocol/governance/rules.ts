@@ -68,6 +68,11 @@ export function isPolicyKey(key: string): boolean {
   return key.startsWith(RULE_PREFIX) || key.startsWith(QUOTA_PREFIX);
 }
 
+/** Whether the key is that of a rule, quota or successor. */
+export function isPolicyOrSuccessorKey(key: string): boolean {
+  return isPolicyKey(key) || key.startsWith(SUCCESSOR_PREFIX);
+}
+
 /** Finds the rule that applies to a key. Rule prefixes must not be nested. */
 export class RuleFinder<R extends Pick<StoredRule, "prefix">> {
   readonly #prefixes: readonly string[];

@@ -22,6 +22,8 @@ export const PARTY_COMMANDS = {
   revokeClient: [32, { client: clientId }],
   /** What `ownerNamed` needs. From level 8 on. */
   succession: [33, {}],
+  /** What successors own in addition to their usage. From level 9 on. */
+  inheritance: [36, {}],
 } as const;
 
 export const successors = list(record({ party: name, successor: name }), { max: RULES_MAX });
@@ -71,4 +73,8 @@ export const PARTY_RESULTS = {
   ],
   clientChanged: [32, {}],
   succession: [33, { parties: list(name, { max: ADMINISTRATORS_MAX }), successors }],
+  inheritance: [
+    35,
+    { heirs: list(record({ party: name, bytes: u53, keys: u53, leases: u53 }), { max: ADMINISTRATORS_MAX }) },
+  ],
 } as const;

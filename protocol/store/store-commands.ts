@@ -238,6 +238,7 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
   addClient: SINCE.rules,
   revokeClient: SINCE.rules,
   succession: SINCE.successors,
+  inheritance: SINCE.freeInheritance,
   compactionMark: SINCE.compactionMark,
   markCompaction: SINCE.compactionMark,
 };

@@ -170,7 +170,7 @@ export class Executor {
       keepsHistory: this.#service.retain !== undefined,
       revoked,
       apply: (body, place) =>
-        this.#shared?.takesJointWrites ? executeJointWrite(this.#service, body, place) : NO_JOINT_WRITES,
+        this.#shared?.takesJointWrites ? executeJointWrite(this.#service, body, place, this.level) : NO_JOINT_WRITES,
       moveLeader: (leader) => {
         this.#move = leader;
       },

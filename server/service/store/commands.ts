@@ -213,6 +213,7 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   revokeClient: { access: noKeys, ...PARTY_COMMAND },
   rules: { access: () => POLICY, ...largeQuery(({ parties }) => ({ type: "rules", ...parties.report() })) },
   succession: { access: noKeys, ...largeQuery(({ parties }) => parties.succession()) },
+  inheritance: { access: noKeys, ...largeQuery(({ parties }) => parties.inheritance()) },
 
   level: { access: noKeys, ...smallQuery(({ level }) => ({ type: "level", level: level() })) },
   noop: { access: noKeys, ...largeQuery(noop) },

@@ -1,4 +1,4 @@
-/** Executes `whoami`, `rules`, `succession`, `addClient` and `revokeClient` (docs/internals/rules.md). */
+/** Executes `whoami`, `rules`, `succession`, `inheritance`, `addClient` and `revokeClient` (docs/internals/rules.md). */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { type StoredRule, weightOf } from "../../../protocol/governance/rules.ts";
 import { NO_COMMAND } from "../../../protocol/store/commands.ts";
@@ -35,6 +35,14 @@ export class PartyCommands {
     const { policy, directory } = this.#guard;
     const successors = [...policy.successors].map(([party, successor]) => ({ party, successor }));
     return { type: "succession", parties: [...directory.parties], successors };
+  }
+
+  inheritance(): StoreResultOf<"inheritance"> {
+    const heirs = this.#guard.directory.parties.flatMap((party) => {
+      const sums = this.#usage.inheritedBy(party);
+      return sums && weightOf(sums) > 0 ? [{ party, bytes: weightOf(sums), keys: sums.keys, leases: sums.leases }] : [];
+    });
+    return { type: "inheritance", heirs };
   }
 
   /** @throws Refusal if the work limit is reached */

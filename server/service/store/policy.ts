@@ -10,6 +10,7 @@ import { FOUNDING_LEVEL, SINCE } from "../../../protocol/base/levels.ts";
 import { RULES_MAX } from "../../../protocol/base/limits.ts";
 import {
   isPolicyKey,
+  isPolicyOrSuccessorKey,
   QUOTA_PREFIX,
   quotaIn,
   RULE_PREFIX,
@@ -70,7 +71,7 @@ export class Policy {
 
   /** Whether only joint writes may change the key while the policy is active. */
   reserves(key: string): boolean {
-    return isPolicyKey(key) || (this.level >= SINCE.successors && key.startsWith(SUCCESSOR_PREFIX));
+    return this.level >= SINCE.successors ? isPolicyOrSuccessorKey(key) : isPolicyKey(key);
   }
 
   /** The policy after a joint write that is not committed yet. @throws Refusal if it would break the invariant */

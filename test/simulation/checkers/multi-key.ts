@@ -231,6 +231,7 @@ class LogIndex {
       case "name":
       case "rules":
       case "succession":
+      case "inheritance":
       case "compactionMark":
       case "level":
       case "refused":

@@ -38,7 +38,7 @@ export class RulesChecker implements ReplayListener {
   readonly #statements = new Set<Digest>();
   /** Of the current batch, whose statements are known only at its end. */
   #ran: Ran[] = [];
-  #expired: string[] = [];
+  #expired: ExecutedChange[] = [];
 
   constructor(options: RulesOptions) {
     this.#options = options;
@@ -54,8 +54,8 @@ export class RulesChecker implements ReplayListener {
     this.#ran.push({ ...executed, changes: changes.map(changeOf) });
   }
 
-  changed({ key, by }: ExecutedChange): void {
-    if (by === null) this.#expired.push(key);
+  changed(change: ExecutedChange): void {
+    if (change.by === null) this.#expired.push(change);
   }
 
   administered({ replies, executor }: ExecutedBatch): void {
@@ -66,7 +66,13 @@ export class RulesChecker implements ReplayListener {
     }
     const [stray] = this.#ran;
     if (stray) throw broken(stray, "ran without a request or a new statement");
-    for (const key of this.#expired.splice(0)) this.#model.keys.delete(key);
+    for (const { key, version, revision } of this.#expired.splice(0)) {
+      if (this.#model.expire(key, revision) === (version !== null)) continue;
+      throw new Violation(
+        "rules",
+        `the end of its lease ${version ? "kept" : "deleted"} ${key} in revision ${revision}`,
+      );
+    }
     for (const { party, keys, valueBytes } of (changesUsage && executor.rules?.usage) || []) {
       const expected = this.#model.usage(party || null);
       if (keys === expected.keys && valueBytes === expected.valueBytes) continue;

@@ -133,9 +133,21 @@ export class RulesModel {
     return !this.hasPolicy || keys.every(mayDelete);
   }
 
+  /** Ends the lease of a key. A rule keeps the key, unless it is `owned` and the owner has the lease. Returns whether it stays. */
+  expire(key: string, revision: number): boolean {
+    const entry = this.keys.get(key) as Entry;
+    const kind = this.#kindOf(key);
+    const stays = kind === "owned" ? this.#ownerOf(key) !== this.heirOf(this.leases.get(entry.lease)) : kind !== null;
+    if (stays) this.keys.set(key, { ...entry, lease: "", revision });
+    else this.keys.delete(key);
+    return stays;
+  }
+
+  /** What a party inherits is not part of its usage. */
   usage(party: string | null, keys = this.keys) {
-    const own = [...keys].filter(([, { writer }]) => writer !== JOINT && this.heirOf(writer) === party);
-    const leases = [...this.leases.values()].filter((owner) => this.heirOf(owner) === party).length;
+    const counts = (client: string): boolean => this.partyOf(client) === party && this.heirOf(client) === party;
+    const own = [...keys].filter(([, { writer }]) => writer !== JOINT && counts(writer));
+    const leases = [...this.leases.values()].filter(counts).length;
     const valueBytes = own.reduce((sum, [, { value }]) => sum + value.length, 0);
     const used = own.reduce((sum, [key, { value }]) => sum + weigh(key, value), this.#leaseWeight * leases);
     return { keys: own.length, valueBytes, leases, used };
@@ -222,12 +234,8 @@ export class RulesModel {
     for (const [key, entry] of this.keys) next.keys.set(key, entry);
     next.commit(JOINT, changes, 0);
     const rules = [...next.policy(RULE)];
-    if (rules.some(([inner]) => rules.some(([outer]) => inner !== outer && inner.startsWith(outer))))
-      return "INVALID_ARGUMENT";
-    const before = this.policy(RULE);
-    const added = rules.filter(([prefix, value]) => before.get(prefix)?.split(" ")[0] !== value.split(" ")[0]);
-    const leased = [...next.keys].filter(([key, { lease }]) => lease && next.#kindOf(key) !== null);
-    return leased.some(([key]) => added.some(([prefix]) => key.startsWith(prefix))) ? "REFUSED" : null;
+    const isNested = rules.some(([inner]) => rules.some(([outer]) => inner !== outer && inner.startsWith(outer)));
+    return isNested ? "INVALID_ARGUMENT" : null;
   }
 }
 

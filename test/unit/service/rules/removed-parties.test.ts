@@ -58,7 +58,8 @@ describe("the party named as successor of a removed party", () => {
     const { revision } = cluster.executor;
     cluster.apply(successor("dave", "alice"));
     cluster.restart();
-    expect([cluster.executor.revision, cluster.usage("alice")]).toMatchObject([revision + 1, { keys: 3, leases: 1 }]);
+    expect(cluster.executor.revision).toBe(revision + 1);
+    expect(cluster.run("bob", { type: "inheritance" }).heirs).toMatchObject([{ party: "alice", keys: 3, leases: 1 }]);
     expect(cluster.tries("bob", put("names/oak", "b"), { type: "revokeLease", id: lease })).toEqual([NO, NO]);
     expect(cluster.tries("alice", put("names/oak", "a"), { type: "revokeLease", id: lease })).toEqual([
       "written",

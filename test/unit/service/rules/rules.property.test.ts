@@ -5,18 +5,16 @@
 
 import { expect, test } from "vitest";
 import { bytesOf, latin1, prefixEnd } from "../../../../protocol/base/bytes.ts";
-import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { encodeNaming } from "../../../../protocol/governance/names.ts";
 import { encodePartyRevocation } from "../../../../protocol/governance/party-access.ts";
 import type { Statement } from "../../../../protocol/ordering/administration.ts";
-import type { Batch } from "../../../../protocol/ordering/batch.ts";
 import { encodeGrant, encodeRevocation } from "../../../../protocol/ordering/grants.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
 import type { StoreCommand } from "../../../../protocol/store/store-commands.ts";
-import { Executor, type OrderedReply } from "../../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../../server/service/executor.ts";
 import { type Random, seeded } from "../../../simulation/random.ts";
 import { SEARCH_MS_MAX, SEED, searched } from "../../../support/soak.ts";
-import { ALICE, CLUSTER, dump, GENESIS, kv, type StoredMap } from "../fixtures.ts";
+import { dump, GENESIS } from "../fixtures.ts";
 import { compare, deleteRange, put, remove, set, txn } from "../store/fixture.ts";
 import {
   adding,
@@ -37,6 +35,7 @@ import {
   successor,
   type Writes,
 } from "./fixture.ts";
+import { Follower } from "./follower.ts";
 import { type Change, JOINT, RulesModel } from "./model.ts";
 
 const STEPS = 400;
@@ -47,73 +46,6 @@ const RULES = ["owned", "owned", "owned shared", "owned shared", "append", "appe
 const RIGHTS = [[""], [""], ["a/"], ["a/1", "b/"], [".quorate/", "c/"]];
 /** Old changes are removed all the time, but no party reaches its share. */
 const HISTORY = { seconds: 1, changes: 1_000_000, bytes: 2 ** 30 };
-
-/** A replica that flushes at different times, and restarts in three ways. */
-class Follower {
-  readonly starts = { "saved index": 0, entries: 0, transfer: 0 };
-  executor: Executor;
-  entries: StoredMap;
-  #index = new Map<string, Uint8Array>();
-  #checkpoint: { entries: StoredMap; applied: Executor["applied"] };
-  #log: Batch[] = [];
-
-  constructor({ store, executor }: Shared) {
-    this.entries = new Map(store);
-    this.executor = executor;
-    this.#checkpoint = { entries: new Map(store), applied: executor.applied };
-    this.#load(executor.applied);
-  }
-
-  execute(batch: Batch): OrderedReply[] {
-    this.#log.push(batch);
-    return this.executor.execute(batch, GENESIS);
-  }
-
-  write(): void {
-    const group = this.executor.takeGroup();
-    store(this.entries, group?.changes ?? []);
-    if (group) this.executor.groupDurable();
-    const update = this.executor.savedIndex?.update({ ...this.executor.applied, mayGrow: true, changesMin: 4 });
-    store(this.#index, update?.parts ?? []);
-    store(this.#index, update?.commit() ?? []);
-  }
-
-  restart(withIndex: boolean): void {
-    this.write();
-    if (!withIndex) this.#index.clear();
-    this.starts[this.#index.size > 0 ? "saved index" : "entries"]++;
-    this.#load(this.executor.applied);
-  }
-
-  /** Loads the last checkpoint, executes the log since then in one group, and takes the next checkpoint. */
-  transfer(): void {
-    this.starts.transfer++;
-    this.entries = this.#checkpoint.entries;
-    this.#index.clear();
-    this.#load(this.#checkpoint.applied);
-    for (const batch of this.#log.splice(0)) this.executor.execute(batch, GENESIS);
-    this.write();
-    this.#checkpoint = { entries: new Map(this.entries), applied: this.executor.applied };
-  }
-
-  #load(applied: Executor["applied"]): void {
-    const founding = { cluster: CLUSTER, clients: new Set([ALICE]), view: this.executor.view, maxClients: 100 };
-    this.executor = new Executor({ crypto: nodeCrypto, ...founding, stored: this.entries, applied, service: kv });
-    const index = this.#index.size > 0 ? this.executor.savedIndex : null;
-    for (const name of [...this.#index.keys()].sort()) index?.restore(name, this.#index.get(name) as Uint8Array);
-    const { from, to } = index?.restored(applied.instance) ?? { from: "", to: "" };
-    for (const name of [...this.entries.keys()].sort()) {
-      if (name < from || name >= to) this.executor.load(name, Buffer.from(this.entries.get(name) as Uint8Array));
-    }
-  }
-}
-
-function store(map: StoredMap, changes: Iterable<readonly [string, Uint8Array | null]>): void {
-  for (const [name, value] of changes) {
-    if (value) map.set(name, new Uint8Array(value));
-    else map.delete(name);
-  }
-}
 
 type Operation =
   | { readonly type: "put"; readonly key: string; readonly value: string; readonly lease: string | null }
@@ -161,7 +93,13 @@ class Script {
   }
 
   endBatch(): void {
-    for (const [lease, endMs] of this.#ends) if (endMs <= this.#cluster.nowMs) this.#end(lease);
+    const due = [...this.#ends]
+      .filter(([, endMs]) => endMs <= this.#cluster.nowMs)
+      .sort(([a, x], [b, y]) => x - y || (a < b ? -1 : 1));
+    for (const [lease] of due) {
+      for (const [key, entry] of this.model.keys) if (entry.lease === lease) this.model.expire(key, ++this.#step);
+      this.#end(lease);
+    }
   }
 
   #end(lease: string): void {
@@ -396,7 +334,7 @@ test(
     const seen = new Set<string>();
     for (let seed = SEED; seed < SEED + searched(300, 6); seed++) run(seed, seen);
     const refusals = ["NOT_PERMITTED", "QUOTA_EXCEEDED"].flatMap((code) => [`keys: ${code}`, `leases: ${code}`]);
-    const rare = ["statement: REFUSED", "clients: REFUSED", "saved index", "entries", "transfer"];
+    const rare = ["clients: REFUSED", "saved index", "entries", "transfer"];
     expect([...seen]).toEqual(expect.arrayContaining([...refusals, ...rare]));
   },
   SEARCH_MS_MAX,

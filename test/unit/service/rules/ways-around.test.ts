@@ -61,8 +61,8 @@ test("nested transactions, failure branches and put-then-delete cannot bypass an
 });
 
 describe("leases under prefix rules and party quotas", () => {
-  test("a new append or joint rule is refused while a key under its prefix has a lease", () => {
-    const cluster = new Shared();
+  test("at level 8, a new append or joint rule is refused while a key under its prefix has a lease", () => {
+    const cluster = new Shared({ level: 8 });
     cluster.run("bob", set("log/1", "b", { lease: cluster.lease("bob") }));
     expect(cluster.apply(RULES)).toMatchObject({ code: "REFUSED", message: expect.stringContaining('"log/1"') });
     expect(outcome(cluster.apply({ ...RULES, "log/1": "b" }))).toBe("executed");
