@@ -241,6 +241,7 @@ export class Inputs {
     const consent = crypto.signer(added.signSeed)(consentBytes({ cluster, parent }));
     return random.pick<StoreCommand>([
       { type: "whoami" },
+      { type: "inheritance" },
       { type: "rules" },
       { type: "addClient", grant, name: "alice/a", consent },
       { type: "addClient", grant: withBoundaryInside(random, grant), name: "alice/a", consent },

@@ -62,14 +62,7 @@ import {
   writeSummary,
 } from "./entries.ts";
 import { type Author, KeyIndex } from "./key-index.ts";
-import {
-  type ExceededLimits,
-  keptMsByLimits,
-  limitsExceededAbove,
-  protectedMs,
-  REMOVED_AGE_MS_MIN,
-  retainedMs,
-} from "./retention.ts";
+import { keptMsByLimits, limitsExceeded, protectedMs, REMOVED_AGE_MS_MIN, retainedMs } from "./retention.ts";
 import { SavedIndex } from "./saved-index.ts";
 import { Stamps } from "./stamps.ts";
 import { surveyUsage } from "./usage-survey.ts";
@@ -229,11 +222,11 @@ export class KvStore implements Store, StoreHistory {
   }
 
   /** The retention limits that the history exceeds only because recent changes may not be removed. */
-  exceededLimits(nowMs: number): ExceededLimits | null {
+  exceededLimits(nowMs: number): Pick<Retention, "changes" | "bytes"> | null {
     const retention = this.#retention;
     if (this.#log.size <= retention.changes && this.#log.bytes <= retention.bytes) return null;
     const unprotected = this.#ages.before(nowMs - protectedMs(retention), this.#lastRevision);
-    return limitsExceededAbove(this.#log, Math.max(unprotected, this.#compacted), { retention, level: this.#level() });
+    return limitsExceeded(this.#log, Math.max(unprotected, this.#compacted), { retention, level: this.#level() });
   }
 
   survey(holderOf: (client: Digest) => string): UsageSurvey {

@@ -31,14 +31,12 @@ export function keptMsByLimits(log: ChangeLog, retention: Retention, level: numb
   return log.size > changes ? REMOVED_AGE_MS_MIN : retainedMs(retention);
 }
 
-export type ExceededLimits = Pick<Retention, "changes" | "bytes">;
-
 /** The limits that the changes above the revision `removable` exceed; null if none. A limit that is met is Infinity. */
-export function limitsExceededAbove(
+export function limitsExceeded(
   log: ChangeLog,
   removable: number,
   { retention, level }: { readonly retention: Retention; readonly level: number },
-): ExceededLimits | null {
+): Pick<Retention, "changes" | "bytes"> | null {
   const first = log.firstAbove(removable);
   if (first > log.start && level < SINCE.recentHistoryLimit) return null;
   const changes = log.end - first > retention.changes ? retention.changes : Infinity;

@@ -7,6 +7,8 @@ const ADDED = `${TESTS}/added-clients.test.ts`;
 const MODEL = `${TESTS}/rules.property.test.ts`;
 const REMOVED = `${TESTS}/removed-parties.test.ts`;
 const BOUNDS = `${TESTS}/bounds.test.ts`;
+const LEAVING = `${TESTS}/leaving.test.ts`;
+const VETOES = `${TESTS}/vetoes.test.ts`;
 const GUARD = "server/service/store/guard.ts";
 const POLICY = "server/service/store/policy.ts";
 const PARTIES = "server/service/parties.ts";
@@ -69,7 +71,7 @@ export const BUGS: readonly Mutation[] = [
   {
     name: "rules-begin-over-leases",
     breaks: "authorization",
-    rule: "rules 2: no key under a new rule has a lease",
+    rule: "rules 2: below level 9, no key under a new rule has a lease",
     foundBy: WAYS,
     file: POLICY,
     find: "store.leasedKeys === 0 ?",
@@ -90,7 +92,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "rules, quotas 2: no command raises the usage above the quota",
     foundBy: `${TESTS}/quotas.test.ts`,
     file: GUARD,
-    find: "&& this.#ownerOf(before.writer) === party;",
+    find: "&& this.#payerOf(before.writer) === party;",
     replace: ";",
   },
   {
@@ -168,7 +170,7 @@ export const BUGS: readonly Mutation[] = [
   {
     name: "successors-inherit-offers",
     breaks: "authorization",
-    rule: "successors 3: a removed party's offers are void",
+    rule: "successors 4: a removed party's offers are void",
     foundBy: REMOVED,
     file: GUARD,
     find: "this.directory.partyOf(writer) !== owner",
@@ -209,5 +211,68 @@ export const BUGS: readonly Mutation[] = [
     file: "client/governance/joint-steps.ts",
     find: "level >= SINCE.keyCounts &&",
     replace: "level < 0 &&",
+  },
+  {
+    name: "leftovers-shorten-the-history",
+    breaks: "availability",
+    rule: "bounds 2: changes without a party shorten no history",
+    foundBy: LEAVING,
+    file: GUARD,
+    find: "(this.chargesLeftovers && isHalfFull(null))",
+    replace: "isHalfFull(null)",
+  },
+  {
+    name: "successors-pay-for-inheritance",
+    breaks: "availability",
+    rule: "successors 3: an inheritance counts towards no quota or bound",
+    foundBy: LEAVING,
+    file: "server/service/store/usage.ts",
+    find: "!inherited || !this.countsInherited()",
+    replace: "!inherited",
+  },
+  {
+    name: "inherited-keys-free-quota",
+    breaks: "availability",
+    rule: "successors 3: an inherited key that is written counts in full",
+    foundBy: LEAVING,
+    file: GUARD,
+    find: "this.#ownerOf(client) : this.directory.partyOf(client);",
+    replace: "this.#ownerOf(client) : this.#ownerOf(client);",
+  },
+  {
+    name: "old-changes-suspend-the-shares",
+    breaks: "availability",
+    rule: "quotas 5: the recent changes alone decide whether the history is full",
+    foundBy: `${TESTS}/history-limit.test.ts`,
+    file: "server/service/store/retention.ts",
+    find: "first > log.start && level < SINCE.recentHistoryLimit",
+    replace: "first > log.start",
+  },
+  {
+    name: "leases-delete-protected-keys",
+    breaks: "authorization",
+    rule: "rules 9: a key that a rule protects outlives its lease",
+    foundBy: VETOES,
+    file: GUARD,
+    find: 'if (rule?.kind !== "owned") return rule !== null;',
+    replace: 'if (rule?.kind !== "owned") return false;',
+  },
+  {
+    name: "foreign-leases-delete-owned-keys",
+    breaks: "authorization",
+    rule: "rules 9: an owned key outlives the lease of another party",
+    foundBy: VETOES,
+    file: GUARD,
+    find: "?.writer) !== this.#ownerOf(holder);",
+    replace: "?.writer) === null;",
+  },
+  {
+    name: "joint-writes-ignore-rival-rules",
+    breaks: "authorization",
+    rule: "joint writes 6: only what a client wrote counts as absent",
+    foundBy: VETOES,
+    file: "server/service/joint-writes.ts",
+    find: "!!author && author.writer !== JOINT_WRITER",
+    replace: "!!author",
   },
 ];

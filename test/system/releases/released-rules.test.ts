@@ -8,7 +8,7 @@ import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import { ANY_SIZE, TestCluster } from "../../support/cluster.ts";
 import { run } from "../../support/programs.ts";
 import { MISSING, releasedPrograms, releasedSdk, SKIPPED } from "../../support/released-package.ts";
-import { id, jointWrite, keyOf, quota, rule } from "../../unit/service/rules/fixture.ts";
+import { id, jointWrite, keyOf, quota, rule, successor } from "../../unit/service/rules/fixture.ts";
 
 const refused = (code: string, text = "") => ({ code, message: expect.stringContaining(text) });
 
@@ -62,6 +62,14 @@ test.skipIf(MISSING)(
     const { rules, quotas, usage } = await alice.rules();
     expect([rules, quotas]).toMatchObject([[{ kind: "owned", shared: true }], [{ party: "bob", bytes: 10_000 }]]);
     expect(usage).toMatchObject([{ party: "alice", keys: 1, quotaBytes: null }, { keys: 2 }, { party: null }]);
+
+    await administration.grant({ keys: publicKeysBytes(keyOf("gone")), write: ["gone/"] });
+    await administration.name(hex(id("gone")), "gone");
+    await (await closing(sdk.connect({ ...files, identity: keyOf("gone") }))).put("gone/1", "four");
+    await administration.order({ type: "apply", body: jointWrite(successor("gone", "alice")) });
+    const heir = { party: "alice", keys: 1, inherited: { bytes: 4 + 8 * (6 + 256), keys: 1, leases: 0 } };
+    expect([(await alice.whoami()).usage, (await alice.rules()).usage[0]]).toMatchObject([heir, heir]);
+    expect((await cluster.kv(["rule", "list"])).stdout).toContain("alice has inherited 2.1 KiB (keys: 1, leases: 0)");
 
     const identity = newIdentity();
     const added = await alice.addClient({ identity, name: "alice/app", write: ["names/"] });

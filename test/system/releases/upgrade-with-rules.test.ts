@@ -48,6 +48,10 @@ test.skipIf(MISSING || SAMPLES.missing).for(variants(["bft"], ["cft"]))(
     const before = await ownersAndRights();
     expect(before.theft).toContain("it belongs to p1");
 
+    expect(await administrators[0]?.upgradeWarnings(LEVEL_NEWEST)).toMatchObject([
+      { text: expect.stringMatching(/may lose all .* for p2 may exceed/) },
+    ]);
+
     const load = new Load({ connections: [p0.namespace("p0/")], writers: 4, strict: true, pauseMs: 200 });
     for (const id of cluster.ids) {
       await load.progress(10);
@@ -55,6 +59,18 @@ test.skipIf(MISSING || SAMPLES.missing).for(variants(["bft"], ["cft"]))(
       await cluster.startOne(id);
       await cluster.isBack(id);
     }
+    const plan = await cluster.kv([
+      "view",
+      "upgrade",
+      "--dry-run",
+      "--timeout",
+      "60s",
+      "--admin-key",
+      files(0, "admin.key").identity,
+    ]);
+    expect(plan.stdout).toMatch(
+      /warning: the history of all parties will lose up to \d+ of its \d+ changes.* for p2 exceed/,
+    );
     await agree({ type: "upgrade" });
     await eventually(async () => ((await p0.level()) === LEVEL_NEWEST ? true : null), { what: "the newest level" });
     await load.progress(10);
