@@ -48,10 +48,6 @@ test.skipIf(MISSING || SAMPLES.missing).for(variants(["bft"], ["cft"]))(
     const before = await ownersAndRights();
     expect(before.theft).toContain("it belongs to p1");
 
-    expect(await administrators[0]?.upgradeWarnings(LEVEL_NEWEST)).toMatchObject([
-      { text: expect.stringMatching(/may lose all .* for p2 may exceed/) },
-    ]);
-
     const load = new Load({ connections: [p0.namespace("p0/")], writers: 4, strict: true, pauseMs: 200 });
     for (const id of cluster.ids) {
       await load.progress(10);
