@@ -129,8 +129,12 @@ class Judge {
     const own = new Set<string | null>([this.#kv.service.clientId]);
     // From level 8 on, a client without a party reuses only its own space.
     if (this.party !== null || !this.#policy.hasSuccessors) {
+      // From level 9 on, an inheritance is reported separately, and does not count.
+      const payerNamed = (await this.#kv.whoami()).usage.inherited
+        ? (name: string | null) => partyNamed(this.#policy.parties, name)
+        : (name: string | null) => ownerNamed(this.#policy, name);
       for (const writer of new Set(changes.map(({ present }) => present?.writer)))
-        if (writer && writer !== JOINT && (await this.#ownerOf(writer)) === this.party) own.add(writer);
+        if (writer && writer !== JOINT && payerNamed(await this.#nameOf(writer)) === this.party) own.add(writer);
     }
     const growthOf = ({ key, value, present }: Change): number => {
       const weight = (valueBytes: number): number => weightOf({ keys: 1, keyBytes: key.length, valueBytes, leases: 0 });

@@ -25,7 +25,7 @@ import { timeText } from "../base/text.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
 import { BallotBox } from "./ballot-box.ts";
 import { upgradeWarnings } from "./consequences.ts";
-import type { Finding } from "./description.ts";
+import type { Finding } from "./finding.ts";
 import { closed, Finisher, type FinishParts } from "./finish.ts";
 import { type ChangeLog, loggedChange } from "./logged-change.ts";
 import { isOpen } from "./progress.ts";

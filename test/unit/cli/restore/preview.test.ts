@@ -14,7 +14,7 @@ import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { weightOf } from "../../../../protocol/governance/rules.ts";
 import { decodeResults } from "../../../../protocol/store/commands.ts";
 import { decodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
-import { LEVEL_4, LEVEL_6, LEVEL_7 } from "../../../support/levels.ts";
+import { LEVEL_4, LEVEL_6, LEVEL_7, LEVEL_8 } from "../../../support/levels.ts";
 import { id, LONER, offer, quota, rule, Shared, successor } from "../../service/rules/fixture.ts";
 
 /** A client whose every command is executed at once, in a batch of its own. */
@@ -99,6 +99,21 @@ test("the preview refuses a change exactly if the executor does", async () => {
   expect([...outcomes]).toEqual(
     expect.arrayContaining(["ok", "QUOTA_EXCEEDED", "it belongs to bob", "only the owner of a key offers it"]),
   );
+});
+
+test.each([
+  [LEVEL_8, "ok"],
+  [LEVEL_NEWEST, "QUOTA_EXCEEDED"],
+])("at level %i, the preview says %s if a successor without room rewrites an inherited key", async (level, code) => {
+  const cluster = new Shared({ level });
+  cluster.grant("heir");
+  cluster.name(id("heir"), "zoe/app");
+  await putAll(clientOf(cluster, "heir"), { "p/a": "1" });
+  cluster.apply({ ...successor("zoe", "alice"), ...quota("alice", 100) });
+  const alice = clientOf(cluster, "alice");
+  const { changes, space } = await preview(alice, "p/", { "p/a": "0" });
+  const predicted = await codeOf((async () => orderedSteps(changes, space))());
+  expect([predicted, await codeOf(make(alice, [[...changes]]))]).toEqual([code, code]);
 });
 
 test("the preview lets a party take a key that is offered to it, but not delete it or use an outdated offer", async () => {
