@@ -188,9 +188,10 @@ function accountText({ used, quota, inherited }: Account, { level }: Stage): str
     : `${own}, and inherit ${formatBytes(inherited)}, of which each key counts once it writes that key`;
 }
 
-/** One line for each party whose usage, inheritance or quota changes. */
+/** One line for each party with a quota whose usage, inheritance or quota changes. */
 export function usageEffects(usage: ClusterUsage, before: Stage, after: Stage): Finding[] {
-  return changedAccounts(usage, before, after).map(([was, will]) => {
+  const limited = changedAccounts(usage, before, after).filter((both) => both.some(({ quota }) => quota !== null));
+  return limited.map(([was, will]) => {
     const earlier = `${formatBytes(was.used)} ${was.quota === null ? "without a quota" : `of ${formatBytes(was.quota)}`}`;
     return { code: "USAGE", text: `${will.party} will use ${accountText(will, after)} (before: ${earlier})` };
   });

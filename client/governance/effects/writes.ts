@@ -40,7 +40,7 @@ export function writeEffects(operations: readonly JointOperation[], known: Known
   return [
     ...effects,
     ...(known ? [...disowned(operations, known), ...freed(operations, known)] : []),
-    ...[...keysByVerb].map(([verb, keys]) => ({ code: "DATA", text: `it ${verb} ${keys.join(", ")}` })),
+    ...[...keysByVerb].map(([verb, keys]) => ({ code: "DATA", text: `it ${verb} ${[...new Set(keys)].join(", ")}` })),
   ];
 }
 
