@@ -9,6 +9,7 @@ import type { Network } from "../../client/admin/network.ts";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
+import { encodeStep } from "../../protocol/governance/statements.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { askerFor } from "../cluster/asker.ts";
@@ -16,9 +17,10 @@ import { followViews } from "../cluster/follow.ts";
 import { networkOf } from "../cluster/session.ts";
 import { DEFAULT_TIMEOUT_MS, helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
-import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
+import { type Invocation, invocationOf } from "../proposal/connection.ts";
 import { PROPOSED_JSON, type ProposeOptions, withoutOption, withPropose } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
+import { readUsageWarnings } from "../proposal/usage.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
@@ -116,15 +118,7 @@ async function readWarnings(
   { before, to }: { before: number; to: number },
 ): Promise<string[]> {
   if (before !== SINCE.rules || to < SINCE.partyBounds) return [];
-  try {
-    const findings = await reading(invocation, options, (governance) => governance.upgradeWarnings(to));
-    return findings.map(({ text }) => text);
-  } catch (error) {
-    if (!(error instanceof QuorateError) || error.code === "ABORTED") throw error;
-    return [
-      `if there are quotas, level 8 may cut the history of all parties to 5 minutes; the usage could not be read: ${error.message}`,
-    ];
-  }
+  return (await readUsageWarnings(invocation, options, [encodeStep("upgrade", to)])).map(({ text }) => text);
 }
 
 function planText({ before, to }: { before: number; to: number }, without: readonly ReplicaId[] = []): string {

@@ -17,6 +17,7 @@ import { planText, viewText } from "../view/text.ts";
 import { requireConsent, requireConsentToStop } from "./consent.ts";
 import { awaitReady, type Signing } from "./signing.ts";
 import { warningsText } from "./text.ts";
+import { readUsageWarnings } from "./usage.ts";
 import { contextIfTold, NO_CONTEXT } from "./voiding.ts";
 
 const TWO_ROUNDS =
@@ -30,13 +31,17 @@ export async function changeMembership(signing: Signing, wanted: (view: View) =>
   const current = (): Change => changeOf(wanted(administration.view), administration.view);
   const planned = (): Plan => planOf(nodeCrypto, administration.view, current(), reachedMembers(administration.known));
   let plan = planned();
-  let warnings = await signing.absence(current());
+  const readWarnings = async (): Promise<Finding[]> => [
+    ...(await signing.absence(current())),
+    ...(await usageWarnings(signing, wanted(administration.view))),
+  ];
+  let warnings = await readWarnings();
   const text = (): string => planText(plan) + warningsText(warnings);
   if (options.dryRun) return await writeOut(io, format === "json" ? planJson(plan, false, warnings) : text());
   const confirm = async (): Promise<void> => {
     if (administration.view.id !== plan.view) {
       plan = planned();
-      warnings = await signing.absence(current());
+      warnings = await readWarnings();
     }
     writeErr(io, text());
     await requireConsent(invocation, options, { warnings, summary: () => [plan.text] });
@@ -63,6 +68,16 @@ export async function changeMembership(signing: Signing, wanted: (view: View) =>
   if (signOnly !== undefined) return await writeStatementFile(invocation, signOnly, administration.view, signed);
   const next = await administration.order(signed);
   await writeOut(io, format === "json" ? planJson(plan, true, warnings) : appliedText(next, format));
+}
+
+/** The administrators decide which parties exist, and so whose quota data counts towards. */
+async function usageWarnings(
+  { invocation, options, administration }: Signing,
+  change: MembershipChange,
+): Promise<Finding[]> {
+  if (change.type !== "administrators" || options.signOnly !== undefined) return [];
+  const steps = stepsOf(nodeCrypto, change, { ...NO_CONTEXT, view: administration.view });
+  return await readUsageWarnings(invocation, options, steps);
 }
 
 /** The steps that name the new keys; a rotated key keeps its name. They run first, so that nothing changes if the level lacks names. */

@@ -16,6 +16,7 @@ import type { ProposeOptions } from "./options.ts";
 import { awaitReady, type Signing, withSigning } from "./signing.ts";
 import { presentAccess, summaryOf } from "./summary.ts";
 import { linesText, printReview, warningsText } from "./text.ts";
+import { readUsageWarnings } from "./usage.ts";
 import { contextIfTold, reviewOfSteps } from "./voiding.ts";
 
 export async function signStatementFile(
@@ -71,14 +72,16 @@ async function reviewed(
     pending: [],
     chartered: true,
   };
-  const context = { ...((await contextIfTold(invocation, options)) ?? unknown), chain };
+  const told = await contextIfTold(invocation, options);
+  const context = { ...(told ?? unknown), chain };
+  const usage = told ? await readUsageWarnings(invocation, options, [statement]) : [];
   const { number, notAfterMs } = statement;
   const found = await reviewOfSteps([statement], context, { number, notAfterMs });
   const review = {
     ...found,
     refusals: found.refusals.filter(({ code }) => code !== "INVITATION"),
     risks: [],
-    warnings: [...found.warnings, ...found.risks],
+    warnings: [...found.warnings, ...found.risks, ...usage],
   };
   requireApprovable(review);
   if (statement.type === "move") return { ...review, warnings: [...review.warnings, ...(await absence("move"))] };

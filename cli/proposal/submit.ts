@@ -16,6 +16,7 @@ import { writeOut } from "../terminal/io.ts";
 import { administered, orderSteps } from "../view/administrators.ts";
 import type { Invocation } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";
+import { warnOfUsage } from "./usage.ts";
 import { NO_CONTEXT, warnOfVoiding } from "./voiding.ts";
 
 const NAME_NEEDS_PROPOSAL =
@@ -87,6 +88,7 @@ async function submitSetting(
   await preview?.();
   if (options.dryRun) return;
   await warnOfVoiding(invocation, options, steps);
+  if (options.name !== undefined) await warnOfUsage(invocation, options, await steps());
   if (question && !options.yes) await ask(io, [question]);
   if (options.signOnly !== undefined) {
     const [step, second] = await steps();

@@ -33,6 +33,11 @@ export function accessChangeOf(crypto: Crypto, { type, body }: Step): AccessChan
   return isRejection(change) ? null : change;
 }
 
+/** The keys and clients that the steps name or grant rights to. */
+export function namedClientsIn(crypto: Crypto, steps: readonly Step[]): string[] {
+  return steps.flatMap((step) => accessChangeOf(crypto, step) ?? []).flatMap((each) => ("key" in each ? each.key : []));
+}
+
 interface Reviewed {
   readonly steps: readonly Step[];
   readonly before: NamedView;

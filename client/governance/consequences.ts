@@ -22,7 +22,6 @@ import {
 } from "../../protocol/governance/usage-read.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { formatBytes, timeText } from "../base/text.ts";
-import { successionOf } from "./access-state.ts";
 import { OLDER_RELEASE } from "./equal-answers.ts";
 import type { Finding } from "./finding.ts";
 import { estimateUsage, type OlderSources } from "./older-usage.ts";
@@ -42,6 +41,8 @@ export interface Stage extends Succession {
   readonly quotas: ReadonlyMap<string, number>;
   /** By client id in hex. Only those of the clients given to `readUsage` are needed. */
   readonly names: Pick<ReadonlyMap<string, string>, "get">;
+  /** For a worst case, instead of `names` and `successors`: each party that the holder can be named after, or be owned by. */
+  candidatesFor?(holder: string): Readonly<Record<"named" | "owners", readonly (string | null)[]>>;
 }
 
 export interface UsageSources extends OlderSources {
@@ -71,15 +72,18 @@ export async function readUsage(
 
 type Holder = UsagePage["holders"][number];
 
-function nameOf({ holder }: Holder, { names }: Stage): string | null {
-  return (holder.startsWith(CLIENT_HOLDER) ? names.get(holder.slice(CLIENT_HOLDER.length)) : holder) || null;
+function candidatesFor({ holder }: Holder, stage: Stage): ReturnType<NonNullable<Stage["candidatesFor"]>> {
+  if (stage.candidatesFor) return stage.candidatesFor(holder);
+  const name =
+    (holder.startsWith(CLIENT_HOLDER) ? stage.names.get(holder.slice(CLIENT_HOLDER.length)) : holder) || null;
+  const succession = stage.level < SINCE.successors ? { parties: stage.parties, successors: new Map() } : stage;
+  return { named: [partyNamed(stage.parties, name)], owners: [ownerNamed(succession, name)] };
 }
 
 /** The holders whose data belongs to the party: its own clients, and those of the parties that it succeeds. */
 function holdersOf(usage: ClusterUsage, stage: Stage, party: string | null): Record<"charged" | "inherited", Holder[]> {
-  const succession = stage.level < SINCE.successors ? { parties: stage.parties, successors: new Map() } : stage;
-  const owned = usage.holders.filter((holder) => ownerNamed(succession, nameOf(holder, stage)) === party);
-  const inherited = owned.filter((holder) => partyNamed(stage.parties, nameOf(holder, stage)) !== party);
+  const owned = usage.holders.filter((holder) => candidatesFor(holder, stage).owners.includes(party));
+  const inherited = party === null ? [] : owned.filter((holder) => !candidatesFor(holder, stage).named.includes(party));
   const isFree = stage.level >= SINCE.freeInheritance;
   return { charged: isFree ? owned.filter((holder) => !inherited.includes(holder)) : owned, inherited };
 }
@@ -132,19 +136,6 @@ export function historyWarnings(usage: ClusterUsage, before: Stage, after: Stage
   const causes = pressures.map((pressure) => causeText(pressure, before, untilMs !== undefined)).join("; ");
   const text = `the history of all parties ${loss} as soon as they are 5 minutes old: ${causes}`;
   return [{ code: "HISTORY_SHORTENED", text }];
-}
-
-/** The warnings of an upgrade to level `to`, for a command that makes no proposal. @throws QuorateError the errors of `equalAnswer` */
-export async function upgradeWarnings(
-  sources: UsageSources & { readonly reads: Pick<GovernanceReads, "access"> },
-  to: number,
-  wait: CallOptions,
-): Promise<Finding[]> {
-  const [{ state }, usage] = await Promise.all([sources.reads.access(wait), readUsage(sources, [], wait)]);
-  if (!state || state.open || !usage) return [];
-  const before = { ...successionOf(state), level: state.level, quotas: usage.quotas, names: state.names };
-  const after = { ...before, level: to };
-  return [...historyWarnings(usage, before, after), ...quotaWarnings(usage, before, after)];
 }
 
 function causeText({ party, use, quota }: Pressure, before: Stage, isSure: boolean): string {
@@ -218,7 +209,7 @@ export function quotaWarnings(usage: ClusterUsage, before: Stage, after: Stage):
   return [...known, ...unknownUsageWarnings(usage, before, after)];
 }
 
-/** Older replicas do not say which part of a party's usage is that of one client, or of a party that was removed earlier. */
+/** Older replicas do not say which part of a party's usage is that of a party that was removed earlier. */
 function unknownUsageWarnings(usage: ClusterUsage, before: Stage, after: Stage): Finding[] {
   if (usage.isExact) return [];
   const removed = [...before.successors.keys(), ...after.successors.keys()].filter(

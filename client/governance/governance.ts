@@ -24,7 +24,7 @@ import type { CallOptions } from "../base/kv-types.ts";
 import { timeText } from "../base/text.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
 import { BallotBox } from "./ballot-box.ts";
-import { upgradeWarnings } from "./consequences.ts";
+import { readUsageWarnings } from "./effects/usage.ts";
 import type { Finding } from "./finding.ts";
 import { closed, Finisher, type FinishParts } from "./finish.ts";
 import { type ChangeLog, loggedChange } from "./logged-change.ts";
@@ -265,9 +265,9 @@ export class Governance implements AsyncDisposable {
     return this.#call(options, async (wait) => (await Survey.take(this.#parts, wait)).reviewContext());
   }
 
-  /** @internal For an upgrade that is signed without a proposal. */
-  upgradeWarnings(to: number): Promise<Finding[]> {
-    return this.#call({}, (wait) => upgradeWarnings({ ...this.#parts, reads: this.#reads }, to, wait));
+  /** @internal For steps that are signed without a review. */
+  usageWarnings(steps: readonly Step[]): Promise<Finding[]> {
+    return this.#call({}, (wait) => readUsageWarnings({ ...this.#parts, reads: this.#reads }, steps, wait));
   }
 
   /** @internal The steps of a change that is signed without a proposal, and the context of their review. */

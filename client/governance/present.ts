@@ -9,7 +9,7 @@ import { OFFER_PREFIX, QUOTA_PREFIX, RULE_PREFIX, SUCCESSOR_PREFIX } from "../..
 import { type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import type { CallOptions } from "../base/kv-types.ts";
-import { accessChangeOf } from "./access.ts";
+import { namedClientsIn } from "./access.ts";
 import type { Access } from "./access-reads.ts";
 import { rangeOf } from "./after-steps.ts";
 import { type ClusterUsage, readUsage, type UsageSources } from "./consequences.ts";
@@ -24,11 +24,16 @@ export interface Present extends Access, Contents {
   readonly usage?: ClusterUsage | null | undefined;
 }
 
+export type PresentSources = UsageSources & {
+  readonly crypto: Crypto;
+  readonly reads: Pick<GovernanceReads, "access">;
+};
+
 export function concernsAccess({ type }: Step): boolean {
   return ["grant", "revoke", "name", "apply", "reconfigure", "upgrade"].includes(type);
 }
 
-function concernsUsage(step: Step): boolean {
+export function concernsUsage(step: Step): boolean {
   const reaches = (operation: JointOperation): boolean =>
     [QUOTA_PREFIX, SUCCESSOR_PREFIX].some((prefix) => overlaps(rangeOf(operation), rangeOfPrefix(prefix)));
   return step.type === "apply" ? operationsIn(step).some(reaches) : step.type !== "revoke" && concernsAccess(step);
@@ -42,7 +47,7 @@ export function asUnknown(error: unknown): null {
 
 /** Undefined if no step concerns keys or clients. */
 export async function readPresent(
-  sources: UsageSources & { readonly crypto: Crypto; readonly reads: Pick<GovernanceReads, "access"> },
+  sources: PresentSources,
   {
     steps,
     level,
@@ -57,9 +62,7 @@ export async function readPresent(
   const moving = state ? rangesOfOwners(new PossibleStates(crypto, state, steps)) : [];
   // The ranges share one limit, so those that a comparison needs come first, and none is read twice.
   const ranges = [...new Map([...steps.flatMap(rangesIn), ...moving].map((range) => [idOf(range), range])).values()];
-  const named = steps
-    .flatMap((step) => accessChangeOf(crypto, step) ?? [])
-    .flatMap((each) => ("key" in each ? each.key : []));
+  const named = namedClientsIn(crypto, steps);
   const asked = ranges.map(({ from, to }) => ({ from: bytesOf(from), to: to === null ? null : bytesOf(to) }));
   const isNeeded = level >= SINCE.rules && ranges.length + named.length > 0;
   const [page, usage] = await Promise.all([

@@ -70,11 +70,13 @@ const TITLED: Readonly<Record<StatementType, string | null>> = {
 
 export function effectsOf(crypto: Crypto, proposed: Proposed): { effects: Finding[]; warnings: Finding[] } {
   const unknown = unknownParts(proposed);
-  const usage = usageFindings(crypto, proposed);
+  const { steps, present } = proposed;
+  const possible = present?.state ? new PossibleStates(crypto, present.state, steps) : null;
+  const usage = usageFindings(proposed, possible);
   const all: Effect[] = [
     ...unknown,
     ...seatEffects(proposed.before, proposed.stages),
-    ...accessEffects(crypto, proposed),
+    ...accessEffects(proposed, possible),
     ...usage.effects,
     ...titledEffects(proposed),
   ];
@@ -97,9 +99,9 @@ function findingsOf(effects: readonly Effect[]): Finding[] {
   return [...new Map(all.map((finding) => [finding.text, finding])).values()];
 }
 
-function usageFindings(crypto: Crypto, { steps, present }: Proposed): ReturnType<typeof predictUsage> {
-  const { state, usage } = present ?? {};
-  if (state && usage) return predictUsage(crypto, steps, { state, usage });
+function usageFindings({ steps, present }: Proposed, possible: PossibleStates | null): ReturnType<typeof predictUsage> {
+  const usage = present?.usage;
+  if (possible && usage) return predictUsage(possible, steps, usage);
   const text =
     "the usage could not be read, so it is not known whether a quota will be exceeded or the history shortened";
   return { effects: [], warnings: usage === null ? [{ code: "USAGE_UNKNOWN", text }] : [] };
@@ -120,14 +122,13 @@ function unknownParts({ steps, described, level }: Proposed): Finding[] {
   return texts.map((text) => ({ code: "UNKNOWN_STEP", text }));
 }
 
-function accessEffects(crypto: Crypto, { steps, before, stages, present }: Proposed): Effect[] {
+function accessEffects({ steps, before, stages, present }: Proposed, possible: PossibleStates | null): Effect[] {
   if (!steps.some(concernsAccess)) return [];
   const operations = steps.flatMap(operationsIn);
-  if (!present?.state) {
+  if (!present || !possible) {
     const text = "the present rights and owners are not known here, so their changes are not shown";
     return [{ code: EFFECTS_UNKNOWN, text }, ...writeEffects(operations, null)];
   }
-  const possible = new PossibleStates(crypto, present.state, steps);
   const views = [before, ...stages].map(({ view }) => view);
   return [
     ...rightsEffects(possible),

@@ -16,7 +16,7 @@ import { type AccessState, type ClientPermissions, type ClientRecord, permission
 import { type Assignment, assignmentsOf, stateAfter } from "../after-steps.ts";
 
 /** The values that each key of a map can have. Null means absent. */
-class Alternatives<V> {
+export class Alternatives<V> {
   readonly #present: ReadonlyMap<string, V>;
   readonly #assigned = new Map<string, Set<V | null>>();
 
@@ -101,8 +101,13 @@ export class PossibleStates {
 
   /** The parties that can own what this client has written; null for no owner. */
   ownersOf(writer: string): (string | null)[] {
+    return this.heirsOf(this.partiesOf(writer));
+  }
+
+  /** The parties that can own what clients with these parties' names have written. */
+  heirsOf(named: readonly (string | null)[]): (string | null)[] {
     const owners = new Set<string | null>();
-    const reached = new Set(this.partiesOf(writer));
+    const reached = new Set(named);
     for (const party of reached) {
       if (party === null || this.widest.parties.includes(party)) owners.add(party);
       if (party === null || this.#narrowest.parties.includes(party)) continue;

@@ -5,7 +5,7 @@ import { RuleFinder, type StoredRule } from "../../../protocol/governance/rules.
 import type { View } from "../../../protocol/ordering/view.ts";
 import { prefixOf } from "../../../protocol/store/key-ranges.ts";
 import { timeText } from "../../base/text.ts";
-import { type ClientPermissions, permissionsIn } from "../access-state.ts";
+import { type ClientPermissions, type ClientRecord, permissionsIn } from "../access-state.ts";
 import { partyOfKey } from "../parties.ts";
 import { append, type Effect, quotedKey } from "./phrases.ts";
 import type { PossibleStates } from "./possible-states.ts";
@@ -73,6 +73,19 @@ function lossTexts(was: ClientPermissions, will: ClientPermissions, shown = was)
   ];
 }
 
+function isEmpty(record: ClientRecord | undefined): boolean {
+  return record?.state === "granted" && record.read.length + record.write.length === 0;
+}
+
+/** While an added client has no party, replicas list it with an empty grant. Its stored grant applies again once it has one. */
+function revivalTexts(outcomes: readonly ClientPermissions[]): string[] {
+  return outcomes.flatMap(({ party }) =>
+    party === null
+      ? []
+      : [`may regain the rights that ${party} once gave it, up to those of the main client of ${party}`],
+  );
+}
+
 /** Without those that another one includes. */
 function widestOf(all: readonly ClientPermissions[]): ClientPermissions[] {
   let widest: ClientPermissions[] = [];
@@ -100,6 +113,7 @@ export function rightsEffects(possible: PossibleStates): Effect[] {
     const partialLosses = others.flatMap((each) => lossTexts(was, each, will));
     note("RIGHTS_GAINED", false, gainTexts(was, will));
     note("RIGHTS_GAINED", true, partialGains);
+    note("RIGHTS_GAINED", false, was.party === null && isEmpty(before.clients.get(id)) ? revivalTexts(others) : []);
     note("RIGHTS_LOST", false, lossTexts(was, will));
     note("RIGHTS_LOST", true, partialLosses);
   }

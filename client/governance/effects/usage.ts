@@ -1,58 +1,120 @@
 /**
- * The effects on the parties' usage, and the warnings about quotas and lost history. Usage depends on several steps together, so it is
- * predicted for all of them, for each beginning, for each step alone, and for all but each one.
+ * The effects on the parties' usage, and the warnings about quotas and lost history. Besides the end, they cover the worst case for each
+ * party: its lowest possible quota, together with all data that can come to count for it.
  */
 import { latin1 } from "../../../protocol/base/bytes.ts";
-import type { Crypto } from "../../../protocol/crypto/contract.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
+import { shownName } from "../../../protocol/governance/names.ts";
 import type { Step } from "../../../protocol/governance/proposal.ts";
-import { QUOTA_PREFIX, quotaIn } from "../../../protocol/governance/rules.ts";
+import { EVERY_PARTY, QUOTA_PREFIX, quotaIn, quotaOfParty } from "../../../protocol/governance/rules.ts";
+import { CLIENT_HOLDER } from "../../../protocol/governance/usage-read.ts";
 import { overlaps, rangeOfKey } from "../../../protocol/store/key-ranges.ts";
+import type { CallOptions } from "../../base/kv-types.ts";
+import { namedClientsIn } from "../access.ts";
 import { type AccessState, successionOf } from "../access-state.ts";
-import { assignmentsOf, rangeOf, stateAfter } from "../after-steps.ts";
-import { type ClusterUsage, historyWarnings, quotaWarnings, type Stage, usageEffects } from "../consequences.ts";
-import { operationsIn } from "../present.ts";
-import type { Effect } from "./phrases.ts";
+import { rangeOf } from "../after-steps.ts";
+import {
+  type ClusterUsage,
+  historyWarnings,
+  quotaWarnings,
+  readUsage,
+  type Stage,
+  usageEffects,
+} from "../consequences.ts";
+import type { Finding } from "../finding.ts";
+import { concernsUsage, operationsIn, type PresentSources } from "../present.ts";
+import { Alternatives, PossibleStates } from "./possible-states.ts";
 
-function quotasAfter(before: Stage["quotas"], steps: readonly Step[]): Stage["quotas"] {
-  const quotas = new Map(before);
+type Quotas = Stage["quotas"];
+
+function quotasAfter(before: Quotas, steps: readonly Step[]): { last: Quotas; lowest: Quotas } {
+  const last = new Map(before);
+  const possible = new Alternatives(before);
   for (const operation of steps.flatMap(operationsIn)) {
     const range = rangeOf(operation);
-    const party = range.from.slice(QUOTA_PREFIX.length);
     if (operation.type !== "put") {
-      for (const each of quotas.keys()) if (overlaps(range, rangeOfKey(QUOTA_PREFIX + each))) quotas.delete(each);
+      for (const key of possible.keys.filter((party) => overlaps(range, rangeOfKey(QUOTA_PREFIX + party)))) {
+        last.delete(key);
+        possible.add({ key, value: null });
+      }
     } else if (range.from.startsWith(QUOTA_PREFIX)) {
-      const bytes = quotaIn(party, latin1(operation.value));
-      if (typeof bytes === "number") quotas.set(party, bytes);
+      const key = range.from.slice(QUOTA_PREFIX.length);
+      const value = quotaIn(key, latin1(operation.value));
+      if (typeof value === "string") continue;
+      last.set(key, value);
+      possible.add({ key, value });
     }
   }
-  return quotas;
+  const lowestOf = (party: string): number =>
+    Math.min(...possible.of(party).map((bytes) => bytes ?? (party === EVERY_PARTY ? Infinity : lowestOf(EVERY_PARTY))));
+  return { last, lowest: new Map(possible.keys.map((party) => [party, lowestOf(party)])) };
 }
 
-function partsOf(steps: readonly Step[]): Step[][] {
-  if (steps.length === 1) return [];
-  return steps.flatMap((step, at) => [steps.slice(0, at), [step], steps.toSpliced(at, 1)]);
+function stageOf(state: AccessState, quotas: Quotas): Stage {
+  return { ...successionOf(state), level: state.level, names: state.names, quotas: state.open ? new Map() : quotas };
+}
+
+function worstStage(possible: PossibleStates, quotas: Quotas): Stage {
+  const { before, after, widest } = possible;
+  return {
+    ...stageOf(after, quotas),
+    // Level 8 has the strictest bounds, and an upgrade from it may be withheld.
+    level: before.level >= SINCE.partyBounds ? before.level : after.level,
+    parties: widest.parties,
+    candidatesFor(holder) {
+      const isClient = holder.startsWith(CLIENT_HOLDER);
+      const named = isClient ? possible.partiesOf(holder.slice(CLIENT_HOLDER.length)) : [holder || null];
+      return { named, owners: possible.heirsOf(named) };
+    },
+  };
+}
+
+/** Replicas up to release 0.4.0 do not say which part of a party's usage is that of one client. */
+function unknownMoves(possible: PossibleStates, quotas: Quotas): Finding[] {
+  const { before } = possible;
+  return possible.names.assignedKeys
+    .filter((key) => before.clients.has(key) || before.names.has(key))
+    .flatMap((key) => {
+      const limited = possible
+        .partiesOf(key)
+        .slice(1)
+        .filter((party) => quotaOfParty(quotas, party) !== null);
+      return limited.map((party) => ({
+        code: "USAGE_UNKNOWN",
+        text: `these replicas cannot tell how much data ${shownName(before.names.get(key), key)} brings to ${party ?? "the clients without a party"}; above the quota, no data can be added, and the history of all parties may be cut to 5 minutes`,
+      }));
+    });
 }
 
 export function predictUsage(
-  crypto: Crypto,
+  possible: PossibleStates,
   steps: readonly Step[],
-  { state, usage }: { readonly state: AccessState; readonly usage: ClusterUsage },
-): { effects: Effect[]; warnings: Effect[] } {
-  const stageAfter = (executed: readonly Step[]): Stage => {
-    const after = stateAfter(state, assignmentsOf(crypto, state, executed));
-    const quotas = state.open ? new Map() : quotasAfter(usage.quotas, executed);
-    return { ...successionOf(after), level: after.level, names: after.names, quotas };
-  };
-  const before = stageAfter([]);
-  const warningsAt = (stage: Stage): Effect[] => [
+  usage: ClusterUsage,
+): { effects: Finding[]; warnings: Finding[] } {
+  const { last, lowest } = quotasAfter(usage.quotas, steps);
+  const [before, after] = [stageOf(possible.before, usage.quotas), stageOf(possible.after, last)];
+  const warningsAt = (stage: Stage): Finding[] => [
     ...historyWarnings(usage, before, stage),
     ...quotaWarnings(usage, before, stage),
   ];
-  const after = stageAfter(steps);
   const certain = warningsAt(after);
-  const partial = partsOf(steps)
-    .flatMap((part) => warningsAt(stageAfter(part)))
+  const worst = (steps.length > 1 ? warningsAt(worstStage(possible, lowest)) : [])
     .filter(({ text }) => !certain.some((each) => each.text === text))
-    .map((warning) => ({ ...warning, partial: true }));
-  return { effects: usageEffects(usage, before, after), warnings: [...certain, ...partial] };
+    .map(({ code, text }) => ({ code, text: `between its steps, or if only some run: ${text}` }));
+  const unknown = usage.isExact || possible.before.open ? [] : unknownMoves(possible, lowest);
+  return { effects: usageEffects(usage, before, after), warnings: [...certain, ...worst, ...unknown] };
+}
+
+/** For steps that get no review. @throws QuorateError the errors of `equalAnswer` */
+export async function readUsageWarnings(
+  sources: PresentSources,
+  steps: readonly Step[],
+  wait: CallOptions,
+): Promise<Finding[]> {
+  if (!steps.some(concernsUsage)) return [];
+  const { crypto, reads } = sources;
+  const { state } = await reads.access(wait);
+  if (!state || state.level < SINCE.rules) return [];
+  const usage = await readUsage(sources, namedClientsIn(crypto, steps), wait);
+  return usage ? predictUsage(new PossibleStates(crypto, state, steps), steps, usage).warnings : [];
 }

@@ -7,11 +7,11 @@
  * 2. No quota refuses a deletion.
  */
 
-import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
+import { bytesOf, type Digest, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import type { ErrorCode } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { LEASES_MAX, LEASES_PER_CLIENT_MAX } from "../../../protocol/base/limits.ts";
-import { NAME_LENGTH_MAX, shownName } from "../../../protocol/governance/names.ts";
+import { NAME_LENGTH_MAX, partyOf, shownName } from "../../../protocol/governance/names.ts";
 import { historyShare, readerLeasesMax, SHORTENING_SHARE } from "../../../protocol/governance/party-bounds.ts";
 import { ownerNamed } from "../../../protocol/governance/permissions.ts";
 import {
@@ -159,7 +159,10 @@ export class Guard implements LeaseAccess {
     const { policy } = this;
     const rule = policy.level < SINCE.unvetoedRules || policy.reserves(key) ? null : policy.finder.of(key);
     if (rule?.kind !== "owned") return rule !== null;
-    return this.#ownerOf(this.#store.authorOf(key)?.writer) !== this.#ownerOf(holder);
+    // Without an owner, clients belong together only if they have the name of the same former party.
+    const sideOf = (client: Digest): string =>
+      this.#ownerOf(client) ?? partyOf(this.directory.nameOf(client) ?? hex(client));
+    return sideOf(this.#store.authorOf(key)?.writer ?? STORE_WRITER) !== sideOf(holder);
   }
 
   get #writablePrefixes(): readonly string[] {

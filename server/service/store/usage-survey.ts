@@ -14,42 +14,35 @@ import type { Ages } from "./ages.ts";
 import type { KeyIndex } from "./key-index.ts";
 import { Sums } from "./usage.ts";
 
-/** A longer history is sampled, so that the read cannot block the event loop. Totals stay exact. */
-const EXAMINED_MAX = 65_536;
-
-type Use = { -readonly [Field in keyof HistoryUse]: number };
+/** So that the read cannot block the event loop. Later changes count as the newest, so the loss of history is never understated. */
+const EXAMINED_MAX = 2 ** 20;
 
 interface Group {
   readonly total: Sums;
-  /** The examined changes from each part of the history on. */
-  readonly examined: Use[];
+  /** What remains without the changes examined so far. */
+  readonly rest: { -readonly [Field in keyof HistoryUse]: number };
+  readonly history: HistoryUse[];
 }
 
 export function surveyUsage(index: KeyIndex, ages: Ages, holderOf: (client: Digest) => string): UsageSurvey {
   const { log } = index;
   const { groups, byWriter } = groupWriters(index, holderOf);
-  const stride = Math.ceil(log.size / EXAMINED_MAX);
   const startOf = (part: number): number => log.start + changesInParts(log.size, part);
   const cutsMs: number[] = [];
-  for (let part = HISTORY_CUTS - 1; part >= 0; part--) {
+  for (let part = 0; part < HISTORY_CUTS; part++) {
+    for (const { rest, history } of groups.values()) history.push({ ...rest });
     const end = startOf(part + 1);
-    cutsMs[part] = log.size === 0 ? 0 : ages.passedMs(log.revision(end - 1));
-    for (const { examined } of groups.values())
-      examined[part] = { changes: 0, changeBytes: 0, created: 0, ...examined[part + 1] };
-    for (let at = startOf(part); at < end; at += stride) {
-      const use = byWriter.get(log.writer(at))?.examined[part];
-      if (!use) continue;
+    cutsMs.push(log.size === 0 ? 0 : ages.passedMs(log.revision(end - 1)));
+    for (let at = startOf(part); at < Math.min(end, log.start + EXAMINED_MAX); at++) {
+      const rest = byWriter[log.writer(at)]?.rest;
+      if (!rest) continue;
       const keyBytes = index.createdKeyBytes(at);
-      use.changes += 1;
-      use.changeBytes += log.entryBytes(at);
-      if (keyBytes > 0) use.created += weightOf({ keys: 1, keyBytes, valueBytes: 0, leases: 0 });
+      rest.changes -= 1;
+      rest.changeBytes -= log.entryBytes(at);
+      if (keyBytes > 0) rest.created -= weightOf({ keys: 1, keyBytes, valueBytes: 0, leases: 0 });
     }
   }
-  const holders = [...groups].map(([holder, group]) => ({
-    holder,
-    used: weightOf(group.total),
-    history: scaled(group),
-  }));
+  const holders = [...groups].map(([holder, { total, history }]) => ({ holder, used: weightOf(total), history }));
   return { changes: log.size, cutsMs, holders: holders.sort((a, b) => (a.holder < b.holder ? -1 : 1)) };
 }
 
@@ -66,26 +59,18 @@ function groupWriters({ usage }: KeyIndex, holderOf: (client: Digest) => string)
   const bySize = [...sizes].sort(([a, x], [b, y]) => y - x || (a < b ? -1 : 1));
   const small = new Set(bySize.slice(HOLDERS_MAX).map(([holder]) => holder));
   const groups = new Map<string, Group>();
-  const byWriter = new Map<number, Group>();
+  const byWriter: (Group | undefined)[] = [];
   for (const { number, sums, holder: own } of writers) {
     const holder = small.has(own) ? "" : own;
-    const group = groups.get(holder) ?? { total: new Sums(), examined: [] };
+    const group = groups.get(holder) ?? {
+      total: new Sums(),
+      rest: { changes: 0, changeBytes: 0, created: 0 },
+      history: [],
+    };
     group.total.add(sums, 1);
+    for (const field of ["changes", "changeBytes", "created"] as const) group.rest[field] += sums[field];
     groups.set(holder, group);
-    byWriter.set(number, group);
+    byWriter[number] = group;
   }
   return { groups, byWriter };
-}
-
-/** What the sample missed altogether counts as new, so that the loss of history is not understated. */
-function scaled({ total, examined }: Group): HistoryUse[] {
-  const scale = (use: Use, field: keyof Use): number => {
-    const all = examined[0]?.[field] ?? 0;
-    return all === 0 ? total[field] : Math.round(total[field] * (use[field] / all));
-  };
-  return examined.map((use) => ({
-    changes: scale(use, "changes"),
-    changeBytes: scale(use, "changeBytes"),
-    created: scale(use, "created"),
-  }));
 }

@@ -554,7 +554,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "authorization",
     rule: "11: a review shows the keys that a named grant moves",
     foundBy: "test/unit/client/governance/hidden-effects.test.ts",
-    file: "client/governance/present.ts",
+    file: "client/governance/access.ts",
     find: '("key" in each ? each.key : [])',
     replace: '(each.type === "name" ? each.key : [])',
   },

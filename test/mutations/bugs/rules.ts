@@ -263,8 +263,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "rules 9: an owned key outlives the lease of another party",
     foundBy: VETOES,
     file: GUARD,
-    find: "?.writer) !== this.#ownerOf(holder);",
-    replace: "?.writer) === null;",
+    find: "STORE_WRITER) !== sideOf(holder);",
+    replace: "STORE_WRITER) === null;",
   },
   {
     name: "joint-writes-ignore-rival-rules",

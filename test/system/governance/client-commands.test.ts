@@ -1,6 +1,7 @@
 /** `kv client` on real replicas: expiry, and parties with several main clients. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { readIdentityFile } from "../../../client/files/identity-file.ts";
 import { connect, connectAdministration } from "../../../client/index.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
 import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";
@@ -61,4 +62,18 @@ test("kv client revoke alice revokes every client key named alice, but not the o
   const { out } = await kv("client", "revoke", "alice", "-o", "json");
   expect(JSON.parse(out).ids).toEqual([hex(id("old")), hex(id("new"))].sort());
   expect((await kv("client", "list")).out.match(/alice\S*/g)).toEqual(["alice/shop"]);
+});
+
+test("kv client grant warns before a new name puts a party above its quota", async () => {
+  const { cluster, files, grant, kv } = await started();
+  const { signKey } = await readIdentityFile(join(cluster.directory, "admin.key"));
+  expect(await kv("name", "set", `${hex(signKey)}=carol`, "--yes")).toMatchObject({ code: 0 });
+  expect(await kv("rule", "quota", "carol", "1KiB", "--yes")).toMatchObject({ code: 0 });
+  await grant("busy", "ops/busy");
+  await using busy = await connect({ ...files, identity: keyOf("busy") });
+  await busy.put("app/busy", "v");
+  expect(await kv("client", "grant", "ops/busy", "--add", "--read", "x/", "--name", "carol/busy")).toMatchObject({
+    code: 0,
+    err: expect.stringMatching(/warning: carol will use .* of its quota of 1.0 KiB/),
+  });
 });

@@ -1,6 +1,7 @@
 /** The predictions of usage and of lost history, compared with what the real executor then does. */
 import { describe, expect, test } from "vitest";
 import { formatBytes } from "../../../../client/base/text.ts";
+import type { AccessState } from "../../../../client/governance/access-state.ts";
 import {
   type ClusterUsage,
   historyWarnings,
@@ -10,16 +11,21 @@ import {
   type UsageSources,
   usageEffects,
 } from "../../../../client/governance/consequences.ts";
+import { PossibleStates } from "../../../../client/governance/effects/possible-states.ts";
+import { predictUsage } from "../../../../client/governance/effects/usage.ts";
 import { OLDER_RELEASE } from "../../../../client/governance/equal-answers.ts";
 import { settleUsage } from "../../../../client/governance/settling.ts";
 import { bytesOf, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { decode, encode } from "../../../../protocol/base/codec.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
+import { encodeStep } from "../../../../protocol/governance/statements.ts";
 import { USAGE_READ } from "../../../../protocol/governance/usage-read.ts";
 import { presentPage } from "../../../../server/governance/present.ts";
 import { usagePage } from "../../../../server/governance/usage.ts";
+import { crypto } from "../../protocol/view-fixture.ts";
 import { deletePrefix, id, quota, rule, Shared, successor } from "../../service/rules/fixture.ts";
 import { put, txn } from "../../service/store/fixture.ts";
+import { readsOf } from "./party-reads.ts";
 
 const MIB = 2 ** 20;
 const MONTH = { seconds: 30 * 86_400, changes: 1e6, bytes: 2 ** 30 };
@@ -125,6 +131,35 @@ describe("the warning about the history", () => {
   ])("is absent for %s, which removes nothing", async (_, level, step) => {
     const { lost, history } = await observe(afterChurn(level), step);
     expect([lost <= 0, history]).toEqual([true, []]);
+  });
+
+  test("is not too low if a few large changes follow many small ones", async () => {
+    const cluster = Shared.with(quota("*", 2 ** 30), { history: MONTH });
+    const small = txn(
+      [],
+      Array.from({ length: 1_000 }, (_, at) => put(`a/${at}`, "")),
+    );
+    cluster.tries("dave", put("d/0", ""), put("d/1", ""));
+    for (let at = 0; at < 66; at++) cluster.run("alice", small);
+    for (let at = 0; at < 20; at++)
+      for (const party of ["dave", "alice"]) cluster.run(party, put(party, party === "dave" ? "v".repeat(1e6) : ""));
+    const { lost, history } = await observe(cluster, () => {
+      cluster.apply(quota("dave", MIB));
+      cluster.nowMs += 86_400_000;
+    });
+    expect(lost).toBeGreaterThan(60_000);
+    expect(Number(/up to (\d+)/.exec(history.join())?.[1])).toBeGreaterThanOrEqual(lost);
+  });
+
+  test("admits that released replicas do not know what a renamed client brings", async () => {
+    const cluster = afterChurn(8);
+    const { state } = await readsOf(cluster).reads.access();
+    const steps = [encodeStep("name", { key: bytesOf(id("dave")), name: "bob/new" })];
+    const possible = new PossibleStates(crypto, state as AccessState, steps);
+    const { warnings } = predictUsage(possible, steps, await usageOf(cluster, { released: true }));
+    expect(warnings.map(({ text }) => text)).toEqual([
+      expect.stringMatching(/how much data dave .* brings to bob.*history/),
+    ]);
   });
 
   test("names a quota that keeps the history", async () => {

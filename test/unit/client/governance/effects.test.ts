@@ -143,7 +143,18 @@ describe("a proposal that kv would not write shows", () => {
 
   test("a quota that is lowered below the usage and raised again", async () => {
     const { warnings } = await proposed(registry(), writing(quota("dave", 1)), writing(quota("dave", 2 ** 30)));
-    expect(warnings).toMatch(/^if only some steps run: dave will use .* of its quota of 1 B, so it can add no data/m);
+    expect(warnings).toMatch(
+      /^between its steps, or if only some run: dave will use .* of its quota of 1 B, so it can add no data/m,
+    );
+  });
+
+  test("the history that only its first and third step would cut", async () => {
+    const cluster = Shared.with({ ...quota("*", 2 ** 30), ...quota("dave", 2 ** 30) });
+    for (let at = 0; at < 20; at++) cluster.run("dave", put("dave/large", "v".repeat(1_000_000)));
+    const quotas = [quota("dave", null), quota("dave", 2 ** 31), quota("*", 2 ** 23), quota("dave", 2 ** 32)];
+    expect((await proposed(cluster, ...quotas.map(writing))).warnings).toMatch(
+      /only some run: the history .* will lose up to/,
+    );
   });
 
   test("an old offer that a new name makes valid", async () => {

@@ -38,7 +38,7 @@ import { put } from "../../service/store/fixture.ts";
 import { reviewed } from "./named-parties.ts";
 import { readsOf } from "./party-reads.ts";
 
-const CLIENTS = ["bob", "dave", "bob/app", "dave/app", LONER, "spare"];
+const CLIENTS = ["bob", "dave", "bob/app", "dave/app", "bob/idle", LONER, "spare"];
 const WRITERS: Record<string, string> = {
   "names/elm": "bob",
   "names/oak": "bob/app",
@@ -142,6 +142,9 @@ function stepsOf(drafts: readonly Draft[], first: View): Step[] {
 function populated(): Shared {
   const cluster = new Shared({}, { view: GENESIS });
   for (const each of ["bob", "dave"]) cluster.run(each, adding(each, `${each}/app`, only("names/")));
+  // An added client that has lost its name keeps its grant.
+  cluster.run("bob", adding("bob", "bob/idle", only("bob/")));
+  cluster.name(id("bob/idle"), "");
   for (const [text, writer] of Object.entries(WRITERS)) cluster.run(writer, put(text, ""));
   // Before there is a rule, anyone can write an offer for any key.
   cluster.run(LONER, put(offer("names/elm"), "dave"));
@@ -223,7 +226,9 @@ function hiddenGains(before: Observed, now: Observed, effects: readonly Finding[
     return [
       ...(["read", "write"] as const).flatMap((right) =>
         (rights?.[right] ?? [])
-          .filter((prefix) => !had(right, prefix) && !gains(gainsRight(right, prefix)))
+          .filter(
+            (prefix) => !had(right, prefix) && !gains(gainsRight(right, prefix)) && !gains("may regain the rights"),
+          )
           .map((prefix) => `${right} "${prefix}"`),
       ),
       ...(acting && acting !== was.party && !gains(`act for ${acting}`) ? [`act for ${acting}`] : []),

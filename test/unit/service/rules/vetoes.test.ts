@@ -5,7 +5,7 @@ import type { Present } from "../../../../client/governance/present.ts";
 import { bytesOf } from "../../../../protocol/base/bytes.ts";
 import { presentPage } from "../../../../server/governance/present.ts";
 import { getAt, put, remove, set } from "../store/fixture.ts";
-import { id, outcome, rule, Shared } from "./fixture.ts";
+import { id, LONER, outcome, rule, Shared } from "./fixture.ts";
 
 const entryOf = (cluster: Shared, key: string) => cluster.run("bob", { type: "stamped", command: getAt(key) }).entry;
 
@@ -40,6 +40,16 @@ describe("a key that has a lease when its rule begins", () => {
       "NOT_PERMITTED",
       "deleted",
     ]);
+  });
+
+  test("expires after its party's removal only if that party had the lease", () => {
+    const cluster = new Shared();
+    cluster.run("carol", set("n/own", "c", { lease: cluster.lease("carol", 5) }));
+    cluster.run("carol", set("n/foreign", "c", { lease: cluster.lease(LONER, 5) }));
+    cluster.apply(rule("n/", "owned"));
+    cluster.removeParty("carol");
+    cluster.wait(6);
+    expect([cluster.value("n/own"), cluster.value("n/foreign")]).toEqual([null, "c"]);
   });
 
   test("keeps its lease if the rule is joint only for a while", () => {
