@@ -181,7 +181,7 @@ export function exportCommand(io: Io): Command {
           "contain only some of the concurrent writes, so stop the writers first.\n" +
           'Output has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
           'A key with a lease also has a "lease" field; kv import skips such keys unless you pass --leased-keys permanent.\n' +
-          'The first record also has "version":{"exportOf":PREFIX}, and the last "version":{"exportedKeys":COUNT}. By these marks, kv restore\n' +
+          'The first record also has "version":{"exportOf":PREFIX}, and the last "version":{"exportedKeys":COUNT,"keysSum":SUM}. By these marks, kv restore\n' +
           "recognizes a file that is cut short or covers another prefix. An export without keys is empty.",
         examples: [
           "kv export > backup.jsonl",

@@ -1,22 +1,31 @@
 /**
  * The *marks* of an export, and what a file of JSON lines says about its *extent*: the keys of which it has all (decision 107).
  *
- * The first record of an export has `"version":{"exportOf":PREFIX}`, and the last has `"version":{"exportedKeys":COUNT}`. Every released
- * `kv import` ignores that field, but rejects other lines and new fields. Marks are only counted, so the order of the lines does not
- * matter, and exports may be concatenated.
+ * The first record of an export has `"version":{"exportOf":PREFIX}`, and the last has `"version":{"exportedKeys":COUNT,"keysSum":SUM}`. Every
+ * released `kv import` ignores that field, but rejects other lines and new fields. SUM adds up hashes of the prefix and of each key, so the order
+ * of the lines does not matter, and exports may be concatenated.
  */
+import { createHash } from "node:crypto";
 import { bytesField, bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { canonicalPrefixes, covers, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { type Fields, type KeyValue, LineError, part, recordLine } from "../input/jsonl.ts";
 import { printable } from "../terminal/text.ts";
 import { NamedKeys } from "./named-keys.ts";
 
+const SUM_BYTES = 6;
+
+const addSums = (a: number, b: number): number => (a + b) % 2 ** (8 * SUM_BYTES);
+
+function hashOf(what: "prefix" | "key", bytes: Uint8Array): number {
+  return createHash("sha256").update(what).update(bytes).digest().readUIntBE(0, SUM_BYTES);
+}
+
 /** If `records` throws, no line has the closing mark. */
 export async function* markedLines(records: AsyncIterable<KeyValue>, prefix: Uint8Array): AsyncGenerator<string> {
   const { key: exportOf, keyBase64: exportOfBase64 } = bytesField("key", prefix);
   let mark: object | undefined = { exportOf, exportOfBase64 };
   let held: KeyValue | null = null;
-  let exportedKeys = 0;
+  let [exportedKeys, keysSum] = [0, hashOf("prefix", prefix)];
   for await (const record of records) {
     if (held) {
       yield recordLine(held, mark);
@@ -24,8 +33,9 @@ export async function* markedLines(records: AsyncIterable<KeyValue>, prefix: Uin
     }
     held = record;
     exportedKeys++;
+    keysSum = addSums(keysSum, hashOf("key", record.key));
   }
-  if (held) yield recordLine(held, { ...mark, exportedKeys });
+  if (held) yield recordLine(held, { ...mark, exportedKeys, keysSum });
 }
 
 /** Prefixes are latin1 strings. */
@@ -35,6 +45,8 @@ export class Extent {
   #ends = 0;
   #exported = 0;
   #records = 0;
+  #statedSum = 0;
+  #sum = 0;
   #hasChanges = false;
 
   /** @throws LineError if the line has a damaged mark */
@@ -43,16 +55,25 @@ export class Extent {
     if (type === "folder" && (fields.key ?? fields.keyBase64)) this.#folders.push(latin1(part(fields, "key")));
     if (type === "put" || type === "delete") this.#hasChanges = true;
     if (type !== "key") return;
-    this.#records++;
     if (typeof version !== "object" || version === null) return;
     const mark = version as Fields;
-    if ("exportOf" in mark || "exportOfBase64" in mark) this.#prefixes.push(latin1(part(mark, "exportOf")));
-    const { exportedKeys } = mark;
+    if ("exportOf" in mark || "exportOfBase64" in mark) {
+      const prefix = part(mark, "exportOf");
+      this.#prefixes.push(latin1(prefix));
+      this.#sum = addSums(this.#sum, hashOf("prefix", prefix));
+    }
+    const { exportedKeys, keysSum } = mark;
     if (exportedKeys === undefined) return;
     if (!Number.isSafeInteger(exportedKeys) || (exportedKeys as number) < 1)
       throw new LineError("exportedKeys is not a positive integer");
     this.#ends++;
     this.#exported += exportedKeys as number;
+    this.#statedSum = addSums(this.#statedSum, Number(keysSum));
+  }
+
+  addRecord({ key }: KeyValue): void {
+    this.#records++;
+    this.#sum = addSums(this.#sum, hashOf("key", key));
   }
 
   /** Whether an export has begun, but not ended. */
@@ -60,9 +81,8 @@ export class Extent {
     return this.#prefixes.length > this.#ends;
   }
 
-  /** Whether all records come from marked exports. */
   get isMarked(): boolean {
-    return this.#ends > 0 && this.#records <= this.#exported;
+    return this.#ends > 0;
   }
 
   /** Why the file may lack keys with this prefix that were meant to be in it, or null. */
@@ -71,6 +91,7 @@ export class Extent {
     if (this.#prefixes.length < this.#ends) return "the first line of the export is missing";
     if (this.#records < this.#exported)
       return `the file has only ${this.#records} of the ${this.#exported} keys that were exported`;
+    if (this.isMarked && this.#sum !== this.#statedSum) return "the file has other keys than those that were exported";
     const folders = new NamedKeys("folder");
     for (const folder of this.#folders)
       if (folder.startsWith(prefix) || prefix.startsWith(folder)) folders.add(bytesOf(folder));

@@ -139,6 +139,7 @@ async function* lineRecords(file: ImportFile, { note, onExtent }: FileEvents): A
         if (isBlank(line)) return null;
         const record = parseRecordLine(line, inspect);
         if (record === null || isOlder(record, last)) return null;
+        extent.addRecord(record);
         if (record.isDeletion) throw new LineError("a deletion is not a record; remove the line, and use kv delete");
         last = record;
         return record;

@@ -63,17 +63,32 @@ export async function planOf(
 
 /** Divides the changes into transactions, in their order. */
 export function stepsOf(changes: readonly Change[]): Step[] {
-  const steps: Change[][] = [];
-  let bytes = 0;
-  for (const change of changes) {
-    const size = 3 * change.key.length + (change.value?.length ?? 0);
-    const step = steps.at(-1);
-    const fits = step && step.length < STEP_CHANGES_MAX && bytes + size <= STEP_BYTES_MAX;
-    bytes = fits ? bytes + size : size;
-    if (fits) step.push(change);
-    else steps.push([change]);
+  const packer = new Packer();
+  for (const change of changes) packer.add(change);
+  return packer.steps;
+}
+
+const sizeOf = ({ key, value }: Change): number => 3 * key.length + (value?.length ?? 0);
+
+/** Fills one transaction after the other. */
+export class Packer {
+  readonly steps: Change[][] = [];
+  #bytes = 0;
+
+  /** Whether the change would join the last transaction. */
+  fits(change: Change): boolean {
+    const length = this.steps.at(-1)?.length ?? STEP_CHANGES_MAX;
+    return length < STEP_CHANGES_MAX && this.#bytes + sizeOf(change) <= STEP_BYTES_MAX;
   }
-  return steps;
+
+  add(change: Change): void {
+    if (!this.fits(change)) {
+      this.steps.push([]);
+      this.#bytes = 0;
+    }
+    this.steps.at(-1)?.push(change);
+    this.#bytes += sizeOf(change);
+  }
 }
 
 /**

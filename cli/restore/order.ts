@@ -1,7 +1,7 @@
 /** Orders the changes of a restore, so that one that fails halfway has deleted as little as possible. */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { printable } from "../terminal/text.ts";
-import { type Change, type Step, stepsOf } from "./changes.ts";
+import { type Change, Packer, type Step, stepsOf } from "./changes.ts";
 
 /** A quota, in bytes as `weightOf` counts them. */
 export interface Space {
@@ -19,20 +19,26 @@ export function orderedSteps(changes: readonly Change[], space: Space | null): S
   if (space === null) return stepsOf([...puts, ...deletions]);
   const { quota, growthOf } = space;
   const byGrowth = (a: Change, b: Change): number => growthOf(a) - growthOf(b);
-  deletions.sort(byGrowth);
-  const ordered: Change[] = [];
-  let [used, deleted] = [space.used, 0];
-  for (const put of puts.sort(byGrowth)) {
-    used += growthOf(put);
-    for (; growthOf(put) > 0 && used > quota; deleted++) {
-      const deletion = deletions[deleted];
-      if (!deletion || growthOf(deletion) === 0) break;
-      ordered.push(deletion);
-      used += growthOf(deletion);
-    }
-    ordered.push(put);
+  const growing = puts.filter((put) => growthOf(put) > 0).sort(byGrowth);
+  const others = [...puts.filter((put) => growthOf(put) <= 0).sort(byGrowth), ...deletions.sort(byGrowth)];
+  const freeing = others.filter((change) => growthOf(change) < 0).reverse();
+  const packer = new Packer();
+  const added = new Set<Change>();
+  let [used, inStep] = [space.used, 0];
+  const growthWith = (change: Change): number => (packer.fits(change) ? inStep : 0) + growthOf(change);
+  const add = (change: Change): void => {
+    inStep = growthWith(change);
+    used += growthOf(change);
+    added.add(change);
+    packer.add(change);
+  };
+  for (const put of growing) {
+    // Above the quota, each transaction must pay for its own puts.
+    while (freeing.length > 0 && used + growthOf(put) > quota && growthWith(put) > 0) add(freeing.pop() as Change);
+    add(put);
   }
-  const steps = stepsOf([...ordered, ...deletions.slice(deleted)]);
+  for (const change of others) if (!added.has(change)) add(change);
+  const { steps } = packer;
   requireRoom(steps, space);
   return steps;
 }

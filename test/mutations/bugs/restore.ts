@@ -29,8 +29,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "decision 107: a deletion precedes a put only to make room for it",
     foundBy: PREVIEW,
     file: "cli/restore/order.ts",
-    find: "growthOf(put) > 0 && used > quota;",
-    replace: "growthOf(put) > 0;",
+    find: "used + growthOf(put) > quota && ",
+    replace: "",
   },
   {
     name: "restore-preview-ignores-owners",

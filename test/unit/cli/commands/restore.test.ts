@@ -46,6 +46,7 @@ const joined =
 const OK: Outcome = [0];
 const EXPORT = "export --prefix p/";
 const CUT = "its last line is missing";
+const OTHER = "other keys than those that were exported";
 const UNMARKED: Outcome = [0, "the restore deletes 1 key (p/new)"];
 const NO_KEY: Outcome = [2, "has no key that begins with p/, so a restore would delete every such key (now 5)"];
 const both = (code: number, err: string): [Outcome, Outcome] => [
@@ -67,7 +68,12 @@ describe("the marks of an export", () => {
     ["an export in UTF-16", async (output) => Buffer.from(`\ufeff${lines(await output(EXPORT))}`, "utf16le"), OK, OK],
     ["two exports in one file", joined(of("export --prefix z"), of(EXPORT)), OK, OK],
     ["an export without marks", of(`${EXPORT} --no-marks`), OK, UNMARKED],
-    ["an export with added records", of(EXPORT, (all) => [...all, '{"key":"z","value":"old"}']), OK, UNMARKED],
+    ["an export with added records", of(EXPORT, (all) => [...all, '{"key":"z","value":"old"}']), ...both(0, OTHER)],
+    [
+      "an export with a renamed key",
+      of(EXPORT, (all) => all.map((line) => line.replace("p/b", "p/c"))),
+      ...both(0, OTHER),
+    ],
     ["an export without keys", of("export --prefix none"), OK, NO_KEY],
     ["an export of another prefix", of("export --prefix z"), OK, NO_KEY],
     [
@@ -93,7 +99,7 @@ describe("the marks of an export", () => {
     ],
     [
       "an export with a damaged mark",
-      of(EXPORT, (all) => all.map((line) => line.replace(":4}", ":-4}"))),
+      of(EXPORT, (all) => all.map((line) => line.replace(":4,", ":-4,"))),
       ...both(2, "exportedKeys is not"),
     ],
   ])("%s", check);
@@ -107,7 +113,7 @@ describe("the marks of an export", () => {
         .trim()
         .split("\n")
         .map((line) => JSON.parse(line).version),
-    ).toEqual([{ exportOfBase64: "/w==" }, undefined, { exportedKeys: 3 }]);
+    ).toEqual([{ exportOfBase64: "/w==" }, undefined, { exportedKeys: 3, keysSum: 87_973_902_564_649 }]);
     await kv("put --base64 /wM= MQ==");
     expect(await kv("restore - --base64 --prefix /w== --yes", out)).toMatchObject({
       code: 0,

@@ -172,6 +172,18 @@ test("a party above its quota can restore in one transaction that does not raise
   expect([cluster.value("p/a1000"), cluster.value("p/b1004")]).toEqual([null, "v"]);
 });
 
+test("a party above its quota can restore in several transactions, if its usage does not rise", async () => {
+  const cluster = new Shared();
+  const kv = clientOf(cluster, "alice");
+  const valued = (long: number) =>
+    Object.fromEntries(Array.from({ length: 256 }, (_, at) => [`p/${at}`, at % 2 === long ? "long value" : "v"]));
+  await putAll(kv, valued(0));
+  cluster.apply(quota("alice", WEIGHT));
+  const { changes, space } = await preview(kv, "p/", valued(1));
+  await make(kv, orderedSteps(changes, space));
+  expect((await preview(kv, "p/", valued(1))).changes).toEqual([]);
+});
+
 test("a restore stops at a key that has changed since the preview and names it, and a second run finishes", async () => {
   const cluster = new Shared();
   const kv = clientOf(cluster, "alice");
