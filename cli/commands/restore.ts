@@ -97,7 +97,8 @@ async function restore(
   const note = (text: string): void => writeErr(io, `kv: ${text}\n`);
 
   const wanted = await planOf(kv, prefix, earlier.values, options.keepNew ?? false);
-  const { forbidden, space, party, isOwned } = await standingOf(kv, wanted.changes);
+  const { doubtful, space, party, isOwned, ...standing } = await standingOf(kv, wanted.changes);
+  const forbidden = new Map([...standing.forbidden, ...(options.skipForbidden ? doubtful : [])]);
   const changes = options.skipForbidden ? wanted.changes.filter((change) => !forbidden.has(change)) : wanted.changes;
   const plan = { ...wanted, changes, forbidden: forbidden.size };
   const warnings = judgeSource(earlier, changes);
@@ -109,7 +110,11 @@ async function restore(
     const what = `rights or rules forbid ${forbidden.size} of the ${changes.length} changes, so nothing was changed`;
     throw new QuorateError("NOT_PERMITTED", `${what}; add --skip-forbidden to make the others`);
   }
-  const steps = orderedSteps(changes, space);
+  for (const [{ type, key }, why] of options.skipForbidden ? [] : doubtful)
+    warnings.push(
+      `the restore may be refused, because it must ${type} ${printable(key)}: ${why}; --skip-forbidden leaves it alone`,
+    );
+  const steps = orderedSteps(changes, space, doubtful);
   if (steps.length > 1) {
     note(`the changes take ${steps.length} transactions, so readers can see the states between them`);
     if (options.revision !== undefined)

@@ -34,6 +34,8 @@ export function emptyingWarning(command: "import" | "restore", firstKey: string)
   return `the ${command} is about to overwrite values with empty ones, beginning with ${firstKey}`;
 }
 
+export const INERT_POLICY = "rules and quotas have no effect, so set them with kv rule set and kv rule quota";
+
 export class Arrival {
   readonly leasedKeys: ArrivalOptions["leasedKeys"];
   readonly leftOut = new NamedKeys();
@@ -70,7 +72,8 @@ export class Arrival {
 
   readonly checkExtent = (extent: Extent): void => {
     const gap = extent.gapIn("");
-    if (gap !== null) this.omit(gap);
+    if (gap !== null && extent.hasAddedRecords) this.note(`warning: ${gap}`);
+    else if (gap !== null) this.omit(gap);
   };
 
   readonly expectRevision = (etcdRevision: number): void => {
@@ -151,8 +154,7 @@ export class Arrival {
 
   tellLeftOut(): void {
     const what = `${this.#hasPolicy ? "skipped" : "found"} ${this.#reserved} holding rules, quotas or offers`;
-    if (this.#reserved.count > 0)
-      this.note(`${what}; imported rules and quotas have no effect, so set them with kv rule set and kv rule quota`);
+    if (this.#reserved.count > 0) this.note(`${what}; imported ${INERT_POLICY}`);
     if (this.leftOut.count === 0) return;
     const why =
       this.leasedKeys === "lease"

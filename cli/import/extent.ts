@@ -85,6 +85,10 @@ export class Extent {
     return this.#ends > 0;
   }
 
+  get hasAddedRecords(): boolean {
+    return !this.isOpen && this.#records > this.#exported;
+  }
+
   /** Why the file may lack keys with this prefix that were meant to be in it, or null. */
   gapIn(prefix: string): string | null {
     if (this.isOpen) return "the export is cut short or was filtered: its last line is missing";

@@ -3,9 +3,10 @@
  * deleted only if nothing in the source says that it may be incomplete.
  */
 import { latin1 } from "../../protocol/base/bytes.ts";
+import { isPolicyKey } from "../../protocol/governance/rules.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
-import { emptyingWarning } from "../import/arrival.ts";
+import { emptyingWarning, INERT_POLICY } from "../import/arrival.ts";
 import { Extent } from "../import/extent.ts";
 import type { FileEvents } from "../import/files.ts";
 import { NamedKeys } from "../import/named-keys.ts";
@@ -20,8 +21,8 @@ export interface Earlier {
   readonly values: EarlierValues;
   /** Why the source may lack keys with the prefix, or null. */
   readonly lack: string | null;
-  /** Whether the source states its range and its end. */
-  readonly isMarked: boolean;
+  /** A marked file states its range and its end, but its values may have been edited. */
+  readonly trust: "proven" | "marked" | "none";
   /** The source is from etcdctl and all its values are empty, as with `--keys-only`. */
   readonly isKeysOnly: boolean;
 }
@@ -30,7 +31,7 @@ export async function earlierRevision(kv: BytesKv, prefix: Uint8Array, revision:
   const values: EarlierValues = new Map();
   for await (const { key, value, lease } of entriesWithLeases(kv, { prefix, revision }))
     values.set(latin1(key), lease ? null : value);
-  return { values, lack: null, isMarked: true, isKeysOnly: false };
+  return { values, lack: null, trust: "proven", isKeysOnly: false };
 }
 
 /** @throws CommandExit, QuorateError SNAPSHOT_INVALID */
@@ -72,13 +73,13 @@ export async function earlierFile(
   return {
     values,
     lack: omitted ?? extent.gapIn(start) ?? extent.limitIn(start),
-    isMarked: source.isProven || extent.isMarked,
+    trust: source.isProven ? "proven" : extent.isMarked ? "marked" : "none",
     isKeysOnly: isEtcd && !hasValue,
   };
 }
 
 /** Returns the warnings about changes that may rest on a wrong source. @throws CommandExit (usage) if they would destroy data */
-export function judgeSource({ lack, isMarked, isKeysOnly }: Earlier, changes: readonly Change[]): string[] {
+export function judgeSource({ lack, trust, isKeysOnly }: Earlier, changes: readonly Change[]): string[] {
   const [deleted, emptied] = [new NamedKeys(), new NamedKeys()];
   for (const { key, value, present } of changes) {
     if (!value) deleted.add(key);
@@ -93,11 +94,11 @@ export function judgeSource({ lack, isMarked, isKeysOnly }: Earlier, changes: re
     throw usageError(`the restore would empty ${emptied}, so nothing was changed; ${todo}`);
   }
   const warnings = lack === null ? [] : [lack];
-  if (isMarked) return warnings;
-  if (deleted.count > 0) {
+  if (changes.some(({ key, value }) => value && isPolicyKey(latin1(key)))) warnings.push(`restored ${INERT_POLICY}`);
+  if (trust === "none" && deleted.count > 0) {
     const why = "the file does not say that it has all keys with the prefix, as one from kv export does";
     warnings.push(`${why}; the restore deletes ${deleted} that it lacks, unless you add --keep-new`);
   }
-  if (emptied.count > 0) warnings.push(emptyingWarning("restore", `${emptied.first}`));
+  if (trust !== "proven" && emptied.count > 0) warnings.push(emptyingWarning("restore", `${emptied.first}`));
   return warnings;
 }

@@ -12,15 +12,36 @@ export interface Space {
   growthOf(change: Change): number;
 }
 
-/** Deletions come last, except for those that make room for a put. @throws QuorateError QUOTA_EXCEEDED if a step would be refused */
-export function orderedSteps(changes: readonly Change[], space: Space | null): Step[] {
-  const puts = changes.filter(({ value }) => value);
-  const deletions = changes.filter(({ value }) => !value);
-  if (space === null) return stepsOf([...puts, ...deletions]);
+/**
+ * The `doubtful` changes come first, so that their refusal changes nothing. Deletions come last, except for those that make room for a put.
+ * @throws QuorateError QUOTA_EXCEEDED if a step would be refused
+ */
+export function orderedSteps(
+  changes: readonly Change[],
+  space: Space | null,
+  doubtful: ReadonlyMap<Change, string> = new Map(),
+): Step[] {
+  const first = changes.filter((change) => doubtful.has(change));
+  const puts = changes.filter((change) => change.value && !doubtful.has(change));
+  const deletions = changes.filter((change) => !change.value && !doubtful.has(change));
+  if (space === null) return stepsOf([...first, ...puts, ...deletions]);
+  const steps = stepsWithin(space, { first, puts, deletions });
+  const refusal = refusalOf(steps, space);
+  if (refusal === null) return steps;
+  // Above the quota, a saving is lost when its transaction ends. Neighbouring keys may balance each other better.
+  const byKey = stepsOf([...first, ...deletions, ...puts]);
+  if (refusalOf(byKey, space) === null) return byKey;
+  throw refusal;
+}
+
+function stepsWithin(
+  space: Space,
+  { first, puts, deletions }: Record<"first" | "puts" | "deletions", readonly Change[]>,
+): Step[] {
   const { quota, growthOf } = space;
   const byGrowth = (a: Change, b: Change): number => growthOf(a) - growthOf(b);
   const growing = puts.filter((put) => growthOf(put) > 0).sort(byGrowth);
-  const others = [...puts.filter((put) => growthOf(put) <= 0).sort(byGrowth), ...deletions.sort(byGrowth)];
+  const others = [...puts.filter((put) => growthOf(put) <= 0).sort(byGrowth), ...deletions.toSorted(byGrowth)];
   const freeing = others.filter((change) => growthOf(change) < 0).reverse();
   const packer = new Packer();
   const added = new Set<Change>();
@@ -32,19 +53,17 @@ export function orderedSteps(changes: readonly Change[], space: Space | null): S
     added.add(change);
     packer.add(change);
   };
-  for (const put of growing) {
+  for (const put of [...first, ...growing]) {
     // Above the quota, each transaction must pay for its own puts.
     while (freeing.length > 0 && used + growthOf(put) > quota && growthWith(put) > 0) add(freeing.pop() as Change);
     add(put);
   }
   for (const change of others) if (!added.has(change)) add(change);
-  const { steps } = packer;
-  requireRoom(steps, space);
-  return steps;
+  return packer.steps;
 }
 
 /** The replicas judge each transaction as a whole, and accept one that does not raise the usage. */
-function requireRoom(steps: readonly Step[], { party, quota, used, growthOf }: Space): void {
+function refusalOf(steps: readonly Step[], { party, quota, used, growthOf }: Space): QuorateError | null {
   const growthIn = (step: Step): number => step.reduce((sum, change) => sum + growthOf(change), 0);
   let before = used;
   for (const step of steps) {
@@ -58,8 +77,9 @@ function requireRoom(steps: readonly Step[], { party, quota, used, growthOf }: S
         party === null
           ? "this client belongs to no party, and only parties have a quota"
           : `party ${party} would use ${used + growthIn(steps.flat())} of its quota of ${quota} bytes; delete keys, or propose a higher quota with kv rule quota`;
-      throw new QuorateError("QUOTA_EXCEEDED", `${printable(key)} does not fit, so nothing was changed: ${why}`);
+      return new QuorateError("QUOTA_EXCEEDED", `${printable(key)} does not fit, so nothing was changed: ${why}`);
     }
     before += growth;
   }
+  return null;
 }

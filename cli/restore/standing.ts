@@ -25,6 +25,8 @@ const BY_PROPOSAL = "it changes only by proposal";
 export interface Standing {
   /** The changes that the replicas will refuse in any order, each with the reason. */
   readonly forbidden: ReadonlyMap<Change, string>;
+  /** Those that they will refuse unless a key that this client cannot read permits them. */
+  readonly doubtful: ReadonlyMap<Change, string>;
   /** Null without a quota. */
   readonly space: Space | null;
   /** The client's party, if it has one. */
@@ -44,6 +46,7 @@ export async function standingOf(kv: BytesKv, changes: readonly Change[]): Promi
   }
   return {
     forbidden,
+    doubtful: judge?.doubtful ?? new Map(),
     space: (await judge?.spaceFor(changes)) ?? null,
     party: judge?.party ?? null,
     isOwned: (key) => policy.rules.of(latin1(key))?.kind === "owned",
@@ -65,8 +68,8 @@ function unlessForbidden<T>(call: Promise<T>): Promise<T | undefined> {
 
 type Me = NonNullable<OwnerPolicy["me"]>;
 
-/** What depends on a key that this client cannot read is left to the replicas. */
 class Judge {
+  readonly doubtful = new Map<Change, string>();
   readonly party: string | null;
   readonly #kv: BytesKv;
   readonly #policy: OwnerPolicy;
@@ -100,12 +103,17 @@ class Judge {
     return await (isOffer ? this.#objectionToOffer(change, offered) : this.#objectionOfOwner(change));
   }
 
-  async #objectionOfOwner({ key, value, present }: Change): Promise<string | null> {
+  async #objectionOfOwner(change: Change): Promise<string | null> {
+    const { key, value, present } = change;
     if (!present) return null;
     const owner = await this.#ownerOf(present.writer);
     if (owner === this.party) return null;
     const offer = value && (await this.#read(OFFER_PREFIX + latin1(key)));
-    if (offer === undefined) return null;
+    if (offer === undefined)
+      return this.#doubt(
+        change,
+        `it belongs to ${owner ?? "nobody"}, and this client cannot read whether it is offered`,
+      );
     if (offer && offer.modRevision >= present.revision && latin1(offer.value) === this.party) {
       const from = partyNamed(this.#policy.parties, await this.#nameOf(offer.writer ?? null));
       if (offer.writer === JOINT || (owner !== null && from === owner)) return null;
@@ -113,14 +121,21 @@ class Judge {
     return owner === null ? `it has no owner, so ${BY_PROPOSAL}` : `it belongs to ${owner}`;
   }
 
-  async #objectionToOffer({ key, value, present }: Change, offered: string): Promise<string | null> {
+  async #objectionToOffer(change: Change, offered: string): Promise<string | null> {
+    const { key, value, present } = change;
     if (value && !this.#policy.parties.includes(latin1(value))) return "its value is not the name of a party";
     const entry = this.#policy.rules.of(offered)?.kind === "owned" ? await this.#read(offered) : null;
-    if (entry === undefined || (await this.#ownerOf(entry?.writer ?? null)) === this.party) return null;
+    if (entry === undefined) return this.#doubt(change, "this client cannot read who owns the offered key");
+    if ((await this.#ownerOf(entry?.writer ?? null)) === this.party) return null;
     if (value) return "only the owner of a key offers it";
     const offer = await this.#read(latin1(key));
     const parties = [await this.#ownerOf(present?.writer ?? null), offer && latin1(offer.value)];
     return parties.includes(this.party) ? null : "only the key's owner and the two parties of an offer may delete it";
+  }
+
+  #doubt(change: Change, why: string): null {
+    this.doubtful.set(change, why);
+    return null;
   }
 
   async spaceFor(changes: readonly Change[]): Promise<Space | null> {

@@ -74,6 +74,12 @@ describe("the marks of an export", () => {
       of(EXPORT, (all) => all.map((line) => line.replace("p/b", "p/c"))),
       ...both(0, OTHER),
     ],
+    [
+      "an export with an emptied value",
+      of(EXPORT, (all) => all.map((line) => (line.includes("p/b") ? line.replace("old", "") : line))),
+      OK,
+      [0, "overwrite values with empty ones"],
+    ],
     ["an export without keys", of("export --prefix none"), OK, NO_KEY],
     ["an export of another prefix", of("export --prefix z"), OK, NO_KEY],
     [

@@ -184,6 +184,32 @@ test("a party above its quota can restore in several transactions, if its usage 
   expect((await preview(kv, "p/", valued(1))).changes).toEqual([]);
 });
 
+test("a party above its quota can restore if only neighbouring keys balance each other", async () => {
+  const cluster = new Shared();
+  const kv = clientOf(cluster, "alice");
+  const valued = (long: number) => ({
+    ...Object.fromEntries([0, 1].map((at) => [`p/a${at}`, "v".repeat(at === long ? 5_000 : 1)])),
+    ...Object.fromEntries(Array.from({ length: 300 }, (_, at) => [`p/b${1_000 + at}`, at % 2 === long ? "vv" : "v"])),
+  });
+  await putAll(kv, valued(0));
+  cluster.apply(quota("alice", WEIGHT));
+  const { changes, space } = await preview(kv, "p/", valued(1));
+  await make(kv, orderedSteps(changes, space));
+  expect((await preview(kv, "p/", valued(1))).changes).toEqual([]);
+});
+
+test("a client that cannot read offers tries another party's key first, so that the refusal changes nothing", async () => {
+  const cluster = Shared.with(rule("p/", "owned"));
+  cluster.grant("narrow", { read: ["p/"], write: ["p/"] });
+  cluster.name(id("narrow"), "alice/narrow");
+  await putAll(clientOf(cluster, "bob"), { "p/z": "now" });
+  const kv = clientOf(cluster, "narrow");
+  const { changes, space, doubtful } = await preview(kv, "p/", { ...numbered("p/a", 200), "p/z": "then" });
+  expect([...doubtful.values()]).toEqual([expect.stringContaining("it belongs to bob")]);
+  expect(await codeOf(make(kv, orderedSteps(changes, space, doubtful)))).toBe("NOT_PERMITTED");
+  expect(await kv.count({ prefix: "p/" })).toBe(1);
+});
+
 test("a restore stops at a key that has changed since the preview and names it, and a second run finishes", async () => {
   const cluster = new Shared();
   const kv = clientOf(cluster, "alice");
