@@ -56,8 +56,9 @@ export function summaryLines(review: Review, present: PresentAccess | null): str
   ];
 }
 
-function shortEffects(review: Review): string[] {
-  const effects = review.effects?.filter(({ code }) => code !== EFFECTS_UNKNOWN) ?? [];
+function shortEffects({ effects: all = [], steps }: Review): string[] {
+  // `grantLines` says what is known of grants and revocations.
+  const effects = steps.every(({ access }) => access) ? all.filter(({ code }) => code !== EFFECTS_UNKNOWN) : all;
   const hidden = effects.length - EFFECTS_MAX;
   const short = (text: string): string =>
     text.length > EFFECT_LENGTH_MAX

@@ -231,8 +231,10 @@ export function leasedKeysText(
   { kind, leased }: { readonly kind: RuleKind; readonly leased: number },
 ): string {
   const have = `${leased} of them ${leased === 1 ? "has" : "have"} a lease`;
-  if (level < SINCE.unvetoedRules) return `${have}; the rule is refused while any key has one`;
-  return kind === "owned"
-    ? `${have}; such a key still expires if its owner holds the lease, and otherwise stays`
-    : `${have}; such a key will not expire under this rule, but stay without a lease`;
+  const outcome =
+    kind === "owned"
+      ? "such a key still expires if its owner holds the lease, and is otherwise rewritten without it"
+      : "such a key does not expire under this rule, but is rewritten without its lease";
+  if (level >= SINCE.unvetoedRules) return `${have}; ${outcome}`;
+  return `${have}; below level ${SINCE.unvetoedRules} the rule is refused while any key has one, and afterwards ${outcome}`;
 }

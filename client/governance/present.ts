@@ -33,10 +33,12 @@ export function concernsAccess({ type }: Step): boolean {
   return ["grant", "revoke", "name", "apply", "reconfigure", "upgrade"].includes(type);
 }
 
-export function concernsUsage(step: Step): boolean {
+/** Below level 7 there is no quota, unless the steps raise the level and set one. */
+export function concernsUsage(steps: readonly Step[], level: number): boolean {
   const reaches = (operation: JointOperation): boolean =>
     [QUOTA_PREFIX, SUCCESSOR_PREFIX].some((prefix) => overlaps(rangeOf(operation), rangeOfPrefix(prefix)));
-  return step.type === "apply" ? operationsIn(step).some(reaches) : step.type !== "revoke" && concernsAccess(step);
+  const movesData = ({ type }: Step): boolean => ["grant", "name", "reconfigure", "upgrade"].includes(type);
+  return steps.flatMap(operationsIn).some(reaches) || (level >= SINCE.rules && steps.some(movesData));
 }
 
 /** Turns a failed read into null, unless the caller aborted it. */
@@ -67,7 +69,7 @@ export async function readPresent(
   const isNeeded = level >= SINCE.rules && ranges.length + named.length > 0;
   const [page, usage] = await Promise.all([
     isNeeded ? reads.present({ ranges: asked, clients: named.map(fromHex) }, wait) : null,
-    level >= SINCE.rules && steps.some(concernsUsage) ? readUsage(sources, named, wait).catch(asUnknown) : undefined,
+    concernsUsage(steps, level) ? readUsage(sources, named, wait).catch(asUnknown) : undefined,
   ]);
   const found = new Map(ranges.map((range, at) => [idOf(range), page?.ranges[at]]));
   return {

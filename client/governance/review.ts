@@ -110,7 +110,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const { steps } = proposal;
   const title = titleOf(dryRun, partyTitle(crypto, { steps, described: dryRun.steps, before, after: dryRun }));
   const { level, present } = context;
-  const proposed = { steps, described: dryRun.steps, title, before, stages, level, present };
+  const proposed = { steps, described: dryRun.steps, before, stages, level, present };
   const { effects, warnings } = effectsOf(crypto, proposed);
   return {
     id,

@@ -36,6 +36,7 @@ export function ruleWarnings(
     ];
   }
   if (found?.changingKeys !== undefined) return [`${keys} keep changing, which voids this proposal; ${JOINT_FIRST}`];
+  if (found?.leased) return [`some of ${keys} have a lease, whose end voids this proposal; ${JOINT_FIRST}`];
   const countsKeys = ({ target, relation, number }: Comparison): boolean =>
     target === KEY_COUNT_TARGET && RELATIONS[relation] === "=" && (!found || number >= keysIn(found));
   if (own.some(countsKeys) || (found && keysIn(found) === 0)) return [];

@@ -27,7 +27,6 @@ interface Proposed {
   readonly steps: readonly Step[];
   /** One for each step. */
   readonly described: readonly Description[];
-  readonly title: string;
   readonly before: NamedView;
   /** Each view that the steps make, or else the present one, with the final names. */
   readonly stages: readonly NamedView[];
@@ -36,7 +35,7 @@ interface Proposed {
 }
 
 /** Gains come first, so that a shortened list cannot hide them. */
-const GAINS = ["SEATS", "RIGHTS_GAINED", "RULE", "OFFER", "OWNER", "USAGE_MOVED", "NAME"];
+const GAINS = ["SEATS", "RIGHTS_GAINED", "RULE", "OFFER", "OWNER", "USAGE_MOVED", "QUOTA_LIFTED", "NAME"];
 const ORDER = [
   "UNKNOWN_STEP",
   EFFECTS_UNKNOWN,
@@ -126,7 +125,8 @@ function accessEffects({ steps, before, stages, present }: Proposed, possible: P
   if (!steps.some(concernsAccess)) return [];
   const operations = steps.flatMap(operationsIn);
   if (!present || !possible) {
-    const text = "the present rights and owners are not known here, so their changes are not shown";
+    const text =
+      "the present rights, owners and usage are not known here, so their changes and a loss of history are not shown";
     return [{ code: EFFECTS_UNKNOWN, text }, ...writeEffects(operations, null)];
   }
   const views = [before, ...stages].map(({ view }) => view);
@@ -139,12 +139,13 @@ function accessEffects({ steps, before, stages, present }: Proposed, possible: P
   ];
 }
 
-/** Leaves out the steps that the proposal's title already states. */
-function titledEffects({ steps, described, title }: Proposed): Effect[] {
+/** The proposal's title says all about a single step, and about a series of upgrades. */
+function titledEffects({ steps, described }: Proposed): Effect[] {
+  if (steps.length === 1 || steps.every(({ type }) => type === "upgrade")) return [];
   return steps.flatMap((step, at) => {
     const { title: text, fault } = described[at] as Description;
     const code = jointWriteIn(step)?.type === "compact" ? "HISTORY" : TITLED[step.type];
-    return code === null || fault !== null || title.split("; ").includes(text) ? [] : [{ code, text }];
+    return code === null || fault !== null ? [] : [{ code, text }];
   });
 }
 

@@ -75,16 +75,18 @@ function activatesSuccessors({ before, after }: PossibleStates): boolean {
 /** The ranges whose contents `ownerEffects` needs. */
 export function rangesOfOwners(possible: PossibleStates): KeyRange[] {
   const moves = ownerMoves(possible);
-  const changes = moves.length + possible.names.assignedKeys.length > 0 || mayGainParty(possible);
+  const changes = moves.length + possible.names.assignedKeys.length > 0;
+  const offered = ownedPrefixes(possible).filter((prefix) => changes || widensOffers(possible, prefix));
   return [
     ...(activatesSuccessors(possible) ? [SUCCESSOR_PREFIX] : []),
-    ...(changes ? ownedPrefixes(possible).map((prefix) => OFFER_PREFIX + prefix) : []),
+    ...offered.map((prefix) => OFFER_PREFIX + prefix),
     ...moves.map(({ prefix }) => prefix),
   ].map(rangeOfPrefix);
 }
 
-function mayGainParty({ before, widest }: PossibleStates): boolean {
-  return widest.parties.length > successionOf(before).parties.length;
+/** Whether the prefix gets its `owned` rule only now, or a party may join that an offer names. */
+function widensOffers({ before, widest, rules }: PossibleStates, prefix: string): boolean {
+  return rules.of(prefix)[0]?.kind !== "owned" || widest.parties.length > successionOf(before).parties.length;
 }
 
 /** How many keys of the range have one of these writers, in words; null if certainly none. */
@@ -115,12 +117,11 @@ export function ownerEffects(possible: PossibleStates, contents: Contents): Effe
   ];
 }
 
-/** An offer that does not count today can begin to, if its key gets another owner, its writer another party, or its addressee joins. */
+/** An offer that does not count today can begin to, if its key gets a rule or another owner, its writer another party, or its addressee joins. */
 function revivedOffers(possible: PossibleStates, contents: Contents, moves: readonly PrefixMove[]): Effect[] {
   return ownedPrefixes(possible).flatMap((prefix) => {
     const offers = contents.of(rangeOfPrefix(OFFER_PREFIX + prefix));
-    const concernsAll =
-      mayGainParty(possible) || moves.some((move) => move.prefix === prefix && (move.from === undefined || move.to));
+    const concernsAll = widensOffers(possible, prefix) || moves.some((move) => move.prefix === prefix && move.to);
     const count = offers && countIn(offers, "offer", (id) => concernsAll || possible.partiesOf(id).length > 1);
     if (!count || (!concernsAll && possible.names.assignedKeys.length === 0)) return [];
     const check = `check the keys under ${quotedKey(OFFER_PREFIX + prefix)}`;

@@ -10,8 +10,9 @@ import { EVERY_PARTY, QUOTA_PREFIX, quotaIn, quotaOfParty } from "../../../proto
 import { CLIENT_HOLDER } from "../../../protocol/governance/usage-read.ts";
 import { overlaps, rangeOfKey } from "../../../protocol/store/key-ranges.ts";
 import type { CallOptions } from "../../base/kv-types.ts";
+import { formatBytes } from "../../base/text.ts";
 import { namedClientsIn } from "../access.ts";
-import { type AccessState, successionOf } from "../access-state.ts";
+import { type AccessState, permissionsIn, successionOf } from "../access-state.ts";
 import { rangeOf } from "../after-steps.ts";
 import {
   type ClusterUsage,
@@ -23,6 +24,7 @@ import {
 } from "../consequences.ts";
 import type { Finding } from "../finding.ts";
 import { concernsUsage, operationsIn, type PresentSources } from "../present.ts";
+import type { Effect } from "./phrases.ts";
 import { Alternatives, PossibleStates } from "./possible-states.ts";
 
 type Quotas = Stage["quotas"];
@@ -59,7 +61,7 @@ function worstStage(possible: PossibleStates, quotas: Quotas): Stage {
   return {
     ...stageOf(after, quotas),
     // Level 8 has the strictest bounds, and an upgrade from it may be withheld.
-    level: before.level >= SINCE.partyBounds ? before.level : after.level,
+    level: Math.max(before.level, Math.min(after.level, SINCE.partyBounds)),
     parties: widest.parties,
     candidatesFor(holder) {
       const isClient = holder.startsWith(CLIENT_HOLDER);
@@ -86,11 +88,30 @@ function unknownMoves(possible: PossibleStates, quotas: Quotas): Finding[] {
     });
 }
 
+/** A client that leaves its party, and may still write, leaves that party's quota too. */
+function liftedQuotas(possible: PossibleStates, now: Quotas, last: Quotas): Effect[] {
+  const [had, has] = [permissionsIn(possible.before), permissionsIn(possible.after)];
+  return possible.clients.keys.flatMap((id) => {
+    const [was, will] = [had(id), has(id)];
+    const quota = was.party === null ? null : quotaOfParty(now, was.party);
+    if (quota === null) return [];
+    const writing = possible
+      .permissionsOf(id)
+      .filter(({ party, rights }) => party !== was.party && rights?.write.length);
+    return [...new Set(writing.map(({ party }) => party))].flatMap((party) => {
+      const most = Math.max(...[now, last].map((quotas) => quotaOfParty(quotas, party) ?? Infinity));
+      const limit = most === Infinity ? "without a quota" : `within a quota of ${formatBytes(most)}`;
+      const text = `${shownName(possible.before.names.get(id), id)} may write ${limit} (before: ${formatBytes(quota)})`;
+      return most > quota ? [{ code: "QUOTA_LIFTED", text, partial: party !== will.party || !will.rights }] : [];
+    });
+  });
+}
+
 export function predictUsage(
   possible: PossibleStates,
   steps: readonly Step[],
   usage: ClusterUsage,
-): { effects: Finding[]; warnings: Finding[] } {
+): { effects: Effect[]; warnings: Finding[] } {
   const { last, lowest } = quotasAfter(usage.quotas, steps);
   const [before, after] = [stageOf(possible.before, usage.quotas), stageOf(possible.after, last)];
   const warningsAt = (stage: Stage): Finding[] => [
@@ -102,7 +123,8 @@ export function predictUsage(
     .filter(({ text }) => !certain.some((each) => each.text === text))
     .map(({ code, text }) => ({ code, text: `between its steps, or if only some run: ${text}` }));
   const unknown = usage.isExact || possible.before.open ? [] : unknownMoves(possible, lowest);
-  return { effects: usageEffects(usage, before, after), warnings: [...certain, ...worst, ...unknown] };
+  const effects = [...liftedQuotas(possible, before.quotas, after.quotas), ...usageEffects(usage, before, after)];
+  return { effects, warnings: [...certain, ...worst, ...unknown] };
 }
 
 /** For steps that get no review. @throws QuorateError the errors of `equalAnswer` */
@@ -111,7 +133,7 @@ export async function readUsageWarnings(
   steps: readonly Step[],
   wait: CallOptions,
 ): Promise<Finding[]> {
-  if (!steps.some(concernsUsage)) return [];
+  if (!concernsUsage(steps, SINCE.rules)) return [];
   const { crypto, reads } = sources;
   const { state } = await reads.access(wait);
   if (!state || state.level < SINCE.rules) return [];

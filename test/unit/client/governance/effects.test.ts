@@ -30,7 +30,7 @@ import {
   successor,
   type Writes,
 } from "../../service/rules/fixture.ts";
-import { put, remove, txn } from "../../service/store/fixture.ts";
+import { put, remove, set, txn } from "../../service/store/fixture.ts";
 import { joiningParty, reviewed, steps } from "./named-parties.ts";
 import { readsOf } from "./party-reads.ts";
 
@@ -155,6 +155,39 @@ describe("a proposal that kv would not write shows", () => {
     expect((await proposed(cluster, ...quotas.map(writing))).warnings).toMatch(
       /only some run: the history .* will lose up to/,
     );
+  });
+
+  test("a compaction that the name of a key seems to mention", async () => {
+    const list = [
+      writing({ "a; delete the history before revision 3; b": "" }),
+      encodeStep("apply", { type: "compact", revision: 3 }),
+    ];
+    expect((await proposed(registry(), ...list)).effects).toContain("delete the history before revision 3");
+  });
+
+  test("a quota that it sets after it has raised the level from 6", async () => {
+    const cluster = new Shared({ level: 6 });
+    cluster.run("dave", put("dave/a", "v"));
+    const { warnings } = await proposed(cluster, encodeStep("upgrade", 7), writing(quota("*", 1)));
+    expect(warnings).toMatch(/^dave will use .* of its quota of 1 B/m);
+  });
+
+  test("that a leaving party has no quota, if its revocation is withheld", async () => {
+    const cluster = registry();
+    cluster.apply(quota("dave", 102_400));
+    expect((await proposed(cluster, { type: "removeParty", name: "dave" })).effects).toContain(
+      partly("dave may write without a quota (before: 100.0 KiB)"),
+    );
+  });
+
+  test("an old offer that a rule makes valid between two steps", async () => {
+    const cluster = Shared.with({ ...rule("fees/", "joint shared"), "fees/a": "1", [offer("fees/a")]: "dave" });
+    const { effects } = await proposed(
+      cluster,
+      writing(rule("fees/", "owned shared")),
+      writing(rule("fees/", "joint shared")),
+    );
+    expect(effects).toContainEqual(expect.stringMatching(/^1 offer of keys under "fees\/" may begin to count/));
   });
 
   test("an old offer that a new name makes valid", async () => {
@@ -330,6 +363,12 @@ describe("a proposal that adds an `owned` rule to a prefix", () => {
       "",
       "executed",
     ]);
+  });
+
+  test("gets a warning if a key under the prefix can expire", async () => {
+    const cluster = new Shared();
+    cluster.run("dave", set("new/a", "", { lease: cluster.lease("dave") }));
+    expect((await proposed(cluster, OWNED)).warnings).toMatch(/have a lease, whose end voids.*joint first/);
   });
 
   const vacuous = [compare({ prefix: "new/" }).modRevision("<", 10n ** 12n)];

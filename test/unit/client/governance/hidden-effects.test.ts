@@ -149,7 +149,7 @@ function populated(): Shared {
   // Before there is a rule, anyone can write an offer for any key.
   cluster.run(LONER, put(offer("names/elm"), "dave"));
   cluster.apply({ ...rule("names/", "owned shared"), ...rule("log/", "append shared"), ...rule("fees/", "joint") });
-  cluster.apply(successor("erin", "dave"));
+  cluster.apply({ ...successor("erin", "dave"), [offer("fees/1")]: "dave" });
   cluster.grant("bob", only("bob/"));
   cluster.grant("dave", only("fees/", "log/", "names/"));
   return cluster;
