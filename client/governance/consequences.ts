@@ -13,13 +13,7 @@ import {
 } from "../../protocol/governance/party-bounds.ts";
 import { ownerNamed, partyNamed, type Succession } from "../../protocol/governance/permissions.ts";
 import { PROTECTED_HISTORY_MS, quotaOfParty, type RuleKind } from "../../protocol/governance/rules.ts";
-import {
-  CLIENT_HOLDER,
-  changesInParts,
-  HISTORY_CUTS,
-  HOLDERS_MAX,
-  type UsagePage,
-} from "../../protocol/governance/usage-read.ts";
+import { CLIENT_HOLDER, HISTORY_CUTS, HOLDERS_MAX, type UsagePage } from "../../protocol/governance/usage-read.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { formatBytes, timeText } from "../base/text.ts";
 import { OLDER_RELEASE } from "./equal-answers.ts";
@@ -128,12 +122,12 @@ export function historyWarnings(usage: ClusterUsage, before: Stage, after: Stage
   );
   if (pressures.length === 0) return [];
   const parts = Math.max(...pressures.map((each) => each.parts));
-  const untilMs = usage.cutsMs[parts - 1];
+  const cut = usage.cuts[parts - 1];
   const loss =
-    untilMs === undefined
+    cut === undefined
       ? `may lose all of its ${usage.changes} changes (these replicas cannot tell how many)`
-      : `will lose up to ${changesInParts(usage.changes, parts)} of its ${usage.changes} changes, those made before ${timeText(untilMs)},`;
-  const causes = pressures.map((pressure) => causeText(pressure, before, untilMs !== undefined)).join("; ");
+      : `will lose up to ${cut.changes} of its ${usage.changes} changes, those made before ${timeText(cut.untilMs)},`;
+  const causes = pressures.map((pressure) => causeText(pressure, before, cut !== undefined)).join("; ");
   const text = `the history of all parties ${loss} as soon as they are 5 minutes old: ${causes}`;
   return [{ code: "HISTORY_SHORTENED", text }];
 }
@@ -235,6 +229,7 @@ export function leasedKeysText(
     kind === "owned"
       ? "such a key still expires if its owner holds the lease, and is otherwise rewritten without it"
       : "such a key does not expire under this rule, but is rewritten without its lease";
-  if (level >= SINCE.unvetoedRules) return `${have}; ${outcome}`;
-  return `${have}; below level ${SINCE.unvetoedRules} the rule is refused while any key has one, and afterwards ${outcome}`;
+  const cost = "this counts in its writer's history, so with quotas it can cut the history of all parties to 5 minutes";
+  if (level >= SINCE.unvetoedRules) return `${have}; ${outcome}; ${cost}`;
+  return `${have}; below level ${SINCE.unvetoedRules} the rule is refused while any key has one, and afterwards ${outcome}; ${cost}`;
 }

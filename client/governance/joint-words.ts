@@ -13,15 +13,15 @@ import {
   SUCCESSOR_PREFIX,
   successorFault,
 } from "../../protocol/governance/rules.ts";
-import { type KeyRange, overlaps, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { rangeText } from "../../protocol/store/refusal-text.ts";
 import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import { formatBytes, quotedBytes } from "../base/text.ts";
 import { rangeOf } from "./after-steps.ts";
-import { leasedKeysText } from "./consequences.ts";
 import type { DescriptionContext, Field, Words } from "./description.ts";
+import { reachesPolicy } from "./effects/writes.ts";
 import { guardedBy, idOf } from "./present.ts";
-import { ruleWarnings } from "./rule-warnings.ts";
+import { leaseWarnings, ruleWarnings } from "./rule-warnings.ts";
 
 const TITLE_KEY_BYTES_MAX = 64;
 const LISTED_MAX = 8;
@@ -54,6 +54,7 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
       ...(context.reviews
         ? operations.flatMap((operation) => ruleWarnings(operation, conditions, context.present))
         : []),
+      ...leaseWarnings(write, context.present),
     ],
     fault: meanings.find(({ fault }) => fault)?.fault ?? (isRepeated ? "it changes a key twice" : null),
   };
@@ -127,18 +128,12 @@ function meaningOf(context: DescriptionContext, operation: JointOperation): Word
   return { title: `${value === null ? "delete" : "put"} ${isShort ? keysText(range) : "keys with long names"}` };
 }
 
-function reachesPolicy(range: KeyRange): boolean {
-  return [RULE_PREFIX, QUOTA_PREFIX, SUCCESSOR_PREFIX].some((prefix) => overlaps(range, rangeOfPrefix(prefix)));
-}
-
 function ruleWords(context: DescriptionContext, prefix: string, value: string | null): Words {
   if (value === null) return { title: `delete the rule for ${text(prefix)}` };
   const rule = ruleIn(prefix, value);
   if (typeof rule === "string") return { title: "set an invalid rule", fault: rule };
   const { present } = context;
   const found = present?.rulePrefixes.includes(prefix) ? undefined : present?.of(rangeOfPrefix(prefix));
-  const isSame = present?.state?.rules.some((each) => each.prefix === prefix && each.kind === rule.kind);
-  const leased = isSame ? 0 : present?.of(rangeOfPrefix(prefix))?.leased;
   const other = present?.rulePrefixes.find(
     (each) => each !== prefix && (each.startsWith(prefix) || prefix.startsWith(each)),
   );
@@ -146,7 +141,6 @@ function ruleWords(context: DescriptionContext, prefix: string, value: string | 
     rule.shared && "every party's main client may read and write these keys",
     found?.writers.length &&
       `there are ${keysIn(context, rangeOfPrefix(prefix))}${rule.kind === "owned" ? "; each belongs to the party of its writer" : ""}`,
-    leased && leasedKeysText(present?.state?.level ?? SINCE.rules, { kind: rule.kind, leased }),
     other !== undefined && `rules cannot be nested, so this one is refused while ${text(other)} has a rule`,
   ];
   return {
@@ -161,6 +155,7 @@ function successorWords(context: DescriptionContext, party: string, successor: s
   if (fault !== null) return { title: "set an invalid successor", fault };
   const notes = [
     `while ${party} is not a party, the keys and leases of its clients belong to ${successor}; no grant changes`,
+    `if ${successor} deletes many of these keys, that counts in its own history, and with quotas can shorten the history of all parties`,
     ...(partiesIn(context).includes(successor) ? [] : [`there is no party ${successor} now`]),
   ];
   return { title: `make ${successor} the successor of ${party}`, notes };

@@ -47,7 +47,7 @@ export async function estimateUsage(sources: OlderSources, wait: CallOptions): P
     quotas: await readQuotas(sources, inForce, wait),
     retainedSeconds: median(statuses.map(({ history }) => history?.most.seconds ?? 0)),
     changes: median(statuses.map(({ history }) => history?.changes ?? 0)),
-    cutsMs: [],
+    cuts: [],
     holders,
   };
 }

@@ -124,7 +124,10 @@ export function settleUsage(pages: readonly UsagePage[], confirming: number): Us
       ) ?? [],
     retainedSeconds: medianOf(pages, ({ retainedSeconds }) => retainedSeconds),
     changes: medianOf(pages, ({ changes }) => changes),
-    cutsMs: eachCut((at) => medianOf(pages, ({ cutsMs }) => cutsMs[at] ?? 0)),
+    cuts: eachCut((at) => {
+      const cuts = pages.map((page) => page.cuts[at]);
+      return { untilMs: medianOf(cuts, ({ untilMs }) => untilMs), changes: medianOf(cuts, ({ changes }) => changes) };
+    }),
     holders,
   };
 }

@@ -74,6 +74,8 @@ export const SINCE = {
   freeInheritance: 9,
   /** Old changes that await removal do not suspend the parties' shares of a full history. */
   recentHistoryLimit: 9,
+  /** A change keeps its age when older ones of its period are removed. */
+  exactAges: 9,
   /** Neither a leased key nor a client's write under a prefix of the policy can make a new rule or quota fail. */
   unvetoedRules: 9,
 } as const;

@@ -1,6 +1,6 @@
 /**
  * The read from which a review predicts usage and the loss of history (protocol section 11). The history is divided into `HISTORY_CUTS`
- * parts with equal numbers of changes. A *holder* is a group of clients: `#` and the id in hex of a client in the question, or else the name of
+ * parts with about equal numbers of changes, at the ends of revisions. A *holder* is a group of clients: `#` and the id in hex of a client in the question, or else the name of
  * clients up to the slash, which may be that of a removed party. The empty holder has all others.
  */
 import { bytes, type Infer, list, record, text, u53 } from "../base/codec.ts";
@@ -25,8 +25,8 @@ const usagePage = record({
   retainedSeconds: u53,
   /** The length of the history. */
   changes: u53,
-  /** For each part of the history, a time before which its changes were made. */
-  cutsMs: list(u53, { max: HISTORY_CUTS }),
+  /** For each part of the history: a time before which its changes were made, and how many changes go with it and the older parts. */
+  cuts: list(record({ untilMs: u53, changes: u53 }), { max: HISTORY_CUTS }),
   /** `history[i]` is what would remain without the oldest i parts. */
   holders: list(record({ holder: name, used: u53, history: list(historyUse, { max: HISTORY_CUTS }) }), {
     max: 2 * HOLDERS_MAX + 1,
@@ -34,11 +34,6 @@ const usagePage = record({
 });
 export type UsageQuestion = Infer<typeof usageQuestion>;
 export type UsagePage = Infer<typeof usagePage>;
-export type UsageSurvey = Pick<UsagePage, "changes" | "cutsMs" | "holders">;
+export type UsageSurvey = Pick<UsagePage, "changes" | "cuts" | "holders">;
 
 export const USAGE_READ = read("usage", usageQuestion, usagePage);
-
-/** The number of changes in the oldest `parts` parts of a history. */
-export function changesInParts(changes: number, parts: number): number {
-  return Math.ceil((changes * parts) / HISTORY_CUTS);
-}

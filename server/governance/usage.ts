@@ -11,6 +11,6 @@ export function usagePage(executor: Executor, { clients }: UsageQuestion): Usage
   return {
     quotas: rules?.quotas ?? [],
     retainedSeconds: history?.kept?.most.seconds ?? 0,
-    ...(survey ?? { changes: 0, cutsMs: [], holders: [] }),
+    ...(survey ?? { changes: 0, cuts: [], holders: [] }),
   };
 }

@@ -39,6 +39,7 @@ export function writeEffects(operations: readonly JointOperation[], known: Known
   }
   return [
     ...effects,
+    ...(mayEndPolicy(operations, known) ? [POLICY_ENDS] : []),
     ...(known ? [...disowned(operations, known), ...freed(operations, known)] : []),
     ...[...keysByVerb].map(([verb, keys]) => ({ code: "DATA", text: `it ${verb} ${[...new Set(keys)].join(", ")}` })),
   ];
@@ -86,6 +87,21 @@ const UNPROTECTED_HISTORY: Effect = {
   code: "HISTORY",
   text: "without a default quota, clients may delete the history, and those without a party may add data",
 };
+
+const POLICY_ENDS: Effect = {
+  code: "RULE",
+  text: 'if no rule, quota or successor is left, clients with all rights may revoke the leases of every party, and keys under ".quorate/" are ordinary',
+};
+
+function mayEndPolicy(operations: readonly JointOperation[], known: Known | null): boolean {
+  const rules = known?.possible.rules;
+  if (rules?.keys.some((prefix) => !rules.of(prefix).includes(null))) return false;
+  return operations.some((operation) => operation.type !== "put" && reachesPolicy(rangeOf(operation)));
+}
+
+export function reachesPolicy(range: KeyRange): boolean {
+  return [RULE_PREFIX, QUOTA_PREFIX, SUCCESSOR_PREFIX].some((prefix) => overlaps(range, rangeOfPrefix(prefix)));
+}
 
 function quotaEffects(party: string, value: string | null): Effect[] {
   const isDefault = party === EVERY_PARTY;

@@ -6,6 +6,7 @@
  */
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 import { numberName } from "../state.ts";
 import type { CountedEntries } from "./counted-entries.ts";
 import { AGE_SPACE, numberIn } from "./entries.ts";
@@ -75,10 +76,14 @@ export class Ages {
     return low;
   }
 
-  /** Removes the entries up to revision `removed`. The newest entry stays, because the next change in its period would recreate it. */
-  forget(removed: number): void {
+  /**
+   * Removes the entries up to revision `removed`. The newest entry stays, because the next change in its period would recreate it. Below
+   * level 9 a period goes with its first change, so its other changes then seem as young as the next period.
+   */
+  forget(removed: number, level: number): void {
+    const ahead = level < SINCE.exactAges ? 0 : 1;
     let count = 0;
-    while (count < this.#ages.length - 1 && (this.#ages[count]?.revision ?? 0) <= removed) count += 1;
+    while (count < this.#ages.length - 1 && (this.#ages[count + ahead]?.revision ?? 0) <= removed) count += 1;
     for (const { period } of this.#ages.splice(0, count)) this.#entries.remove(AGE_SPACE + numberName(period));
   }
 }

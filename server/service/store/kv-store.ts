@@ -541,7 +541,7 @@ export class KvStore implements Store, StoreHistory {
       this.#dirty = true;
     }
     this.#raise(this.#removed);
-    this.#ages.forget(this.#removed);
+    this.#ages.forget(this.#removed, this.#level());
     if (!this.#compacting || (log.size > 0 && log.start >= end && log.revision(log.start) <= this.#compacted)) return;
     this.#compacting = false;
     this.#compactions++;

@@ -2,13 +2,7 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { HistoryUse } from "../../../protocol/governance/party-bounds.ts";
 import { weightOf } from "../../../protocol/governance/rules.ts";
-import {
-  CLIENT_HOLDER,
-  changesInParts,
-  HISTORY_CUTS,
-  HOLDERS_MAX,
-  type UsageSurvey,
-} from "../../../protocol/governance/usage-read.ts";
+import { CLIENT_HOLDER, HISTORY_CUTS, HOLDERS_MAX, type UsageSurvey } from "../../../protocol/governance/usage-read.ts";
 import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import type { Ages } from "./ages.ts";
 import type { KeyIndex } from "./key-index.ts";
@@ -27,13 +21,13 @@ interface Group {
 export function surveyUsage(index: KeyIndex, ages: Ages, holderOf: (client: Digest) => string): UsageSurvey {
   const { log } = index;
   const { groups, byWriter } = groupWriters(index, holderOf);
-  const startOf = (part: number): number => log.start + changesInParts(log.size, part);
-  const cutsMs: number[] = [];
-  for (let part = 0; part < HISTORY_CUTS; part++) {
+  const cuts: UsageSurvey["cuts"][number][] = [];
+  for (let [part, at] = [1, log.start]; part <= HISTORY_CUTS; part++) {
     for (const { rest, history } of groups.values()) history.push({ ...rest });
-    const end = startOf(part + 1);
-    cutsMs.push(log.size === 0 ? 0 : ages.passedMs(log.revision(end - 1)));
-    for (let at = startOf(part); at < Math.min(end, log.start + EXAMINED_MAX); at++) {
+    const revision = log.size === 0 ? 0 : log.revision(log.start + Math.ceil((log.size * part) / HISTORY_CUTS) - 1);
+    const end = log.firstAbove(revision);
+    cuts.push({ untilMs: log.size === 0 ? 0 : ages.passedMs(revision), changes: end - log.start });
+    for (; at < Math.min(end, log.start + EXAMINED_MAX); at++) {
       const rest = byWriter[log.writer(at)]?.rest;
       if (!rest) continue;
       const keyBytes = index.createdKeyBytes(at);
@@ -43,7 +37,7 @@ export function surveyUsage(index: KeyIndex, ages: Ages, holderOf: (client: Dige
     }
   }
   const holders = [...groups].map(([holder, { total, history }]) => ({ holder, used: weightOf(total), history }));
-  return { changes: log.size, cutsMs, holders: holders.sort((a, b) => (a.holder < b.holder ? -1 : 1)) };
+  return { changes: log.size, cuts, holders: holders.sort((a, b) => (a.holder < b.holder ? -1 : 1)) };
 }
 
 /** Beyond `HOLDERS_MAX` names, those with the least data join the empty holder. */

@@ -275,4 +275,13 @@ export const BUGS: readonly Mutation[] = [
     find: "!!author && author.writer !== JOINT_WRITER",
     replace: "!!author",
   },
+  {
+    name: "old-changes-count-as-recent",
+    breaks: "availability",
+    rule: "quotas 5: only the last 5 minutes' changes fill a party's share",
+    foundBy: "test/unit/service/rules/history-limit.test.ts",
+    file: "server/service/store/ages.ts",
+    find: "level < SINCE.exactAges ? 0 : 1",
+    replace: "0",
+  },
 ];

@@ -232,7 +232,7 @@ test("one false answer among three changes no number of the usage", () => {
     quotas: [],
     retainedSeconds: 0,
     changes: 0,
-    cutsMs: [],
+    cuts: [],
     holders: [{ holder: "bob", used: 1e9, history: [] }],
   };
   const { holders, ...rest } = settleUsage([lie, page, page], 2);

@@ -212,6 +212,7 @@ describe("a proposal that kv would not write shows", () => {
     const { effects = [] } = reviewed([writing({ [offer("a")]: "bob", ...rule("b/", null) })]);
     expect(effects.slice(1).map(({ text }) => text)).toEqual([
       'the rule for "b/" will be deleted',
+      expect.stringMatching(/^if no rule/),
       'bob may take "a" from any owner',
     ]);
   });
@@ -276,6 +277,7 @@ describe("the effects listed in a proposal's review", () => {
     const { effects } = await proposed(registry(), { type: "write", do: [op.deleteRange({ prefix: "." })] });
     expect(effects).toEqual([
       'under "names/", any client with write rights may change any key (before: only a key\'s owner may change it)',
+      expect.stringMatching(/^if no rule, quota or successor is left, clients with all rights may revoke the leases/),
       'the successors among all keys under "." will be deleted',
       "without a default quota, clients may delete the history, and those without a party may add data",
       'the quotas among all keys under "." will be deleted',
@@ -368,7 +370,9 @@ describe("a proposal that adds an `owned` rule to a prefix", () => {
   test("gets a warning if a key under the prefix can expire", async () => {
     const cluster = new Shared();
     cluster.run("dave", set("new/a", "", { lease: cluster.lease("dave") }));
-    expect((await proposed(cluster, OWNED)).warnings).toMatch(/have a lease, whose end voids.*joint first/);
+    expect((await proposed(cluster, OWNED)).warnings).toMatch(
+      /end of a lease there voids.*joint first.*\n.*rewritten.*cut the history/,
+    );
   });
 
   const vacuous = [compare({ prefix: "new/" }).modRevision("<", 10n ** 12n)];

@@ -85,7 +85,7 @@ it("the review of a proposed prefix rule counts existing keys by writer, and sho
   expect(text).toMatch(
     /all keys under "names\/": modRevision < 8[\s\S]*3 keys: 3 by bob\/app.*each belongs to the party of its writer/,
   );
-  expect(text).toMatch(/2 of them have a lease[\s\S]*refused while "names\/a\/" has a rule/);
+  expect(text).toMatch(/refused while "names\/a\/" has a rule[\s\S]*2 of them have a lease/);
   expect(shown(rule, { rulePrefixes: ["names/"] })).not.toContain("all keys under");
 });
 

@@ -83,3 +83,12 @@ test(
   },
   SEARCH_MS_MAX,
 );
+
+test("changes of the day before do not count as recent after the first of them is removed", () => {
+  const cluster = Shared.with(quota("*", 2 ** 30), { history: { ...LIMITS, seconds: 30 * 86_400 } });
+  cluster.nowMs += 600_000;
+  cluster.tries("alice", ...several(17, large("alice")));
+  cluster.nowMs += 86_400_000;
+  cluster.tries("bob", ...several(3, large("bob")));
+  expect(cluster.tries("alice", put("alice/small", ""))).toEqual(["written"]);
+});
