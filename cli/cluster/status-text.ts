@@ -5,7 +5,7 @@ import { levelInForce, levelsIn, type StatusAnswer } from "../../client/admin/re
 import { isVoting } from "../../client/admin/serving.ts";
 import { SHORT_ID_DIGITS } from "../../client/governance/rivals.ts";
 import { versionText } from "../../files/version.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
+import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { quoted } from "../../protocol/config/json-text.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import type { Mode } from "../../protocol/ordering/view.ts";
@@ -93,6 +93,7 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
   const below = [
     ...leaderChangeLines(cluster),
     ...versionLines(cluster),
+    ...levelLines(cluster),
     ...turnLines(cluster),
     ...historyLines(cluster),
     ...mirroredLines(cluster),
@@ -113,6 +114,18 @@ function leaderChangeLines({ n, f, quorum, replicas }: ClusterStatus): string[] 
   const voting = replicas.filter(({ status }) => status && isVoting(status)).length;
   if (voting < quorum || voting >= n - f) return [];
   return [`warning: only ${voting} replicas report that they are voting; a leader change needs ${n - f} (n-f)`];
+}
+
+/** Only if every member reports, because `kv view upgrade` asks them all. */
+function levelLines(cluster: ClusterStatus): string[] {
+  const level = levelOf(cluster);
+  const supported = Math.min(...cluster.replicas.map(({ status }) => (status ? levelsIn(status).newest : 0)));
+  if (level === null || supported <= level) return [];
+  const command = `kv view upgrade${supported < LEVEL_NEWEST ? ` --to ${supported}` : ""}${cluster.needsProposals ? " --propose" : ""}`;
+  const where = supported > LEVEL_NEWEST ? ", with the kv of their release" : "";
+  return [
+    `the cluster is at level ${level}, and all members support level ${supported}; to raise it${where}: ${command}`,
+  ];
 }
 
 function levelOf(cluster: ClusterStatus): number | null {

@@ -27,6 +27,7 @@ const OPERATIONS: Partial<Record<StoreCommand["type"], string>> = {
   set: "put",
   getAt: "get",
   rangeAt: "range",
+  childrenAt: "range",
   versions: "history",
   history: "historyState",
 };

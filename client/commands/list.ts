@@ -1,14 +1,21 @@
-/** `Kv.list`: reads one level below a prefix. It jumps over the keys of each folder, so its cost depends on the number of children. */
+/**
+ * `Kv.list`: reads one level below a prefix. The replicas skip the keys of each folder. Below level 9 they cannot, so the client jumps over
+ * the last folder of each page.
+ */
 import { bytesField, bytesOf, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
+import { folderOf } from "../../protocol/store/key-ranges.ts";
 import { boundOf, countOf, textOfKey } from "../base/arguments.ts";
-import type { Child, Entry, KeyEntry, ListOptions, PageOptions } from "../base/kv-types.ts";
+import type { Child, Entry, KeyEntry, ListOptions, Page, PageOptions } from "../base/kv-types.ts";
 import type { Commands } from "./commands.ts";
 import { withJson } from "./entries.ts";
-import { pageDecoder, pageReader } from "./ranges.ts";
+import { type Folders, pageDecoder, pageReader } from "./ranges.ts";
 import type { Scope, WireEntry } from "./scope.ts";
+import { isBelowLevel } from "./stamps.ts";
 
-const FIRST_PAGE_ENTRIES = 16;
+/** Below level 9, the size of a page that a large folder may fill. */
+const PAGE_ENTRIES_MIN = 32;
 
 export async function* listChildren<T>(
   commands: Commands,
@@ -22,38 +29,48 @@ export async function* listChildren<T>(
   const read = pageReader(commands, scope, options);
   const decode = pageDecoder(commands, scope, options);
   const to = prefixEndBytes(prefix) ?? undefined;
-  let part: PageOptions = { from: prefix, to, limit: FIRST_PAGE_ENTRIES };
+  let part: PageOptions = { from: prefix, to, limit: PAGE_ENTRIES_MIN };
+  let skipping: Folders | null = { prefixBytes: scope.prefix.length + prefix.length, delimiter: bytesOf(delimiter) };
+  const readPart = async (): Promise<Page<WireEntry>> => {
+    try {
+      if (skipping)
+        return await read({ ...part, limit: Math.min(Math.max(left, part.limit ?? 0), RANGE_ENTRIES_MAX) }, skipping);
+    } catch (error) {
+      if (!isBelowLevel(error)) throw error;
+      skipping = null;
+    }
+    return await read(part);
+  };
   let folder: string | null = null;
   while (left > 0) {
-    const page = await read(part);
+    const page = await readPart();
     const folders: Child<never>[] = [];
     const keys: WireEntry[] = [];
     for (const wire of page.entries) {
       const key = latin1(wire.key).slice(scope.prefix.length);
       if (folder !== null && key.startsWith(folder)) continue;
-      const at = key.indexOf(delimiter, prefix.length);
-      folder = at < 0 ? null : key.slice(0, at + delimiter.length);
+      folder = folderOf(key, delimiter, prefix.length);
       if (folder === null) keys.push(wire);
-      else folders.push(folderOf(folder));
+      else folders.push(folderChild(folder));
     }
     const { entries } = await decode({ ...page, entries: keys });
     const children = [...folders, ...entries.map(childOf)].map((child) => [latin1(child.keyBytes), child] as const);
     for (const [, child] of children.sort(([a], [b]) => (a < b ? -1 : 1)).slice(0, left)) yield child;
     left -= children.length;
     if (page.continuation === null) return;
-    // Pages grow while most of their entries are children, and shrink when a large folder fills them.
-    const size = Math.max(1, 2 * (keys.length + folders.length));
+    // Pages grow while they have several children, and shrink when one folder fills them.
+    const size = Math.max(PAGE_ENTRIES_MIN, keys.length + folders.length > 1 ? 2 * page.entries.length : 0);
     const from = folder === null ? null : prefixEndBytes(bytesOf(folder));
     if (folder !== null && from === null) return;
     // After a jump, a page without entries continues where it has ended.
     part =
-      from && page.entries.length > 0
+      from && !skipping && page.entries.length > 0
         ? { from, to, limit: size }
         : { ...part, limit: size, continuation: page.continuation };
   }
 }
 
-function folderOf(prefix: string): Child<never> {
+function folderChild(prefix: string): Child<never> {
   const keyBytes = new Uint8Array(bytesOf(prefix));
   const type = "folder";
   return withJson({ type, key: textOfKey(keyBytes), keyBytes }, () => ({ type, ...bytesField("key", keyBytes) }));

@@ -68,13 +68,20 @@ function from(scope: Scope<unknown>, { next }: StoreResultOf<"pageAt">, reverse:
   return next && `${reverse ? "" : AT}${hex(scope.seen(next))}`;
 }
 
-function readWirePage(commands: Commands, scope: Scope<unknown>, options: PageOptions): Promise<Page<WireEntry>> {
-  return readStamped(
-    commands,
-    options,
-    () => pageCommand(scope, options),
-    (result) => wirePageOf(scope, options, result),
-  );
+/** Reads with `childrenAt` instead of `rangeAt`. */
+export type Folders = Pick<StoreCommandOf<"childrenAt">, "prefixBytes" | "delimiter">;
+
+function readWirePage(
+  commands: Commands,
+  scope: Scope<unknown>,
+  options: PageOptions,
+  folders?: Folders,
+): Promise<Page<WireEntry>> {
+  const command = (): StoreCommandOf<"range" | "rangeAt" | "childrenAt"> => {
+    const page = pageCommand(scope, options);
+    return folders ? { revision: 0, ...page, ...folders, type: "childrenAt" } : page;
+  };
+  return readStamped(commands, options, command, (result) => wirePageOf(scope, options, result));
 }
 
 /** Returns a function that reads undecoded pages, all at `revision` or at the revision of the first. */
@@ -82,13 +89,13 @@ export function pageReader(
   commands: Commands,
   scope: Scope<unknown>,
   options: PageOptions,
-): (part: PageOptions) => Promise<Page<WireEntry>> {
+): (part: PageOptions, folders?: Folders) => Promise<Page<WireEntry>> {
   let { revision } = options;
   let hasHistory = true;
-  return async (part) => {
-    const read = () => readWirePage(commands, scope, { ...options, ...part, revision });
+  return async (part, folders) => {
+    const read = () => readWirePage(commands, scope, { ...options, ...part, revision }, folders);
     const page = await read().catch((error: unknown) => {
-      if (!isBelowLevel(error) || options.revision !== undefined) throw error;
+      if (!isBelowLevel(error) || folders || options.revision !== undefined) throw error;
       hasHistory = false;
       revision = undefined;
       return read();

@@ -19,7 +19,7 @@ import { needsStamps } from "./invalid.ts";
 const NAME_KEPT_MS = 10_000;
 const NAMES_KEPT_MAX = 10_000;
 
-type Read = StoreCommandOf<"get" | "getAt" | "range" | "rangeAt" | "versions">;
+type Read = StoreCommandOf<"get" | "getAt" | "range" | "rangeAt" | "childrenAt" | "versions">;
 
 function stamped(read: Read): StoreCommand {
   if (read.type === "get") return stamped({ ...read, type: "getAt", revision: 0 });

@@ -76,6 +76,8 @@ export const SINCE = {
   recentHistoryLimit: 9,
   /** A change keeps its age when older ones of its period are removed. */
   exactAges: 9,
+  /** The read `childrenAt`. */
+  folderPages: 9,
   /** Neither a leased key nor a client's write under a prefix of the policy can make a new rule or quota fail. */
   unvetoedRules: 9,
 } as const;

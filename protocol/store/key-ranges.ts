@@ -26,6 +26,12 @@ export function rangeOfPrefix(prefix: string): KeyRange {
   return { from: prefix, to: prefixEnd(prefix) };
 }
 
+/** The key up to and including its first delimiter after `prefixBytes`; null if there is none. */
+export function folderOf(key: string, delimiter: string, prefixBytes: number): string | null {
+  const at = key.indexOf(delimiter, prefixBytes);
+  return at < 0 ? null : key.slice(0, at + delimiter.length);
+}
+
 export function overlaps(a: KeyRange, b: KeyRange): boolean {
   return [a, b].every(({ to }) => to === null || (a.from < to && b.from < to));
 }

@@ -68,6 +68,14 @@ const operations = list(bytes({ max: REQUEST_BYTES_MAX }), { max: TXN_LIST_MAX }
 const READS = {
   getAt: [8, { key, revision: u53 }],
   rangeAt: [9, { from: key, to: nullable(key), revision: u53, limit: u32, reverse: bool, keysOnly: bool }],
+  /**
+   * Like `rangeAt`, but of each folder only the first key, without its value. A key's folder ends with its first `delimiter` after
+   * `prefixBytes`. From level 9 on.
+   */
+  childrenAt: [
+    37,
+    { from: key, to: nullable(key), revision: u53, limit: u32, keysOnly: bool, prefixBytes: u32, delimiter: key },
+  ],
   /** The versions older than revision `below`, newest first; all of them if it is 0. */
   versions: [11, { key, below: u53, limit: u32, keysOnly: bool }],
   /**
@@ -214,6 +222,7 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
   level: SINCE.levelQuery,
   getAt: SINCE.store,
   rangeAt: SINCE.store,
+  childrenAt: SINCE.folderPages,
   count: SINCE.store,
   versions: SINCE.store,
   set: SINCE.store,
@@ -248,6 +257,7 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
  * give the same answer.
  */
 export function levelOfCommand(command: StoreCommand): number {
+  if (command.type === "stamped") return Math.max(LEVELS.stamped, LEVELS[command.command.type]);
   const level = LEVELS[command.type];
   return carriesLargeValue(command) ? Math.max(level, SINCE.largeValues) : level;
 }

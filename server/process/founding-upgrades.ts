@@ -75,15 +75,15 @@ export function readFoundingUpgrades(crypto: Crypto, directory: string, cluster:
   throw new QuorateError("CONFIG_INVALID", `${file} is not what kv init wrote for this cluster; ${todo}`, { file });
 }
 
-/** The UPGRADEs that are not executed yet; none once the cluster has executed anything else. */
-export function upgradesLeft(
-  upgrades: readonly Request[],
-  { applied, level, levelNewest }: Pick<Executor, "applied" | "level" | "levelNewest">,
-): readonly Request[] {
-  const levelOf = (request: Request): number => upgradeIn(request)?.level ?? 0;
-  const left = upgrades.filter((request) => levelOf(request) > level);
-  const nothingElse = applied.instance === upgrades.length - left.length;
-  return nothingElse ? left.filter((request) => levelOf(request) <= levelNewest) : [];
+/** Whether the cluster has executed no request of a client or an administrator, so that the UPGRADEs still apply. */
+export function isUnused({
+  clients,
+  statements,
+  view,
+  level,
+}: Pick<Executor, "clients" | "statements" | "view" | "level">): boolean {
+  // The number of such an UPGRADE is its level, and that of any other statement is a time.
+  return clients === 0 && view.id === 0 && statements.number <= level;
 }
 
 function isOurs(crypto: Crypto, { id, view }: Cluster, request: Request): boolean {

@@ -66,11 +66,6 @@ export class Driver {
    * to be correct.
    */
   readonly #readsFrom: number;
-  /**
-   * A new cluster raises its level up to this instance (protocol section 9). Reads wait for it, so that no client sees
-   * a lower level.
-   */
-  readonly #foundedAt: number;
   #links: Links | null = null;
   #gateway: Gateway | null = null;
   #turnDue = false;
@@ -86,7 +81,6 @@ export class Driver {
     this.#shutdown = new Shutdown(parts, this);
     const { crypto, cluster, self, identity, views, start, executor, hooks } = parts;
     this.#readsFrom = Math.max(start.newest?.instance ?? 0, parts.settledFrom);
-    this.#foundedAt = executor.applied.instance + parts.foundingUpgrades.length;
     this.space = new Space(parts);
     this.wakeUp = new WakeUp(parts.clock, () => this.schedule());
     this.authenticity = new Authenticity({ crypto, cluster, self, identity, known: executor.grants });
@@ -206,14 +200,14 @@ export class Driver {
   get answersReads(): boolean {
     // On a full disk the replica does not catch up, so its state may be hours old.
     if (this.space.diskFull && this.core.behind) return false;
-    if (this.executedInstance < this.#foundedAt) return false;
+    if (this.core.founding) return false;
     return this.recovered && this.core.current && !this.core.ending;
   }
 
   /** Local reads need no peers, so a lone survivor can answer them. A replica that has executed nothing refuses them. */
   get answersLocalReads(): boolean {
-    const least = Math.max(1, this.#parts.settledFrom, this.#foundedAt);
-    return this.executedInstance >= least && !this.core.ending && !this.core.behind;
+    const least = Math.max(1, this.#parts.settledFrom);
+    return this.executedInstance >= least && !this.core.founding && !this.core.ending && !this.core.behind;
   }
 
   /** Grants expire by agreed time, which does not advance while nothing is ordered. So this check uses the local clock, too. */

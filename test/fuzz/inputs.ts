@@ -242,6 +242,20 @@ export class Inputs {
     return random.pick<StoreCommand>([
       { type: "whoami" },
       { type: "inheritance" },
+      atBoundaries(
+        random,
+        {
+          type: "childrenAt",
+          from: utf8(""),
+          to: null,
+          revision: 0,
+          limit: 0,
+          keysOnly: false,
+          prefixBytes: 0,
+          delimiter: utf8("a"),
+        },
+        SHARE,
+      ),
       { type: "rules" },
       { type: "addClient", grant, name: "alice/a", consent },
       { type: "addClient", grant: withBoundaryInside(random, grant), name: "alice/a", consent },

@@ -184,7 +184,7 @@ export function boot(options: BootOptions): SimulatedReplica {
       firstInstance: 1,
       viewAt: () => view,
       levelNewest,
-      level: () => level,
+      level: () => level + foundingUpgrades.filter(({ key }) => executedKeys.has(key)).length,
       wakeMs: () => options.wakeMs(executedAt.timestampMs),
       wantsFirstBatch: options.wantsFirstBatch ?? false,
       executedMs: () => executedAt.timestampMs,

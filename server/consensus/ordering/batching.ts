@@ -3,6 +3,7 @@
  * clients of the last two batches to send again: up to two instance durations, or four if that fills batches and leaders do not rotate
  * (leader-record.ts). On high-latency links it waits only if the clients form a closed loop (closed-loop.ts).
  */
+
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { RESULTS_PACE } from "../../../protocol/base/limits.ts";
@@ -20,6 +21,7 @@ import { lowerMedian } from "../state/median.ts";
 import { type Capacity, UNLIMITED } from "./capacity.ts";
 import { ClosedLoop } from "./closed-loop.ts";
 import { Distance } from "./distance.ts";
+import type { Founding } from "./founding.ts";
 
 /** Bounds on the wait, in instance durations. The wait grows by a step after a full batch, and shrinks otherwise. */
 const WAIT_INSTANCES_MIN = 2;
@@ -56,7 +58,7 @@ export class Batching {
    * links idle.
    */
   readonly #loopLimits: { readonly batchRequestsMax: number; batchBytesMax: number };
-  readonly #founding: Founding;
+  readonly #founding: Pick<Founding, "next" | "decided">;
   readonly #options: ConsensusOptions;
   readonly #waitInstancesMax: number;
   readonly #requestTimeoutUs: number;
@@ -78,7 +80,7 @@ export class Batching {
   constructor(
     queue: RequestQueue,
     { options, view: { rotation, faultModel }, requestTimeoutUs, priorityBytesMax, linkBytesPerSMin }: BatchingContext,
-    founding = new Founding([], 0),
+    founding: Pick<Founding, "next" | "decided"> = { next: null, decided: () => undefined },
     capacity = UNLIMITED,
   ) {
     this.#capacity = capacity;
@@ -105,7 +107,6 @@ export class Batching {
 
   /** Resets the measurements, because a new leader's pace is unknown. */
   forget(): void {
-    this.#founding.leaderChanged();
     this.#proposedUs = 0;
     this.#proposedEarlyUs = 0;
     this.#instanceUs = 0;
@@ -146,7 +147,7 @@ export class Batching {
 
   /** When to propose: 0 for now, or null if there is nothing to propose. */
   due(nowUs: number, sinceUs: number, level: number): number | null {
-    if (this.#founding.waits) return 0;
+    if (this.#founding.next) return 0;
     const readyUs = this.#queue.readyUs(nowUs, sinceUs + this.#debtorWaitUs(level), this.#priority.debtsWaivedUs);
     if (readyUs === null || readyUs > nowUs) return this.#emptyWanted ? 0 : readyUs;
     const untilUs = sinceUs + this.#waitUs(nowUs, nowUs - sinceUs);
@@ -216,8 +217,12 @@ export class Batching {
 
   #fill(at: BatchPosition, nowUs: number, level: number): Taken {
     this.#emptyWanted = false;
-    const first = this.#founding.take(at);
-    if (first) return first;
+    const upgrade = this.#founding.next;
+    if (upgrade) {
+      // An UPGRADE carries its own signatures, and needs no envelope.
+      const batch = encodeBatch({ ...at, requests: [upgrade.bytes], upgrades: true });
+      return { batch, requests: [upgrade], envelopes: [EMPTY] };
+    }
     const windowBytes = this.#capacity.windowBytes();
     this.#loopLimits.batchBytesMax = Math.min(this.#options.batchBytesMax, windowBytes);
     const entries = this.#queue.take({
@@ -307,40 +312,4 @@ export interface Taken {
   readonly batch: Uint8Array;
   readonly requests: readonly Request[];
   readonly envelopes: Uint8Array[];
-}
-
-/**
- * The UPGRADEs that a new cluster's leader proposes before anything else (protocol section 9). They are not in the
- * queue, so no leader is blamed for them. After `leadersMax` leader changes they are abandoned, and the level is unchanged.
- */
-export class Founding {
-  #left: readonly Request[];
-  #leadersLeft: number;
-
-  /** `upgrades` are dropped as soon as any other batch is decided. */
-  constructor(upgrades: readonly Request[], leadersMax: number) {
-    this.#left = upgrades;
-    this.#leadersLeft = leadersMax;
-  }
-
-  get waits(): boolean {
-    return this.#left.length > 0;
-  }
-
-  /** An UPGRADE carries its own signatures, and needs no envelope. */
-  take(at: { readonly instance: number; readonly timestampMs: number }): Taken | null {
-    const [next] = this.#left;
-    if (!next) return null;
-    const batch = encodeBatch({ ...at, requests: [next.bytes], upgrades: true });
-    return { batch, requests: [next], envelopes: [EMPTY] };
-  }
-
-  decided(requests: readonly Request[]): void {
-    const [next, ...rest] = this.#left;
-    this.#left = next && requests[0]?.digest === next.digest ? rest : [];
-  }
-
-  leaderChanged(): void {
-    if (--this.#leadersLeft <= 0) this.#left = [];
-  }
 }

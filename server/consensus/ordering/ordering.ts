@@ -37,10 +37,11 @@ import {
 } from "../state/running-instance.ts";
 import type { VoteBox } from "../state/votes.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
-import { Batching, Founding, type Taken } from "./batching.ts";
+import { Batching, type Taken } from "./batching.ts";
 import { type Capacity, capacityOf } from "./capacity.ts";
 import { Chain } from "./chain.ts";
 import { Equivocations } from "./equivocations.ts";
+import { Founding } from "./founding.ts";
 import { FutureMessages, type OrderingMessage } from "./future-messages.ts";
 import { OwnMessages } from "./own-messages.ts";
 import { Permission } from "./permission.ts";
@@ -77,6 +78,7 @@ export class Ordering implements Listener {
   readonly #equivocations: Equivocations;
   readonly chain: Chain;
   readonly permission: Permission;
+  readonly founding: Founding;
   /** True if the SYNC selected the last decided instance, which is therefore voted on again. */
   #revoting = false;
   readonly #roundTripUs = (): number => roundTripUs(this.#context);
@@ -96,9 +98,9 @@ export class Ordering implements Listener {
     this.#milestones = milestones;
     this.#suspicion = suspicion;
     this.#equivocations = new Equivocations(context);
-    const founding = new Founding(context.foundingUpgrades, context.view.n);
+    this.founding = new Founding(context);
     this.#capacity = capacityOf(context);
-    this.#batching = new Batching(queue, context, founding, this.#capacity);
+    this.#batching = new Batching(queue, context, this.founding, this.#capacity);
     const progress = () => this.progress();
     this.#viewEnd = new ViewEnd(context, progress);
     this.chain = new Chain(context, queue, regency, milestones, this.#viewEnd, start, {

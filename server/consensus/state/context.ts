@@ -49,13 +49,13 @@ export interface ContextOptions {
   /** Carried over from the previous view (caution.ts). */
   readonly cautiousUntilUs?: number;
   readonly levelNewest: number;
-  /** The level in force. The core may use it only to decide whether it votes for a proposal. */
+  /** The level in force. The core may use it only to decide what it proposes, and whether it votes for a proposal. */
   readonly level: () => number;
   readonly wakeMs?: () => number | null;
   /** Whether the cluster orders an empty batch at its start (wake-time.ts). Default false. */
   readonly wantsFirstBatch?: boolean;
   readonly executedMs?: () => number;
-  /** See `Founding` in batching.ts. */
+  /** See ordering/founding.ts. */
   readonly foundingUpgrades?: readonly Request[];
   readonly links?: () => LinkFacts | null;
 }

@@ -145,6 +145,7 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
 
   getAt: { access: readsKey, ...KEY_QUERY },
   rangeAt: { access: readsRange, ...KEY_QUERY },
+  childrenAt: { access: readsRange, ...KEY_QUERY },
   count: { access: readsRange, ...KEY_QUERY },
   versions: { access: readsKey, ...KEY_QUERY },
   set: { access: writesKey, ...KEY_COMMAND },

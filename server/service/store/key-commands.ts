@@ -23,7 +23,9 @@ import { executeTransaction } from "./transaction.ts";
 import type { Work } from "./work.ts";
 import type { WriteOptions } from "./writes.ts";
 
-export type KeyCommand = StoreCommandOf<"getAt" | "rangeAt" | "count" | "versions" | "set" | "deleteRange" | "txn">;
+export type KeyCommand = StoreCommandOf<
+  "getAt" | "rangeAt" | "childrenAt" | "count" | "versions" | "set" | "deleteRange" | "txn"
+>;
 
 /** A command that has passed all checks that do not depend on the state. */
 type ValidCommand = Exclude<KeyCommand, { type: "txn" }> | Transaction;
@@ -97,7 +99,7 @@ export class KeyCommands {
       const present = this.#store.find(latin1(operation.key));
       return present === null || (operation.type === "set" && present.lease === "" && Boolean(operation.lease?.length));
     };
-    if (command.type === "versions") return false;
+    if (command.type === "versions" || command.type === "childrenAt") return false;
     if (command.type !== "txn") return adds(command);
     const transaction = refusable(() => decodeTransaction(command, this.#level()));
     return !(transaction instanceof Refusal) && operationsOf(transaction).some(adds);
@@ -106,6 +108,7 @@ export class KeyCommands {
   #execute(valid: ValidCommand, view: Overlay, options: WriteOptions): StoreResult {
     if (valid.type === "transaction") return executeTransaction(valid, view, options);
     if (valid.type === "versions") return new Reads(view, options.work).versions(valid, this.#history);
+    if (valid.type === "childrenAt") return new Reads(view, options.work).rangeAt(valid);
     return new Operations(view, options).execute(valid);
   }
 }
@@ -124,12 +127,12 @@ function validate(command: KeyCommand, level: number): ValidCommand {
     return transaction;
   }
   if (command.type === "versions") requireKey(command.key);
-  else requireValid(command, level);
+  else if (command.type !== "childrenAt") requireValid(command, level);
   return command;
 }
 
 function mayWrite(valid: ValidCommand): boolean {
-  if (valid.type === "versions") return false;
+  if (valid.type === "versions" || valid.type === "childrenAt") return false;
   return valid.type === "transaction" ? !operationsOf(valid).every(isRead) : !isRead(valid);
 }
 
@@ -145,7 +148,7 @@ function fits(
 }
 
 function hasSmallResult(valid: ValidCommand): boolean {
-  if (valid.type === "versions") return false;
+  if (valid.type === "versions" || valid.type === "childrenAt") return false;
   if (valid.type !== "transaction") return !isRead(valid);
   const operations = operationsOf(valid);
   return operations.length <= SMALL_OPERATIONS_MAX && !operations.some(isRead);

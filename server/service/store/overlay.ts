@@ -10,7 +10,7 @@ import { assert } from "../../../protocol/base/errors.ts";
 import { entriesIn, merged, newTree, type Tree } from "../sorted-tree.ts";
 import type { Scan, Store, StoreHistory, StoreWrite, Version } from "./contract.ts";
 
-type Found = readonly [key: string, version: Version | null];
+export type Found = readonly [key: string, version: Version | null];
 
 export class Overlay {
   readonly #store: Store;

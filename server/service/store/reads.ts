@@ -2,9 +2,10 @@
  * Reads keys, ranges and versions in pages of bounded size (docs/internals/store.md, "Reading"). The first entry of a
  * page may exceed the limit, so the client always makes progress.
  */
-import { bytesOf, EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
+import { bytesOf, EMPTY, latin1, prefixEnd } from "../../../protocol/base/bytes.ts";
 import { COUNTED_KEYS_MAX, PAGE_KEYS_MAX, RANGE_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../../protocol/base/limits.ts";
 import type { ResultOf } from "../../../protocol/store/commands.ts";
+import { folderOf } from "../../../protocol/store/key-ranges.ts";
 import { STAMP_BYTES, type WireStamp, wireStamp } from "../../../protocol/store/stamp.ts";
 import type {
   StoreCommandOf,
@@ -14,20 +15,26 @@ import type {
   WireChange,
 } from "../../../protocol/store/store-commands.ts";
 import type { Scan, StoredChange, StoreHistory, Version } from "./contract.ts";
-import type { Overlay } from "./overlay.ts";
+import type { Found, Overlay } from "./overlay.ts";
 import { Refusal, refuse } from "./refusal.ts";
 import type { Work } from "./work.ts";
 
 /** In a keys-only read, this fraction of an older version's value counts towards `RANGE_BYTES_MAX`, because the value is loaded anyway. */
 const OPENED_SHARE = 1 / 16;
 
-export type StampedRead = StoreCommandOf<"getAt" | "rangeAt" | "versions">;
+export type StampedRead = StoreCommandOf<"getAt" | "rangeAt" | "childrenAt" | "versions">;
 
 interface PageOptions {
   readonly at: number | undefined;
   readonly limit: number;
   readonly keysOnly: boolean;
   readonly keysMax: number;
+  readonly folders?: Folders | undefined;
+}
+
+interface Folders {
+  readonly delimiter: string;
+  readonly prefixBytes: number;
 }
 
 export class Reads {
@@ -49,7 +56,7 @@ export class Reads {
       const { revision, entry } = this.getAt(command);
       return { type: "stampedEntryAt", revision, entry: entry && withStamp(entry, 0) };
     }
-    if (command.type === "rangeAt") {
+    if (command.type !== "versions") {
       const page = this.rangeAt(command);
       return { ...page, type: "stampedPageAt", entries: page.entries.map(withStamp) };
     }
@@ -84,10 +91,11 @@ export class Reads {
     return { type: "page", revision: this.#view.revision, more: next !== null, entries };
   }
 
-  rangeAt(command: StoreCommandOf<"rangeAt">): StoreResultOf<"pageAt"> {
+  rangeAt(command: StoreCommandOf<"rangeAt" | "childrenAt">): StoreResultOf<"pageAt"> {
     const { limit, keysOnly } = command;
     const at = this.#at(command.revision);
-    const { entries, next } = this.#page(scanOf(command), { at, limit, keysOnly, keysMax: PAGE_KEYS_MAX });
+    const folders = command.type === "childrenAt" ? { ...command, delimiter: latin1(command.delimiter) } : undefined;
+    const { entries, next } = this.#page(scanOf(command), { at, limit, keysOnly, keysMax: PAGE_KEYS_MAX, folders });
     return { type: "pageAt", revision: at ?? this.#view.revision, next: next === null ? null : bytesOf(next), entries };
   }
 
@@ -132,20 +140,24 @@ export class Reads {
     return page(false);
   }
 
-  #page(scan: Scan, { at, limit, keysOnly, keysMax }: PageOptions): { entries: StoreEntry[]; next: string | null } {
+  #page(
+    scan: Scan,
+    { at, limit, keysOnly, keysMax, folders }: PageOptions,
+  ): { entries: StoreEntry[]; next: string | null } {
     const entriesMax = entriesOf(limit);
     const entries: StoreEntry[] = [];
     let bytes = 0;
     let looked = 0;
     let last: string | null = null;
-    for (const [key, version] of this.#view.scanAll(scan, at)) {
+    for (const [key, version] of folders ? this.#scanChildren(scan, at, folders) : this.#view.scanAll(scan, at)) {
       const next = scan.reverse ? last : key;
       if (looked === keysMax) return { entries, next };
       looked += 1;
       this.#work.look();
       if (version) {
         if (entries.length === entriesMax) return { entries, next };
-        const value = keysOnly ? null : this.#work.read(version);
+        const isFolder = folders !== undefined && folderOf(key, folders.delimiter, folders.prefixBytes) !== null;
+        const value = keysOnly || isFolder ? null : this.#work.read(version);
         bytes += key.length + (value?.length ?? this.#open(version) * OPENED_SHARE) + this.#stampBytes;
         if (entries.length > 0 && bytes > RANGE_BYTES_MAX) return { entries, next };
         this.#work.returned();
@@ -154,6 +166,21 @@ export class Reads {
       last = key;
     }
     return { entries, next: null };
+  }
+
+  /** Skips the rest of a folder after its first key that exists at the revision. */
+  *#scanChildren({ from, to }: Scan, at: number | undefined, { delimiter, prefixBytes }: Folders): Iterable<Found> {
+    for (let next: string | null = from; next !== null && (to === null || next < to); ) {
+      const rest = this.#view.scanAll({ from: next, to, reverse: false }, at);
+      next = null;
+      for (const found of rest) {
+        yield found;
+        const folder = found[1] && folderOf(found[0], delimiter, prefixBytes);
+        if (folder === null) continue;
+        next = prefixEnd(folder);
+        break;
+      }
+    }
   }
 
   get #stampBytes(): number {

@@ -149,10 +149,10 @@ export const BUGS: readonly Mutation[] = [
   {
     name: "founding-upgrades-for-ever",
     breaks: "availability",
-    rule: "9.7: founding UPGRADEs that cannot be decided are given up",
+    rule: "9.7: a leader that does not know a founding level serves clients",
     foundBy: "test/unit/consensus/ordering/levels.test.ts",
-    file: "server/consensus/ordering/batching.ts",
-    find: "if (--this.#leadersLeft <= 0) this.#left = [];",
+    file: "server/consensus/ordering/founding.ts",
+    find: " || level() >= levelNewest",
     replace: "",
   },
   {
@@ -199,5 +199,23 @@ export const BUGS: readonly Mutation[] = [
     file: "protocol/ordering/batch.ts",
     find: "outline.raw(bytes.subarray(copied)).view()",
     replace: "outline.view()",
+  },
+  {
+    name: "restart-ends-the-founding-upgrades",
+    breaks: "availability",
+    rule: "9.7: a new cluster reaches its level also after a restart",
+    foundBy: "test/simulation/tests/levels.test.ts",
+    file: "server/process/founding-upgrades.ts",
+    find: "statements.number <= level",
+    replace: "level === 0",
+  },
+  {
+    name: "stamps-bypass-the-level-of-a-read",
+    breaks: "safety",
+    rule: "9.8: a new command is invalid below its level, also inside another",
+    foundBy: "test/unit/client/commands/list.test.ts",
+    file: "protocol/store/store-commands.ts",
+    find: "Math.max(LEVELS.stamped, LEVELS[command.command.type])",
+    replace: "LEVELS.stamped",
   },
 ];

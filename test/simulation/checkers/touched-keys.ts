@@ -33,6 +33,7 @@ export function touchedBy(command: StoreCommand, known: ReadonlySet<string>): To
       return { reads: [], writes: [latin1(command.key)] };
     case "range":
     case "rangeAt":
+    case "childrenAt":
     case "count":
       return { reads: keysIn(command, known), writes: [] };
     case "stamped":

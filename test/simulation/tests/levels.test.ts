@@ -3,6 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { fromHex } from "../../../protocol/base/bytes.ts";
 import type { QuorateError } from "../../../protocol/base/errors.ts";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { decodeRequest } from "../../../protocol/ordering/request.ts";
 import { faultsTolerated, type Mode } from "../../../protocol/ordering/view.ts";
 import { foundingUpgradesText } from "../../../server/process/founding-upgrades.ts";
@@ -12,6 +13,7 @@ import { AgreementChecker } from "../checkers/agreement.ts";
 import { StateRootsChecker } from "../checkers/state-roots.ts";
 import type { Machine } from "../machine.ts";
 import { drawOddPlan } from "../plan.ts";
+import { foundingUpgradesOf } from "../release.ts";
 import { runUntil } from "../service/steps.ts";
 import { World } from "../world.ts";
 
@@ -223,5 +225,27 @@ describe.each(MODES)("a protocol level upgrade in $mode mode", (sizes) => {
       return at.world.decided >= 5;
     });
     expect([...answering]).toEqual([1]);
+  });
+});
+
+describe.each([{ mode: "bft", n: 1 } as const, ...MODES])("a new cluster of $n in $mode mode", (sizes) => {
+  const stops = variants([0, 4], [1, LEVEL_NEWEST - 1]).flatMap((decided) =>
+    ["stopped", "killed"].map((how) => [how, decided] as const),
+  );
+
+  it.each(stops)("reaches the newest level, although it is %s twice after %i UPGRADEs", async (how, decided) => {
+    const at = worldOf(sizes);
+    const { crypto, cluster, machines } = at.world;
+    for (const machine of machines) machine.foundingUpgrades = foundingUpgradesOf(crypto, cluster);
+    at.world.start();
+    for (const _ of [1, 2]) {
+      await until(at, () => at.world.decided >= decided && machines.every(({ state }) => state === "up"));
+      for (const machine of machines)
+        how === "stopped" ? machine.stop(0) : machine.crash({ keep: "none", linger: false });
+      await until(at, () => machines.every(({ state }) => state === "down"));
+      for (const machine of machines) machine.start();
+    }
+    await until(at, () => levels(at).every((level) => level === LEVEL_NEWEST));
+    await progress(at);
   });
 });

@@ -1,4 +1,4 @@
-/** Invalid entries, folders, whole revisions and traces, through the SDK in whole clusters. */
+/** Invalid entries, whole revisions and traces, through the SDK in whole clusters. */
 import { expect, test } from "vitest";
 import { bytes, json } from "../../../client/base/codecs.ts";
 import type { InvalidEntry } from "../../../client/base/kv-types.ts";
@@ -7,7 +7,6 @@ import { op } from "../../../client/kv/operations.ts";
 import { open } from "../../../client/open.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { identityOf } from "../crypto.ts";
-import { seeded } from "../random.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 async function all<T>(items: AsyncIterable<T>, limit = Number.POSITIVE_INFINITY) {
@@ -106,45 +105,6 @@ async function traced(world: FaultFreeWorld) {
   const ends = { cluster, crypto, clock, identity: identityOf("client traced"), transport: world.transport(0) };
   return { traces, kv: await open<string>({ ...ends, trace, timeoutMs: 60_000 }) };
 }
-
-test("the SDK's list returns the same keys and folders as a full scan, for any prefix, delimiter and limit", async () => {
-  const world = new FaultFreeWorld({});
-  await world.play(60, async () => {
-    const kv = (await world.connect("writer", 0)).namespace("n/");
-    const random = seeded(1);
-    const word = (length: number) => Array.from({ length }, () => random.pick([..."ab/.0"])).join("");
-    const keys = [...new Set(Array.from({ length: 600 }, () => word(1 + random.below(6))))].sort();
-    await Promise.all(keys.map((key) => kv.put(key, "v")));
-    await Promise.all(keys.splice(100, 100).map((key) => kv.delete(key)));
-    for (const delimiter of ["/", "ab"]) {
-      for (const prefix of ["", "a", "a/", "/", "b/a/", "none"]) {
-        const children = keys
-          .filter((key) => key.startsWith(prefix))
-          .map((key) => {
-            const at = key.indexOf(delimiter, prefix.length);
-            return at < 0 ? `key ${key}` : `folder ${key.slice(0, at + delimiter.length)}`;
-          });
-        for (const limit of [3, undefined]) {
-          const listed = await all(kv.list({ prefix, delimiter, limit }));
-          expect(listed.map(({ type, key }) => `${type} ${key}`)).toEqual([...new Set(children)].slice(0, limit));
-        }
-      }
-    }
-  });
-});
-
-test("the SDK's list skips each large folder with one request, and lists 500 keys in at most six requests", async () => {
-  const world = new FaultFreeWorld({});
-  await world.play(60, async () => {
-    const { kv, traces } = await traced(world);
-    await Promise.all(Array.from({ length: 2_000 }, (_, index) => kv.put(`${index % 4}/${index}`, "v")));
-    traces.length = 0;
-    expect(keysOf(await all(kv.list()))).toEqual(["0/", "1/", "2/", "3/"]);
-    expect(traces.splice(0)).toHaveLength(5);
-    expect(await all(kv.list({ prefix: "1/" }))).toHaveLength(500);
-    expect(traces.length).toBeLessThanOrEqual(6);
-  });
-});
 
 test("an SDK trace records the operation, duration, retries and outcome of a call", async () => {
   const world = new FaultFreeWorld({});

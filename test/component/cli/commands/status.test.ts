@@ -131,6 +131,15 @@ describe("kv status", () => {
     expect(replicas.slice(0, 2)).toMatchObject([today, { version: "0.1.0", commit: null }]);
   });
 
+  test.each([
+    [[9, 9, 9, 9], "level 9; to raise it: kv view upgrade\n"],
+    [[9, 8, 9, 9], "level 8; to raise it: kv view upgrade --to 8\n"],
+    [[9, 9, 7, 9], null],
+  ])("advises a cluster at level 7 whose members support %j", async (newest, advice) => {
+    answer = (replica) => good(replica, { level: 7, levelNewest: newest[replica] });
+    expect((await status()).out.split("all members support ")[1] ?? null).toBe(advice);
+  });
+
   test("shows the range of round-trip times, and every link between members with -o table", async () => {
     const peersOf = (from: number) =>
       [0, 1, 2, 9].map((replica) => ({ replica, connected: true, roundTripMs: 0.254 + 40 * from * replica }));

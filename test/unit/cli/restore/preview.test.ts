@@ -5,31 +5,13 @@ import type { BytesKv } from "../../../../cli/cluster/session.ts";
 import { type Change, makeChanges, planOf, type Step, stepsOf } from "../../../../cli/restore/changes.ts";
 import { orderedSteps } from "../../../../cli/restore/order.ts";
 import { standingOf } from "../../../../cli/restore/standing.ts";
-import { bytes } from "../../../../client/base/codecs.ts";
-import { Kv } from "../../../../client/kv/kv.ts";
-import type { ServiceProxy } from "../../../../client/session/service-proxy.ts";
-import { bytesOf, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { weightOf } from "../../../../protocol/governance/rules.ts";
-import { decodeResults } from "../../../../protocol/store/commands.ts";
-import { decodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { LEVEL_4, LEVEL_6, LEVEL_7, LEVEL_8 } from "../../../support/levels.ts";
+import { clientOf } from "../../service/rules/direct-client.ts";
 import { id, LONER, offer, quota, rule, Shared, successor } from "../../service/rules/fixture.ts";
-
-/** A client whose every command is executed at once, in a batch of its own. */
-function clientOf(cluster: Shared, label: string): BytesKv {
-  const invoke = async (command: Uint8Array) => {
-    const { result } = cluster.one(cluster.requestBy(label, decodeStoreCommand(command)), cluster.nowMs);
-    return decodeResults(result as Uint8Array)[0];
-  };
-  const service = {
-    clientId: hex(bytesOf(id(label))),
-    floor: { revision: 0, compare() {}, raise() {} },
-    ...{ invokeUnordered: invoke, invokeUnorderedHashed: invoke, invokeOrderedHashed: invoke },
-  };
-  return new Kv(service as unknown as ServiceProxy, bytes, { orderedReads: false, consistency: "linearizable" });
-}
 
 async function preview(kv: BytesKv, prefix: string, earlier: Readonly<Record<string, string>>) {
   const values = new Map(Object.entries(earlier).map(([key, value]) => [key, utf8(value)]));

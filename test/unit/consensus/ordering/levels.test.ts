@@ -212,7 +212,13 @@ describe.each(MODES)("protocol levels in $mode mode", ({ mode, n }) => {
 
 describe.each(MODES)("a new cluster in $mode mode", ({ mode, n }) => {
   test("orders the UPGRADEs to its initial protocol level before any other request", () => {
-    const cluster = clusterOf({ mode, n, levelNewest: () => 2, foundingUpgrades: () => [upgradeTo(1), upgradeTo(2)] });
+    const cluster = clusterOf({
+      mode,
+      n,
+      level: 0,
+      levelNewest: () => 2,
+      foundingUpgrades: () => [upgradeTo(1), upgradeTo(2)],
+    });
     cluster.request();
     cluster.settle();
     for (const each of cluster.replicas) expect(journaled(each)).toMatch(/^UU\.+$/);
@@ -224,6 +230,7 @@ describe.each(MODES)("a new cluster in $mode mode", ({ mode, n }) => {
     const cluster = clusterOf({
       mode,
       n,
+      level: 0,
       levelNewest: (id) => (knows(id) ? 1 : 0),
       foundingUpgrades: () => [upgradeTo(1)],
     });
@@ -236,7 +243,7 @@ describe.each(MODES)("a new cluster in $mode mode", ({ mode, n }) => {
   });
 
   test("orders no UPGRADE to its initial protocol level once another request has been ordered", () => {
-    const cluster = clusterOf({ mode, n, foundingUpgrades: (id) => (id === 0 ? [] : [upgradeTo(1)]) });
+    const cluster = clusterOf({ mode, n, level: 0, foundingUpgrades: (id) => (id === 0 ? [] : [upgradeTo(1)]) });
     cluster.request();
     cluster.settle();
     cluster.crash(0);

@@ -19,6 +19,7 @@ type Type = Exclude<
   | "raiseRevision"
   | "now"
   | "stamped"
+  | "childrenAt"
   | "name"
   | "compactionMark"
   | "markCompaction"
