@@ -4,6 +4,8 @@ import { WriterNames } from "../../client/commands/stamps.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { ShownStamp } from "../terminal/stamp-text.ts";
 
+const READ_AHEAD = 1_000;
+
 type Connection = ConstructorParameters<typeof WriterNames>[0];
 
 export function namer(kv: Connection, signal?: AbortSignal): <T extends Stamped>(item: T) => Promise<T & ShownStamp> {
@@ -19,6 +21,7 @@ export function namer(kv: Connection, signal?: AbortSignal): <T extends Stamped>
   };
 }
 
+/** Yields each item as soon as it arrives. */
 export async function* named<T extends Stamped>(
   kv: Connection,
   items: AsyncIterable<T>,
@@ -26,4 +29,28 @@ export async function* named<T extends Stamped>(
 ): AsyncGenerator<T & ShownStamp> {
   const name = namer(kv, signal);
   for await (const item of items) yield await name(item);
+}
+
+/** Reads ahead, so that the names of many writers share a request. */
+export async function* namedList<T extends Stamped>(
+  kv: Connection,
+  items: AsyncIterable<T>,
+): AsyncGenerator<T & ShownStamp> {
+  const name = namer(kv);
+  const held: T[] = [];
+  const nameHeld = async (): Promise<(T & ShownStamp)[]> => {
+    const group = held.splice(0);
+    const samples = new Map(group.map((item) => [item.writer, item]));
+    const names = new Map(
+      (await Promise.all([...samples.values()].map(name))).map((each) => [each.writer, each.writerName]),
+    );
+    return group.map((item) => (item.writer ? { ...item, writerName: names.get(item.writer) } : item));
+  };
+  try {
+    for await (const item of items) if (held.push(item) === READ_AHEAD) yield* await nameHeld();
+  } catch (error) {
+    yield* await nameHeld();
+    throw error;
+  }
+  yield* await nameHeld();
 }

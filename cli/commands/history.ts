@@ -5,7 +5,7 @@ import { refusal } from "../../client/base/results.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
-import { named } from "../cluster/writer-names.ts";
+import { namedList } from "../cluster/writer-names.ts";
 import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
@@ -58,7 +58,7 @@ export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
       const { limit, before, keysOnly, consistency } = options;
       const stamps = options.stamps ?? format === "json";
       const how = { limit, before, keysOnly, consistency, stamps };
-      const list = (kv: BytesKv) => writeVersions(io, format, named(kv, kv.history(keyBytes, how)), { stamps });
+      const list = (kv: BytesKv) => writeVersions(io, format, namedList(kv, kv.history(keyBytes, how)), { stamps });
       const count = await withKv(globals, io, list, { consistency });
       if (count > 0) return;
       writeErr(io, `kv: not found: no version of ${printable(keyBytes)} is kept\n`);

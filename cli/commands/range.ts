@@ -3,7 +3,7 @@ import { Command } from "commander";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import type { Mirror } from "../../client/proofs/mirror.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
-import { named } from "../cluster/writer-names.ts";
+import { namedList } from "../cluster/writer-names.ts";
 import { bytesOption } from "../input/exact-arguments.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { base64Option } from "../input/keys.ts";
@@ -92,7 +92,7 @@ async function* scan(
     ...(keysOnly ? { keysOnly } : {}),
   };
   const entries = kv.range({ ...range, ...how, stamps, owner });
-  for await (const entry of stamps ? named(kv, entries) : entries) {
+  for await (const entry of stamps ? namedList(kv, entries) : entries) {
     yield { ...entry, key: entry.keyBytes, value: "value" in entry ? entry.value : null };
   }
 }

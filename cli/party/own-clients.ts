@@ -38,7 +38,7 @@ export async function revokeOwnClient(
   }
   await withKv(globals, io, async (kv) => {
     // Below level 8 another main client cannot be revoked this way.
-    for (const id of ids) if (id !== me.id) await kv.revokeClient(id);
+    await Promise.all(ids.filter((id) => id !== me.id).map((id) => kv.revokeClient(id)));
     for (const key of await offeredBy(kv, ids))
       writeErr(io, `warning: its offer of ${key} remains open; to delete it, run kv offer KEY --cancel\n`);
     if (ids.includes(me.id)) await kv.revokeClient(me.id);

@@ -148,8 +148,10 @@ class Judge {
       const payerNamed = (await this.#kv.whoami()).usage.inherited
         ? (name: string | null) => partyNamed(this.#policy.parties, name)
         : (name: string | null) => ownerNamed(this.#policy, name);
-      for (const writer of new Set(changes.map(({ present }) => present?.writer)))
-        if (writer && writer !== JOINT && payerNamed(await this.#nameOf(writer)) === this.party) own.add(writer);
+      const writers = [...new Set(changes.flatMap(({ present }) => present?.writer ?? []))];
+      const names = await Promise.all(writers.map((writer) => this.#nameOf(writer)));
+      for (const [at, writer] of writers.entries())
+        if (writer !== JOINT && payerNamed(names[at] ?? null) === this.party) own.add(writer);
     }
     const growthOf = ({ key, value, present }: Change): number => {
       const weight = (valueBytes: number): number => weightOf({ keys: 1, keyBytes: key.length, valueBytes, leases: 0 });
