@@ -80,6 +80,8 @@ export const SINCE = {
   folderPages: 9,
   /** Neither a leased key nor a client's write under a prefix of the policy can make a new rule or quota fail. */
   unvetoedRules: 9,
+  /** The replicas choose the lease for a TTL, and tell a key's readers how long it has left. */
+  sharedLeases: 9,
 } as const;
 
 /** The replicated state entry that holds the current level. It does not exist at level 0. */

@@ -125,6 +125,10 @@ export const storeCommandSchema = union({
   compactionMark: [34, {}],
   /** Raises the mark to `mark`, and executes `compact` with `revision`. From level 8 on. */
   markCompaction: [35, { mark: u53, revision: u53 }],
+  /** The sender's lease for keys with this TTL, which is granted if it does not exist. From level 9 on. */
+  shareLease: [37, { seconds: u53 }],
+  /** The time that is left of the lease that the key had at `revision`. It must be ordered. From level 9 on. */
+  timeLeft: [38, { key, revision: u53 }],
 });
 export type StoreCommand = Infer<typeof storeCommandSchema>;
 export type StoreCommandOf<T extends StoreCommand["type"]> = Extract<StoreCommand, { type: T }>;
@@ -198,6 +202,9 @@ export const storeResultSchema = union({
   name: [29, { name: text({ max: 128 }) }],
   /** `mark` is null if none is set. `markCompaction` gets this result only if it came too late, and `compacted` otherwise. */
   compactionMark: [34, { revision: u53, mark: nullable(u53) }],
+  leaseShared: [36, { id: leaseId, leftMs: u53 }],
+  /** 0 if there is no such lease. */
+  timeLeft: [37, { leftMs: u53 }],
 });
 /** The largest result is an answer to a watch, with up to nine items for each change: a list and eight fields. */
 const RESULT_ITEMS_MAX = 10 * REVISION_CHANGES_MAX;
@@ -250,6 +257,8 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
   inheritance: SINCE.freeInheritance,
   compactionMark: SINCE.compactionMark,
   markCompaction: SINCE.compactionMark,
+  shareLease: SINCE.sharedLeases,
+  timeLeft: SINCE.sharedLeases,
 };
 
 /**

@@ -274,6 +274,8 @@ export class Inputs {
       { type: "raiseRevision", revision: revision + 1 },
       { type: "markCompaction", mark: revision, revision },
       { type: "compactionMark" },
+      { type: "shareLease", seconds: 5 },
+      { type: "timeLeft", key, revision },
       { type: "now" },
       { type: "name", client: new Uint8Array(32) },
       { type: "revokeLeaseOf", id: leases.at(-1) ?? utf8("lease--1"), owner: new Uint8Array(32) },

@@ -158,6 +158,18 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
     execute: ({ leases }, command, { client }) => leases.grant(command, client),
     grows: () => true,
   },
+  shareLease: {
+    access: noKeys,
+    execute: ({ leases }, command, { client }) => leases.share(command, client),
+    grows: () => true,
+  },
+  timeLeft: {
+    access: readsKey,
+    execute: ({ keys, leases, meter }, command, { client }) => ({
+      type: "timeLeft",
+      leftMs: leases.leftMsOf(keys.leaseOf(command, meter.inBatch(client))),
+    }),
+  },
   keepLeases: {
     access: noKeys,
     execute: ({ leases, meter, level }, command, context) => {

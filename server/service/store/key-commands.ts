@@ -91,6 +91,12 @@ export class KeyCommands {
     });
   }
 
+  /** @throws Refusal */
+  leaseOf(command: StoreCommandOf<"timeLeft">, work: Work): string {
+    requireKey(command.key);
+    return new Reads(new Overlay(this.#store, this.#history), work).leaseOf(command);
+  }
+
   /** Overwriting an existing key needs no memory, unless it attaches a lease. */
   grows(command: KeyCommand, resource: Resource): boolean {
     const adds = (operation: Operation): boolean => {

@@ -6,8 +6,9 @@
  * 2. Leases are sorted by end, then by id. Nothing depends on the order of a Map.
  * 3. A lease with the end `OVER` cannot be renewed, and waits for the deletion of its last keys. It sorts before all others.
  * 4. No entry is overwritten: a change deletes the old entry and writes one with a new name.
+ * 5. An owner has at most one shared lease for each end. A lease whose end moves is no longer shared.
  *
- *   o end u53, id (8 bytes)  -> owner (32 bytes), seconds u53
+ *   o end u53, id (8 bytes)  -> owner (32 bytes), seconds u53, the byte 1 (only if the lease is shared)
  *   o instance u53 -> time on the lease clock in this batch u53, time of the batch u53, number of counted ids u53,
  *                     number of reserved ids u53 (only if it is not 0)
  */
@@ -25,6 +26,7 @@ export const OVER = 0;
 const INSTANCE_BYTES = 8;
 const ID_BYTES = 8;
 const OWNER_BYTES = 32;
+const SHARED = 1;
 /** The approximate size of a lease in memory. */
 const LEASE_BYTES = 180;
 
@@ -41,6 +43,8 @@ export type LeaseCounter = (owner: Digest, sign: 1 | -1) => void;
 interface Owner {
   readonly client: Digest;
   leases: number;
+  /** The ids of its shared leases, by their end. */
+  shared?: Map<number, string>;
 }
 
 export interface Lease {
@@ -50,7 +54,11 @@ export interface Lease {
   /** The expiry time, on the lease clock. */
   readonly endMs: number;
   readonly name: string;
+  /** Whether `shareLease` may return it. */
+  readonly isShared: boolean;
 }
+
+export type NewLease = Omit<Lease, "owner" | "name"> & { readonly client: Digest };
 
 export class LeaseTable {
   readonly #entries: LeaseEntries;
@@ -91,7 +99,10 @@ export class LeaseTable {
       const id = latin1(place.raw(ID_BYTES));
       const client = latin1(reader.raw(OWNER_BYTES)) as Digest;
       if (this.#byId.has(id)) throw new Malformed("LEASE_TWICE");
-      this.#hold({ id, owner: this.#ownerOf(client), seconds: reader.u53(), endMs, name });
+      const seconds = reader.u53();
+      const isShared = reader.left > 0;
+      if (isShared && reader.u8() !== SHARED) throw new Malformed("LEASE_KIND");
+      this.#hold({ id, owner: this.#ownerOf(client), seconds, endMs, name, isShared });
     }
     place.end();
     reader.end();
@@ -169,6 +180,11 @@ export class LeaseTable {
     return this.#byId.valuesArray().filter(({ owner }) => clients.has(owner.client));
   }
 
+  /** The id of the client's shared lease with this end. */
+  sharedBy(client: Digest, endMs: number): string | undefined {
+    return this.#owners.get(client)?.shared?.get(endMs);
+  }
+
   countOf(client: Digest): number {
     return this.#owners.get(client)?.leases ?? 0;
   }
@@ -196,9 +212,8 @@ export class LeaseTable {
     return null;
   }
 
-  add(lease: { readonly id: string; readonly client: Digest; readonly seconds: number; readonly endMs: number }): void {
-    const { id, client, seconds, endMs } = lease;
-    const added = { id, owner: this.#ownerOf(client), seconds, endMs, name: this.#nameOf(endMs, id) };
+  add({ id, client, seconds, endMs, isShared }: NewLease): void {
+    const added = { id, owner: this.#ownerOf(client), seconds, endMs, name: this.#nameOf(endMs, id), isShared };
     this.#changed = true;
     this.#hold(added);
     this.#write(added);
@@ -207,7 +222,8 @@ export class LeaseTable {
   move(lease: Lease, endMs: number): void {
     if (lease.endMs === endMs) return;
     const { id, owner, seconds } = lease;
-    const moved = { id, owner, seconds, endMs, name: this.#nameOf(endMs, id) };
+    const moved = { id, owner, seconds, endMs, name: this.#nameOf(endMs, id), isShared: false };
+    if (lease.isShared) owner.shared?.delete(lease.endMs);
     this.#byEnd.delete(lease.name);
     this.#entries.delete(lease.name);
     this.#byId.set(id, moved);
@@ -241,7 +257,8 @@ export class LeaseTable {
   }
 
   /** Deletes a lease's entry and updates its owner. The caller must remove the lease from `#byId` and `#byEnd`. */
-  #forget({ owner, name }: Lease): void {
+  #forget({ owner, name, endMs, isShared }: Lease): void {
+    if (isShared) owner.shared?.delete(endMs);
     this.#entries.delete(name);
     owner.leases -= 1;
     this.#count(owner.client, -1);
@@ -262,14 +279,19 @@ export class LeaseTable {
     this.#count(lease.owner.client, 1);
     this.#byId.set(lease.id, lease);
     this.#byEnd.set(lease.name, lease);
+    if (!lease.isShared) return;
+    lease.owner.shared ??= new Map();
+    lease.owner.shared.set(lease.endMs, lease.id);
   }
 
   #nameOf(endMs: number, id: string): string {
     return latin1(this.#writer.reset().rawLatin1(LEASE_SPACE).u53(endMs).rawLatin1(id).view());
   }
 
-  #write({ name, owner, seconds }: Lease): void {
-    this.#entries.set(name, this.#writer.reset().rawLatin1(owner.client).u53(seconds).view());
+  #write({ name, owner, seconds, isShared }: Lease): void {
+    this.#writer.reset().rawLatin1(owner.client).u53(seconds);
+    if (isShared) this.#writer.u8(SHARED);
+    this.#entries.set(name, this.#writer.view());
   }
 }
 

@@ -13,6 +13,8 @@
  *    A key that outlives its lease is written again without it, and counts as one more for each KiB.
  * 6. From level 6 on, an id that replicas chose is never granted again, and an id that a client chose is visible only to that
  *    client. So the id of an ended lease never refers to another client's lease.
+ * 7. A shared lease ends at a multiple of its TTL's step on the lease clock, and is visible only to its owner. So a client has at most
+ *    65 of them for one step, whatever other clients and other clocks do.
  */
 import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
@@ -29,6 +31,7 @@ import {
 } from "../../../protocol/base/limits.ts";
 import type { ResultOf } from "../../../protocol/store/commands.ts";
 import type { LeaseState, StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
+import { roundedEndMs } from "../../../protocol/store/ttl-step.ts";
 import type { ExecutionContext } from "../contract.ts";
 import { LEASE_SPACE } from "./entries.ts";
 import {
@@ -38,10 +41,11 @@ import {
   type LeaseCounter,
   type LeaseEntries,
   LeaseTable,
+  type NewLease,
   OVER,
 } from "./lease-table.ts";
 import type { LeasedStore } from "./leased-store.ts";
-import { answered, refused } from "./refusal.ts";
+import { answered, refuse, refused } from "./refusal.ts";
 import type { Work } from "./work.ts";
 
 export const ENDED_MAX = 2_048;
@@ -93,6 +97,17 @@ const CHOSEN_BY_ANOTHER = refused(
   "LEASE_NOT_FOUND",
   "this client has no such lease: another client has chosen the id; a client with all rights can revoke that lease by naming its owner",
 );
+const SHARED_BY_ANOTHER = refused(
+  "LEASE_NOT_FOUND",
+  "this client has no such lease: it holds another client's keys with a TTL; a client with all rights can revoke it by naming its owner",
+);
+
+const isTtl = (seconds: number): boolean => seconds >= LEASE_SECONDS_MIN && seconds <= LEASE_SECONDS_MAX;
+const wrongTtl = (seconds: number): ResultOf<"refused"> =>
+  refused(
+    "INVALID_ARGUMENT",
+    `a lease lasts from ${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_MAX} seconds, not ${seconds}`,
+  );
 
 const notYours = ({ allRights }: Sender): ResultOf<"refused"> => (allRights ? OF_ANOTHER_PARTY : NOT_YOURS);
 
@@ -211,16 +226,13 @@ export class Leases {
   refusal(lease: string, sender: Sender): ResultOf<"refused"> | null {
     const found = this.#find(lease);
     if (!found) return NOT_FOUND;
-    if (this.#isHidden(found, sender)) return CHOSEN_BY_ANOTHER;
+    if (this.#isHidden(found, sender)) return found.isShared ? SHARED_BY_ANOTHER : CHOSEN_BY_ANOTHER;
     return this.#mayUse(found, sender) ? null : notYours(sender);
   }
 
   /** @throws Refusal */
   grant({ id: wanted, seconds }: StoreCommandOf<"grantLease">, client: Digest): StoreResult {
-    if (seconds < LEASE_SECONDS_MIN || seconds > LEASE_SECONDS_MAX) {
-      const message = `a lease lasts from ${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_MAX} seconds, not ${seconds}`;
-      return refused("INVALID_ARGUMENT", message);
-    }
+    if (!isTtl(seconds)) return wrongTtl(seconds);
     const chosen = wanted && latin1(wanted);
     if (chosen === NO_LEASE) return refused("INVALID_ARGUMENT", "eight zero bytes are no id of a lease");
     if (chosen !== null && this.#table.get(chosen)) {
@@ -230,16 +242,39 @@ export class Leases {
     if (chosen !== null && protectsIds && this.#table.isOfReplicas(chosen)) {
       return refused("LEASE_EXISTS", "only the replicas may choose this id; choose another id, or none");
     }
+    const newId = () => chosen ?? (protectsIds ? this.#table.newReservedId() : this.#table.newCountedId());
+    const lease = { client, seconds, endMs: this.#endAfter(seconds), isShared: false };
+    return answered(() => ({ type: "leaseGranted", id: bytesOf(this.#add(lease, newId)), seconds }));
+  }
+
+  /** Invariant 7. @throws Refusal */
+  share({ seconds }: StoreCommandOf<"shareLease">, client: Digest): StoreResult {
+    if (!isTtl(seconds)) return wrongTtl(seconds);
+    const endMs = roundedEndMs(this.#table.nowMs, seconds);
+    const leftMs = endMs - this.#table.nowMs;
+    const lease = { client, seconds: Math.ceil(leftMs / 1_000), endMs, isShared: true };
+    const id = this.#table.sharedBy(client, endMs) ?? this.#add(lease, () => this.#table.newReservedId());
+    return { type: "leaseShared", id: bytesOf(id), leftMs };
+  }
+
+  /** Returns the id. @throws Refusal */
+  #add(lease: Omit<NewLease, "id">, newId: () => string | null): string {
+    const { client } = lease;
     const { leasesMax, leasesPerClientMax } = this.#limits;
-    if (this.#table.size >= leasesMax) return refused("REFUSED", `there are ${leasesMax} leases, and no room for more`);
+    if (this.#table.size >= leasesMax) refuse("REFUSED", `there are ${leasesMax} leases, and no room for more`);
     if (this.#table.countOf(client) >= leasesPerClientMax) {
-      return refused("REFUSED", `this client has ${leasesPerClientMax} leases, and may not have more`);
+      refuse("REFUSED", `this client has ${leasesPerClientMax} leases, and may not have more`);
     }
     this.#access.checkNewLease();
-    const id = chosen ?? (protectsIds ? this.#table.newReservedId() : this.#table.newCountedId());
-    if (id === null) return refused("REFUSED", "the replicas have used up their ids of leases; choose an id");
-    this.#table.add({ id, client, seconds, endMs: this.#endAfter(seconds) });
-    return { type: "leaseGranted", id: bytesOf(id), seconds };
+    const id = newId() ?? refuse("REFUSED", "the replicas have used up their ids of leases; choose an id");
+    this.#table.add({ id, ...lease });
+    return id;
+  }
+
+  /** 0 if the lease is missing or has ended. */
+  leftMsOf(id: string): number {
+    const lease = this.#find(id);
+    return lease ? this.#stateOf(lease).leftMs : 0;
   }
 
   /** Renews all the leases, or none if the client may not use one of them. */
@@ -311,8 +346,9 @@ export class Leases {
     return lease && lease.endMs !== OVER ? lease : null;
   }
 
-  #isHidden({ id, owner }: Lease, { client }: Sender): boolean {
-    return owner.client !== client && this.#level() >= SINCE.protectedLeases && !this.#table.isOfReplicas(id);
+  #isHidden({ id, owner, isShared }: Lease, { client }: Sender): boolean {
+    const isPrivate = isShared || (this.#level() >= SINCE.protectedLeases && !this.#table.isOfReplicas(id));
+    return owner.client !== client && isPrivate;
   }
 
   #mayUse({ owner }: Lease, sender: Sender): boolean {

@@ -79,6 +79,14 @@ export class Reads {
     return { type: "entryAt", revision: at ?? this.#view.revision, entry };
   }
 
+  /** "" if the key had no lease, or did not exist. */
+  leaseOf({ key, revision }: StoreCommandOf<"timeLeft">): string {
+    const version = this.#view.find(latin1(key), this.#at(revision));
+    if (!version) return "";
+    this.#work.open(version);
+    return version.lease;
+  }
+
   /** Reads one page. The client continues after the last entry, so keys are examined without a limit to avoid returning an empty page. */
   range(command: StoreCommandOf<"range">): ResultOf<"page"> {
     const { limit, keysOnly } = command;

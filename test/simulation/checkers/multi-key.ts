@@ -217,6 +217,8 @@ class LogIndex {
       case "leaseRevoked":
         return this.#further(call, result.revision);
       case "leaseGranted":
+      case "leaseShared":
+      case "timeLeft":
       case "leasesKept":
       case "lease":
       case "leases":

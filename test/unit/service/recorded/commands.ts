@@ -23,6 +23,8 @@ type Type = Exclude<
   | "name"
   | "compactionMark"
   | "markCompaction"
+  | "shareLease"
+  | "timeLeft"
   | keyof typeof PARTY_COMMANDS
 >;
 
