@@ -33,6 +33,7 @@ interface GetOptions extends ArgumentForm, FromMirrors {
   readonly revision?: bigint;
   readonly stamps?: true;
   readonly owner?: true;
+  readonly timeLeft?: true;
 }
 
 export function consistencyOption(): Option {
@@ -53,13 +54,14 @@ export function revisionOption(): Option {
 }
 
 export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
-  return addMirrorOptions(new Command("get"), ["consistency", "revision", "owner"])
+  return addMirrorOptions(new Command("get"), ["consistency", "revision", "owner", "timeLeft"])
     .description("read a value")
     .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
     .addOption(consistencyOption())
     .addOption(revisionOption())
     .addOption(stampsOption())
     .addOption(ownerOption())
+    .option("--time-left", "also show the seconds until the key's TTL or lease ends, or - for a permanent key")
     .addOption(base64Option())
     .addHelpText(
       "after",
@@ -67,15 +69,16 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
         notes:
           "Exit code 1 if the key does not exist. -o raw writes only the bytes of the value, without a newline. On a terminal, control\n" +
           "characters are escaped as \\x1b and so on; a file or a pipe gets them unchanged. --stamps prints the revision, time and writer\n" +
-          "on a line before the value, and --owner prints the owner there.\n" +
+          "on a line before the value, and --owner and --time-left print their fields there.\n" +
           `${MIRROR_NOTES}`,
         json:
           '{"key","value","createRevision":"12","modRevision":"15","version":3}, or null when the key does not exist; ' +
-          `keyBase64 and valueBase64 for bytes that are not UTF-8; level 6 and later add ${STAMP_FIELDS}; --owner adds "owner" (a party, or null)`,
+          `keyBase64 and valueBase64 for bytes that are not UTF-8; level 6 and later add ${STAMP_FIELDS}; --owner adds "owner" (a party, or null), and --time-left "timeLeftMs" (null for a permanent key)`,
         examples: [
           "kv get greeting",
           "kv get greeting --stamps",
           "kv get names/elm --owner",
+          "kv get session/7 --time-left",
           "kv get readme -o raw > copy-of-readme",
           "kv get greeting -o json",
           "kv get greeting --revision 12",
@@ -86,12 +89,12 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
     .action(async (key: string, options: GetOptions, command: Command) => {
       const globals = globalsOf(command);
       const keyBytes = keyArgument(key, options);
-      const { consistency, revision, owner = false } = options;
-      if ((options.stamps || owner) && globals.output === "raw")
-        throw usageError(`-o raw writes only the value; omit ${owner ? "--owner" : "--stamps"}`);
+      const { consistency, revision, owner = false, timeLeft = false } = options;
+      const extra = (owner && "--owner") || (options.stamps && "--stamps") || (timeLeft && "--time-left");
+      if (extra && globals.output === "raw") throw usageError(`-o raw writes only the value; omit ${extra}`);
       const stamps = options.stamps ?? globals.output === "json";
       const read = async (kv: BytesKv) => {
-        const found = await kv.get(keyBytes, { revision, stamps, owner });
+        const found = await kv.get(keyBytes, { revision, stamps, owner, timeLeft });
         return found && stamps ? await namer(kv)(found) : found;
       };
       const fromMirrors = async () => {
@@ -99,7 +102,7 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
         return withMirrors(globals, io, options, (mirror) => mirror.get(keyBytes));
       };
       const entry = await (usesMirrors(options) ? fromMirrors() : withKv(globals, io, read, { consistency }));
-      if (entry) return await writeEntry(io, globals.output, { ...entry, key: keyBytes }, { stamps, owner });
+      if (entry) return await writeEntry(io, globals.output, { ...entry, key: keyBytes }, { stamps, owner, timeLeft });
       if (globals.output === "json") await writeOut(io, "null\n");
       writeErr(io, `kv: not found: ${printable(keyBytes)}\n`);
       end(EXIT.NOT_FOUND);

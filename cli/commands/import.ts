@@ -10,8 +10,9 @@ import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts"
 import type { EtcdOptions } from "../import/etcd-options.ts";
 import { markedLines } from "../import/extent.ts";
 import type { EtcdCopy } from "../import/from-etcd.ts";
-import { type ImportCount, importRecords } from "../import/records.ts";
+import { type ImportCount, type ImportTarget, importRecords } from "../import/records.ts";
 import { argumentBytes, bytesOption } from "../input/exact-arguments.ts";
+import { type ExpiryFlags, expiryOf, keepTtlOption, ttlOption } from "../input/expiry.ts";
 import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { recordLine } from "../input/jsonl.ts";
 import { base64Option } from "../input/keys.ts";
@@ -25,7 +26,7 @@ import { writeLines } from "./range.ts";
 const IMPORT_TIMEOUT_MS = 15_000;
 const INCOMPLETE = "the import is incomplete: some keys of the source were not visible to it; see the warning\n";
 
-interface ImportOptions extends EtcdOptions, Partial<ArrivalOptions> {
+interface ImportOptions extends EtcdOptions, Partial<ArrivalOptions>, ExpiryFlags {
   readonly fromEtcd?: readonly string[];
   readonly prefix?: string;
 }
@@ -59,6 +60,8 @@ export function importCommand(io: Io): Command {
     .option("--etcd-key <file>", "private key for the client certificate (PEM; default: ETCDCTL_KEY)")
     .option("--etcd-user <name>", "etcd user name; the password is read from ETCDCTL_PASSWORD (default: ETCDCTL_USER)")
     .addOption(new Option("--leased-keys <how>", leased).choices(LEASED_KEYS))
+    .addOption(ttlOption("each key of the file").conflicts("fromEtcd"))
+    .addOption(keepTtlOption().conflicts("fromEtcd"))
     .option("--keep-revision", "do not raise the cluster's revision above etcd's revision")
     .option(
       "--yes",
@@ -118,14 +121,20 @@ async function fileCopy(
   }
   if (leasedKeys === "lease")
     throw usageError("a file does not contain the TTLs of its leases; use --leased-keys skip or permanent");
+  if (leasedKeys === "permanent" && (options.ttl ?? options.keepTtl) !== undefined)
+    throw usageError("--leased-keys permanent cannot be used together with --ttl or --keep-ttl");
   // A file is opened first, so that a wrong one is diagnosed even without a cluster. Stdin is read last, so that a
   // wrong cluster file is reported at once.
   const { openSource } = await import("../import/sources.ts");
   const source = await openSource(io, globals, file);
   return (kv, arrival) => {
     const { expectRevision: onEtcdRevision, checkExtent: onExtent, note, omit } = arrival;
+    const target: ImportTarget = {
+      put: (key, value) => kv.put(key, value, expiryOf(options)),
+      outcome: (...request) => kv.outcome(...request),
+    };
     return source.read({ onEtcdRevision, onExtent, note, omit }, (groups) =>
-      importRecords(kv, arrival.withoutLeases(groups), progressOn(io, { label: "imported", unit: "records" })),
+      importRecords(target, arrival.withoutLeases(groups), progressOn(io, { label: "imported", unit: "records" })),
     );
   };
 }

@@ -3,15 +3,16 @@
 import { Command, Option } from "commander";
 import { casResultOf, writtenOf } from "../../client/base/results.ts";
 import { compare, op } from "../../client/kv/operations.ts";
+import { putResultOf } from "../../client/leases/expiring-writes.ts";
 import { withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
 import { bytesArgument } from "../input/exact-arguments.ts";
+import { EXPIRY_NOTE, type ExpiryFlags, expiryOf, keepTtlOption, leaseOption, ttlOption } from "../input/expiry.ts";
 import { globalsOf, helpTail } from "../input/globals.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
-import { parseExpectation, parseLease, parseRevision } from "../input/numbers.ts";
+import { parseExpectation, parseRevision } from "../input/numbers.ts";
 import { readValue } from "../input/value-input.ts";
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
-import { parseTtl } from "../terminal/duration.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { swappedText, writtenText } from "../terminal/result-text.ts";
@@ -21,11 +22,9 @@ const VALUE_NOTE =
   "VALUE is text, @FILE for the contents of a file, or - for stdin. Without VALUE the command reads stdin, as in\n" +
   "date | kv put now, unless stdin is a file that a shell loop is reading. In scripts, quote a VALUE that may be empty.";
 
-export interface PutOptions extends ArgumentForm, ReceiptOption, JointOptions {
+export interface PutOptions extends ArgumentForm, ReceiptOption, JointOptions, ExpiryFlags {
   readonly ifRevision?: bigint;
   readonly ifAbsent?: true;
-  readonly lease?: string;
-  readonly ttl?: number;
 }
 
 /** @throws CommandExit (usage) if both conditions are given */
@@ -46,29 +45,22 @@ export function putCommand(io: Io): Command {
       new Option("--if-revision <revision>", "write only if the key is at this revision").argParser(parseRevision),
     )
     .option("--if-absent", "write only if the key does not exist")
-    .addOption(
-      new Option(
-        "--lease <id>",
-        "attach the key to this lease, so that it is deleted when the lease expires or is revoked",
-      ).argParser(parseLease),
-    )
-    .addOption(
-      new Option("--ttl <seconds>", "delete the key after this time: seconds, or a duration such as 10m, 12h or 7d")
-        .argParser(parseTtl)
-        .conflicts("lease"),
-    )
+    .addOption(leaseOption())
+    .addOption(ttlOption())
+    .addOption(keepTtlOption())
     .addOption(receiptOption())
     .addOption(base64Option())
     .addHelpText(
       "after",
       helpTail({
-        notes: `${VALUE_NOTE}\n${RECEIPT_NOTE}`,
+        notes: `${VALUE_NOTE}\n${EXPIRY_NOTE}\n${RECEIPT_NOTE}`,
         json: '{"key","revision":"12","createRevision":"12","version":1}; keyBase64 for bytes that are not UTF-8',
         examples: [
           "kv put greeting hello",
           "date | kv put now",
           "kv put readme @README.md --if-absent",
           "kv put session/7 ada --ttl 3600",
+          "kv put session/7 grace --keep-ttl",
           "kv put worker/7 ready --lease 00000000075bcd15",
           "kv put greeting hello --receipt greeting.receipt",
           "kv put config/fee 3 --propose",
@@ -77,11 +69,12 @@ export function putCommand(io: Io): Command {
     )
     .action(async (key: string, value: string | undefined, options: PutOptions, command: Command) => {
       const globals = globalsOf(command);
-      const settings = { ...putConditions(options), lease: options.lease };
+      const settings = { ...putConditions(options), ...expiryOf(options) };
       const keyBytes = keyArgument(key, options);
       const valueBytes = await readValue(value, io, options);
       if (proposes(options)) {
         if (options.ttl !== undefined) throw usageError("a proposal cannot write a key with --ttl");
+        if (options.keepTtl) throw usageError("a proposal cannot write a key with --keep-ttl");
         const expected = settings.ifAbsent ? 0n : settings.ifRevision;
         const conditions = expected === undefined ? [] : [compare(keyBytes).modRevision("=", expected)];
         return await submitJoint(io, command, {
@@ -93,7 +86,8 @@ export function putCommand(io: Io): Command {
       await writeWithReceipt(
         { globals, io, receipt: options.receipt },
         {
-          write: (kv) => settledWrite(kv, kv.put(keyBytes, valueBytes, { ...settings, ttl: options.ttl }), writtenOf),
+          write: (kv) =>
+            settledWrite(kv, kv.put(keyBytes, valueBytes, settings), (result) => writtenOf(putResultOf(result))),
           report: (written) => writeOut(io, writtenText(globals.output, { key: keyBytes, ...written })),
           done: ({ revision }) => ({ type: "put", key: keyBytes, revision }),
         },
@@ -101,7 +95,7 @@ export function putCommand(io: Io): Command {
     });
 }
 
-interface CasOptions extends ArgumentForm {
+interface CasOptions extends ArgumentForm, ExpiryFlags {
   readonly expect: bigint | "absent";
 }
 
@@ -115,11 +109,14 @@ export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
         .argParser(parseExpectation)
         .makeOptionMandatory(),
     )
+    .addOption(leaseOption())
+    .addOption(ttlOption())
+    .addOption(keepTtlOption())
     .addOption(base64Option())
     .addHelpText(
       "after",
       helpTail({
-        notes: `${VALUE_NOTE}\nIf the key is at a different revision, the command prints that revision (0 for a missing key) and exits with code 4.`,
+        notes: `${VALUE_NOTE}\n${EXPIRY_NOTE}\nIf the key is at a different revision, the command prints that revision (0 for a missing key) and exits with code 4.`,
         json: '{"key","swapped":true,"revision":"12"}; keyBase64 for bytes that are not UTF-8',
         examples: ["kv cas lock --expect absent held-by-me", "kv cas lock --expect 12 held-by-you -o json"],
       }),
@@ -128,9 +125,8 @@ export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
       const globals = globalsOf(command);
       const keyBytes = keyArgument(key, options);
       const valueBytes = await readValue(value, io, options);
-      const outcome = await withKv(globals, io, (kv) =>
-        settledWrite(kv, kv.cas(keyBytes, { expect: options.expect, value: valueBytes }), casResultOf),
-      );
+      const swap = { expect: options.expect, value: valueBytes, ...expiryOf(options) };
+      const outcome = await withKv(globals, io, (kv) => settledWrite(kv, kv.cas(keyBytes, swap), casResultOf));
       await writeOut(io, swappedText(globals.output, { key: keyBytes, ...outcome }));
       if (outcome.swapped) return;
       const now = outcome.revision === 0n ? "is absent" : `is at revision ${outcome.revision}`;

@@ -2,6 +2,7 @@
 
 const DELETE = "kv delete KEY";
 const RANGE = "kv range --prefix PREFIX";
+const TIME_LEFT = "kv get KEY --time-left";
 const IDENTITY = "--identity FILE";
 const RESTORE = "kv init --from-snapshot FILE, or for parties kv party found --from-snapshot FILE";
 
@@ -34,6 +35,8 @@ const VERBS: Words = {
   timetolive: "kv lease list",
   expire: "kv put KEY VALUE --ttl SECONDS",
   setex: "kv put KEY VALUE --ttl SECONDS",
+  ttl: TIME_LEFT,
+  pttl: TIME_LEFT,
   subscribe: "kv watch --prefix PREFIX",
   multi: "kv txn",
   dbsize: "kv count",
@@ -92,7 +95,7 @@ const OPTIONS: Readonly<Record<string, Words>> = {
   "client grant": { "--key": "--key-file FILE" },
   count: { "--from-key": "--from KEY", "--rev": "--revision REVISION" },
   etcd: { "--cert": "--tls-cert FILE", "--key": "--tls-key FILE", "--cacert": "--tls-client-ca FILE" },
-  get: { ...READING, "--prefix": RANGE, "--print-value-only": "-o raw" },
+  get: { ...READING, "--prefix": RANGE, "--print-value-only": "-o raw", "--ttl": "--time-left" },
   import: {
     "--endpoints": "--from-etcd ENDPOINT",
     "--user": "--etcd-user NAME",
@@ -100,6 +103,7 @@ const OPTIONS: Readonly<Record<string, Words>> = {
     "--cert": "--etcd-cert FILE",
     "--key": "--etcd-key FILE",
   },
+  put: { "--ignore-lease": "--keep-ttl" },
   range: READING,
   watch: { "--rev": "--from-revision REVISION" },
 };

@@ -13,16 +13,19 @@ export interface ShownEntry extends ShownStamp {
   readonly modRevision: bigint;
   readonly version: number | bigint;
   readonly owner?: string | null;
+  readonly timeLeftMs?: number | null;
 }
 
 /** The optional columns of an entry. */
 export interface Columns {
   readonly stamps?: boolean | undefined;
   readonly owner?: boolean | undefined;
+  readonly timeLeft?: boolean | undefined;
 }
 
-export function extraCells(entry: ShownEntry, { stamps, owner }: Columns): string[] {
-  return [...(stamps ? stampCells(entry) : []), ...(owner ? [entry.owner ?? "-"] : [])];
+export function extraCells(entry: ShownEntry, { stamps, owner, timeLeft }: Columns): string[] {
+  const seconds = typeof entry.timeLeftMs === "number" ? String(Math.ceil(entry.timeLeftMs / 1_000)) : "-";
+  return [...(stamps ? stampCells(entry) : []), ...(owner ? [entry.owner ?? "-"] : []), ...(timeLeft ? [seconds] : [])];
 }
 
 /** Without a newline. Programs read this JSON, so its fields must not change. */
@@ -35,6 +38,7 @@ export function entryJson(entry: ShownEntry): string {
     version: Number(entry.version),
     ...stampFields(entry),
     owner: entry.owner,
+    timeLeftMs: entry.timeLeftMs,
   });
 }
 
@@ -47,7 +51,11 @@ export function entryTable(entries: readonly ShownEntry[], columns: Columns = {}
     ...extraCells(entry, columns),
     entry.value === null ? "" : printable(entry.value),
   ]);
-  const extra = [...(columns.stamps ? STAMP_HEADINGS : []), ...(columns.owner ? ["OWNER"] : [])];
+  const extra = [
+    ...(columns.stamps ? STAMP_HEADINGS : []),
+    ...(columns.owner ? ["OWNER"] : []),
+    ...(columns.timeLeft ? ["SECONDS LEFT"] : []),
+  ];
   return tableText(["KEY", "CREATED", "MODIFIED", "VERSION", ...extra, "VALUE"], rows);
 }
 

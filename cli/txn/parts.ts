@@ -10,13 +10,16 @@
  * }
  * ```
  */
-import type { Key } from "../../client/base/kv-types.ts";
+import { InvalidArgumentError } from "commander";
+import { checkExpiry } from "../../client/base/arguments.ts";
+import type { ExpiryOptions, Key } from "../../client/base/kv-types.ts";
 import type { Condition, NestedTxn, Operation, Relation } from "../../client/commands/txn-types.ts";
 import { compare, op } from "../../client/kv/operations.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { RELATIONS } from "../../protocol/store/store-commands.ts";
 import { LineError, part } from "../input/jsonl.ts";
 import { checkKey, checkValue, prefixToDelete } from "../input/keys.ts";
+import { parseTtl } from "../terminal/duration.ts";
 import { CommandExit } from "../terminal/exit.ts";
 import type { Fields } from "./text.ts";
 
@@ -24,7 +27,7 @@ const BOUNDS = ["prefix", "prefixBase64", "from", "fromBase64", "to", "toBase64"
 const KEY = ["key", "keyBase64"];
 const FIELDS = {
   txn: ["if", "do", "else"],
-  put: [...KEY, "value", "valueBase64", "lease"],
+  put: [...KEY, "value", "valueBase64", "lease", "ttl", "keepTtl"],
   get: [...KEY, "revision"],
   delete: [...KEY, ...BOUNDS],
   range: [...BOUNDS, "limit", "reverse", "keysOnly", "revision"],
@@ -93,7 +96,7 @@ function operationOf(fields: Fields, lines: ReadonlyMap<unknown, number>, at: st
     case "txn":
       return txnFrom(fields, lines, `${at}.`);
     case "put":
-      return op.put(keyIn(fields), checkValue(part(fields, "value")), { lease: leaseIn(fields.lease) });
+      return op.put(keyIn(fields), checkValue(part(fields, "value")), expiryIn(fields));
     case "get":
       return op.get(keyIn(fields), { revision: revisionIn(fields) });
     case "delete": {
@@ -189,6 +192,25 @@ function flagIn(fields: Fields, name: string): boolean {
   const value = fields[name] ?? false;
   if (typeof value === "boolean") return value;
   throw new LineError(`${JSON.stringify(name)} must be true or false`);
+}
+
+function expiryIn(fields: Fields): ExpiryOptions {
+  const expiry = {
+    lease: leaseIn(fields.lease),
+    ttl: ttlIn(fields.ttl),
+    keepTtl: flagIn(fields, "keepTtl") || undefined,
+  };
+  checkExpiry(expiry);
+  return expiry;
+}
+
+function ttlIn(value: unknown): number | undefined {
+  if (value === undefined) return undefined;
+  try {
+    return parseTtl(typeof value === "string" ? value : JSON.stringify(value));
+  } catch (error) {
+    throw error instanceof InvalidArgumentError ? new LineError(`"ttl" is invalid. ${error.message}`) : error;
+  }
 }
 
 function leaseIn(value: unknown): string | undefined {

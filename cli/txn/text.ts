@@ -36,7 +36,7 @@ const PLACES: Readonly<Record<string, readonly string[]>> = {
   range: [],
   count: [],
 };
-const FLAGS: ReadonlySet<string> = new Set(["reverse", "keysOnly"]);
+const FLAGS: ReadonlySet<string> = new Set(["reverse", "keysOnly", "keepTtl"]);
 const BOUNDS = ["key", "prefix", "from", "to"];
 /** Some editors display these characters as line breaks. */
 const OTHER_LINE_END = /[\v\f\u0085\u2028\u2029]/;

@@ -4,9 +4,9 @@
  */
 import { fromHex, isBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
+import { KEY_BYTES_MAX, LEASE_SECONDS_MAX, LEASE_SECONDS_MIN, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { type Codec, textBytes } from "./codecs.ts";
-import type { Key } from "./kv-types.ts";
+import type { ExpiryOptions, Key } from "./kv-types.ts";
 import type { LeaseId } from "./lease.ts";
 
 export function keyOf(key: Key): Uint8Array {
@@ -100,6 +100,26 @@ export function leaseIdOf(lease: LeaseId | { readonly id: LeaseId }): Uint8Array
     "INVALID_ARGUMENT",
     "a lease must be the result of kv.lease(), or an id of 16 hexadecimal digits",
   );
+}
+
+export function secondsOf(seconds: number): number {
+  if (Number.isSafeInteger(seconds) && seconds >= LEASE_SECONDS_MIN && seconds <= LEASE_SECONDS_MAX) return seconds;
+  const message = `a lease's TTL must be a whole number of seconds from ${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_MAX}, not ${seconds}`;
+  throw new QuorateError("INVALID_ARGUMENT", message);
+}
+
+export function checkExpiry({ ttl, lease, keepTtl }: ExpiryOptions): void {
+  if (keepTtl !== undefined && typeof keepTtl !== "boolean") {
+    throw new QuorateError("INVALID_ARGUMENT", `keepTtl must be true or false, not ${typeof keepTtl}`);
+  }
+  if (ttl === undefined) return;
+  if (lease !== undefined) throw new QuorateError("INVALID_ARGUMENT", "specify either ttl or lease");
+  secondsOf(ttl);
+}
+
+/** Whether a write is an ordinary one, which makes the key permanent. */
+export function isPermanent({ ttl, lease, keepTtl = false }: ExpiryOptions): boolean {
+  return ttl === undefined && lease === undefined && keepTtl === false;
 }
 
 /** Decodes a continuation. The next page begins at `key` if `at` is set, otherwise after it; in reverse, always below it. */

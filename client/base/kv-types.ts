@@ -29,19 +29,31 @@ export interface WriteOptions extends CallOptions {
   readonly deadlineMs?: number | undefined;
 }
 
+/** When a written key is deleted. A write without any of these options makes the key permanent. */
+export interface ExpiryOptions {
+  /** Attaches the key to this lease, so it is deleted when the lease ends. Not together with `ttl`. */
+  readonly lease?: Lease | LeaseId | undefined;
+  /**
+   * Deletes the key this many seconds (at least 5) after the call, even if this client is gone; at most `ttl` / 32 + 2 seconds later. Keys
+   * with nearly equal expiry share a lease that nobody renews.
+   */
+  readonly ttl?: number | undefined;
+  /**
+   * A key that exists keeps its TTL or lease, or stays permanent. `ttl` or `lease` then applies only if the write creates the key. It
+   * needs the right to read the key, except in a write with a condition of its own. False by default.
+   */
+  readonly keepTtl?: boolean | undefined;
+}
+
+/** Options of `Kv.update`. */
+export interface UpdateOptions extends CallOptions, ExpiryOptions {}
+
 /** Options of `Kv.put`. */
-export interface PutOptions extends WriteOptions {
+export interface PutOptions extends WriteOptions, ExpiryOptions {
   /** Write only if the key has this modRevision; 0n means absent. */
   readonly ifRevision?: bigint | undefined;
   /** Write only if the key is absent. */
   readonly ifAbsent?: true | undefined;
-  /** Attaches the key to this lease, so it is deleted when the lease ends. A write without this option detaches the key from its lease. */
-  readonly lease?: Lease | LeaseId | undefined;
-  /**
-   * Deletes the key after this many seconds (at least 5), even if this client is gone; at most `ttl` / 32 + 2 seconds later. Puts with nearly
-   * equal expiry share a lease that nobody renews. A later write without this option makes the key permanent. Not together with `lease`.
-   */
-  readonly ttl?: number | undefined;
 }
 
 /** Options of `Kv.delete`. */
@@ -51,7 +63,7 @@ export interface DeleteOptions extends WriteOptions {
 }
 
 /** Options of `Kv.cas`. */
-export interface CasOptions<T> extends WriteOptions {
+export interface CasOptions<T> extends WriteOptions, ExpiryOptions {
   /** The modRevision that the key must have, or "absent". */
   readonly expect: bigint | "absent";
   /** The value to write. */
@@ -117,6 +129,11 @@ export interface InvalidOptions {
 export interface EntryOptions extends StampOptions, InvalidOptions {
   /** Add `owner`, `writer` and `timeMs` to each entry. This costs one ordered request per call, and so needs a quorum. False by default. */
   readonly owner?: boolean | undefined;
+  /**
+   * Add `timeLeftMs` to each entry. This costs one ordered request for each page that has keys with a TTL or lease, and so needs a quorum.
+   * Below level 9, a key of another client can fail the call with LEVEL_TOO_LOW. False by default.
+   */
+  readonly timeLeft?: boolean | undefined;
 }
 
 /** Options of `Kv.get` and `Kv.getMany`. A skipped entry is returned as null. */
@@ -158,6 +175,11 @@ export interface KeyEntry extends Stamped {
    * party. Present only with the option `owner`.
    */
   readonly owner?: string | null;
+  /**
+   * The milliseconds from now until the key's TTL or lease ends, unless it is renewed: 0 if it has ended, and null for a permanent key.
+   * Present only with the option `timeLeft`.
+   */
+  readonly timeLeftMs?: number | null;
 }
 
 /** A key with its value and revisions. */

@@ -11,6 +11,7 @@ interface Revisions {
 export class StoredKey implements KeyEntry {
   declare readonly writer?: string | null;
   declare readonly owner?: string | null;
+  declare readonly timeLeftMs?: number | null;
   readonly key: string;
   readonly keyBytes: Uint8Array;
   readonly createRevision: bigint;
@@ -39,6 +40,7 @@ export class StoredKey implements KeyEntry {
       version: Number(version),
       ...stampJson(this),
       ...owner,
+      ...(this.timeLeftMs === undefined ? {} : { timeLeftMs: this.timeLeftMs }),
     };
   }
 }

@@ -10,6 +10,7 @@ import type { Commands } from "./commands.ts";
 import { entryOf, ownersOf, withWriter } from "./decoding.ts";
 import { foundOf, type Scope, type WireEntry } from "./scope.ts";
 import { readStamped } from "./stamps.ts";
+import { addTimeLeft } from "./time-left.ts";
 import type { Deletion, KeyPut, Put } from "./watch-types.ts";
 
 export async function* versionsOf<T>(
@@ -62,20 +63,22 @@ export function getEntry<T>(
   options: GetOptions,
 ): Promise<Entry<T> | null> {
   const get = () => ({ type: "get", key: scope.key(key) }) as const;
-  if (options.revision === undefined && !options.stamps && !options.owner && options.onInvalid === undefined) {
+  const addsFields = options.stamps || options.owner || options.timeLeft;
+  if (options.revision === undefined && !addsFields && options.onInvalid === undefined) {
     return commands.read(options, get, (result, command) => foundOf(scope, key, command.key, result));
   }
   const getAt = () => getAtCommand(scope, key, readRevisionOf(options.revision));
   return readStamped(commands, options, options.revision === undefined ? get : getAt, (result) => {
-    if (result.type === "entryAt") return result.entry;
-    return result.type === "absent" ? null : { ...expected("found")(result), key: scope.key(key) };
-  }).then(async (wire) => (await entriesOf(commands, scope, [wire], options))[0] ?? null);
+    if (result.type === "entryAt") return { revision: result.revision, wires: [result.entry] };
+    const wire = result.type === "absent" ? null : { ...expected("found")(result), key: scope.key(key) };
+    return { revision: 0, wires: [wire] };
+  }).then(async (read) => (await entriesOf(commands, scope, read, options))[0] ?? null);
 }
 
 async function entriesOf<T>(
   commands: Commands,
   scope: Scope<T>,
-  wires: readonly (WireEntry | null)[],
+  { revision, wires }: { readonly revision: number; readonly wires: readonly (WireEntry | null)[] },
   { stamps, owner, onInvalid, ...options }: GetOptions,
 ): Promise<(Entry<T> | null)[]> {
   try {
@@ -83,6 +86,7 @@ async function entriesOf<T>(
       (wire) => wire && (entryOf(scope, wire, { stamps, owner, onInvalid }) as Entry<T> | null),
     );
     if (owner) await ownersOf(commands, scope, options)(entries);
+    if (options.timeLeft) await addTimeLeft(commands, scope, { revision, wires, entries }, options);
     return entries;
   } catch (error) {
     throw await withWriter(commands, scope, error, options);
@@ -104,12 +108,7 @@ export async function getMany<T>(
   const same = await Promise.all(
     read.map((each, index) => (each.revision === newest ? each : readAt(keys[index] as Key, newest))),
   );
-  return entriesOf(
-    commands,
-    scope,
-    same.map(({ entry }) => entry),
-    options,
-  );
+  return entriesOf(commands, scope, { revision: newest, wires: same.map(({ entry }) => entry) }, options);
 }
 
 export async function levelOf(commands: Commands, options: ReadOptions): Promise<number> {

@@ -24,6 +24,7 @@ import type { Commands } from "./commands.ts";
 import { type Decoding, entryOf, ownersOf, withWriter } from "./decoding.ts";
 import type { Scope, WireEntry } from "./scope.ts";
 import { isBelowLevel, readStamped } from "./stamps.ts";
+import { addTimeLeft } from "./time-left.ts";
 
 type AnyPage<T> = Page<KeyEntry | Entry<T>>;
 
@@ -105,7 +106,7 @@ export function pageReader(
   };
 }
 
-/** Returns a function that decodes the pages of one call, and adds owners if requested. */
+/** Returns a function that decodes the pages of one call, and adds owners and the time left if requested. */
 export function pageDecoder<T>(
   commands: Commands,
   scope: Scope<T>,
@@ -116,6 +117,10 @@ export function pageDecoder<T>(
     try {
       const page = decodedPage(scope, options, wire);
       if (addOwners) await addOwners(page.entries);
+      if (options.timeLeft) {
+        const read = { revision: Number(wire.revision), wires: wire.entries, entries: page.entries };
+        await addTimeLeft(commands, scope, read, options);
+      }
       return page;
     } catch (error) {
       throw await withWriter(commands, scope, error, options);

@@ -6,7 +6,7 @@ import { concat, EMPTY, prefixEndBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResult } from "../../protocol/store/store-commands.ts";
-import { boundOf, conditionOf, keyOf, leaseIdOf, textOfKey, valueBytes } from "../base/arguments.ts";
+import { boundOf, checkExpiry, conditionOf, keyOf, leaseIdOf, textOfKey, valueBytes } from "../base/arguments.ts";
 import type { Codec } from "../base/codecs.ts";
 import type { Bounds, Entry, Key, KeyEntry, PutOptions } from "../base/kv-types.ts";
 import { refusal, unexpected } from "../base/results.ts";
@@ -21,6 +21,8 @@ interface WireRevisions {
 export interface WireEntry extends WireRevisions {
   readonly key: Uint8Array;
   readonly value: Uint8Array | null;
+  /** Empty for none. Only reads at a revision report it. */
+  readonly lease?: Uint8Array;
 }
 
 /** The keys with from <= key < to, including the namespace prefix. A null `to` means no upper bound. */
@@ -116,7 +118,9 @@ export class Scope<T> {
     return new StoredKey(textOfKey(keyBytes), keyBytes, revisions(entry));
   }
 
+  /** Validates `ttl` and `keepTtl`, which the caller applies. */
   put(key: Key, value: T, options: PutOptions): StoreCommandOf<"put"> | StoreCommandOf<"set"> {
+    checkExpiry(options);
     const put = {
       type: "put",
       key: this.key(key),

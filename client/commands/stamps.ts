@@ -21,10 +21,14 @@ const NAMES_KEPT_MAX = 10_000;
 
 type Read = StoreCommandOf<"get" | "getAt" | "range" | "rangeAt" | "childrenAt" | "versions">;
 
+/** The same read in the form that reports leases. */
+function atRevision(read: Read): StoreCommandOf<"getAt" | "rangeAt" | "versions"> {
+  if (read.type === "get") return { ...read, type: "getAt", revision: 0 };
+  return read.type === "range" ? { ...read, type: "rangeAt", revision: 0 } : read;
+}
+
 function stamped(read: Read): StoreCommand {
-  if (read.type === "get") return stamped({ ...read, type: "getAt", revision: 0 });
-  if (read.type === "range") return stamped({ ...read, type: "rangeAt", revision: 0 });
-  return { type: "stamped", command: read };
+  return { type: "stamped", command: atRevision(read) };
 }
 
 /** Converts a stamped result to the plain type, keeping the stamp fields. */
@@ -39,8 +43,8 @@ export function isBelowLevel(error: unknown): boolean {
 }
 
 /**
- * Like `Commands.read`, but requests stamps if the options need them; the result may then have the type of `getAt` or `rangeAt`. Below level 6
- * there are no stamps, so it falls back to a plain read.
+ * Like `Commands.read`, but requests stamps and leases if the options need them; the result may then have the type of `getAt` or `rangeAt`.
+ * Below level 6 there are no stamps, and below level 2 no leases, so it falls back to a simpler read.
  */
 export function readStamped<R>(
   commands: Commands,
@@ -48,7 +52,12 @@ export function readStamped<R>(
   command: () => Read,
   decode: (result: StoreResult) => R,
 ): Promise<R> {
-  const plain = () => commands.read(options, command, decode);
+  const basic = () => commands.read(options, command, decode);
+  const withLeases = () =>
+    commands
+      .read(options, () => atRevision(command()), decode)
+      .catch((error: unknown) => (isBelowLevel(error) ? basic() : Promise.reject(error)));
+  const plain = options.timeLeft ? withLeases : basic;
   if (!needsStamps(options)) return plain();
   return commands
     .read(options, () => stamped(command()), unwrapped)

@@ -1,7 +1,17 @@
 /** The public types of transactions: conditions, operations and their results. */
 import type { RELATIONS } from "../../protocol/store/store-commands.ts";
-import type { Bounds, Deleted, DeletedRange, Entry, Key, KeyEntry, Page, Written } from "../base/kv-types.ts";
-import type { Lease, LeaseId } from "../base/lease.ts";
+import type {
+  Bounds,
+  Deleted,
+  DeletedRange,
+  Entry,
+  ExpiryOptions,
+  Key,
+  KeyEntry,
+  Page,
+  Written,
+} from "../base/kv-types.ts";
+import type { LeaseId } from "../base/lease.ts";
 
 /** The operator of a condition. Byte strings are compared byte by byte. */
 export type Relation = (typeof RELATIONS)[number];
@@ -22,11 +32,10 @@ export type Condition<T> = {
 );
 
 /** Writes a key. */
-export interface PutOperation<T> {
+export interface PutOperation<T> extends ExpiryOptions {
   readonly type: "put";
   readonly key: Key;
   readonly value: T;
-  readonly lease?: Lease | LeaseId | undefined;
 }
 
 /** Reads a key. */

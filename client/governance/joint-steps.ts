@@ -17,7 +17,7 @@ import { encodeStep } from "../../protocol/governance/statements.ts";
 import { isOneKey, type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
-import { boundOf, numberOf } from "../base/arguments.ts";
+import { boundOf, isPermanent, numberOf } from "../base/arguments.ts";
 import { bytes, type Codec, utf8 } from "../base/codecs.ts";
 import type { Key } from "../base/kv-types.ts";
 import { Scope } from "../commands/scope.ts";
@@ -110,11 +110,11 @@ function operationsOf(change: Exclude<JointChange, { type: "compact" }>): JointO
   return change.do.map((operation) => {
     if (operation.type === "delete") return { type: "delete", key: scope.key(operation.key) };
     if (operation.type === "deleteRange") return { type: "deleteRange", ...scope.range(operation) };
-    if (operation.type === "put" && operation.lease === undefined)
+    if (operation.type === "put" && isPermanent(operation))
       return { type: "put", key: scope.key(operation.key), value: scope.value(operation.value) };
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "a joint write can contain puts and deletes, but no reads, leases or nested transactions",
+      "a joint write can contain puts and deletes, but no reads, leases, TTLs or nested transactions",
     );
   });
 }

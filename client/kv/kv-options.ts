@@ -9,6 +9,7 @@ import type {
   CountOptions,
   DeleteOptions,
   EntryOptions,
+  ExpiryOptions,
   GetOptions,
   HistoryOptions,
   ListOptions,
@@ -17,6 +18,7 @@ import type {
   PutOptions,
   ReadOptions,
   ScanOptions,
+  UpdateOptions,
   WriteOptions,
 } from "../base/kv-types.ts";
 import { emitWarning } from "../base/warning.ts";
@@ -32,12 +34,14 @@ export type Known<O> = Readonly<Record<keyof Required<O>, true>>;
 const CALL: Known<CallOptions> = { signal: true, timeoutMs: true };
 const READ: Known<ReadOptions> = { ...CALL, consistency: true, ordered: true };
 const PAST: Known<PastOptions> = { ...READ, revision: true };
-const ENTRY: Known<EntryOptions> = { stamps: true, owner: true, onInvalid: true };
+const ENTRY: Known<EntryOptions> = { stamps: true, owner: true, timeLeft: true, onInvalid: true };
 const GET: Known<GetOptions> = { ...PAST, ...ENTRY };
 const WRITE: Known<WriteOptions> = { ...CALL, deadlineMs: true };
 const DELETE: Known<DeleteOptions> = { ...WRITE, ifRevision: true };
-const PUT: Known<PutOptions> = { ...DELETE, ifAbsent: true, lease: true, ttl: true };
-const CAS: Known<CasOptions<unknown>> = { ...WRITE, expect: true, value: true };
+export const EXPIRY: Known<ExpiryOptions> = { lease: true, ttl: true, keepTtl: true };
+const PUT: Known<PutOptions> = { ...DELETE, ifAbsent: true, ...EXPIRY };
+const UPDATE: Known<UpdateOptions> = { ...CALL, ...EXPIRY };
+const CAS: Known<CasOptions<unknown>> = { ...WRITE, expect: true, value: true, ...EXPIRY };
 const COUNT: Known<CountOptions> = { ...PAST, prefix: true, from: true, to: true };
 const RANGE = { ...COUNT, limit: true, reverse: true, keysOnly: true, ...ENTRY } as const;
 const LIST: Known<ListOptions> = { ...GET, prefix: true, delimiter: true, limit: true, keysOnly: true };
@@ -107,7 +111,7 @@ const OPTIONS = {
   delete: DELETE,
   deletePrefix: WRITE,
   cas: CAS,
-  update: CALL,
+  update: UPDATE,
   page: PAGE,
   range: SCAN,
   count: COUNT,

@@ -4,6 +4,7 @@ import type { Codec } from "../base/codecs.ts";
 import type { Consistency } from "../base/kv-types.ts";
 import { Commands, type CommandsOptions } from "../commands/commands.ts";
 import { Scope } from "../commands/scope.ts";
+import { ExpiringWrites } from "../leases/expiring-writes.ts";
 import { Leases } from "../leases/leases.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 
@@ -11,6 +12,7 @@ import type { ServiceProxy } from "../session/service-proxy.ts";
 export interface KvParts<T> {
   readonly commands: Commands;
   readonly leases: Leases;
+  readonly expiring: ExpiringWrites;
   readonly scope: Scope<T>;
   /** Reads a client's key file, or creates it. Only in Node.js. */
   readonly keyFile?: ((path: string) => Promise<Identity>) | undefined;
@@ -30,5 +32,6 @@ export function partsOf<T>(
   options: CommandsOptions & { readonly random: (lengthBytes: number) => Uint8Array },
 ): KvParts<T> {
   const commands = new Commands(service, options);
-  return { commands, leases: new Leases(commands, options.random), scope: new Scope(codec) };
+  const leases = new Leases(commands, options.random);
+  return { commands, leases, expiring: new ExpiringWrites(commands), scope: new Scope(codec) };
 }

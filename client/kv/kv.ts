@@ -31,11 +31,12 @@ import type {
   RevokeOptions,
   ScanOptions,
   Swap,
+  UpdateOptions,
   WriteOptions,
   Written,
 } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
-import { casResultOf, deletedOf, writtenOf } from "../base/results.ts";
+import { deletedOf, writtenOf } from "../base/results.ts";
 import { getEntry, getMany, historyStateOf, levelOf, oldestOf, versionsOf } from "../commands/history.ts";
 import { countKeys, deletePrefix, readPage, readRange } from "../commands/ranges.ts";
 import { nowOf } from "../commands/stamps.ts";
@@ -50,7 +51,7 @@ import { checkCall } from "./kv-options.ts";
 import { type KvDefaults, type KvParts, partsOf } from "./kv-parts.ts";
 import { ReaderCalls } from "./reader-calls.ts";
 import { Txn } from "./transaction.ts";
-import { type Updated, update } from "./update.ts";
+import { cas, type Updated, update } from "./update.ts";
 
 const random = (lengthBytes: number): Uint8Array => crypto.getRandomValues(new Uint8Array(lengthBytes));
 
@@ -121,7 +122,7 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Writes a value.
+   * Writes a value. Without `ttl`, `lease` or `keepTtl`, the key becomes permanent.
    * @throws ConflictError CONFLICT when the condition `ifRevision` or `ifAbsent` is false. Then nothing is written.
    * @throws UnknownOutcomeError UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE, ABORTED, CLOSED when the write was sent and its result is not known:
    *   see `outcome()`.
@@ -135,9 +136,10 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
    */
   put(key: Key, value: T, options: PutOptions = {}): Promise<Written> {
     checkCall("put", options);
-    const { commands, scope, leases } = this.#parts;
+    const { commands, scope, expiring } = this.#parts;
     const put = () => scope.put(key, value, options);
-    return options.ttl === undefined ? commands.write(options, put, writtenOf) : leases.putExpiring(put, options);
+    if (options.ttl === undefined && !options.keepTtl) return commands.write(options, put, writtenOf);
+    return expiring.put(options, put, writtenOf);
   }
 
   /**
@@ -204,7 +206,7 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
 
   /**
    * Compare-and-swap: writes the value only if the key's modRevision is `expect`, and otherwise returns `swapped:
-   * false`. The write detaches the key from its lease.
+   * false`. Without `ttl`, `lease` or `keepTtl`, the key becomes permanent.
    * @throws the errors of `put`, except CONFLICT.
    * @example
    * ```ts
@@ -213,31 +215,20 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
    */
   cas(key: Key, options: CasOptions<T>): Promise<Swap> {
     checkCall("cas", options);
-    const { expect, value } = options;
-    const { commands, scope } = this.#parts;
-    return commands.write(
-      options,
-      () => ({
-        type: "cas",
-        key: scope.key(key),
-        expect: numberOf(expect === "absent" ? 0n : expect),
-        value: scope.value(value),
-      }),
-      casResultOf,
-    );
+    return cas(this.#parts, key, options);
   }
 
   /**
    * Atomic read-modify-write: calls `change` with the current value (null if the key is absent) and writes the result. If another client
    * wrote the key in between, it retries until it succeeds or `timeoutMs` expires, so `change` may run several times. If `change` throws,
-   * nothing is written. The write detaches the key from its lease.
+   * nothing is written. Without `ttl`, `lease` or `keepTtl`, the key becomes permanent.
    * @throws the errors of `get` and `cas`. After an `UnknownOutcomeError` the change may have been written.
    * @example
    * ```ts
    * const { value } = await kv.update("counter", (text) => String(Number(text ?? 0) + 1));
    * ```
    */
-  update(key: Key, change: (value: T | null) => T | Promise<T>, options: CallOptions = {}): Promise<Updated<T>> {
+  update(key: Key, change: (value: T | null) => T | Promise<T>, options: UpdateOptions = {}): Promise<Updated<T>> {
     checkCall("update", options);
     return update(this, key, change, options);
   }

@@ -1,6 +1,6 @@
 /** Creates the conditions and operations of transactions. Their arguments are checked when the transaction is sent. */
 
-import type { Bounds, Key } from "../base/kv-types.ts";
+import type { Bounds, ExpiryOptions, Key } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
 import type {
   Condition,
@@ -13,7 +13,7 @@ import type {
   PutOperation,
   Relation,
 } from "../commands/txn-types.ts";
-import { checkOptions } from "./kv-options.ts";
+import { checkOptions, EXPIRY } from "./kv-options.ts";
 
 /** The object that `compare` returns. Each method creates a condition on the key or range. */
 export interface Comparable {
@@ -64,8 +64,11 @@ export function compare(of: Key | Bounds): Comparable {
 
 /** The functions that create the operations of a transaction. To create a nested transaction, use `kv.txn()` instead. */
 export interface Operations {
-  /** Writes a key. Without `lease`, the key is detached from its lease. The result is `Written`. */
-  put<T>(key: Key, value: T, options?: { readonly lease?: Lease | LeaseId | undefined }): PutOperation<T>;
+  /**
+   * Writes a key. Without `ttl`, `lease` or `keepTtl`, the key becomes permanent. With `keepTtl`, the put counts as a nested
+   * transaction with three parts. The result is `Written`.
+   */
+  put<T>(key: Key, value: T, options?: ExpiryOptions): PutOperation<T>;
   /** Reads a key. It sees earlier writes of this transaction, unless `revision` is given. The result is an `Entry`, or null. */
   get(key: Key, options?: { readonly revision?: bigint | undefined }): GetOperation;
   /** Deletes a key. The result is `Deleted`. */
@@ -87,9 +90,10 @@ export interface Operations {
  */
 export const op: Operations = {
   put: (key, value, options = {}) => {
-    // The key would become permanent without notice.
-    if ("ttl" in options) checkOptions<object>("op.put", options, { lease: true });
-    return { type: "put", key, value, lease: options.lease };
+    const { lease, ttl, keepTtl } = options;
+    // After a misspelling, the key would become permanent without notice.
+    for (const name in options) if (/ttl/i.test(name)) checkOptions<object>("op.put", { [name]: true }, EXPIRY);
+    return { type: "put", key, value, lease, ttl, keepTtl };
   },
   get: (key, { revision } = {}) => ({ type: "get", key, revision }),
   delete: (key) => ({ type: "delete", key }),

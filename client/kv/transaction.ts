@@ -11,14 +11,12 @@ import {
   encodeStoreCommand,
   RELATIONS,
   type StoreCommand,
-  type StoreCommandOf,
   type StoreResult,
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
 import { keyOf, leaseIdOf, numberOf, readRevisionOf } from "../base/arguments.ts";
 import type { WriteOptions } from "../base/kv-types.ts";
 import { deletedOf, refusal, unexpected, writtenOf } from "../base/results.ts";
-import type { Commands } from "../commands/commands.ts";
 import { entryAtOf, getAtCommand } from "../commands/history.ts";
 import {
   countCommand,
@@ -31,7 +29,9 @@ import {
 } from "../commands/ranges.ts";
 import { foundOf, type Scope, type WireRange } from "../commands/scope.ts";
 import type { Condition, NestedTxn, Operation, TxnResult } from "../commands/txn-types.ts";
+import { type Draft, noLease, putOperation, putResultOf } from "../leases/expiring-writes.ts";
 import { checkCall } from "./kv-options.ts";
+import type { KvParts } from "./kv-parts.ts";
 
 /**
  * A transaction: conditions, operations to run if all are true, and operations to run otherwise. It is
@@ -42,16 +42,14 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
   readonly conditions: readonly Condition<T>[];
   readonly success: S;
   readonly failure: F;
-  readonly #commands: Commands;
-  readonly #scope: Scope<T>;
+  readonly #parts: KvParts<T>;
 
   /** @internal Use `kv.txn()`. */
   constructor(
-    parts: { readonly commands: Commands; readonly scope: Scope<T> },
+    parts: KvParts<T>,
     txn: { readonly conditions: readonly Condition<T>[]; readonly success: S; readonly failure: F },
   ) {
-    this.#commands = parts.commands;
-    this.#scope = parts.scope;
+    this.#parts = parts;
     this.conditions = txn.conditions;
     this.success = txn.success;
     this.failure = txn.failure;
@@ -105,16 +103,15 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
    * if (!succeeded) console.log("taken by", results[0]?.value);
    * ```
    */
-  commit(options: WriteOptions = {}): Promise<TxnResult<T, S, F>> {
+  async commit(options: WriteOptions = {}): Promise<TxnResult<T, S, F>> {
     checkCall("commit", options);
-    const scope = this.#scope;
-    const command = (): StoreCommand => {
-      requireSize(this);
-      return txnCommand(scope, this);
-    };
+    const { commands, scope, expiring } = this.#parts;
+    requireSize(this);
+    const ttls = new Set<number>();
+    const draft = draftOf(scope, this, ttls);
     const decode = (result: StoreResult) => resultOf(scope, this, result) as TxnResult<T, S, F>;
-    if (changes(this)) return this.#commands.write(options, command, decode);
-    return this.#commands.read({ ...options, consistency: "linearizable" }, command, decode);
+    if (changes(this)) return expiring.write(options, { ttls: [...ttls], command: draft }, decode);
+    return commands.read({ ...options, consistency: "linearizable" }, () => draft(noLease), decode);
   }
 
   get #content() {
@@ -127,7 +124,7 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
     readonly success: S2;
     readonly failure: F2;
   }): Txn<T, S2, F2> {
-    return new Txn({ commands: this.#commands, scope: this.#scope }, content);
+    return new Txn(this.#parts, content);
   }
 }
 
@@ -147,13 +144,17 @@ function requireSize<T>(txn: NestedTxn<T>): void {
   throw new QuorateError("TXN_TOO_LARGE", message, { outcome: "not-sent" });
 }
 
+/** Of the nested transaction that a put with `keepTtl` becomes. */
+const KEEPING_SIZE = { parts: 3, depth: 1, longest: 1 };
+
 function sizeOf<T>({ conditions, success, failure }: NestedTxn<T>): { parts: number; depth: number; longest: number } {
   let parts = conditions.length + success.length + failure.length;
   let below = 0;
   let longest = Math.max(conditions.length, success.length, failure.length);
   for (const operation of [...success, ...failure]) {
-    if (operation.type !== "txn") continue;
-    const inner = sizeOf(operation);
+    const isKeeping = operation.type === "put" && operation.keepTtl;
+    if (operation.type !== "txn" && !isKeeping) continue;
+    const inner = operation.type === "txn" ? sizeOf(operation) : KEEPING_SIZE;
     parts += inner.parts;
     below = Math.max(below, inner.depth);
     longest = Math.max(longest, inner.longest);
@@ -161,20 +162,29 @@ function sizeOf<T>({ conditions, success, failure }: NestedTxn<T>): { parts: num
   return { parts, depth: below + 1, longest };
 }
 
-function txnCommand<T>(scope: Scope<T>, { conditions, success, failure }: NestedTxn<T>): StoreCommandOf<"txn"> {
-  const encoded = (operation: Operation<T>) => encodeStoreCommand(commandOf(scope, operation));
-  return {
-    type: "txn",
-    conditions: conditions.map((condition) => comparisonOf(scope, condition)),
-    success: success.map(encoded),
-    failure: failure.map(encoded),
+/** Adds the TTLs of all branches to `ttls`. */
+function draftOf<T>(scope: Scope<T>, operation: Operation<T>, ttls: Set<number>): Draft {
+  if (operation.type === "put") {
+    const { key, value, lease, ttl, keepTtl } = operation;
+    const put = scope.put(key, value, { lease, ttl, keepTtl });
+    if (ttl !== undefined) ttls.add(ttl);
+    return putOperation(put, { ttl, keepTtl });
+  }
+  if (operation.type !== "txn") {
+    const command = commandOf(scope, operation);
+    return () => command;
+  }
+  const conditions = operation.conditions.map((condition) => comparisonOf(scope, condition));
+  const success = operation.success.map((each) => draftOf(scope, each, ttls));
+  const failure = operation.failure.map((each) => draftOf(scope, each, ttls));
+  return (leaseFor) => {
+    const encoded = (draft: Draft) => encodeStoreCommand(draft(leaseFor));
+    return { type: "txn", conditions, success: success.map(encoded), failure: failure.map(encoded) };
   };
 }
 
-function commandOf<T>(scope: Scope<T>, operation: Operation<T>): StoreCommand {
+function commandOf<T>(scope: Scope<T>, operation: Exclude<Operation<T>, { type: "put" | "txn" }>): StoreCommand {
   switch (operation.type) {
-    case "put":
-      return scope.put(operation.key, operation.value, { lease: operation.lease });
     case "get": {
       const { key, revision } = operation;
       if (revision !== undefined) return getAtCommand(scope, key, readRevisionOf(revision));
@@ -188,8 +198,6 @@ function commandOf<T>(scope: Scope<T>, operation: Operation<T>): StoreCommand {
       return countCommand(scope, operation);
     case "deleteRange":
       return deleteRangeCommand(scope, operation);
-    case "txn":
-      return txnCommand(scope, operation);
     default:
       return assertNever(operation);
   }
@@ -238,7 +246,7 @@ function resultOf<T>(scope: Scope<T>, txn: NestedTxn<T>, result: StoreResult): u
 function operationResult<T>(scope: Scope<T>, operation: Operation<T>, result: StoreResult): unknown {
   switch (operation.type) {
     case "put":
-      return writtenOf(result);
+      return writtenOf(putResultOf(result));
     case "get": {
       if (operation.revision !== undefined) {
         const { entry } = entryAtOf(result);

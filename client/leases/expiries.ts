@@ -1,113 +1,115 @@
 /**
- * The leases behind the option `ttl` (docs/internals/store.md, "Keys with a TTL"). An expiry is rounded up to a step, and all puts with the same
- * rounded expiry share a lease. Its id follows from that expiry, so processes with the same client key share it, too.
+ * The leases behind the option `ttl` (docs/internals/store.md, "Keys with a TTL").
+ *
+ * Invariants
+ * 1. A write gets a lease of this client that lasts for the TTL from the start of the call, and at most a step and a second longer.
+ * 2. A known lease only saves a request. The bound on leases does not depend on what a process remembers.
  */
-import { fromHex, hex } from "../../protocol/base/bytes.ts";
+import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
-import type { StoreCommand, StoreResult } from "../../protocol/store/store-commands.ts";
+import { stepMsOf } from "../../protocol/store/ttl-step.ts";
 import { onAbort } from "../base/cancelling.ts";
 import type { CallOptions } from "../base/kv-types.ts";
-import type { LeaseId } from "../base/lease.ts";
-import { withRefusal } from "../base/refusals.ts";
 import { expected } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
+import { isBelowLevel } from "../commands/stamps.ts";
+import { chooseLease, type SharedLease } from "./chosen-leases.ts";
 
-/** A step is at most this fraction of the TTL. So a constant TTL needs at most twice as many leases at a time. */
-const STEPS_PER_TTL = 32;
-/** Known leases are forgotten when the machine's clock jumps by this much, as it does after a suspension. */
-const JUMP_MS = 500;
+const KNOWN_MAX = 256;
+
+/** Both clocks, because the monotonic one stops while the machine is suspended. */
+interface Moment {
+  readonly monotonicMs: number;
+  readonly wallMs: number;
+}
+
+interface KnownLease extends SharedLease {
+  readonly askedAt: Moment;
+}
+
+/** Returns the signal of a call, and the time that is left of its timeout. */
+export type Rest = () => CallOptions;
+
+/** The id of the lease for a TTL. */
+export type LeaseFor = (ttl: number) => Uint8Array;
 
 export class Expiries {
   readonly #commands: Commands;
-  /** By their end, in seconds since 1970 on this machine's clock. Null if the grant has failed. */
-  readonly #leases = new Map<number, Promise<LeaseId | null>>();
-  #clockOffsetMs = 0;
+  /** The newest first. */
+  #known: KnownLease[] = [];
+  /** By TTL. False if the request has failed. */
+  readonly #asking = new Map<number, Promise<boolean>>();
 
   constructor(commands: Commands) {
     this.#commands = commands;
   }
 
-  /** Calls `write` with a lease that ends in `ttl` seconds or slightly later, and with the time that is left of the timeout. */
-  async with<R>(
-    ttl: number,
-    options: CallOptions,
-    write: (lease: LeaseId, rest: CallOptions) => Promise<R>,
-  ): Promise<R> {
-    const { clock } = this.#commands;
-    const begunAt = clock.monotonicMs();
-    const { timeoutMs, signal } = options;
-    const rest = (): CallOptions => ({ signal, timeoutMs: timeoutMs && begunAt + timeoutMs - clock.monotonicMs() });
+  /** Calls `write` with a lease for each TTL, and once more if a lease was gone. */
+  async with<R>(ttls: readonly number[], rest: Rest, write: (leaseFor: LeaseFor) => Promise<R>): Promise<R> {
     for (let isRetry = false; ; isRetry = true) {
-      const step = 2 ** Math.max(0, Math.floor(Math.log2(ttl / STEPS_PER_TTL)));
-      const end = Math.ceil((clock.wallMs() / 1_000 + ttl) / step) * step;
-      const lease = await this.#leaseUntil(end, rest);
+      const ids = await Promise.all(ttls.map(async (ttl) => (await this.#leaseFor(ttl, rest)).id));
       try {
-        return await write(lease, rest());
+        return await write((ttl) => ids[ttls.indexOf(ttl)] as Uint8Array);
       } catch (error) {
         if (isRetry || !(error instanceof QuorateError && error.code === "LEASE_NOT_FOUND")) throw error;
-        this.#leases.delete(end);
+        const used = new Set(ids.map(hex));
+        this.#known = this.#known.filter(({ id }) => !used.has(hex(id)));
       }
     }
   }
 
-  async #leaseUntil(end: number, rest: () => CallOptions): Promise<LeaseId> {
-    const { clock } = this.#commands;
-    const offsetMs = clock.wallMs() - clock.monotonicMs();
-    if (Math.abs(offsetMs - this.#clockOffsetMs) > JUMP_MS) {
-      this.#leases.clear();
-      this.#clockOffsetMs = offsetMs;
+  async #leaseFor(ttl: number, rest: Rest): Promise<SharedLease> {
+    const begunAt = this.#now();
+    const suits = (lease: KnownLease): boolean => fits(lease, ttl, begunAt);
+    for (;;) {
+      const known = this.#known.find(suits);
+      if (known) return known;
+      const asking = this.#asking.get(ttl);
+      if (!asking || !(await this.#within(asking, rest()))) break;
     }
-    const known = this.#leases.get(end);
-    const shared = known && (await this.#within(known, rest()));
-    if (shared) return shared;
-    for (const other of this.#leases.keys()) if (other * 1_000 < clock.wallMs()) this.#leases.delete(other);
-    const own = this.#obtain(end, rest);
-    this.#leases.set(
-      end,
-      own.catch(() => null),
-    );
+    const own = this.#obtain(ttl, rest);
+    const settle = (succeeded: boolean) => (): boolean => {
+      this.#asking.delete(ttl);
+      return succeeded;
+    };
+    if (!this.#asking.has(ttl)) this.#asking.set(ttl, own.then(settle(true), settle(false)));
     return own;
   }
 
-  /** Another call's grant must not outlast this call's signal or timeout. */
-  #within(grant: Promise<LeaseId | null>, { signal, timeoutMs }: CallOptions): Promise<LeaseId | null> {
+  /** Another call's request must not outlast this call's signal or timeout. */
+  #within(asking: Promise<boolean>, { signal, timeoutMs }: CallOptions): Promise<boolean> {
     return new Promise((resolve) => {
       const isLimited = timeoutMs !== undefined && timeoutMs < 2 ** 31;
-      const timer = isLimited ? this.#commands.clock.after(Math.max(0, timeoutMs), () => resolve(null)) : null;
-      const forget = onAbort(signal, () => resolve(null));
-      void grant.then(resolve).then(() => {
+      const timer = isLimited ? this.#commands.clock.after(Math.max(0, timeoutMs), () => resolve(false)) : null;
+      const forget = onAbort(signal, () => resolve(false));
+      void asking.then(resolve).then(() => {
         timer?.cancel();
         forget();
       });
     });
   }
 
-  async #obtain(end: number, rest: () => CallOptions): Promise<LeaseId> {
-    const { clock, service } = this.#commands;
-    // Sending one of these commands twice leaves at most an empty lease, so their outcome is never unknown.
-    const send = (command: StoreCommand) =>
-      this.#commands.repeat(
-        rest(),
-        () => command,
-        (result: StoreResult) => result,
+  async #obtain(ttl: number, rest: Rest): Promise<SharedLease> {
+    const askedAt = this.#now();
+    const suits = (lease: SharedLease): boolean => fits({ askedAt, ...lease }, ttl, askedAt);
+    const { id, leftMs } = await this.#commands
+      .repeat(rest(), () => ({ type: "shareLease", seconds: ttl }) as const, expected("leaseShared"))
+      .catch((error: unknown) =>
+        isBelowLevel(error) ? chooseLease(this.#commands, { ttl, rest, suits }) : Promise.reject(error),
       );
-    const leftMs = (): number => end * 1_000 - clock.wallMs();
-    const seconds = Math.min(LEASE_SECONDS_MAX, Math.max(LEASE_SECONDS_MIN, Math.ceil(leftMs() / 1_000)));
-    const id = fromHex(`74${service.clientId.slice(0, 6)}${(end % 2 ** 32).toString(16).padStart(8, "0")}`);
-    let result = await send({ type: "grantLease", id, seconds });
-    if (result.type === "refused" && result.code === "LEASE_EXISTS") {
-      // Another client may have taken the id, or another process may have a different clock, or have renewed the lease.
-      const wantedMs = leftMs();
-      const found = await send({ type: "lease", id, keys: false, after: null });
-      const isOwn = found.type === "lease" && hex(found.lease.owner) === service.clientId;
-      if (isOwn && found.lease.leftMs >= leftMs() && found.lease.leftMs <= wantedMs + 2_000) return hex(id);
-      result = await send({ type: "grantLease", id: null, seconds });
-    }
-    try {
-      return hex(expected("leaseGranted")(result).id);
-    } catch (error) {
-      throw withRefusal(error, { type: "grantLease", id, seconds });
-    }
+    const lease = { id: new Uint8Array(id), leftMs, askedAt };
+    this.#known = [lease, ...this.#known.slice(0, KNOWN_MAX - 1)];
+    return lease;
   }
+
+  #now(): Moment {
+    const { clock } = this.#commands;
+    return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
+  }
+}
+
+/** Invariant 1. The lease clock may have stood still since the answer, so only the lower limit counts the time that has passed. */
+function fits({ leftMs, askedAt }: KnownLease, ttl: number, begunAt: Moment): boolean {
+  const passedMs = Math.max(begunAt.monotonicMs - askedAt.monotonicMs, begunAt.wallMs - askedAt.wallMs);
+  return leftMs - passedMs >= 1_000 * ttl && leftMs <= 1_000 * (ttl + 1) + stepMsOf(ttl);
 }

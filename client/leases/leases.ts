@@ -2,50 +2,30 @@
 
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
-import type { StoreCommandOf } from "../../protocol/store/store-commands.ts";
-import { leaseIdOf } from "../base/arguments.ts";
+import { leaseIdOf, secondsOf } from "../base/arguments.ts";
 import type {
   CallOptions,
   DeletedRange,
   LeaseState,
-  PutOptions,
   ReadOptions,
   RevokeOptions,
   WriteOptions,
-  Written,
 } from "../base/kv-types.ts";
 import { Lease, type LeaseId } from "../base/lease.ts";
-import { expected, refusal, writtenOf } from "../base/results.ts";
+import { expected, refusal } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
-import { Expiries } from "./expiries.ts";
 import { LeaseGranting } from "./lease-granting.ts";
 import { keptOf, LeaseGroup, renewalMsMaxOf, safeMsOf } from "./lease-group.ts";
 
 export class Leases {
   readonly #commands: Commands;
   readonly #granting: LeaseGranting;
-  readonly #expiries: Expiries;
   readonly #groups: LeaseGroup[] = [];
   #closed = false;
 
   constructor(commands: Commands, random: (lengthBytes: number) => Uint8Array) {
     this.#commands = commands;
     this.#granting = new LeaseGranting(random);
-    this.#expiries = new Expiries(commands);
-  }
-
-  /** Writes a key that expires after `options.ttl` seconds. `command` is called first, so that an invalid put gets no lease. */
-  async putExpiring(command: () => StoreCommandOf<"put" | "set">, options: PutOptions): Promise<Written> {
-    const put = command();
-    if (put.type === "set") throw new QuorateError("INVALID_ARGUMENT", "specify either ttl or lease");
-    return this.#expiries.with(secondsOf(options.ttl as number), options, (lease, rest) =>
-      this.#commands.write(
-        { ...options, ...rest },
-        () => ({ ...put, type: "set", lease: leaseIdOf(lease) }) as const,
-        writtenOf,
-      ),
-    );
   }
 
   async grant(seconds: number, options: WriteOptions): Promise<Lease> {
@@ -152,10 +132,4 @@ export class Leases {
 function ownerOf(owner: string): Uint8Array {
   if (typeof owner === "string" && /^[0-9a-f]{64}$/i.test(owner)) return fromHex(owner.toLowerCase());
   throw new QuorateError("INVALID_ARGUMENT", "a lease owner must be a client id of 64 hexadecimal digits");
-}
-
-function secondsOf(seconds: number): number {
-  if (Number.isSafeInteger(seconds) && seconds >= LEASE_SECONDS_MIN && seconds <= LEASE_SECONDS_MAX) return seconds;
-  const message = `a lease's TTL must be a whole number of seconds from ${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_MAX}, not ${seconds}`;
-  throw new QuorateError("INVALID_ARGUMENT", message);
 }

@@ -105,6 +105,11 @@ export class ServiceProxy implements AsyncDisposable {
     return hex(this.#session.client);
   }
 
+  /** @internal @see Session.secretDigest */
+  secretDigest(bytes: Uint8Array): Uint8Array {
+    return this.#session.secretDigest(bytes);
+  }
+
   /** The newest view of the cluster that this client knows; see `Kv.view`. */
   get view(): View {
     return this.#session.chain.newest;

@@ -3,7 +3,7 @@
  * command. Each is settled exactly once: by a quorum, the timeout, the caller's signal or `close()`.
  */
 
-import type { Digest } from "../../protocol/base/bytes.ts";
+import { bytesOf, concat, type Digest, utf8 } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
@@ -138,6 +138,12 @@ export class Session {
     this.#watches = new Watches({ ...parts, crypto, requests: this.#requests, floor: this.floor });
     this.#polls = new Polls({ ...parts, crypto, requests: this.#requests, chain: () => this.chain });
     this.#replicas.open(opening.number);
+  }
+
+  /** A digest that only the holders of this client's key can compute. */
+  secretDigest(bytes: Uint8Array): Uint8Array {
+    const { crypto, identity } = this.#options;
+    return bytesOf(crypto.sha256(concat([utf8("quorate/secret-digest/1"), identity.boxSecret, bytes])));
   }
 
   get chain(): ViewChain {

@@ -29,5 +29,5 @@ export async function connectedToService(level = () => LEVEL_2 as number, policy
   const [only] = services;
   if (!only) throw new Error("the cluster has no service");
   only.onBatch = serveWatches(cluster, () => only.history as StoreHistory);
-  return { clock, cluster, kv: await awaitResult(clock, opened(cluster, clock)) };
+  return { clock, cluster, service: only, kv: await awaitResult(clock, opened(cluster, clock)) };
 }

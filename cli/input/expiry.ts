@@ -1,0 +1,31 @@
+/** The options that say when a written key is deleted. */
+import { Option } from "commander";
+import { parseTtl } from "../terminal/duration.ts";
+import { parseLease } from "./numbers.ts";
+
+export interface ExpiryFlags {
+  readonly lease?: string | undefined;
+  readonly ttl?: number | undefined;
+  readonly keepTtl?: true | undefined;
+}
+
+export const EXPIRY_NOTE =
+  "By default the key becomes permanent. With --keep-ttl, a TTL or lease applies only if the key is new.";
+
+export function leaseOption(): Option {
+  const text = "attach the key to this lease, so that it is deleted when the lease expires or is revoked";
+  return new Option("--lease <id>", text).argParser(parseLease);
+}
+
+export function ttlOption(keys = "the key"): Option {
+  const text = `delete ${keys} after this time: seconds, or a duration such as 10m, 12h or 7d`;
+  return new Option("--ttl <seconds>", text).argParser(parseTtl).conflicts("lease");
+}
+
+export function keepTtlOption(): Option {
+  return new Option("--keep-ttl", "a key that exists keeps its TTL or lease");
+}
+
+export function expiryOf({ lease, ttl, keepTtl }: ExpiryFlags): ExpiryFlags {
+  return { lease, ttl, keepTtl };
+}

@@ -1,0 +1,87 @@
+/** Writes with the options `ttl` and `keepTtl` (docs/internals/store.md, "Keys with a TTL"). */
+import { EMPTY } from "../../protocol/base/bytes.ts";
+import {
+  encodeStoreCommand,
+  RELATIONS,
+  type StoreCommand,
+  type StoreCommandOf,
+  type StoreResult,
+  TARGETS,
+} from "../../protocol/store/store-commands.ts";
+import { timeoutOf } from "../base/arguments.ts";
+import type { ExpiryOptions, WriteOptions } from "../base/kv-types.ts";
+import { readResult } from "../base/results.ts";
+import type { Commands } from "../commands/commands.ts";
+import { Expiries, type LeaseFor, type Rest } from "./expiries.ts";
+
+type Put = StoreCommandOf<"put" | "set">;
+
+/** Completes a validated command, once the leases for its TTLs are known. */
+export type Draft = (leaseFor: LeaseFor) => StoreCommand;
+
+export class ExpiringWrites {
+  readonly #commands: Commands;
+  readonly #expiries: Expiries;
+
+  constructor(commands: Commands) {
+    this.#commands = commands;
+    this.#expiries = new Expiries(commands);
+  }
+
+  /** `command` is called first, so that an invalid put gets no lease. */
+  async put<R>(
+    options: WriteOptions & ExpiryOptions,
+    command: () => Put,
+    decode: (result: StoreResult) => R,
+  ): Promise<R> {
+    const put = command();
+    const { ttl, keepTtl } = options;
+    // A condition says whether the key exists, so a conditional put needs no transaction.
+    if (keepTtl && put.ifRevision) return this.#commands.write(options, () => leased(put, null), decode);
+    const expiry = { ttl, keepTtl: keepTtl && put.ifRevision === null };
+    const draft = { ttls: ttl === undefined ? [] : [ttl], command: putOperation(put, expiry) };
+    return this.write(options, draft, (result) => decode(putResultOf(result)));
+  }
+
+  /** Sends a command that needs a lease for each of `ttls`. */
+  write<R>(
+    options: WriteOptions,
+    { ttls, command }: { readonly ttls: readonly number[]; readonly command: Draft },
+    decode: (result: StoreResult) => R,
+  ): Promise<R> {
+    if (ttls.length === 0) return this.#commands.write(options, () => command(noLease), decode);
+    const { clock } = this.#commands;
+    const { timeoutMs, signal } = options;
+    const endsAt = timeoutMs === undefined ? undefined : clock.monotonicMs() + timeoutOf(timeoutMs);
+    const rest: Rest = () => ({ signal, timeoutMs: endsAt === undefined ? undefined : endsAt - clock.monotonicMs() });
+    return this.#expiries.with(ttls, rest, (leaseFor) =>
+      this.#commands.write({ ...options, ...rest() }, () => command(leaseFor), decode),
+    );
+  }
+}
+
+/** For a draft without TTLs. */
+export const noLease: LeaseFor = () => EMPTY;
+
+/** A null lease keeps that of the key, which must exist. */
+function leased(put: Put, lease: Uint8Array | null): StoreCommandOf<"set"> {
+  return { ...put, type: "set", lease };
+}
+
+/** With `keepTtl` the put becomes a transaction, because `set` cannot keep the lease of a key that is absent. */
+export function putOperation(put: Put, { ttl, keepTtl }: ExpiryOptions): Draft {
+  const replacing: Draft = (leaseFor) => (ttl === undefined ? put : leased(put, leaseFor(ttl)));
+  if (!keepTtl) return replacing;
+  const exists = { target: TARGETS.indexOf("createRevision"), relation: RELATIONS.indexOf(">"), number: 0 };
+  return (leaseFor) => ({
+    type: "txn",
+    conditions: [{ from: put.key, to: new Uint8Array([...put.key, 0]), bytes: EMPTY, ...exists }],
+    success: [encodeStoreCommand(leased(put, null))],
+    failure: [encodeStoreCommand(replacing(leaseFor))],
+  });
+}
+
+/** The result of the put in the result of `putOperation`. */
+export function putResultOf(result: StoreResult): StoreResult {
+  return result.type === "txn" ? readResult(result.results[0] ?? EMPTY) : result;
+}
