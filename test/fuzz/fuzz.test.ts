@@ -21,7 +21,7 @@ test("the replicas' command execution neither throws nor diverges on fuzzed boun
 
 test("a simulated cluster survives fuzzed boundary values in every message type, through checkpoints and state transfer", async () => {
   const reached = new Set<string>();
-  for (const seed of seeds(searched(3, 1))) {
+  for (const seed of seeds(searched(3, 2))) {
     const counts = await fuzzCluster(seed).catch((cause: unknown) => {
       throw new Error(`npm run fuzz -- 0 ${seed}`, { cause });
     });
