@@ -22,7 +22,7 @@ const NAMES_KEPT_MAX = 10_000;
 type Read = StoreCommandOf<"get" | "getAt" | "range" | "rangeAt" | "childrenAt" | "versions">;
 
 /** The same read in the form that reports leases. */
-function atRevision(read: Read): StoreCommandOf<"getAt" | "rangeAt" | "versions"> {
+function atRevision(read: Read): StoreCommandOf<"getAt" | "rangeAt" | "childrenAt" | "versions"> {
   if (read.type === "get") return { ...read, type: "getAt", revision: 0 };
   return read.type === "range" ? { ...read, type: "rangeAt", revision: 0 } : read;
 }

@@ -73,7 +73,7 @@ const READS = {
    * `prefixBytes`. From level 9 on.
    */
   childrenAt: [
-    37,
+    39,
     { from: key, to: nullable(key), revision: u53, limit: u32, keysOnly: bool, prefixBytes: u32, delimiter: key },
   ],
   /** The versions older than revision `below`, newest first; all of them if it is 0. */

@@ -347,7 +347,7 @@ export class EntryView {
     await this.#do(async () => {
       const saved = await this.#store.kv.put(key, value, {
         ifRevision: revision,
-        ...(lease === null ? {} : { lease }),
+        keepTtl: lease !== null,
       });
       this.#read0 = text;
       this.#name0 = name;
