@@ -14,7 +14,11 @@ export interface StreamCall<Answer> extends Call {
   readonly send: (answer: Answer) => Promise<void>;
 }
 
+/** The first endpoint in the `:authority` of etcd's Go client 3.5.0, as authority.ts leaves it. */
+const FIRST_ENDPOINT = /^_initially=\[(?:https?:__)?([^;]*)(?:;.*)?\]$/;
+
 /** Falls back to `listening`, because some clients send a target name instead of an address. */
 export function addressOf(named: string | undefined, listening: string): string {
-  return named !== undefined && /^[\w.-]+:\d+$|^\[[\da-f:]+\]:\d+$/i.test(named) ? named : listening;
+  const address = named?.replace(FIRST_ENDPOINT, "$1") ?? "";
+  return /^[\w.-]+:\d+$|^\[[\da-f:]+\]:\d+$/i.test(address) ? address : listening;
 }

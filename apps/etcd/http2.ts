@@ -7,7 +7,8 @@
 import { constants, createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
-import { ResetFilter } from "./reset-filter.ts";
+import { awaitFirstCall } from "./first-call.ts";
+import { FrameFilter } from "./frame-filter.ts";
 
 type StreamListener = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
 
@@ -36,11 +37,14 @@ export function serveHttp2(socket: Socket, onStream: StreamListener, pingMs: num
     const timer = setInterval(() => session.destroyed || session.ping(() => undefined), pingMs);
     session.once("close", () => clearInterval(timer));
   });
-  server.emit("connection", HAS_RESET_OPTIONS ? socket : withoutResets(socket, server));
+  const serve = (needsFilter: boolean): void =>
+    void server.emit("connection", needsFilter ? filterFrames(socket, server) : socket);
+  if (HAS_RESET_OPTIONS) awaitFirstCall(socket, serve);
+  else serve(true);
 }
 
-/** For Node.js versions with a fixed limit: hides the client's resets from Node.js, and closes those streams here. */
-function withoutResets(socket: Socket, server: ReturnType<typeof createServer>): Duplex {
+/** Repairs the client's `:authority`. Hides its resets from Node.js, whose limit may be fixed, and closes those streams here. */
+function filterFrames(socket: Socket, server: ReturnType<typeof createServer>): Duplex {
   const open = new Map<number, ServerHttp2Stream>();
   /** Streams that were reset before the server had read their headers. */
   const early = new Set<number>();
@@ -52,7 +56,7 @@ function withoutResets(socket: Socket, server: ReturnType<typeof createServer>):
     open.set(id, stream);
     stream.once("close", () => open.delete(id));
   });
-  const filter = new ResetFilter((id) => {
+  const filter = new FrameFilter((id) => {
     const stream = open.get(id);
     if (stream) cancel(stream);
     else if (id > newest) early.add(id);

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { ResetFilter } from "../../../../apps/etcd/reset-filter.ts";
+import { FrameFilter } from "../../../../apps/etcd/frame-filter.ts";
 
 const PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
 
@@ -26,7 +26,7 @@ test("the etcd API's HTTP/2 filter removes and reports exactly the valid RST_STR
   fc.assert(
     fc.property(fc.array(frame, { maxLength: 30, size: "max" }), sizes, (frames, chunkSizes) => {
       const resets: number[] = [];
-      const filter = new ResetFilter((id) => resets.push(id));
+      const filter = new FrameFilter((id) => resets.push(id));
       const sent = Buffer.concat([PREFACE, ...frames.map(bytesOf)]);
       let at = 0;
       const kept = [...chunkSizes, sent.length].map((size) => {
