@@ -58,7 +58,8 @@ const required: Plugin = {
     );
     builder.onLoad({ filter: /./, namespace }, ({ path }) => {
       const name = JSON.stringify(path);
-      const contents = isBuiltin(path) ? `module.exports = process.getBuiltinModule(${name})` : `export * from ${name}`;
+      const builtin = `module.exports = require("./files/builtin-module.ts").loadBuiltin(${name})`;
+      const contents = isBuiltin(path) ? builtin : `export * from ${name}`;
       return { contents, resolveDir: ROOT };
     });
   },
@@ -144,7 +145,7 @@ const AS_VERIFIER: BuildOptions = {
 };
 /**
  * For Jest, which loads only CommonJS. Node.js and bundlers take the ES modules also for `require`, so a program has one
- * `QuorateError`. Jest's jsdom environment lacks the text codecs.
+ * `QuorateError`. Jest's jsdom environment lacks the text codecs; a plain `require` for them would break bundlers for browsers.
  */
 const asCommonJs = (options: BuildOptions): BuildOptions => ({
   ...options,
@@ -154,7 +155,7 @@ const asCommonJs = (options: BuildOptions): BuildOptions => ({
   keepNames: true,
   outExtension: { ".js": ".cjs" },
   banner: {
-    js: '"use strict";const { TextEncoder, TextDecoder } = globalThis.TextEncoder ? globalThis : process.getBuiltinModule("node:util");',
+    js: '"use strict";const { TextEncoder, TextDecoder } = globalThis.TextEncoder ? globalThis : process.getBuiltinModule?.("node:util") ?? Object(module).require("node:util");',
   },
 });
 const PAGE_FILES = ["index.html", "icon.svg"];

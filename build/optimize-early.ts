@@ -4,11 +4,12 @@
  *
  * It must run before start-program.ts reads the code cache, which V8 accepts only with the options of the run that wrote it.
  */
+import { setFlagsFromString } from "node:v8";
+
 const { v8_enable_maglev: hasMaglev } = process.config.variables as { readonly v8_enable_maglev?: number };
 
-// Maglev is V8's quick optimizing compiler, which Node.js has from version 24 on. Without it, TurboFan must not wait.
+// Maglev is V8's quick optimizing compiler, which not every Node.js has. Without it, TurboFan must not wait.
 if (hasMaglev) {
-  const { setFlagsFromString } = process.getBuiltinModule("node:v8");
   setFlagsFromString("--invocation-count-for-maglev=30");
   setFlagsFromString("--minimum-invocations-after-ic-update=5");
   setFlagsFromString("--invocation-count-for-turbofan=30000");

@@ -5,6 +5,7 @@
 import type { ChildProcess } from "node:child_process";
 import { getDefaultResultOrder, type LookupAddress } from "node:dns";
 import { basename } from "node:path";
+import { loadBuiltin } from "./builtin-module.ts";
 import type { Resolve } from "./name-lookup.ts";
 
 /** The child's thread pool size. libuv uses half for lookups, which is more than the number of faulty replicas in any view. */
@@ -78,7 +79,8 @@ export function startLookupProcess(): ChildProcess | null {
   if (!/^node(?:js)?[-\d]*(?:\.exe)?$/i.test(basename(process.execPath))) return null;
   try {
     // Loaded lazily, to keep startup fast for programs that dial only IP addresses.
-    return process.getBuiltinModule("node:child_process").spawn(process.execPath, ["-e", PROGRAM], {
+    const { spawn } = loadBuiltin<typeof import("node:child_process")>("node:child_process");
+    return spawn(process.execPath, ["-e", PROGRAM], {
       env: { ...process.env, NODE_OPTIONS: "", UV_THREADPOOL_SIZE: String(THREADS) },
       stdio: ["ignore", "ignore", "ignore", "ipc"],
       // Ctrl-C must not kill the child before its parent.

@@ -2,8 +2,9 @@
  * etcd's `Cluster`, `Maintenance` and `Auth` services, where they apply. The API server appears as the
  * only member, because etcd's clients cannot connect to replicas.
  */
-import { crc32 } from "node:zlib";
+
 import type Long from "long";
+import { crc32 } from "../../files/crc32.ts";
 import { encodeStoreResult, type StoreResultOf } from "../../protocol/store/store-commands.ts";
 import type { Call } from "./calls.ts";
 import { badTransferee, codeOf, EtcdError, status } from "./errors.ts";

@@ -3,15 +3,15 @@
  * one-shot hashes, which take a third of the time of `createHmac`.
  */
 
-import {
+import builtin, {
   createCipheriv,
   createDecipheriv,
+  createHash,
   createHmac,
   createPrivateKey,
   createPublicKey,
   type DecipherGCM,
   diffieHellman,
-  hash,
   hkdfSync,
   type KeyObject,
   randomBytes,
@@ -47,6 +47,9 @@ const DER: Readonly<Record<Curve, Buffer>> = {
 
 /** @types/node does not list this encoding. */
 const LATIN1 = "latin1" as "binary";
+/** Node.js 21 has no one-shot hash before 21.7. */
+const hash: (algorithm: string, data: Uint8Array, encoding: typeof LATIN1) => string =
+  builtin.hash ?? ((algorithm, data, encoding) => createHash(algorithm).update(data).digest(encoding));
 
 /** Holds the outer block, the inner block and the message. The inner hash then replaces the inner block. */
 const scratch = Buffer.allocUnsafeSlow(2 * BLOCK_BYTES + SHORT_BYTES);
@@ -158,7 +161,7 @@ export const nodeCrypto: Crypto = {
 
   macKey(secret) {
     const block = Buffer.alloc(BLOCK_BYTES);
-    Buffer.from(secret.length > BLOCK_BYTES ? hash("sha256", secret, "buffer") : secret).copy(block);
+    Buffer.from(secret.length > BLOCK_BYTES ? createHash("sha256").update(secret).digest() : secret).copy(block);
     // One array for both blocks: a process has thousands of keys, and each extra object slows down every MAC.
     const blocks = new Uint8Array(2 * BLOCK_BYTES);
     blocks.set(block.map((byte) => byte ^ OUTER));

@@ -55,11 +55,12 @@ const SOAK_ONLY: string[] = files(
 );
 export const LEFT_OUT: string[] = SOAK ? [] : SOAK_ONLY;
 
-/** The soak runs these alone: the model's large bounds take several GB, and each call that times out slows etcd's validators down. */
+/** The soak runs these alone: the model's large bounds take several GB, and each call that times out slows etcd's validators down. `node` needs npm's registry. */
 export const SOAK_GROUPS: readonly Group[] = SOAK
   ? [
       { name: "model", include: testsIn("model"), exclude: [], order: 4, maxWorkers: 1 },
       { name: "etcd", include: files("soak/etcd-robustness"), exclude: [], order: 5, maxWorkers: 1 },
+      { name: "node", include: files("soak/node-versions"), exclude: [], order: 6, maxWorkers: 1 },
     ]
   : [];
 const ELSEWHERE = [...LEFT_OUT, ...SOAK_GROUPS.flatMap(({ include }) => include)];

@@ -13,6 +13,7 @@ const STAGES: Readonly<Record<string, string>> = {
   external: tier("external"),
   model: tier("model"),
   etcd: tier("etcd"),
+  node: tier("node"),
   seeds: `npm run sim -- --from ${seed} --seeds 300`,
   distant: `npm run sim -- --from ${seed} --seeds 50 --distant`,
   recovery: `npm run sim -- --recovery --from ${seed} --seeds 1000`,

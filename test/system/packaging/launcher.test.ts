@@ -49,7 +49,7 @@ test.each([
   },
 );
 
-test("kv and kv-server reuse the compile cache from their first run", async () => {
+test("kv and kv-server reuse the compile cache from their first run, but not that of another Node.js", async () => {
   const cluster = await TestCluster.create({ replicas: 1 });
   // A copy, because other tests run the installed programs at the same time.
   const dist = join(cluster.folder, "dist");
@@ -72,4 +72,20 @@ test("kv and kv-server reuse the compile cache from their first run", async () =
     stored.push([storedAt("cli"), storedAt("server")]);
   }
   expect(stored[1]).toEqual(stored[0]);
+
+  const otherNode = '--import=data:text/javascript,Object.defineProperty(process,"version",{value:"v20.99.0"})';
+  await cluster.launchAll(() => ({}));
+  const put = [
+    otherNode,
+    join(dist, "cli/main.js"),
+    "--cluster",
+    cluster.clusterPath,
+    "--timeout",
+    "60s",
+    "put",
+    "k",
+    "v",
+  ];
+  expect(await new Program(process.execPath, put).exited).toMatchObject({ code: 0 });
+  expect(storedAt("cli")).not.toBe(stored[0]?.[0]);
 });
