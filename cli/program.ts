@@ -8,6 +8,7 @@
 import { Command } from "commander";
 import { setSecure } from "../client/admin/network.ts";
 import { knownView } from "../client/files/known-cluster.ts";
+import { readVariable } from "../files/environment.ts";
 import { BUILD, versionText } from "../files/version.ts";
 import { alarmsBehind } from "./cluster/alarms-behind.ts";
 import { auditCommand } from "./commands/audit.ts";
@@ -187,7 +188,8 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
     if (ending.line !== "") writeErr(io, `${await fitted(ending.line, program.opts())}\n`);
     if (!io.network)
       for (const line of await alarmsBehind(error, program.opts())) writeErr(io, `kv: ${oneLine(line)}\n`);
-    if (ending.exitCode === EXIT.DEFECT && io.env.KV_DEBUG) writeErr(io, `${(error as Error).stack}\n`);
+    if (ending.exitCode === EXIT.DEFECT && readVariable(io.env, "KV_DEBUG"))
+      writeErr(io, `${(error as Error).stack}\n`);
     return ending.exitCode;
   }
 }

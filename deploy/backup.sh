@@ -16,8 +16,10 @@ fail() {
 keep=$2
 case $keep in '' | *[!0-9]* | 0* | ???????*) fail 2 "KEEP must be a number from 1 to 999999, not \"$keep\"" ;; esac
 [ -d "$1" ] || fail 2 "the directory $1 does not exist; create it, or mount its disk"
-[ -r "${KV_CLUSTER:-}" ] || fail 2 "KV_CLUSTER must name a cluster.json that this user can read"
-named=$KV_CLUSTER
+named=${KV_CLUSTER:-}
+# As kv does, ignore the CR and trailing spaces of a .env file.
+[ -e "$named" ] || named=${named%"${named##*[![:space:]]}"}
+[ -r "$named" ] || fail 2 "KV_CLUSTER must name a cluster.json that this user can read"
 # Without the zero bytes, this also reads UTF-16.
 id=$(tr -d '\000\r\n' <"$named" | sed -n 's/^[^[]*"clusterId" *: *"\([0-9a-fA-F]\{16\}\).*/\1/p' | tr A-F a-f)
 [ -n "$id" ] || fail 2 "$named is not a valid cluster.json"
@@ -41,7 +43,7 @@ if [ -e "$named.views" ] && [ "$(wc -c <"$named.views")" -gt "$(wc -c <"$folder/
   cat "$named.views" >"$folder/cluster.json.views"
 fi
 [ -s "$folder/cluster.json.views" ] || rm "$folder/cluster.json.views"
-KV_IDENTITY=${KV_IDENTITY:-$(dirname -- "$named")/client.key}
+case ${KV_IDENTITY:-} in *[![:space:]]*) ;; *) KV_IDENTITY=$(dirname -- "$named")/client.key ;; esac
 export KV_IDENTITY KV_CLUSTER="$folder/cluster.json"
 
 name=$(date -u +%Y%m%dT%H%M%SZ).qsnap

@@ -7,13 +7,14 @@
  */
 
 import { existsSync, readFileSync, statSync } from "node:fs";
-import { availableParallelism } from "node:os";
 import { dirname, resolve } from "node:path";
 import { parse as parseYaml, YAMLParseError } from "yaml";
 import { z } from "zod";
 import { defaultWorkers } from "../files/default-workers.ts";
+import { readVariable } from "../files/environment.ts";
 import { refuseReadable } from "../files/key-file-access.ts";
 import { systemCause } from "../files/system-cause.ts";
+import { usableCores } from "../files/usable-cores.ts";
 import { sameBytes } from "../protocol/base/bytes.ts";
 import { type ErrorCode, isRejection, QuorateError } from "../protocol/base/errors.ts";
 import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, CHECKPOINT_PERIOD, DISK_RESERVE_BYTES } from "../protocol/base/limits.ts";
@@ -225,7 +226,10 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
     const source = sources.get(`tls.${field}`);
     if (source !== undefined) naming(source, () => readConfigBytes(named, "a PEM file"));
   }
-  const machine = { cores: availableParallelism(), replicasHere: (overrides.env ?? process.env).QUORATE_REPLICAS_HERE };
+  const machine = {
+    cores: usableCores(),
+    replicasHere: readVariable(overrides.env ?? process.env, "QUORATE_REPLICAS_HERE"),
+  };
   const hosts = { listenHost: node.listen.host ?? null, listenAdminHost: node.listen.adminHost ?? null };
   return {
     file: settings.file,
@@ -271,7 +275,7 @@ export function readSettings(
   named: string | null,
   { flags = {}, env = process.env }: ConfigOverrides = {},
 ): NodeSettings {
-  const file = named ?? env.QUORATE_CONFIG ?? null;
+  const file = named ?? readVariable(env, "QUORATE_CONFIG") ?? null;
   if (named === null && file === "") throw emptyVariable("QUORATE_CONFIG");
   if (file !== null) refuseMistake(named === null ? "QUORATE_CONFIG" : "--config", file);
   const name = file === null ? "" : resolve(file);
@@ -287,7 +291,7 @@ export function readSettings(
   const sources = new Map<string, string>();
   for (const setting of SETTINGS) {
     const flag = flagged[setting.name];
-    const [source, text] = flag?.[1] === undefined ? [setting.variable, env[setting.variable]] : flag;
+    const [source, text] = flag?.[1] === undefined ? [setting.variable, readVariable(env, setting.variable)] : flag;
     if (text === undefined) continue;
     if (text === "" && source === setting.variable) throw emptyVariable(source);
     refuseKeyAsPath(text, source);

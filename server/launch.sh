@@ -31,9 +31,12 @@ if [ -r /proc/self/cgroup ]; then
   done </proc/self/cgroup
 fi
 
+# Checks a variable, and removes the CR and trailing spaces of a .env file from it, as files/environment.ts does.
 number() {
-  case $2 in *[!0-9]* | 0*)
-    echo "kv-server: $1: \"$2\" is not a positive integer [CONFIG_INVALID]" >&2
+  value=${2%"${2##*[![:space:]]}"}
+  [ "$value" = "$2" ] || export "$1=$value"
+  case $value in *[!0-9]* | 0*)
+    echo "kv-server: $1: \"$value\" is not a positive integer [CONFIG_INVALID]" >&2
     exit 2
     ;;
   esac

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import type { EtcdClientOptions } from "../../apps/etcd/index.ts";
 import { type EtcdError, status } from "../../apps/etcd/index.ts";
+import { readVariable } from "../../files/environment.ts";
 import { trustedCertificates } from "../../files/trusted-certificates.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
@@ -22,9 +23,9 @@ export function clientOptionsOf(
   env: Io["env"],
 ): Omit<EtcdClientOptions, "timeoutMs"> {
   const paths = [
-    options.etcdCacert ?? env.ETCDCTL_CACERT,
-    options.etcdCert ?? env.ETCDCTL_CERT,
-    options.etcdKey ?? env.ETCDCTL_KEY,
+    options.etcdCacert ?? readVariable(env, "ETCDCTL_CACERT"),
+    options.etcdCert ?? readVariable(env, "ETCDCTL_CERT"),
+    options.etcdKey ?? readVariable(env, "ETCDCTL_KEY"),
   ];
   const [ca, cert, key] = paths.map((path) => (path ? readFileSync(path) : undefined));
   if (!cert !== !key) throw usageError("a certificate for etcd needs both --etcd-cert and --etcd-key");
@@ -49,9 +50,10 @@ export function clientOptionsOf(
 }
 
 function userOf({ etcdUser }: EtcdOptions, env: Io["env"]): EtcdClientOptions["user"] {
-  const given = etcdUser ?? env.ETCDCTL_USER;
+  const given = etcdUser ?? readVariable(env, "ETCDCTL_USER");
   if (!given) return null;
-  if (env.ETCDCTL_PASSWORD) return { name: given, password: env.ETCDCTL_PASSWORD };
+  const separate = readVariable(env, "ETCDCTL_PASSWORD");
+  if (separate) return { name: given, password: separate };
   const [, name, password] = /^([^:]*):(.*)$/s.exec(given) ?? [];
   if (name === undefined || password === undefined)
     throw usageError("etcd's user needs a password; set ETCDCTL_PASSWORD");

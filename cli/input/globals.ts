@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+import { readVariable } from "../../files/environment.ts";
 import { readLimited } from "../../files/read-limited.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -64,7 +65,7 @@ export function takeEnvironment(program: Command, { env }: Pick<Io, "env">): voi
   for (const option of program.options) {
     const name = option.attributeName();
     const variable = variableOf(option);
-    const text = env[variable];
+    const text = readVariable(env, variable);
     if (!text || program.getOptionValueSource(name) === "cli") continue;
     try {
       const value = option.isBoolean() ? flagIn(text) : (option.parseArg?.(text, undefined) ?? text);

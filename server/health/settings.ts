@@ -1,5 +1,6 @@
 /** The effective settings, for the log and `/status`, and a warning for each setting that is overridden, ignored or ineffective. */
-import { availableParallelism } from "node:os";
+import { readVariable } from "../../files/environment.ts";
+import { usableCores } from "../../files/usable-cores.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { BATCH_BYTES_MAX, DISK_RESERVE_BYTES_MIN } from "../../protocol/base/limits.ts";
 import type { Environment } from "../../protocol/config/setting-variables.ts";
@@ -32,7 +33,7 @@ export async function surroundingsOf(
   sizes: Pick<Surroundings, "heapBytes" | "memoryBytes">,
 ): Promise<Surroundings> {
   const noUws = tls ? "tls is set" : await whyNoUws();
-  return { ...sizes, cores: availableParallelism(), env: process.env, noUws };
+  return { ...sizes, cores: usableCores(), env: process.env, noUws };
 }
 
 /** Facts that are known only once the replica runs. `diskBytes` is infinite if the system does not report it. */
@@ -95,7 +96,7 @@ function processWarnings({ workers, tls }: ServerConfig, surroundings: Surroundi
   const { heapBytes, memoryBytes, cores, env, noUws } = surroundings;
   const warnings: string[] = [];
   if (noUws !== null && !tls) warnings.push(`${NO_UWS} (${noUws}): falling back to ws, which uses more CPU`);
-  const wanted = env.QUORATE_HEAP_MIB;
+  const wanted = readVariable(env, "QUORATE_HEAP_MIB");
   if (wanted && Number(wanted) * MIB !== heapBytes) {
     const why = "the variable applies only to the kv-server command, and its minimum is 128";
     warnings.push(`the heap has ${mib(heapBytes)}, although QUORATE_HEAP_MIB is set to a different value: ${why}`);

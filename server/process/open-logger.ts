@@ -1,8 +1,10 @@
 /**
  * JSON lines on stderr, readable lines on a terminal. Text that an attacker controls is shortened before it gets here.
  */
+
 import { isatty } from "node:tty";
 import { type Logger, pino } from "pino";
+import { readVariable } from "../../files/environment.ts";
 import type { LogLevel } from "../config.ts";
 import { type LogOutput, standardError } from "../ports/log-output.ts";
 import { readableLine } from "./readable-log.ts";
@@ -15,7 +17,7 @@ export function openLogger(options: { level: LogLevel; replica: number }, output
       write(line: string) {
         const lines = output.takeLost();
         if (lines > 0) logger.warn({ lines }, "log lines were dropped because the log reader stopped reading");
-        output.write(readable ? readableLine(line, !process.env.NO_COLOR) : line);
+        output.write(readable ? readableLine(line, !readVariable(process.env, "NO_COLOR")) : line);
       },
     },
   );

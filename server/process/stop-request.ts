@@ -3,8 +3,10 @@
  * every service; without a handler Node.js would exit or open a debugger. SIGHUP stops it only if its terminal was
  * closed.
  */
+
 import { closeSync, openSync } from "node:fs";
 import { isatty } from "node:tty";
+import { readVariable } from "../../files/environment.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
 export const EXIT_AT_ONCE = 1;
@@ -24,7 +26,7 @@ export function stopRequest(logger: DriverLogger): Promise<string> {
     const terminalClosed = terminalWatch();
     process.on("SIGHUP", () => (terminalClosed() ? resolve("SIGHUP") : goesOn(logger, "SIGHUP")));
     for (const signal of ["SIGUSR1", "SIGUSR2"] as const) process.on(signal, () => goesOn(logger, signal));
-    if (process.env.QUORATE_STOP_ON_STDIN_END === "1") {
+    if (readVariable(process.env, "QUORATE_STOP_ON_STDIN_END") === "1") {
       process.stdin.on("end", () => resolve("stdin")).on("error", () => resolve("stdin"));
       process.stdin.resume();
     }

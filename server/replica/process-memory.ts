@@ -2,9 +2,11 @@
  * Keeps the whole process within its memory limit (protocol section 8, "Memory"). V8 bounds only the heap; buffers,
  * LevelDB and the trees of mirrored prefixes are outside it.
  */
+
 import { readFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
+import { readVariable } from "../../files/environment.ts";
 
 const MIB = 1024 * 1024;
 /** These two values must match launch.sh. */
@@ -35,7 +37,11 @@ export function memoryFor(heapBytes: number): number {
 
 /** launch.sh sets the variable, because Node.js does not see the limits of enclosing control groups. */
 function memoryLimit(): number {
-  const limits = [totalmem(), process.constrainedMemory(), Number(process.env.QUORATE_MEMORY_MIB) * MIB];
+  const limits = [
+    totalmem(),
+    process.constrainedMemory(),
+    Number(readVariable(process.env, "QUORATE_MEMORY_MIB")) * MIB,
+  ];
   return Math.min(...limits.filter((bytes) => bytes > 0));
 }
 

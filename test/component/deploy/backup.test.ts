@@ -61,6 +61,11 @@ describe.skipIf(process.platform !== "linux")("the quorate-backup script", () =>
     expect(backUp(14).status).toBe(0);
   });
 
+  test("accepts variables from a .env file with CRLF", () => {
+    expect(backUp(11, { KV_CLUSTER: "cluster.json \r" })).toMatchObject({ status: 0, stderr: "" });
+    expect(days()).toEqual([11]);
+  });
+
   test("keeps the new backup when the clock was set back", () => {
     for (const day of [21, 22, 11]) backUp(day);
     expect(days()).toEqual([11, 22]);

@@ -107,6 +107,12 @@ test.each([
     heapFor(4_096),
   ],
   ["1024 MiB with QUORATE_MEMORY_MIB=1024", { QUORATE_MEMORY_MIB: "1024" }, 1_024, heapFor(1_024)],
+  [
+    "1024 MiB if the variables come from a .env file with CRLF",
+    { QUORATE_MEMORY_MIB: "1024 \r", QUORATE_HEAP_MIB: "300\r", QUORATE_REPLICAS_HERE: "\r" },
+    1_024,
+    300,
+  ],
   ["the machine's memory if QUORATE_MEMORY_MIB exceeds it", { QUORATE_MEMORY_MIB: "99999" }, 16_384, heapFor(16_384)],
   [
     "the machine's whole memory if QUORATE_HEAP_MIB is set, despite QUORATE_REPLICAS_HERE",

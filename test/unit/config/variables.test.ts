@@ -94,6 +94,20 @@ describe("server environment variables", () => {
     expect(() => loadServerConfig(null, { env: { QUORATE_CONFIG: "none" } })).toThrow(/^QUORATE_CONFIG: .*not exist/);
   });
 
+  test.each(["\r", "  ", " \t\r"])("may end in %j, as in a .env file", (end) => {
+    const env = {
+      ...own,
+      QUORATE_CONFIG: file,
+      QUORATE_WORKERS: "2",
+      QUORATE_LOG_LEVEL: "warn",
+      QUORATE_LISTEN_HOST: "::",
+      QUORATE_MIRRORED: '["a ","b"]',
+    };
+    const padded = Object.fromEntries(Object.entries(env).map(([name, text]) => [name, text + end]));
+    expect(readSettings(null, { env: padded }).node).toEqual(readSettings(null, { env }).node);
+    expect(readSettings(null, { env: padded }).node.mirrored).toEqual(["a ", "b"]);
+  });
+
   test("tell kv init --rotate-key where the key file is", () => {
     expect(writeNextKeys(null, own)).toEqual({
       replica: 2,
@@ -104,7 +118,6 @@ describe("server environment variables", () => {
 
   test.each([
     ["QUORATE_WORKERS", "is not a number", "many", /must be of type number, not "many"/],
-    ["QUORATE_WORKERS", "ends with a carriage return", "2\r", /ends with a carriage return/],
     ["QUORATE_WORKERS", "is not an integer", "1.5", /int/],
     ["QUORATE_WORKERS", "exceeds 64", "65", /64/],
     ["QUORATE_WORKERS", "is empty", "", /is empty/],

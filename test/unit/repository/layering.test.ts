@@ -159,6 +159,12 @@ describe("source code layering", () => {
     },
   );
 
+  it("only readVariable reads the value of a setting from the environment", () => {
+    const direct = /\benv(?:\.(?:QUORATE|KV|ETCDCTL)_\w+\b(?! (?:[!=]== undefined|\?\?=))|\[(?:setting\.)?variable\])/;
+    const readers = [...files].filter(([file, text]) => !/^(?:test|examples)\//.test(file) && direct.test(text));
+    expect(readers.map(([file]) => file)).toEqual([]);
+  });
+
   it("the checker finds every form of import, and flags sample violations", () => {
     const text =
       'import a from "./a.ts";\nimport type {\n  B,\n} from "../b.ts";\nexport { c } from "./c.ts";\nconst d = await import("./d.ts");\nimport "./e.ts";';

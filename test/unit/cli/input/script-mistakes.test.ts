@@ -30,9 +30,11 @@ test.each([
   expect(await kv(argv)).toMatchObject({ code: 2, err: expect.stringContaining(cause) });
 });
 
-test("kv names the culprit if an environment variable such as KV_CLUSTER ends with a carriage return", async () => {
-  const { err } = await kv(["get", "k"], { env: { KV_CLUSTER: "cluster.json\r" } });
-  expect(err).toContain("KV_CLUSTER ends with a carriage return");
+test("kv ignores the carriage return and trailing spaces of its environment variables", async () => {
+  const { err } = await kv(["get", "k"], {
+    env: { KV_CLUSTER: "none.json \r", KV_TIMEOUT: "1s \r", KV_SECURE: "0\r", KV_IDENTITY: "\r" },
+  });
+  expect(err).toContain("cluster file none.json does not exist");
 });
 
 test("of kv's free-text options, only --note, --keys and the etcd credentials accept an empty value", () => {
@@ -62,7 +64,7 @@ test.each([
 test.each([
   ["is wrapped in literal double quotes", "QUORATE_DATA_DIR", '"/var/data"', "has quotes"],
   ["is a list wrapped in literal double quotes", "QUORATE_MIRRORED", '"pub/,keys/"', "has quotes"],
-  ["ends with a carriage return", "QUORATE_DATA_DIR", "/var/data\r", "ends with a carriage return"],
+  ["is only a carriage return", "QUORATE_DATA_DIR", "\r", "is empty"],
   ["is wrapped in literal single quotes", "QUORATE_CONFIG", "'node.yaml'", "has quotes"],
 ])("kv-server refuses an environment variable that %s (%s)", (_, name, value, cause) => {
   expect(() => readSettings(null, { env: { [name]: value } })).toThrow(`${name} ${cause}`);
