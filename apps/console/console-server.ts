@@ -37,6 +37,7 @@ export interface ConsoleOptions {
   readonly port: number;
   /** Fetches newer views, if any, and stores them next to the cluster file. */
   readonly follow: () => Promise<void>;
+  readonly warn: (text: string) => void;
 }
 
 /** When this runs from source, the built page is in `dist`. */
@@ -67,7 +68,7 @@ export function contentPolicy(members: readonly { readonly host: string; readonl
 
 /** @throws QuorateError PORT_IN_USE, CONFIG_INVALID, and the errors of `readIdentityFile` */
 export async function openConsole(options: ConsoleOptions): Promise<GuardedServer & { readonly url: string }> {
-  const { cluster, identity, port, follow } = options;
+  const { cluster, identity, port, follow, warn } = options;
   const store = viewStoreOf(cluster);
   const own = await readIdentityFile(identity);
   // The newest view is needed to tell whether this is an administrator key.
@@ -77,6 +78,7 @@ export async function openConsole(options: ConsoleOptions): Promise<GuardedServe
   let policy = contentPolicy(await knownMembers(cluster));
   const server = await openGuarded({
     port,
+    warn,
     open: (path) => {
       const file = FILES[path];
       if (!file) return null;

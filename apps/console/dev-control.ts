@@ -50,9 +50,14 @@ function parsed(body: Uint8Array): unknown {
   }
 }
 
-export async function openDevControl(directory: string, local: Changeable): Promise<Pick<GuardedServer, "close">> {
+export async function openDevControl(
+  directory: string,
+  local: Changeable,
+  warn: (text: string) => void,
+): Promise<Pick<GuardedServer, "close">> {
   const server = await openGuarded({
     port: 0,
+    warn,
     api: async (request) => {
       if (request.method === "GET" && request.path === "/api/replicas") return json(local.replicas);
       return await answerChange(request, async (replica, condition) => {

@@ -9,6 +9,7 @@
 import { randomBytes } from "node:crypto";
 import { createServer, type IncomingHttpHeaders, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
+import { limitConnections } from "../../files/connection-alarm.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hasToken } from "../../server/network/admin/admin-access.ts";
 
@@ -35,6 +36,7 @@ export interface GuardedOptions {
   api(request: GuardedRequest): Promise<GuardedAnswer>;
   /** Serves all other paths without authentication, so it must not return secrets. */
   open?(path: string): GuardedAnswer | null;
+  warn(text: string): void;
   readonly headers?: (port: number) => Readonly<Record<string, string>>;
 }
 
@@ -108,6 +110,7 @@ export async function openGuarded(options: GuardedOptions): Promise<GuardedServe
     });
     request.on("error", () => response.destroy());
   });
+  limitConnections(server, options.warn);
   const bound = await listen(server, port);
   port = bound.port;
   return {

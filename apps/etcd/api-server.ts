@@ -9,6 +9,7 @@ import { Http2ServerRequest, Http2ServerResponse, type IncomingHttpHeaders, type
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { systemClock } from "../../client/base/clock.ts";
 import type { Kv } from "../../client/kv/kv.ts";
+import { limitConnections } from "../../files/connection-alarm.ts";
 import type { MoveLeader } from "./administration.ts";
 import { type TlsFiles, tlsServer } from "./certificates.ts";
 import { grpcListener, isGrpc } from "./grpc.ts";
@@ -66,6 +67,7 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
     accept(socket);
   };
   const listener = tls ? tlsServer(tls, onConnection, warn) : createServer({ noDelay: true }, onConnection);
+  limitConnections(listener, warn);
   await new Promise<void>((resolve, reject) => {
     listener.once("error", reject);
     listener.listen({ host, port }, resolve);

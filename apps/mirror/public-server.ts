@@ -7,6 +7,7 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
+import { limitConnections } from "../../files/connection-alarm.ts";
 
 export interface Answer {
   readonly status: number;
@@ -28,6 +29,7 @@ export interface PublicOptions {
   answer(target: string): Answer;
   /** Receives exceptions from `answer`, and errors of the listening socket. */
   onError(error: unknown): void;
+  warn(text: string): void;
   readonly unsentBytesMax?: number;
 }
 
@@ -108,7 +110,7 @@ export async function servePublic(options: PublicOptions): Promise<PublicServer>
       queueMicrotask(run);
     });
   });
-  server.maxConnections = CONNECTIONS_MAX;
+  limitConnections(server, options.warn, CONNECTIONS_MAX);
   server.timeout = IDLE_MS_MAX;
   await once(server.listen({ host, port, exclusive: true }), "listening");
   server.on("error", onError);

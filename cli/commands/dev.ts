@@ -7,6 +7,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Command } from "commander";
 import { knownMembers, knownView } from "../../client/files/known-cluster.ts";
+import { readVariable } from "../../files/environment.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
@@ -156,7 +157,7 @@ async function runCluster(options: {
       );
     }
     if (typeof ready === "object") {
-      control = await openDevControl(directory, replicas);
+      control = await openDevControl(directory, replicas, (text) => io.stderr.write(`kv: ${text}\n`));
       io.stdout.write(usageText(io, directory, view));
     }
     await Promise.race([asked.signal, replicas.allEnded]);
@@ -203,7 +204,7 @@ function stopRequest(): { signal: Promise<"asked">; wasAsked: () => boolean; rel
 function usageText(io: Io, directory: string, view: View): string {
   const kv = programWord("kv", io);
   // The printed commands need no --cluster if they find this cluster by default.
-  const isDefault = directory === DEFAULT_DIRECTORY && !io.env.KV_CLUSTER;
+  const isDefault = directory === DEFAULT_DIRECTORY && !readVariable(io.env, "KV_CLUSTER");
   const cluster = isDefault ? "" : sameCluster({ cluster: join(directory, "cluster.json") });
   return [
     "",

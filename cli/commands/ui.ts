@@ -47,7 +47,8 @@ async function serveConsole(io: Io, globals: Globals, { port, open }: UiOptions)
   const cluster = chooseCluster(globals);
   const identity = chooseIdentity(globals, cluster);
   const { openConsole } = await import("../../apps/console/index.ts");
-  const server = await openConsole({ cluster, identity, port, follow: () => followViews(globals, io, cluster) });
+  const follow = () => followViews(globals, io, cluster);
+  const server = await openConsole({ cluster, identity, port, follow, warn: (text) => writeErr(io, `kv: ${text}\n`) });
   try {
     await interruptible(async ({ asked }) => {
       await writeOut(io, `console  ${server.url}\n`);

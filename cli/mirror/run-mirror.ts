@@ -57,9 +57,9 @@ export async function runMirror(globals: Globals, io: Io, settings: MirrorSettin
 }
 
 async function listening(address: Address, served: Served, io: Io): Promise<PublicServer> {
-  const onError = (error: unknown): void => writeErr(io, `kv: ${oneLine(String(error))}\n`);
+  const warn = (problem: unknown): void => writeErr(io, `kv: ${oneLine(String(problem))}\n`);
   try {
-    return await servePublic({ ...address, answer: (target) => answerOf(served, target), onError });
+    return await servePublic({ ...address, answer: (target) => answerOf(served, target), onError: warn, warn });
   } catch (cause) {
     const inUse = (cause as NodeJS.ErrnoException).code === "EADDRINUSE";
     const why = `port ${address.port} on ${address.host} ${inUse ? "is in use" : `cannot be used ${systemCause(cause)}`}`;

@@ -1,10 +1,10 @@
 /** Connects the gateway, the port for clients, with the running replica (replica/driver.ts) for one view. */
 
+import type { ConnectionAlarm } from "../../files/connection-alarm.ts";
 import { CONNECTION_QUEUE_BYTES_MAX, CONNECTIONS_QUEUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { encodeAddressList } from "../../protocol/membership/address-list.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { ServerConfig } from "../config.ts";
-import type { ConnectionAlarm } from "../health/connection-alarm.ts";
 import type { PlainClients } from "../health/plain-clients.ts";
 import type { FaultLog } from "../network/base/fault-log.ts";
 import type { Certificate } from "../network/gateway/certificate.ts";

@@ -1,7 +1,9 @@
 /** One replica with all its real parts: host, links, gateway and admin HTTP. library.ts is the public interface. */
 
+import { ConnectionAlarm } from "../../files/connection-alarm.ts";
 import { diskSpace } from "../../files/disk-space.ts";
 import { GcTrigger } from "../../files/gc-trigger.ts";
+import { socketBudget } from "../../files/socket-budget.ts";
 import { isLoopback } from "../../files/this-machine.ts";
 import { latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -16,7 +18,6 @@ import { ballotFiles } from "../governance/ballot-files.ts";
 import { BallotStore } from "../governance/ballot-store.ts";
 import { proposalCounter } from "../governance/pending-proposals.ts";
 import { governanceRoutes } from "../governance/routes.ts";
-import { ConnectionAlarm } from "../health/connection-alarm.ts";
 import { Contact } from "../health/contact.ts";
 import { DiskLatency } from "../health/disk-latency.ts";
 import { DuplicateReplicas } from "../health/duplicate-replicas.ts";
@@ -35,7 +36,6 @@ import { Metrics } from "../network/admin/metrics.ts";
 import { AddressWait } from "../network/base/address-wait.ts";
 import type { Gateway, Links } from "../network/base/contract.ts";
 import { FaultLog } from "../network/base/fault-log.ts";
-import { socketBudget } from "../network/base/socket-budget.ts";
 import { Certificate } from "../network/gateway/certificate.ts";
 import { type GatewayOptions, openGateway } from "../network/gateway/gateway.ts";
 import { openTcpLinks, type TcpLinksOptions } from "../network/links/tcp-links.ts";

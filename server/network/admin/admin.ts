@@ -7,12 +7,12 @@
  *   such requests to `answerAtClientPort`.
  */
 import { createServer } from "node:http";
+import { socketBudget } from "../../../files/socket-budget.ts";
 import { concat, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import type { PublicKeys } from "../../../protocol/crypto/identity.ts";
 import type { SignedGet } from "../../../protocol/gateway/admin-request.ts";
 import { SEALED_PATH, type SealedAnswer } from "../../../protocol/gateway/sealed-request.ts";
 import { type ListenAddress, listening } from "../base/listening.ts";
-import { socketBudget } from "../base/socket-budget.ts";
 import type { AccessRequest, AdminAccess } from "./admin-access.ts";
 
 export interface HealthCheck {

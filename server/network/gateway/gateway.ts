@@ -2,12 +2,13 @@
  * Opens the gateway for clients (protocol sections 2, 3 and 8): the rules of client-session.ts on uWebSockets.js, or on
  * ws if the former has no binary or the port accepts TLS. Either can run on its own thread (thread/).
  */
+
+import { socketBudget } from "../../../files/socket-budget.ts";
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Identity } from "../../../protocol/crypto/identity.ts";
 import type { Gateway, GatewayEvents } from "../base/contract.ts";
 import type { ListenAddress } from "../base/listening.ts";
-import { socketBudget } from "../base/socket-budget.ts";
 import { authenticator } from "./authenticator.ts";
 import type { GatewayServer, GatewayServerOptions } from "./carrier.ts";
 import type { Pem } from "./certificate.ts";

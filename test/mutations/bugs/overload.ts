@@ -12,6 +12,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "bound < 0",
   },
   {
+    name: "apps-accept-any-number-of-connections",
+    breaks: "availability",
+    rule: "8: a server keeps file descriptors for its own connections",
+    foundBy: "test/component/files/connection-alarm.test.ts",
+    file: "files/connection-alarm.ts",
+    find: "Math.min(budget.clients, ownMax)",
+    replace: "ownMax",
+  },
+  {
     name: "one-source-evicts-all-handshakes",
     breaks: "availability",
     rule: "8: the source with the most handshakes loses one",

@@ -141,7 +141,13 @@ test("the documented nginx configuration caches mirror responses, forwards minRe
     const answered = answer(target);
     return { ...answered, keepSeconds: answered.keepSeconds && 3_600 };
   };
-  const origin = await servePublic({ host: "127.0.0.1", port: 0, answer: forAnHour, onError: console.error });
+  const origin = await servePublic({
+    host: "127.0.0.1",
+    port: 0,
+    answer: forAnHour,
+    onError: console.error,
+    warn: console.error,
+  });
   onTestFinished(() => origin.close());
   const nginx = await startNginx(program, origin.url);
   onTestFinished(() => nginx.close());

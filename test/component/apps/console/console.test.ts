@@ -36,7 +36,7 @@ test("the console serves the client key only to requests with the bearer token",
   await writeCluster({ directory, replicas: 4, hosts: ["127.0.0.1"], basePort: 7_000, clients, signedRequests: false });
   const identity = `${directory}/client.key`;
   const cluster = chooseCluster({ cluster: `${directory}/cluster.json` });
-  const server = await openConsole({ cluster, identity, port: 0, follow: async () => {} });
+  const server = await openConsole({ cluster, identity, port: 0, follow: async () => {}, warn: () => {} });
   try {
     // The URL fragment is never sent, so it appears in no log.
     const [address = "", token = ""] = server.url.split("#");
@@ -80,13 +80,14 @@ test("kv ui finds a running `kv dev` cluster through an owner-only file, and can
   const changed: [number, Condition][] = [];
   const clusterPath = folder.in("cluster.json");
   expect(findDevControl(clusterPath)).toBe(null);
-  const control = await openDevControl(folder.path, {
+  const local: Parameters<typeof openDevControl>[1] = {
     replicas,
     change: async (replica, condition) => {
       if (replica !== 3) throw new Error(`kv dev does not run replica ${replica}`);
       changed.push([replica, condition]);
     },
-  });
+  };
+  const control = await openDevControl(folder.path, local, () => {});
   try {
     expect(modeOf(folder.in("dev.json"))).toBe(0o600);
     const found = findDevControl(clusterPath);

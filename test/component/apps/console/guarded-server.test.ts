@@ -9,6 +9,7 @@ let asked: string[];
 beforeEach(async () => {
   asked = [];
   server = await openGuarded({
+    warn: () => {},
     port: 0,
     api: async ({ method, path, body }) => {
       asked.push(`${method} ${path} ${Buffer.from(body).toString()}`);
@@ -108,7 +109,7 @@ test("the console server's response headers forbid caching and cross-origin read
 });
 
 test("each console server generates its own 32-byte access token", async () => {
-  const other = await openGuarded({ port: 0, api: async () => json({}) });
+  const other = await openGuarded({ warn: () => {}, port: 0, api: async () => json({}) });
   await other.close();
   expect(other.token).not.toBe(server.token);
   expect(Buffer.from(server.token, "base64url")).toHaveLength(32);
@@ -119,7 +120,7 @@ test("the console server binds to the loopback address only", () => {
 });
 
 test("the console server fails with PORT_IN_USE and suggests --port if its port is taken", async () => {
-  await expect(openGuarded({ port: server.port, api: async () => json({}) })).rejects.toMatchObject({
+  await expect(openGuarded({ warn: () => {}, port: server.port, api: async () => json({}) })).rejects.toMatchObject({
     code: "PORT_IN_USE",
     message: expect.stringContaining("--port"),
   });

@@ -22,7 +22,13 @@ async function createCluster(clients: "open" | "listed"): Promise<void> {
 /** The key file that the page gets. Also asserts that the response contains no secret of admin.key. */
 async function keyServedFor(identity: string): Promise<string | null> {
   const cluster = chooseCluster({ cluster: folder.in("c/cluster.json") });
-  const server = await openConsole({ cluster, identity: folder.in(`c/${identity}`), port: 0, follow: async () => {} });
+  const server = await openConsole({
+    cluster,
+    identity: folder.in(`c/${identity}`),
+    port: 0,
+    follow: async () => {},
+    warn: () => {},
+  });
   try {
     const headers = { Authorization: `Bearer ${server.token}` };
     const text = await (await fetch(`http://127.0.0.1:${server.port}/api/cluster`, { headers })).text();

@@ -77,7 +77,7 @@ describe("the HTTP API of a mirror for the prefix pub/", () => {
 
 describe("a mirror's HTTP server", () => {
   async function serving(options: Pick<PublicOptions, "answer"> & Partial<PublicOptions>) {
-    const server = await servePublic({ host: "127.0.0.1", port: 0, onError: () => {}, ...options });
+    const server = await servePublic({ host: "127.0.0.1", port: 0, onError: () => {}, warn: () => {}, ...options });
     onTestFinished(() => server.close());
     const send = (requests: string): Socket => {
       const socket = connect(Number(new URL(server.url).port), "127.0.0.1").on("error", () => {});

@@ -1,6 +1,6 @@
 /**
  * Bounds the connections of clients by the file descriptors of the process (protocol section 8). Even an idle
- * connection takes one, and a replica that cannot open the files of its stores cannot keep its guarantees.
+ * connection takes one, and a server must still be able to open its files and its own connections.
  */
 import { readFileSync } from "node:fs";
 

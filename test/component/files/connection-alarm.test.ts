@@ -1,6 +1,8 @@
 /** A replica that refuses connections reports it, with the cause (docs/operating/sizing.md). */
+import { createServer } from "node:net";
 import { expect, test } from "vitest";
-import { ConnectionAlarm } from "../../../server/health/connection-alarm.ts";
+import { ConnectionAlarm, limitConnections } from "../../../files/connection-alarm.ts";
+import { socketBudget } from "../../../files/socket-budget.ts";
 
 test("the CONNECTIONS_FULL alarm is logged once while connections are refused, and clears a minute after the last refusal", () => {
   const lines: string[] = [];
@@ -19,4 +21,19 @@ test("the CONNECTIONS_FULL alarm is logged once while connections are refused, a
   expect(connections.alarm).toBeNull();
   connections.turnedAway("admin");
   expect(lines[1]).toMatch(/^the admin port has 64 connections/);
+});
+
+test("a server that has reached its own maximum does not advise raising the open file limit", () => {
+  const lines: string[] = [];
+  const server = createServer();
+  limitConnections(server, (line) => lines.push(line), 3);
+  server.emit("drop");
+  expect(server.maxConnections).toBe(3);
+  expect(lines).toEqual([expect.stringMatching(/has 3 connections .*: that is this server's maximum/)]);
+});
+
+test("the server of an app gets the socket budget of a replica's client port", () => {
+  const server = createServer();
+  limitConnections(server, () => undefined);
+  expect(server.maxConnections).toBe(socketBudget().clients);
 });

@@ -1,6 +1,6 @@
 /** The file descriptors that client and admin connections may use (protocol section 8). */
 import { expect, test } from "vitest";
-import { socketBudget } from "../../../../server/network/base/socket-budget.ts";
+import { socketBudget } from "../../../files/socket-budget.ts";
 
 test.each([
   [65_536, 61_184, 256],
