@@ -91,7 +91,7 @@ export async function openService(options: ServiceConnectionOptions & Ends): Pro
   if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `the cluster file: ${firstIssue(parsed.error)}`);
   const cluster = clusterOf(crypto, withHosts(parsed.data, "the cluster file"));
   const store = options.views ?? null;
-  const session = new Session({
+  const session = await Session.open({
     cluster,
     ...(await storedViews(crypto, cluster.view, store)),
     store,

@@ -51,7 +51,7 @@ export async function openAdminSession(
   if (!identity) throw notAdministrators(cluster.view, []);
   const known = await storedViews(crypto, cluster.view, store);
   const ports = { crypto, transport, clock, store, numbers: options.sessionNumbers ?? processNumbers };
-  const session = new Session({
+  const session = await Session.open({
     ...ports,
     ...known,
     cluster,

@@ -5,7 +5,7 @@
 import { fromHex, isBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX, LEASE_SECONDS_MAX, LEASE_SECONDS_MIN, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
-import { type Codec, textBytes } from "./codecs.ts";
+import { textBytes } from "./codecs.ts";
 import type { ExpiryOptions, Key } from "./kv-types.ts";
 import type { LeaseId } from "./lease.ts";
 
@@ -32,8 +32,8 @@ export function keyBytesOf(bytes: Uint8Array): Uint8Array {
   return bytes;
 }
 
-export function valueBytes<T>(codec: Codec<T>, value: T): Uint8Array {
-  const bytes = codec.encode(value);
+/** Checks the length of an encoded value. */
+export function valueBytes(bytes: Uint8Array): Uint8Array {
   if (bytes.length > VALUE_BYTES_MAX) {
     const message = `the value is ${bytes.length} bytes long; the maximum is ${VALUE_BYTES_MAX}`;
     throw new QuorateError("VALUE_TOO_LARGE", message, { bytes: bytes.length, max: VALUE_BYTES_MAX });

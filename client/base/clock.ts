@@ -2,6 +2,7 @@
  * The `Clock` of a real process, in Node and in browsers, and the grace period after a late timer. A late timer shows that the program was
  * blocked: by a long computation, a debugger, or a suspended machine.
  */
+import { startInBackground } from "./background.ts";
 import type { Clock, Scheduled } from "./ports.ts";
 
 const immediate = (globalThis as { setImmediate?: (run: () => void) => unknown }).setImmediate;
@@ -14,15 +15,20 @@ function messageTurns(): (run: () => void) => void {
   // jsdom has no `MessageChannel`.
   if (typeof MessageChannel === "undefined") return (run) => void setTimeout(run);
   const waiting: (() => void)[] = [];
-  const channel = new MessageChannel();
-  channel.port1.addEventListener("message", () => waiting.shift()?.());
-  channel.port1.start();
+  let channel: InstanceType<typeof MessageChannel> | undefined;
   return (run) => {
+    // Opened here, so that its listener has the context of the background.
+    if (!channel) {
+      channel = new MessageChannel();
+      channel.port1.addEventListener("message", () => waiting.shift()?.());
+      channel.port1.start();
+    }
     waiting.push(run);
     channel.port2.postMessage(0);
   };
 }
 
+/** Its callbacks belong to no caller (background.ts). */
 export function systemClock(): Clock {
   const turnEnd = immediate ?? messageTurns();
   return {
@@ -30,8 +36,12 @@ export function systemClock(): Clock {
     wallMs: () => Date.now(),
     after(delayMs, run) {
       let cancelled = false;
-      // Defer by one turn: after a blocked event loop, timers fire before received answers are read.
-      const timer = setTimeout(() => turnEnd(() => cancelled || run()), Math.min(delayMs, DELAY_MS_MAX));
+      let timer: ReturnType<typeof setTimeout> | undefined;
+      startInBackground(() => {
+        if (cancelled) return;
+        // Defer by one turn: after a blocked event loop, timers fire before received answers are read.
+        timer = setTimeout(() => turnEnd(() => cancelled || run()), Math.min(delayMs, DELAY_MS_MAX));
+      });
       return {
         cancel() {
           cancelled = true;
@@ -39,7 +49,7 @@ export function systemClock(): Clock {
         },
       };
     },
-    turnEnd,
+    turnEnd: (run) => startInBackground(() => turnEnd(run)),
     random: () => Math.random(),
   };
 }

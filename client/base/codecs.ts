@@ -1,8 +1,12 @@
 /** Codecs for values. They throw on invalid bytes, and never replace them. */
-import { isBytes, textOf, utf8 as utf8Bytes } from "../../protocol/base/bytes.ts";
+import { isBytes, sameBytes, textOf, utf8 as utf8Bytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { sameValue } from "./same-value.ts";
 
-/** Turns values into bytes and back. `decode(encode(value))` must equal `value`. */
+/**
+ * Turns values into bytes and back. `decode(encode(value))` must equal `value`. A write decodes its bytes first, and fails with
+ * INVALID_ARGUMENT if `decode` rejects them, or if reading and writing the value would keep changing it.
+ */
 export interface Codec<T> {
   readonly name: string;
   /** @throws QuorateError INVALID_ARGUMENT when this is not a value of the codec. */
@@ -73,8 +77,8 @@ export const bytes: Codec<Uint8Array> = {
 };
 
 /**
- * JSON. With a schema, values are checked when they are written and when they are read. Without a schema, nothing checks that values have
- * type `T`.
+ * JSON. With a schema, values are checked when they are written and when they are read. A write fails if the schema rejects the value's
+ * JSON form, or would transform it a second time. Without a schema, nothing checks that values have type `T`.
  *
  * @example
  * ```ts
@@ -95,11 +99,14 @@ export function json<T>(schema?: StandardSchema<T>): Codec<T> {
     }
     return result.value;
   };
-  return {
+  const codec: Codec<T> = {
     name: "json",
     encode(value) {
-      const text = JSON.stringify(schema ? checked(value, "INVALID_ARGUMENT") : value);
-      if (text === undefined) throw new QuorateError("INVALID_ARGUMENT", "the value cannot be serialized as JSON");
+      const text = jsonOf(checked(value, "INVALID_ARGUMENT"));
+      if (!schema) return utf8Bytes(text);
+      const read = jsonOf(readBack(() => checked(JSON.parse(text), "DECODE_FAILED")));
+      // The second transform may also undo the first.
+      if (!sameJson(read, text) && !sameJson(read, jsonOf(value))) throw changesAgain("schema");
       return utf8Bytes(text);
     },
     decode(raw) {
@@ -114,4 +121,72 @@ export function json<T>(schema?: StandardSchema<T>): Codec<T> {
       return checked(value, "DECODE_FAILED");
     },
   };
+  selfChecking.add(codec);
+  return codec;
+}
+
+function jsonOf(value: unknown): string {
+  let text: string | undefined;
+  try {
+    text = JSON.stringify(value);
+  } catch (cause) {
+    throw new QuorateError("INVALID_ARGUMENT", `the value cannot be serialized as JSON: ${reasonOf(cause)}`, {}, cause);
+  }
+  if (text === undefined) throw new QuorateError("INVALID_ARGUMENT", "the value cannot be serialized as JSON");
+  return text;
+}
+
+function sameJson(a: string, b: string): boolean {
+  return a === b || sameValue(JSON.parse(a), JSON.parse(b));
+}
+
+/** The codecs whose `encode` returns only bytes that they read back. */
+const selfChecking = new WeakSet<object>([utf8, bytes]);
+
+/**
+ * Encodes a value that will be stored. The codec may normalize it once, and its bytes may differ each time, as with encryption.
+ * @throws QuorateError INVALID_ARGUMENT if the codec cannot read the bytes, or each round trip changes the value
+ */
+export function storedBytes<T>(codec: Codec<T>, value: T): Uint8Array {
+  const stored = codec.encode(value);
+  if (selfChecking.has(codec)) return stored;
+  if (!isBytes(stored)) throw new QuorateError("INVALID_ARGUMENT", "the codec's encode() must return a Uint8Array");
+  // Copies, because a codec may decode in place, or reuse its buffer.
+  const kept = new Uint8Array(stored);
+  const read = readBack(() => codec.decode(new Uint8Array(kept)));
+  if (sameValue(read, value)) return kept;
+  let again: Uint8Array;
+  try {
+    again = new Uint8Array(codec.encode(read));
+  } catch {
+    // What the codec reads cannot be written again, so no round trip can change it.
+    return kept;
+  }
+  if (
+    sameBytes(again, kept) ||
+    sameValue(
+      read,
+      readBack(() => codec.decode(again)),
+    )
+  )
+    return kept;
+  throw changesAgain("codec");
+}
+
+function readBack<T>(decode: () => T): T {
+  try {
+    return decode();
+  } catch (cause) {
+    const message = `the value could not be read back after encoding, so it was not written: ${reasonOf(cause)}`;
+    throw new QuorateError("INVALID_ARGUMENT", message, {}, cause);
+  }
+}
+
+function changesAgain(who: "schema" | "codec"): QuorateError {
+  const message = `the ${who} would change the value again on each round trip; use a codec whose encode() reverses its decode()`;
+  return new QuorateError("INVALID_ARGUMENT", message);
+}
+
+function reasonOf(error: unknown): string {
+  return (error instanceof Error ? error.message : String(error)).replace(/\s+/g, " ");
 }

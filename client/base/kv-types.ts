@@ -136,6 +136,9 @@ export interface EntryOptions extends StampOptions, InvalidOptions {
   readonly timeLeft?: boolean | undefined;
 }
 
+/** The options `O`, or those of another method. `owner` is a flag in reads and an id in `Kv.revokeLease`, so another method's may not fit. */
+export type Shared<O> = O | Omit<O, "owner">;
+
 /** Options of `Kv.get` and `Kv.getMany`. A skipped entry is returned as null. */
 export interface GetOptions extends PastOptions, EntryOptions {}
 

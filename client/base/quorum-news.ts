@@ -31,6 +31,14 @@ export class QuorumNews {
     return () => void this.#listeners.delete(listener);
   }
 
+  /** The same state, without listeners. */
+  copy(): QuorumNews {
+    const copy = new QuorumNews();
+    copy.#lackedMs = this.#lackedMs;
+    copy.#why = this.#why;
+    return copy;
+  }
+
   /** Advances the outage timer by `stepMs`. `why` is null while there is a quorum. */
   look(stepMs: number, why: string | null): void {
     const wasLost = this.#why !== null;

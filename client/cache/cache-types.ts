@@ -8,6 +8,11 @@ export interface CacheOptions extends Bounds, CallOptions, StampOptions {
    * the key as absent until it gets a valid value. "throw" ends the cache.
    */
   readonly onInvalid?: InvalidOptions["onInvalid"];
+  /**
+   * Add `owner`, `writer` and `timeMs` to each entry. A change of rules, names or parties reaches `owner` at the cache's next check, about
+   * every 10 seconds. Each check and each new writer costs an ordered request. False by default.
+   */
+  readonly owner?: boolean | undefined;
   /** The size limit: the bytes of all stored values, three times those of the keys, and 500 for each key. 1 GiB by default. */
   readonly maxBytes?: number | undefined;
 }
@@ -21,7 +26,10 @@ export interface CacheChange<T> {
   readonly previous: Entry<T> | null;
 }
 
-/** Called with all changes of one revision, after the cache has applied them. After a reload, they are the differences from before. */
+/**
+ * Called with all changes of one revision, after the cache has applied them. After a reload, they are the differences from before. Entries
+ * whose `owner` has changed without a write are reported too, so a revision may repeat.
+ */
 export type CacheListener<T> = (changes: readonly CacheChange<T>[], revision: bigint) => void;
 
 /** Called with true and the reason when a cache may be out of date, and with false when it is current again. */

@@ -8,6 +8,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { WireChange } from "../../protocol/store/store-commands.ts";
 import { countOf, numberOf, timeoutOf } from "../base/arguments.ts";
+import { inBackground } from "../base/background.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";
 import type { CallOptions, Entry } from "../base/kv-types.ts";
 import { levelTooLow } from "../base/results.ts";
@@ -18,9 +19,13 @@ import { levelOf } from "../commands/history.ts";
 import { needsStamps } from "../commands/invalid.ts";
 import { pageReader } from "../commands/ranges.ts";
 import type { Scope } from "../commands/scope.ts";
+import { stampOf } from "../commands/stamps.ts";
 import { WatchSource } from "../commands/watch-source.ts";
+import type { Proven } from "../watch/proof.ts";
 import type { CacheChange, CacheListener, CacheOptions, StaleListener } from "./cache-types.ts";
 import { Contents } from "./contents.ts";
+import { CHECK_MS, Freshness } from "./freshness.ts";
+import { Owners } from "./owners.ts";
 
 const MAX_BYTES = 1024 ** 3;
 /** A watch reports revisions without changes only every 10 seconds. After this delay, `waitFor` asks for them. */
@@ -41,10 +46,10 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
   readonly #changeListeners = new Set<CacheListener<never>>();
   readonly #staleListeners = new Set<StaleListener>();
   readonly #waiters = new Set<() => void>();
+  readonly #freshness: Freshness;
+  readonly #owners: Owners | null;
   #contents: Contents<T>;
   #revision = 0;
-  /** Set while the cache may be out of date. Each loss gets a new object, which outdates earlier attempts to catch up. */
-  #stale: object | null = null;
   #isAsking = false;
 
   private constructor(commands: Commands, scope: Scope<T>, options: CacheOptions) {
@@ -55,6 +60,8 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
       ...options,
       onInvalid: typeof onInvalid === "function" ? (each) => tell([onInvalid], each) : onInvalid,
     };
+    this.#freshness = new Freshness(commands.clock, (stale, why) => tell(this.#staleListeners, stale, why));
+    this.#owners = options.owner ? new Owners(commands, scope.prefix) : null;
     this.#contents = this.#newContents();
   }
 
@@ -67,9 +74,12 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
       cache.#load({ signal, timeoutMs }),
     ]);
     if (level < SINCE.store) throw levelTooLow(SINCE.store);
-    void cache
-      .#follow(level < SINCE.stamps)
-      .catch(async (error: unknown) => cache.#end(await withWriter(commands, scope, error, {})));
+    void inBackground(() => {
+      void cache.#freshness.keep(() => cache.#check(), cache.#ended.signal);
+      return cache
+        .#follow(level < SINCE.stamps)
+        .catch(async (error: unknown) => cache.#end(await withWriter(commands, scope, error, {})));
+    });
     return cache;
   }
 
@@ -78,9 +88,12 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
     return BigInt(this.#revision);
   }
 
-  /** True from 2 seconds after the loss of the quorum until the cache has caught up, during a reload, and after its end. */
+  /**
+   * While this is false, the cache has every write that was acknowledged more than 30 seconds ago, as a quorum has confirmed. It is also true
+   * from 2 seconds after its watch loses the quorum until it has caught up, during a reload, and after its end.
+   */
   get stale(): boolean {
-    return this.#stale !== null;
+    return this.error !== null || this.#freshness.isStale;
   }
 
   /** What has ended the cache: CLOSED, CACHE_FULL, or an error of `Kv.watch`. Null while it runs. */
@@ -119,12 +132,16 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
    * Waits until the cache has reached a revision, such as that of your own write. `timeoutMs` defaults to that of the connection.
    * @throws QuorateError TIMEOUT, ABORTED, and the cache's `error`
    */
-  async waitFor(revision: bigint, options: CallOptions = {}): Promise<void> {
+  waitFor(revision: bigint, options: CallOptions = {}): Promise<void> {
+    return this.#reach(revision, options, ASK_AFTER_MS);
+  }
+
+  async #reach(revision: bigint, options: CallOptions, askAfterMs: number): Promise<void> {
     const wanted = numberOf(revision);
     const { clock, service } = this.#commands;
     const { signal, timeoutMs = service.polling.timeoutMs } = options;
     const timeoutAt = clock.monotonicMs() + timeoutOf(timeoutMs);
-    for (let askAt = clock.monotonicMs() + ASK_AFTER_MS; ; ) {
+    for (let askAt = clock.monotonicMs() + askAfterMs; ; ) {
       this.#ended.signal.throwIfAborted();
       if (this.#revision >= wanted) return;
       if (signal?.aborted) throw aborted(signal);
@@ -132,7 +149,7 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
       if (now >= timeoutAt)
         throw new QuorateError("TIMEOUT", `the cache is at revision ${this.#revision}, not yet at ${wanted}`);
       if (now >= askAt) {
-        void this.#askForProgress();
+        void inBackground(() => this.#askForProgress());
         askAt = now + 10 * ASK_AFTER_MS;
       }
       await this.#nextEvent(Math.min(askAt, timeoutAt) - now, signal);
@@ -163,17 +180,18 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
   }
 
   #newContents(): Contents<T> {
-    const { stamps, onInvalid, maxBytes = MAX_BYTES } = this.#options;
-    return new Contents(this.#scope, { stamps, onInvalid }, countOf(maxBytes, "maxBytes"));
+    const { stamps, owner, onInvalid, maxBytes = MAX_BYTES } = this.#options;
+    return new Contents(this.#scope, { stamps, owner, onInvalid }, countOf(maxBytes, "maxBytes"), this.#owners);
   }
 
   #reader(call: CallOptions): ReturnType<typeof pageReader> {
-    const { prefix, from, to, stamps, onInvalid } = this.#options;
+    const { prefix, from, to, stamps, owner, onInvalid } = this.#options;
     return pageReader(this.#commands, this.#scope, {
       prefix,
       from,
       to,
       stamps,
+      owner,
       onInvalid,
       ...call,
       consistency: "linearizable",
@@ -194,37 +212,40 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
         if (!next) break;
         page = await next;
       }
-      this.#ended.signal.throwIfAborted();
-      const changes = this.#changeListeners.size > 0 ? contents.differencesFrom(this.#contents) : [];
-      this.#contents = contents;
-      this.#advance(Number(page.revision), changes);
+      const show = (): void => this.#replace(contents, Number(page.revision));
+      await (this.#owners ? this.#owners.learn(contents.writers, call, show) : show());
     } catch (error) {
       if (isCompacted(error)) return this.#load(call);
       throw await withWriter(this.#commands, this.#scope, error, call);
     }
   }
 
+  #replace(contents: Contents<T>, revision: number): void {
+    this.#ended.signal.throwIfAborted();
+    contents.updateOwners();
+    const changes = this.#changeListeners.size > 0 ? contents.differencesFrom(this.#contents) : [];
+    this.#contents = contents;
+    this.#advance(revision, changes);
+  }
+
   async #follow(isBelowStamps: boolean): Promise<never> {
     const { signal } = this.#ended;
     const stamps = needsStamps(this.#options);
-    onAbort(
-      signal,
-      this.#commands.service.onQuorum((reached, why) => (reached ? this.#catchUp() : this.#lose(why))),
-    );
     for (;;) {
       const source = this.#watch({ stamps, keysOnly: false }, stamps && isBelowStamps);
       const forget = onAbort(signal, () => source.end(signal.reason));
       try {
-        for (;;) this.#apply(await source.next());
+        source.onQuorum((reached, why) => (reached ? this.#freshness.resume() : this.#freshness.lose(why)));
+        for (;;) await this.#take(await source.next());
       } catch (error) {
         if (!isCompacted(error)) throw error;
       } finally {
         forget();
         source.close();
       }
-      this.#lose("the missed changes were compacted, so the cache is loading all keys again");
+      this.#freshness.lose("the missed changes were compacted, so the cache is loading all keys again");
       await this.#load(this.#patiently);
-      this.#catchUp();
+      this.#freshness.resume();
     }
   }
 
@@ -233,7 +254,16 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
     return new WatchSource(this.#commands, all, { after: this.#revision, awaitsStamps });
   }
 
-  #apply({ upTo, changes }: { upTo: number; changes: readonly WireChange[] }): void {
+  async #take(proven: Proven): Promise<void> {
+    if (!this.#owners) return this.#apply(proven);
+    const writers = proven.changes.filter(({ version }) => version > 0).map((change) => stampOf(change).writer);
+    await this.#owners.learn(new Set(writers), this.#patiently, () => {
+      this.#advance(0, this.#contents.updateOwners());
+      this.#apply(proven);
+    });
+  }
+
+  #apply({ upTo, changes }: Proven): void {
     for (let start = 0, end = 0; start < changes.length; start = end) {
       const { revision } = changes[start] as WireChange;
       while (changes[end]?.revision === revision) end++;
@@ -251,7 +281,7 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
 
   /** A new watch reports its progress at once. If it reports no change, the entries are also those of that revision. */
   async #askForProgress(): Promise<void> {
-    if (this.#isAsking) return;
+    if (this.#isAsking || this.error) return;
     this.#isAsking = true;
     let source: WatchSource | undefined;
     const forget = onAbort(this.#ended.signal, () => source?.end(this.error));
@@ -283,31 +313,22 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
     });
   }
 
-  #lose(why: string): void {
-    const wasStale = this.stale;
-    this.#stale = {};
-    if (!wasStale || this.error) tell(this.#staleListeners, true, why);
-  }
-
-  /** The cache is current again when it has reached a revision that was read after the loss. */
-  #catchUp(): void {
-    const loss = this.#stale;
-    if (loss === null) return;
-    const caughtUp = async (): Promise<void> => {
-      const { revision } = await this.#reader(this.#patiently)({ limit: 1, keysOnly: true });
-      await this.waitFor(revision, this.#patiently);
-      if (this.#stale !== loss) return;
-      this.#stale = null;
-      tell(this.#staleListeners, false, "the cache has caught up");
-    };
-    caughtUp().catch((error: unknown) => this.#end(error));
+  /** Ends when the cache has every write that was acknowledged before this call. A current cache waits for its watch's own report. */
+  async #check(): Promise<void> {
+    const call = this.#patiently;
+    const { revision } = await this.#reader(call)({ limit: 1, keysOnly: true, ordered: false });
+    if (this.#owners) {
+      await this.#owners.refresh(this.#contents.writers, call);
+      this.#advance(0, this.#contents.updateOwners());
+    }
+    await this.#reach(revision, call, this.stale ? ASK_AFTER_MS : CHECK_MS);
   }
 
   #end(error: unknown): void {
     if (this.#ended.signal.aborted) return;
     this.#ended.abort(error);
     this.#contents = this.#newContents();
-    this.#lose(error instanceof Error ? error.message : String(error));
+    tell(this.#staleListeners, true, error instanceof Error ? error.message : String(error));
     this.#advance(0, []);
   }
 }

@@ -6,6 +6,7 @@ import type { Entry } from "../base/kv-types.ts";
 import { type Decoding, entryOf } from "../commands/decoding.ts";
 import type { Scope, WireEntry } from "../commands/scope.ts";
 import type { CacheChange } from "./cache-types.ts";
+import type { Owners } from "./owners.ts";
 
 /** The approximate heap use of an entry, without its key and value. */
 const ENTRY_BYTES = 500;
@@ -20,12 +21,37 @@ export class Contents<T> {
   readonly #scope: Scope<T>;
   readonly #decoding: Decoding;
   readonly #maxBytes: number;
+  readonly #owners: Owners | null;
+  /** The `Owners.version` that all entries show. */
+  #ownersVersion = -1;
   #bytes = 0;
 
-  constructor(scope: Scope<T>, decoding: Decoding, maxBytes: number) {
+  constructor(scope: Scope<T>, decoding: Decoding, maxBytes: number, owners: Owners | null) {
     this.#scope = scope;
     this.#decoding = decoding;
     this.#maxBytes = maxBytes;
+    this.#owners = owners;
+  }
+
+  get writers(): Set<Entry<T>["writer"]> {
+    const writers = new Set<Entry<T>["writer"]>();
+    for (const { entry } of this.held.values()) writers.add(entry.writer);
+    return writers;
+  }
+
+  /** Replaces the entries whose owner has changed. */
+  updateOwners(): CacheChange<T>[] {
+    const changes: CacheChange<T>[] = [];
+    if (!this.#owners || this.#owners.version === this.#ownersVersion) return changes;
+    this.#ownersVersion = this.#owners.version;
+    for (const [key, { entry: previous, bytes }] of this.held) {
+      const owner = this.#owners.of(previous);
+      if (owner === previous.owner) continue;
+      const entry: Entry<T> = Object.assign(Object.create(Object.getPrototypeOf(previous)), previous, { owner });
+      this.held.set(key, { entry, bytes });
+      changes.push({ key, entry, previous });
+    }
+    return changes;
   }
 
   /** @throws QuorateError CACHE_FULL, DECODE_FAILED */
@@ -63,7 +89,8 @@ export class Contents<T> {
     const changes: CacheChange<T>[] = [];
     for (const [key, { entry }] of this.held) {
       const previous = earlier.get(key)?.entry ?? null;
-      if (previous?.modRevision !== entry.modRevision) changes.push({ key, entry, previous });
+      if (previous?.modRevision !== entry.modRevision || previous.owner !== entry.owner)
+        changes.push({ key, entry, previous });
     }
     for (const [key, { entry }] of earlier)
       if (!this.held.has(key)) changes.push({ key, entry: null, previous: entry });
@@ -72,6 +99,7 @@ export class Contents<T> {
 
   #decoded(wire: WireEntry): Held<T> | null {
     const entry = entryOf(this.#scope, wire, this.#decoding) as Entry<T> | null;
+    if (entry && this.#owners) Object.assign(entry, { owner: this.#owners.of(entry) });
     return entry && { entry, bytes: ENTRY_BYTES + 3 * entry.keyBytes.length + (wire.value?.length ?? 0) };
   }
 

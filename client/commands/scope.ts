@@ -7,7 +7,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResult } from "../../protocol/store/store-commands.ts";
 import { boundOf, checkExpiry, conditionOf, keyOf, leaseIdOf, textOfKey, valueBytes } from "../base/arguments.ts";
-import type { Codec } from "../base/codecs.ts";
+import { type Codec, storedBytes } from "../base/codecs.ts";
 import type { Bounds, Entry, Key, KeyEntry, PutOptions } from "../base/kv-types.ts";
 import { refusal, unexpected } from "../base/results.ts";
 import { StoredEntry, StoredKey } from "./entries.ts";
@@ -92,8 +92,9 @@ export class Scope<T> {
     return new Uint8Array(this.prefix.length === 0 ? key : key.subarray(this.prefix.length));
   }
 
+  /** The bytes to store. Every write gets them here. */
   value(value: T): Uint8Array {
-    return valueBytes(this.codec, value);
+    return valueBytes(storedBytes(this.codec, value));
   }
 
   /** @throws QuorateError DECODE_FAILED, with the key in its message */

@@ -12,7 +12,7 @@ import {
 } from "../../protocol/store/store-commands.ts";
 import type { CallOptions, EntryOptions, Now, ReadOptions, StampOptions } from "../base/kv-types.ts";
 import { atLevel, crowdedOut, readResult, refusal } from "../base/results.ts";
-import type { ServiceProxy } from "../session/service-proxy.ts";
+import type { ServiceProxy, UnorderedOptions } from "../session/service-proxy.ts";
 import type { Commands } from "./commands.ts";
 import { needsStamps } from "./invalid.ts";
 
@@ -107,23 +107,31 @@ export class WriterNames {
     if (writer === null || writer === undefined) return null;
     const known = this.#known.get(writer);
     if (known && performance.now() < known.untilMs) return known.name;
-    const name = await this.#read(writer, options).catch((error: unknown) =>
-      isBelowLevel(error) ? null : Promise.reject(error),
-    );
+    const name = await readName(this.#service, writer, { timeoutMs: options.timeoutMs, signal: options.signal });
     if (this.#known.size >= NAMES_KEPT_MAX) this.#known.clear();
     this.#known.set(writer, { name, untilMs: performance.now() + NAME_KEPT_MS });
     return name;
   }
+}
 
-  async #read(writer: string, { timeoutMs, signal }: CallOptions): Promise<string | null> {
-    if (!/^[0-9a-f]{64}$/.test(writer)) {
-      throw new QuorateError("INVALID_ARGUMENT", "a writer must be a client id: 64 lowercase hexadecimal digits");
-    }
-    const command = { type: "name", client: fromHex(writer) } as const;
-    const bytes = await this.#service.invokeUnordered(encodeStoreCommand(command), { timeoutMs, signal, crowdedOut });
+/** Null if the client has no name, or the level has no names. */
+export async function readName(
+  service: ServiceProxy,
+  writer: string,
+  options: UnorderedOptions,
+): Promise<string | null> {
+  if (!/^[0-9a-f]{64}$/.test(writer)) {
+    throw new QuorateError("INVALID_ARGUMENT", "a writer must be a client id: 64 lowercase hexadecimal digits");
+  }
+  const command = { type: "name", client: fromHex(writer) } as const;
+  try {
+    const bytes = await service.invokeUnordered(encodeStoreCommand(command), { crowdedOut, ...options });
     const result = atLevel(command, readResult(bytes));
     if (result.type !== "name") throw refusal(result);
     // Validate the name: it is displayed, and a local read trusts one replica.
     return isName(result.name) ? result.name : null;
+  } catch (error) {
+    if (isBelowLevel(error)) return null;
+    throw error;
   }
 }

@@ -4,6 +4,7 @@
  */
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { CallOptions } from "../base/kv-types.ts";
+import type { QuorumListener } from "../base/quorum-news.ts";
 import type { Proven } from "../watch/proof.ts";
 import type { Wanted } from "../watch/stream.ts";
 import type { Subscription } from "../watch/watches.ts";
@@ -31,12 +32,17 @@ export class WatchSource {
     this.#subscription = commands.service.watch(awaitsStamps ? { ...wanted, stamps: false } : wanted, after);
   }
 
+  /** Like `ServiceProxy.onQuorum`, but the quorum must also serve this watch. */
+  onQuorum(listener: QuorumListener): () => void {
+    return this.#subscription.news.listen(listener);
+  }
+
   async next(): Promise<Proven> {
     const proven = await this.#subscription.feed.next();
     if (this.#awaitsStamps && proven.changes.length > 0 && (await this.#isRaised())) {
       this.#awaitsStamps = false;
       this.#subscription.close();
-      this.#subscription = this.#commands.service.watch(this.#wanted, this.#after);
+      this.#subscription = this.#commands.service.watch(this.#wanted, this.#after, this.#subscription.news);
       return this.#subscription.feed.next();
     }
     this.#after = proven.upTo;

@@ -28,7 +28,7 @@ export interface WatchOptions extends Bounds, StampOptions, InvalidOptions {
    * past their revision. False by default.
    */
   readonly progress?: boolean | undefined;
-  /** Called when the watch loses its quorum and when it resumes. If this function throws, the loop throws the error. */
+  /** Called when no quorum has served the watch for 2 seconds, and when it resumes. If this function throws, the loop throws the error. */
   readonly onQuorum?: QuorumListener | undefined;
   /** Ends the watch. The loop then throws ABORTED. */
   readonly signal?: AbortSignal | undefined;
@@ -66,13 +66,19 @@ export interface Progress {
 
 type Given<O, K extends PropertyKey> = O extends { readonly [P in K]?: infer V } ? V : undefined;
 type If<F, Yes, No> = F extends true ? Yes : No;
-type Skipped<O> = Given<O, "onInvalid"> extends "throw" | undefined ? never : null;
+/** Options that only inherit `onInvalid` from `WatchOptions` count as not giving it, because programs older than this option have them. */
+type Skipped<O> = O extends { readonly onInvalid: unknown }
+  ? NullIfSkips<O>
+  : NonNullable<WatchOptions["onInvalid"]> extends Given<O, "onInvalid">
+    ? never
+    : NullIfSkips<O>;
+type NullIfSkips<O> = Given<O, "onInvalid"> extends "throw" | undefined ? never : null;
 type EntryOf<T, O> = If<Given<O, "keysOnly">, KeyEntry, Entry<T>>;
 
 /**
  * What `Kv.watch` returns for the options `O`: a `Put` or a `Deletion`, and with `progress` also a `Progress`. With
  * `keysOnly` a put has no `value`. With `previous` each change has the entry before it, or null if it created the key or
- * `onInvalid` leaves that entry out.
+ * `onInvalid` leaves that entry out. For a deletion, the type shows that null only if `O` declares `onInvalid` itself.
  */
 export type Change<T, O extends WatchOptions = Record<never, never>> =
   | (Given<O, "puts"> extends false

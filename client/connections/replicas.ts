@@ -57,6 +57,8 @@ export interface Reach {
 export interface ReplicasEvents extends ConnectionEvents {
   /** Called when the replica becomes temporarily unusable. */
   onFault(position: number): void;
+  /** Called after each check of the connections, which happens every `stepMs`. */
+  onLook?(stepMs: number, whyNoQuorum: string | null): void;
 }
 
 export class Replicas {
@@ -64,7 +66,7 @@ export class Replicas {
   readonly #clock: Clock;
   readonly #transport: Transport;
   readonly #crypto: Crypto;
-  readonly #events: ConnectionEvents;
+  readonly #events: ReplicasEvents;
   readonly #waiters = new Set<() => void>();
   readonly #reachedAt: (member: Member) => Member;
   #view: View;
@@ -146,7 +148,9 @@ export class Replicas {
       this.#lookLater();
       for (const connection of this.#connections) connection.look(stepMs);
       const serving = this.#connections.filter(({ serves }) => serves).length;
-      this.news.look(stepMs, serving >= this.#view.quorum ? null : this.#whyNoQuorum);
+      const why = serving >= this.#view.quorum ? null : this.#whyNoQuorum;
+      this.news.look(stepMs, why);
+      this.#events.onLook?.(stepMs, why);
     });
   }
 

@@ -50,8 +50,7 @@ const CACHE: Known<CacheOptions> = {
   prefix: true,
   from: true,
   to: true,
-  stamps: true,
-  onInvalid: true,
+  ...ENTRY,
   maxBytes: true,
 };
 const PAGE: Known<PageOptions> = { ...RANGE, continuation: true };

@@ -30,6 +30,7 @@ import type {
   ReadOptions,
   RevokeOptions,
   ScanOptions,
+  Shared,
   Swap,
   UpdateOptions,
   WriteOptions,
@@ -153,7 +154,7 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
    * const before = entry && (await kv.get("color", { revision: entry.modRevision - 1n }));
    * ```
    */
-  async get(key: Key, options: GetOptions = {}): Promise<Entry<T> | null> {
+  async get(key: Key, options: Shared<GetOptions> = {}): Promise<Entry<T> | null> {
     checkCall("get", options);
     return getEntry(this.#parts.commands, this.#parts.scope, key, options);
   }
@@ -168,7 +169,7 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
    */
   async getMany<const K extends readonly Key[]>(
     keys: K,
-    options: GetOptions = {},
+    options: Shared<GetOptions> = {},
   ): Promise<{ -readonly [I in keyof K]: Entry<T> | null }> {
     checkCall("getMany", options);
     const { commands, scope } = this.#parts;
@@ -244,9 +245,9 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
    * const second = first.continuation && (await kv.page({ prefix: "u/", limit: 100, continuation: first.continuation }));
    * ```
    */
-  page(options: PageOptions & { keysOnly: true }): Promise<Page<KeyEntry>>;
-  page(options?: PageOptions & { keysOnly?: false | undefined }): Promise<Page<Entry<T>>>;
-  page(options?: PageOptions): Promise<Page<KeyEntry | Entry<T>>>;
+  page(options: Shared<PageOptions> & { keysOnly: true }): Promise<Page<KeyEntry>>;
+  page(options?: Shared<PageOptions> & { keysOnly?: false | undefined }): Promise<Page<Entry<T>>>;
+  page(options?: Shared<PageOptions>): Promise<Page<KeyEntry | Entry<T>>>;
   page(options: PageOptions = {}): Promise<Page<KeyEntry | Entry<T>>> {
     checkCall("page", options);
     return readPage(this.#parts.commands, this.#parts.scope, options);
@@ -261,9 +262,9 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
    * for await (const { key, value } of kv.range({ prefix: "u/", limit: 1_000 })) console.log(key, value);
    * ```
    */
-  range(options: ScanOptions & { keysOnly: true }): AsyncGenerator<KeyEntry, void, undefined>;
-  range(options?: ScanOptions & { keysOnly?: false | undefined }): AsyncGenerator<Entry<T>, void, undefined>;
-  range(options?: ScanOptions): AsyncGenerator<KeyEntry | Entry<T>, void, undefined>;
+  range(options: Shared<ScanOptions> & { keysOnly: true }): AsyncGenerator<KeyEntry, void, undefined>;
+  range(options?: Shared<ScanOptions> & { keysOnly?: false | undefined }): AsyncGenerator<Entry<T>, void, undefined>;
+  range(options?: Shared<ScanOptions>): AsyncGenerator<KeyEntry | Entry<T>, void, undefined>;
   range(options: ScanOptions = {}): AsyncGenerator<KeyEntry | Entry<T>, void, undefined> {
     checkCall("range", options);
     const { commands, scope } = this.#parts;
@@ -374,7 +375,7 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
    * const { deleted } = await kv.revokeLease("00000000075bcd15");
    * ```
    */
-  revokeLease(lease: LeaseId | Lease, options: RevokeOptions = {}): Promise<DeletedRange> {
+  revokeLease(lease: LeaseId | Lease, options: Shared<RevokeOptions> = {}): Promise<DeletedRange> {
     checkCall("revokeLease", options);
     return this.#parts.leases.revoke(lease, options);
   }
@@ -526,7 +527,7 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
   ): AsyncGenerator<Change<T, O>, void, undefined> {
     checkCall("watch", options ?? {});
     const { commands, scope } = this.#parts;
-    return cancellable(options?.signal, (signal) => watch(commands, scope, { ...(options as O), signal }));
+    return cancellable(options?.signal, (signal) => watch<T, O>(commands, scope, { ...(options as O), signal }));
   }
 
   /**

@@ -1,6 +1,6 @@
 /** The methods of `Kv` that present the keys below a prefix as a whole: as a cache, as folders, or by revision. */
 import { cancellable } from "../base/cancelling.ts";
-import type { Child, Entry, KeyEntry, ListOptions } from "../base/kv-types.ts";
+import type { Child, Entry, KeyEntry, ListOptions, Shared } from "../base/kv-types.ts";
 import { Cache } from "../cache/cache.ts";
 import type { CacheOptions } from "../cache/cache-types.ts";
 import { listChildren } from "../commands/list.ts";
@@ -30,7 +30,7 @@ export abstract class ReaderCalls<T> extends PartyCalls {
    * console.log(settings.get("settings/color")?.value);
    * ```
    */
-  cache(options: CacheOptions = {}): Promise<Cache<T>> {
+  cache(options: Shared<CacheOptions> = {}): Promise<Cache<T>> {
     checkCall("cache", options);
     return Cache.open(this.#parts.commands, this.#parts.scope, options);
   }

@@ -14,7 +14,7 @@ import {
   type StoreResult,
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
-import { keyOf, leaseIdOf, numberOf, readRevisionOf } from "../base/arguments.ts";
+import { keyOf, leaseIdOf, numberOf, readRevisionOf, valueBytes } from "../base/arguments.ts";
 import type { WriteOptions } from "../base/kv-types.ts";
 import { deletedOf, refusal, unexpected, writtenOf } from "../base/results.ts";
 import { entryAtOf, getAtCommand } from "../commands/history.ts";
@@ -215,7 +215,8 @@ export function comparisonOf<T>(scope: Scope<T>, condition: Condition<T>): Compa
   const compared = { ...rangeOf(scope, condition), target, relation, number: 0, bytes: EMPTY };
   switch (condition.target) {
     case "value":
-      return { ...compared, bytes: scope.value(condition.operand) };
+      // An operand is not stored, so it need not be readable.
+      return { ...compared, bytes: valueBytes(scope.codec.encode(condition.operand)) };
     case "lease":
       return { ...compared, bytes: condition.operand === null ? EMPTY : leaseIdOf(condition.operand) };
     default:

@@ -8,10 +8,10 @@
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { stepMsOf } from "../../protocol/store/ttl-step.ts";
-import { onAbort } from "../base/cancelling.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { expected } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
+import { SharedWork } from "../commands/shared-work.ts";
 import { isBelowLevel } from "../commands/stamps.ts";
 import { chooseLease, type SharedLease } from "./chosen-leases.ts";
 
@@ -37,11 +37,12 @@ export class Expiries {
   readonly #commands: Commands;
   /** The newest first. */
   #known: KnownLease[] = [];
-  /** By TTL. False if the request has failed. */
-  readonly #asking = new Map<number, Promise<boolean>>();
+  /** By TTL. */
+  readonly #asking: SharedWork<number, KnownLease>;
 
   constructor(commands: Commands) {
     this.#commands = commands;
+    this.#asking = new SharedWork(commands);
   }
 
   /** Calls `write` with a lease for each TTL, and once more if a lease was gone. */
@@ -64,32 +65,13 @@ export class Expiries {
     for (;;) {
       const known = this.#known.find(suits);
       if (known) return known;
-      const asking = this.#asking.get(ttl);
-      if (!asking || !(await this.#within(asking, rest()))) break;
+      const lease = await this.#asking.join(ttl, rest(), () => this.#obtain(ttl));
+      if (lease.askedAt.monotonicMs >= begunAt.monotonicMs) return lease;
     }
-    const own = this.#obtain(ttl, rest);
-    const settle = (succeeded: boolean) => (): boolean => {
-      this.#asking.delete(ttl);
-      return succeeded;
-    };
-    if (!this.#asking.has(ttl)) this.#asking.set(ttl, own.then(settle(true), settle(false)));
-    return own;
   }
 
-  /** Another call's request must not outlast this call's signal or timeout. */
-  #within(asking: Promise<boolean>, { signal, timeoutMs }: CallOptions): Promise<boolean> {
-    return new Promise((resolve) => {
-      const isLimited = timeoutMs !== undefined && timeoutMs < 2 ** 31;
-      const timer = isLimited ? this.#commands.clock.after(Math.max(0, timeoutMs), () => resolve(false)) : null;
-      const forget = onAbort(signal, () => resolve(false));
-      void asking.then(resolve).then(() => {
-        timer?.cancel();
-        forget();
-      });
-    });
-  }
-
-  async #obtain(ttl: number, rest: Rest): Promise<SharedLease> {
+  async #obtain(ttl: number): Promise<KnownLease> {
+    const rest: Rest = () => ({});
     const askedAt = this.#now();
     const suits = (lease: SharedLease): boolean => fits({ askedAt, ...lease }, ttl, askedAt);
     const { id, leftMs } = await this.#commands

@@ -7,6 +7,7 @@
 import { concat, EMPTY, fromHex, hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { assert, QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
+import { inBackground } from "../base/background.ts";
 import { aborted, onAbort, pause } from "../base/cancelling.ts";
 import { ConflictError, type RequestId } from "../base/errors.ts";
 import type { Entry, Key, ReadOptions } from "../base/kv-types.ts";
@@ -199,7 +200,7 @@ class Locks {
         return await this.#leases.grant(LOCK_SECONDS, call);
       } catch (error) {
         const requestId = requestIdOf(error);
-        if (requestId) void this.#track(this.#giveBack(requestId));
+        if (requestId) void this.#track(inBackground(() => this.#giveBack(requestId)));
         if (call.timeoutMs !== NO_TIMEOUT || !isLostAnswer(error)) throw error;
       }
     }
@@ -301,12 +302,13 @@ class Locks {
       await waitUntilDeleted(this.#commands, key, BigInt(revision), over.signal);
       throw new QuorateError("LEASE_NOT_FOUND", "the lock was lost: its key was deleted, or its lease was revoked");
     };
-    watched().catch((error: unknown) => {
+    const fail = (error: unknown): void => {
       if (over.signal.aborted) return;
       forget();
       lose(error);
       if (ownLease) this.#leases.abandon(lease, error as QuorateError);
-    });
+    };
+    void inBackground(() => watched().catch(fail));
     const release = async (): Promise<void> => {
       over.abort();
       forget();
@@ -336,7 +338,7 @@ class Locks {
         await pause(this.#commands.clock, LEAVE_AGAIN_MS, this.#closing.signal);
         if (!this.#closing.signal.aborted) await leave();
       });
-    void this.#track(leave());
+    void this.#track(inBackground(leave));
   }
 
   async #leave({ key, lease, ownLease, requestId }: Waiter, timeoutMs: number | undefined): Promise<void> {

@@ -15,6 +15,11 @@ const READ_MS = 700;
 
 const watchesOf = new WeakMap<ServiceProxy, number>();
 
+/** Ends a watch that the replicas do not serve, because a read may still work. */
+function onQuorum(reached: boolean, why: string): void {
+  if (!reached) throw new QuorateError("BUSY", why);
+}
+
 /**
  * `key` is the full key, which exists at revision `existedAt`.
  * @throws QuorateError ABORTED, CLOSED, NOT_PERMITTED, REFUSED, CLUSTER_MISMATCH
@@ -32,10 +37,10 @@ export async function waitUntilDeleted(
     if ((watchesOf.get(service) ?? 0) < WATCHES_MAX) {
       count(1);
       try {
-        const options = { key, fromRevision: seenAt + 1n, puts: false, keysOnly: true, signal } as const;
+        const options = { key, fromRevision: seenAt + 1n, puts: false, keysOnly: true, signal, onQuorum } as const;
         for await (const _ of watch(commands, WHOLE, options)) return;
       } catch (error) {
-        // The history was compacted, or the watch limit is reached.
+        // The history was compacted, the watch limit is reached, or no quorum serves the watch.
         if (!(error instanceof QuorateError && ["COMPACTED", "BUSY", "REFUSED"].includes(error.code))) throw error;
       } finally {
         count(-1);

@@ -7,7 +7,7 @@ import { decodeResults } from "../../protocol/store/commands.ts";
 import { deadlineOf, timeoutOf } from "../base/arguments.ts";
 import type { RequestId } from "../base/errors.ts";
 import type { CallOptions, Consistency, WriteOptions } from "../base/kv-types.ts";
-import type { QuorumListener } from "../base/quorum-news.ts";
+import type { QuorumListener, QuorumNews } from "../base/quorum-news.ts";
 import { unexpected } from "../base/results.ts";
 import type { ReplicaState } from "../connections/replicas.ts";
 import type { ReplicaReply, Tally } from "../requests/call.ts";
@@ -217,8 +217,8 @@ export class ServiceProxy implements AsyncDisposable {
   }
 
   /** @internal Use `Kv.watch()`. */
-  watch(wanted: Wanted, after: number): Subscription {
-    return this.#session.watch(wanted, after);
+  watch(wanted: Wanted, after: number, news?: QuorumNews): Subscription {
+    return this.#session.watch(wanted, after, news);
   }
 
   /** @internal */

@@ -13,8 +13,9 @@ import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { encodeResolve, type ResolveTarget } from "../../protocol/ordering/request.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { decodeResolution, type Resolution } from "../../protocol/store/commands.ts";
+import { inBackground } from "../base/background.ts";
 import type { Clock, Transport } from "../base/ports.ts";
-import type { QuorumListener } from "../base/quorum-news.ts";
+import type { QuorumListener, QuorumNews } from "../base/quorum-news.ts";
 import { Credentials } from "../connections/credentials.ts";
 import { type ReplicaState, Replicas } from "../connections/replicas.ts";
 import { ViewFollower, type ViewStore } from "../connections/view-follower.ts";
@@ -76,6 +77,11 @@ export class Session {
   readonly #polls: Polls;
   #closed: Promise<unknown> | null = null;
 
+  /** Begins to connect. The connections outlive the call that opens them, so they belong to no caller. */
+  static open(options: SessionOptions): Promise<Session> {
+    return inBackground(() => new Session(options));
+  }
+
   constructor(options: SessionOptions) {
     this.#options = options;
     const { crypto, identity, transport, clock, numbers, signed, chain, list = null, store } = options;
@@ -110,6 +116,7 @@ export class Session {
         onAddresses: (list) => {
           if (list && this.#views.takeAddresses(list)) this.#replicas.followAddresses();
         },
+        onLook: (stepMs, whyNoQuorum) => this.#watches.look(stepMs, whyNoQuorum),
         onFault: (position) => {
           this.#requests.disconnected(position);
           this.#watches.disconnected(position);
@@ -238,9 +245,9 @@ export class Session {
   }
 
   /** Begins with the first revision above `after`. @throws QuorateError CLOSED, BUSY */
-  watch(wanted: Wanted, after: number): Subscription {
+  watch(wanted: Wanted, after: number, news?: QuorumNews): Subscription {
     if (this.#closed) throw closed();
-    return this.#watches.open(wanted, after);
+    return this.#watches.open(wanted, after, news);
   }
 
   /** Rejects all pending calls with CLOSED. Resolves when no socket and no timer is left. */

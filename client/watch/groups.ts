@@ -2,6 +2,7 @@
  * Decides which watches of a session share a *stream*: one request to the replicas, and one answer for all their
  * changes (docs/internals/store.md, "Watches").
  */
+import type { QuorumNews } from "../base/quorum-news.ts";
 import type { Feed } from "./feed.ts";
 import type { Wanted } from "./stream.ts";
 
@@ -9,6 +10,7 @@ import type { Wanted } from "./stream.ts";
 export interface Watch {
   readonly wanted: Wanted;
   readonly feed: Feed;
+  readonly news: QuorumNews;
   /** The watch has all changes up to this revision. */
   after: number;
   /** The maximum number of watches that may share this watch's stream. */

@@ -90,6 +90,8 @@ export class Stream {
   #asked: Asked[] = [];
   /** Ids of the members that have reported in this view. */
   readonly #answered = new Set<number>();
+  /** Ids of the members that have reported or declined in this view. */
+  readonly #heard = new Set<number>();
   #sender = -1;
   #over = false;
   #deliveredAt = 0;
@@ -117,10 +119,20 @@ export class Stream {
     return this.#answered.size >= this.#options.replicas.view.quorum ? this.#after : 0;
   }
 
+  /** Null if a quorum is reporting, or the stream may still wait for a future revision. The cluster is known to have reached `revision`. */
+  whyUnserved(revision: number): string | null {
+    const { quorum, weakQuorum } = this.#options.replicas.view;
+    if (this.#after > revision && this.#heard.size < weakQuorum) return null;
+    const have = this.#asked.filter(({ request, attempts }) => request !== null && attempts === 0).length;
+    if (have >= quorum) return null;
+    return `${have} of the ${quorum} required replicas serve the watch; the others may have too many watches`;
+  }
+
   /** Starts the stream, or restarts it after a membership change. */
   begin(): void {
     const { view } = this.#options.replicas;
     this.#answered.clear();
+    this.#heard.clear();
     const before = new Set(this.#asked.map(({ request }) => request));
     this.#asked = view.members.map(() => ({ request: null, attempts: 0, againAt: 0, end: null }));
     // Cancel at all members, because positions may differ from those of the previous view.
@@ -154,6 +166,7 @@ export class Stream {
     const asked = this.#asked[position];
     const proof = this.#proof;
     if (proof === null || asked?.request?.digest !== reply.requestDigest) return;
+    this.#heard.add(reply.replica);
     if (reply.status !== "OK") {
       this.#declined(position, reply);
       return;

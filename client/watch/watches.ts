@@ -11,6 +11,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Reply } from "../../protocol/gateway/client-frames.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../protocol/store/store-commands.ts";
 import type { Clock } from "../base/ports.ts";
+import type { QuorumNews } from "../base/quorum-news.ts";
 import type { Replicas } from "../connections/replicas.ts";
 import type { Requests } from "../requests/requests.ts";
 import type { LoneRequest, Sender } from "../requests/sender.ts";
@@ -31,11 +32,13 @@ export interface WatchesOptions {
   readonly sender: Sender;
   readonly requests: Requests;
   /** Detects a rollback of the cluster, after which a watch would silently miss changes. */
-  readonly floor: { readonly error: QuorateError | null; raise(revision: number): void };
+  readonly floor: { readonly error: QuorateError | null; readonly revision: number; raise(revision: number): void };
 }
 
 export interface Subscription {
   readonly feed: Feed;
+  /** Says whether a quorum serves this watch. */
+  readonly news: QuorumNews;
   close(): void;
 }
 
@@ -56,8 +59,8 @@ export class Watches implements Post {
     this.#options = options;
   }
 
-  /** @throws QuorateError BUSY, REFUSED, CLUSTER_MISMATCH */
-  open(wanted: Wanted, after: number): Subscription {
+  /** `news` is that of a watch which this one replaces. @throws QuorateError BUSY, REFUSED, CLUSTER_MISMATCH */
+  open(wanted: Wanted, after: number, news: QuorumNews = this.#options.replicas.news.copy()): Subscription {
     const ending = this.#options.replicas.ending ?? this.#options.floor.error;
     if (ending) throw ending;
     if (this.#watches.size >= WATCH_RANGES_MAX) {
@@ -65,14 +68,22 @@ export class Watches implements Post {
       throw new QuorateError("BUSY", message);
     }
     const feed = new Feed(() => this.#join(watch));
-    const watch: Watch = { wanted, feed, after, groupMax: WATCH_RANGES_MAX };
+    const watch: Watch = { wanted, feed, news, after, groupMax: WATCH_RANGES_MAX };
     this.#watches.set(watch, null);
     this.#join(watch);
     const close = (): void => {
       this.#leave(watch);
       this.#watches.delete(watch);
     };
-    return { feed, close };
+    return { feed, news, close };
+  }
+
+  /** Tells each watch whether a quorum serves it, which open connections do not show. */
+  look(stepMs: number, whyNoQuorum: string | null): void {
+    const { revision } = this.#options.floor;
+    for (const [watch, shared] of [...this.#watches]) {
+      watch.news.look(stepMs, whyNoQuorum ?? shared?.stream.whyUnserved(revision) ?? null);
+    }
   }
 
   /** Does nothing if the watch is closed or has a stream. */

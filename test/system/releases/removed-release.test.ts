@@ -14,6 +14,8 @@ const CASES = variants(
     ["ec15e44a", 0],
     ["ec15e44a", 2],
     ["b39d6f0e", 2],
+    ["c5c64f63", 2],
+    ["57dc4726", 2],
   ],
 );
 

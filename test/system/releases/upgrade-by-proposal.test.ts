@@ -14,7 +14,15 @@ import { variants } from "../../support/soak.ts";
 
 const NAMES = ["alice", "bob", "carol", "dave"] as const;
 
-test.skipIf(MISSING !== null).for(variants([{ release: "ec15e44a", level: 5 }], [{ release: "3b6550c", level: 0 }]))(
+test.skipIf(MISSING !== null).for(
+  variants(
+    [{ release: "ec15e44a", level: 5 }],
+    [
+      { release: "3b6550c", level: 0 },
+      { release: "57dc4726", level: 8 },
+    ],
+  ),
+)(
   `three of four administrators upgrade a cluster of release $release from protocol level $level by approving a proposal${SKIPPED}`,
   { timeout: 600_000 },
   async ({ release, level }) => {

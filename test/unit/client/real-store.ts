@@ -1,5 +1,6 @@
 /** A connected client on fake replicas that run the real key-value service at level 2. */
 
+import type { Clock } from "../../../client/base/ports.ts";
 import type { ServiceState } from "../../../server/service/contract.ts";
 import type { StoreHistory } from "../../../server/service/store/contract.ts";
 import { LEVEL_2 } from "../../support/levels.ts";
@@ -17,8 +18,7 @@ class RaisedService extends RuledService {
   }
 }
 
-export async function connectedToService(level = () => LEVEL_2 as number, policy: Record<string, string> = {}) {
-  const clock = new FakeClock();
+export function serviceCluster(clock: Clock, level = () => LEVEL_2 as number, policy: Record<string, string> = {}) {
   const services: RaisedService[] = [];
   const service = (state: ServiceState) => {
     const raised = new RaisedService(state, level, policy);
@@ -29,5 +29,11 @@ export async function connectedToService(level = () => LEVEL_2 as number, policy
   const [only] = services;
   if (!only) throw new Error("the cluster has no service");
   only.onBatch = serveWatches(cluster, () => only.history as StoreHistory);
-  return { clock, cluster, service: only, kv: await awaitResult(clock, opened(cluster, clock)) };
+  return { cluster, service: only };
+}
+
+export async function connectedToService(level?: () => number, policy?: Record<string, string>) {
+  const clock = new FakeClock();
+  const { cluster, service } = serviceCluster(clock, level, policy);
+  return { clock, cluster, service, kv: await awaitResult(clock, opened(cluster, clock)) };
 }

@@ -7,6 +7,7 @@ import { temporaryFolder } from "../../../support/cluster.ts";
 import { compiled } from "../../../support/programs.ts";
 import { releasedPrograms } from "../../../support/released.ts";
 import { MISSING, RELEASES, type Release, SKIPPED } from "../../../support/released-package.ts";
+import { optionBreaks } from "./option-calls.ts";
 import { programOf, typeBreaks } from "./type-breaks.ts";
 
 const KNOWN: Readonly<Record<Release, readonly string[]>> = {
@@ -37,12 +38,13 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
 
 const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];
 
+const pathOf = (entry: string, release?: Release): string =>
+  fileURLToPath(new URL(entry, release ? releasedPrograms(release).sdk : compiled("client/index")));
+
 test.skipIf(MISSING !== null)(
   `the type declarations have no breaking changes since any release, except the known ones${SKIPPED}`,
   { timeout: 360_000 },
   () => {
-    const pathOf = (entry: string, release?: Release): string =>
-      fileURLToPath(new URL(entry, release ? releasedPrograms(release).sdk : compiled("client/index")));
     const program = programOf(
       ENTRIES.flatMap((entry) => [pathOf(entry), ...RELEASES.map((old) => pathOf(entry, old))]),
     );
@@ -52,6 +54,38 @@ test.skipIf(MISSING !== null)(
     }
   },
 );
+
+test.skipIf(MISSING !== null).each(RELEASES)(
+  `calls with typed or spread options compile as with release %s, and their results are compatible${SKIPPED}`,
+  { timeout: 360_000 },
+  (release) => {
+    const found = ENTRIES.map((entry) => optionBreaks(temporaryFolder(), pathOf(entry, release), pathOf(entry)));
+    expect(found.flatMap(({ breaks }) => breaks)).toEqual([]);
+    expect(found[0]?.calls).toBeGreaterThan(50);
+  },
+);
+
+test("the check of option objects reports a new option that clashes with another, or that changes a result", () => {
+  const folder = temporaryFolder();
+  const declared = (name: string, option: string, more: string): string => {
+    const text = `
+      export interface ReadOptions { signal?: string; ${option} }
+      export interface EndOptions { signal?: string; owner?: string }
+      export declare function end(options: EndOptions): void;
+      export declare function read<O extends ReadOptions>(options: O): string ${more};`;
+    writeFileSync(join(folder, name), text);
+    return join(folder, name);
+  };
+  const old = declared("old.d.ts", "", "");
+  const now = declared("now.d.ts", "owner?: boolean", '| ("owner" extends keyof O ? null : never)');
+  expect(optionBreaks(folder, old, now).breaks).toEqual(
+    expect.arrayContaining([
+      "sdk.end(a<sdk.ReadOptions>()) does not compile",
+      "sdk.read({ ...a<sdk.ReadOptions>() }) was string, is string | null",
+    ]),
+  );
+  expect(optionBreaks(folder, old, old).breaks).toEqual([]);
+});
 
 test("the API compatibility checker (typeBreaks) reports breaking type changes and ignores compatible ones", () => {
   const folder = temporaryFolder();

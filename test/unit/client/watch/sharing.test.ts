@@ -1,6 +1,7 @@
 /** Several watches of one client share streams of changes (docs/internals/store.md, "Watches"). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { QuorumNews } from "../../../../client/base/quorum-news.ts";
 import { Feed } from "../../../../client/watch/feed.ts";
 import { groupsOf, type Watch } from "../../../../client/watch/groups.ts";
 import { Routes } from "../../../../client/watch/routes.ts";
@@ -183,6 +184,7 @@ test("the SDK groups watches with nearby revisions and equal options into shared
   const watch = (after: number, { keysOnly = false, groupMax = 9 } = {}): Watch => ({
     wanted: { ranges: [], puts: true, deletes: true, keysOnly },
     feed: new Feed(() => undefined),
+    news: new QuorumNews(),
     after,
     groupMax,
   });
