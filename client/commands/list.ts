@@ -1,10 +1,10 @@
 /**
- * `Kv.list`: reads one level below a prefix. The replicas skip the keys of each folder. Below level 9 they cannot, so the client jumps over
- * the last folder of each page.
+ * `Kv.list`: reads one level below a prefix. The replicas skip the keys of each folder. Below level 9, and for a long delimiter, the client
+ * instead jumps over the last folder of each page.
  */
 import { bytesField, bytesOf, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
+import { DELIMITER_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import { folderOf } from "../../protocol/store/key-ranges.ts";
 import { boundOf, countOf, textOfKey } from "../base/arguments.ts";
 import type { Child, Entry, KeyEntry, ListOptions, Page, PageOptions } from "../base/kv-types.ts";
@@ -30,7 +30,9 @@ export async function* listChildren<T>(
   const decode = pageDecoder(commands, scope, options);
   const to = prefixEndBytes(prefix) ?? undefined;
   let part: PageOptions = { from: prefix, to, limit: PAGE_ENTRIES_MIN };
-  let skipping: Folders | null = { prefixBytes: scope.prefix.length + prefix.length, delimiter: bytesOf(delimiter) };
+  const prefixBytes = scope.prefix.length + prefix.length;
+  let skipping: Folders | null =
+    delimiter.length > DELIMITER_BYTES_MAX ? null : { prefixBytes, delimiter: bytesOf(delimiter) };
   const readPart = async (): Promise<Page<WireEntry>> => {
     try {
       if (skipping)

@@ -29,7 +29,7 @@ import {
 } from "../commands/ranges.ts";
 import { foundOf, type Scope, type WireRange } from "../commands/scope.ts";
 import type { Condition, NestedTxn, Operation, TxnResult } from "../commands/txn-types.ts";
-import { type Draft, noLease, putOperation, putResultOf } from "../leases/expiring-writes.ts";
+import { type Draft, noLease, putOperation, putResultOf, withOwnBytes } from "../leases/expiring-writes.ts";
 import { checkCall } from "./kv-options.ts";
 import type { KvParts } from "./kv-parts.ts";
 
@@ -166,15 +166,15 @@ function sizeOf<T>({ conditions, success, failure }: NestedTxn<T>): { parts: num
 function draftOf<T>(scope: Scope<T>, operation: Operation<T>, ttls: Set<number>): Draft {
   if (operation.type === "put") {
     const { key, value, lease, ttl, keepTtl } = operation;
-    const put = scope.put(key, value, { lease, ttl, keepTtl });
+    const put = withOwnBytes(scope.put(key, value, { lease, ttl, keepTtl }));
     if (ttl !== undefined) ttls.add(ttl);
     return putOperation(put, { ttl, keepTtl });
   }
   if (operation.type !== "txn") {
-    const command = commandOf(scope, operation);
+    const command = withOwnBytes(commandOf(scope, operation));
     return () => command;
   }
-  const conditions = operation.conditions.map((condition) => comparisonOf(scope, condition));
+  const conditions = operation.conditions.map((condition) => withOwnBytes(comparisonOf(scope, condition)));
   const success = operation.success.map((each) => draftOf(scope, each, ttls));
   const failure = operation.failure.map((each) => draftOf(scope, each, ttls));
   return (leaseFor) => {

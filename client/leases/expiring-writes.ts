@@ -1,5 +1,5 @@
 /** Writes with the options `ttl` and `keepTtl` (docs/internals/store.md, "Keys with a TTL"). */
-import { EMPTY } from "../../protocol/base/bytes.ts";
+import { EMPTY, isBytes } from "../../protocol/base/bytes.ts";
 import {
   encodeStoreCommand,
   RELATIONS,
@@ -15,6 +15,8 @@ import type { Commands } from "../commands/commands.ts";
 import { Expiries, type LeaseFor, type Rest } from "./expiries.ts";
 
 type Put = StoreCommandOf<"put" | "set">;
+
+const SENT_TWICE_BYTES_MAX = 256 * 1024;
 
 /** Completes a validated command, once the leases for its TTLs are known. */
 export type Draft = (leaseFor: LeaseFor) => StoreCommand;
@@ -34,13 +36,36 @@ export class ExpiringWrites {
     command: () => Put,
     decode: (result: StoreResult) => R,
   ): Promise<R> {
-    const put = command();
+    const put = withOwnBytes(command());
     const { ttl, keepTtl } = options;
     // A condition says whether the key exists, so a conditional put needs no transaction.
     if (keepTtl && put.ifRevision) return this.#commands.write(options, () => leased(put, null), decode);
+    if (keepTtl && put.ifRevision === null && (put.value?.length ?? 0) > SENT_TWICE_BYTES_MAX)
+      return this.#keepOrCreate(options, put, decode);
     const expiry = { ttl, keepTtl: keepTtl && put.ifRevision === null };
     const draft = { ttls: ttl === undefined ? [] : [ttl], command: putOperation(put, expiry) };
     return this.write(options, draft, (result) => decode(putResultOf(result)));
+  }
+
+  /** For a value that is too large to be in both branches of a transaction. It repeats only if another write came between its two. */
+  async #keepOrCreate<R>(
+    options: WriteOptions & ExpiryOptions,
+    put: Put,
+    decode: (result: StoreResult) => R,
+  ): Promise<R> {
+    const { ttl } = options;
+    const creating = {
+      ttls: ttl === undefined ? [] : [ttl],
+      command: putOperation({ ...put, ifRevision: 0 }, { ttl }),
+    };
+    const keeping = { ttls: [], command: () => leased(put, null) };
+    const rest = this.#restOf(options);
+    for (let keeps = true; ; keeps = !keeps) {
+      const written = await this.write({ ...options, ...rest() }, keeps ? keeping : creating, (result) =>
+        result.type === "conflict" ? null : { value: decode(result) },
+      );
+      if (written) return written.value;
+    }
   }
 
   /** Sends a command that needs a lease for each of `ttls`. */
@@ -50,14 +75,23 @@ export class ExpiringWrites {
     decode: (result: StoreResult) => R,
   ): Promise<R> {
     if (ttls.length === 0) return this.#commands.write(options, () => command(noLease), decode);
-    const { clock } = this.#commands;
-    const { timeoutMs, signal } = options;
-    const endsAt = timeoutMs === undefined ? undefined : clock.monotonicMs() + timeoutOf(timeoutMs);
-    const rest: Rest = () => ({ signal, timeoutMs: endsAt === undefined ? undefined : endsAt - clock.monotonicMs() });
+    const rest = this.#restOf(options);
     return this.#expiries.with(ttls, rest, (leaseFor) =>
       this.#commands.write({ ...options, ...rest() }, () => command(leaseFor), decode),
     );
   }
+
+  #restOf({ timeoutMs, signal }: WriteOptions): Rest {
+    const { clock } = this.#commands;
+    const endsAt = timeoutMs === undefined ? undefined : clock.monotonicMs() + timeoutOf(timeoutMs);
+    return () => ({ signal, timeoutMs: endsAt === undefined ? undefined : endsAt - clock.monotonicMs() });
+  }
+}
+
+/** A draft is encoded only once it has its leases, and by then the caller may have reused its buffers. */
+export function withOwnBytes<T extends object>(fields: T): T {
+  const entries = Object.entries(fields).map(([name, value]) => [name, isBytes(value) ? new Uint8Array(value) : value]);
+  return Object.fromEntries(entries);
 }
 
 /** For a draft without TTLs. */

@@ -87,6 +87,8 @@ export const LARGE_RESULT_BYTES = 1 * KIB;
 
 export const RANGE_BYTES_MAX = 256 * KIB;
 export const RANGE_ENTRIES_MAX = 10_000;
+/** For `childrenAt`. Searching for a longer delimiter can cost its length for each byte of a key. */
+export const DELIMITER_BYTES_MAX = 32;
 
 /** Maximum comparisons and operations per transaction, including nested ones, and maximum nesting depth. */
 export const TXN_PARTS_MAX = 10_000;

@@ -22,6 +22,7 @@ import {
 } from "../base/codec.ts";
 import { FOUNDING_LEVEL, SINCE } from "../base/levels.ts";
 import {
+  DELIMITER_BYTES_MAX,
   FRAME_BYTES_MAX,
   LEASES_PER_COMMAND_MAX,
   RANGE_ENTRIES_MAX,
@@ -74,7 +75,15 @@ const READS = {
    */
   childrenAt: [
     39,
-    { from: key, to: nullable(key), revision: u53, limit: u32, keysOnly: bool, prefixBytes: u32, delimiter: key },
+    {
+      from: key,
+      to: nullable(key),
+      revision: u53,
+      limit: u32,
+      keysOnly: bool,
+      prefixBytes: u32,
+      delimiter: bytes({ min: 1, max: DELIMITER_BYTES_MAX }),
+    },
   ],
   /** The versions older than revision `below`, newest first; all of them if it is 0. */
   versions: [11, { key, below: u53, limit: u32, keysOnly: bool }],

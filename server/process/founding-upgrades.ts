@@ -22,7 +22,6 @@ import {
   upgradeIn,
 } from "../../protocol/ordering/administration.ts";
 import { decodeRequest, encodeRequest, type Request } from "../../protocol/ordering/request.ts";
-import type { Executor } from "../service/executor.ts";
 
 export const UPGRADES_FILE = "upgrades.json";
 
@@ -73,17 +72,6 @@ export function readFoundingUpgrades(crypto: Crypto, directory: string, cluster:
   if (read?.every((request) => isOurs(crypto, cluster, request))) return read;
   const todo = "copy the file from another replica, or remove it and use kv view upgrade";
   throw new QuorateError("CONFIG_INVALID", `${file} is not what kv init wrote for this cluster; ${todo}`, { file });
-}
-
-/** Whether the cluster has executed no request of a client or an administrator, so that the UPGRADEs still apply. */
-export function isUnused({
-  clients,
-  statements,
-  view,
-  level,
-}: Pick<Executor, "clients" | "statements" | "view" | "level">): boolean {
-  // The number of such an UPGRADE is its level, and that of any other statement is a time.
-  return clients === 0 && view.id === 0 && statements.number <= level;
 }
 
 function isOurs(crypto: Crypto, { id, view }: Cluster, request: Request): boolean {

@@ -18,7 +18,6 @@ import { type Recovered, recover } from "../replica/recover.ts";
 import { settledFrom } from "../replica/settled.ts";
 import { inThreadStage } from "../requests/intake-stage/in-thread.ts";
 import { RequestHooks } from "../requests/request-hooks.ts";
-import { isUnused } from "./founding-upgrades.ts";
 import type { HostParts, Kept, Peers, StageEnding } from "./host-contract.ts";
 import type { Interruption } from "./interruption.ts";
 import { fetchLinks } from "./link-search.ts";
@@ -187,7 +186,7 @@ function driverOf(
     settledFrom,
     options: transfersWithoutCheckpoint > 0 ? withoutCheckpoint(options, transfersWithoutCheckpoint) : options,
     checkpointPeriod,
-    foundingUpgrades: isUnused(executor) ? (parts.foundingUpgrades ?? []) : [],
+    foundingUpgrades: parts.foundingUpgrades ?? [],
     clock,
     verifier,
     openIntakeStage: parts.openIntakeStage ?? inThreadStage,

@@ -455,11 +455,6 @@ export class Core {
     return this.#catchUp.behind;
   }
 
-  /** True until a new cluster has reached its level. */
-  get founding(): boolean {
-    return this.#ordering.founding.next !== null;
-  }
-
   get forgotten(): Forgotten | null {
     return this.#voteRecovery.forgotten;
   }

@@ -33,6 +33,7 @@ import type { Ending, ReplicaParts } from "./contract.ts";
 import { Core } from "./core.ts";
 import { CrashProbe } from "./crash-probe.ts";
 import { type Executed, Execution } from "./execution.ts";
+import { followFounding } from "./founding.ts";
 import { possibleOnFullDisk } from "./full-disk.ts";
 import { StepRecorder } from "./instance-steps.ts";
 import { RecentInputs } from "./recent-inputs.ts";
@@ -59,6 +60,8 @@ export class Driver {
   readonly #execution: Execution;
   readonly #viewTransition: ViewTransition;
   readonly #spaceReporter: SpaceReporter;
+  /** No read is answered while there is one, so that no client sees a lower level. */
+  readonly #foundingUpgrade: ReturnType<typeof followFounding>;
   readonly #shutdown: Shutdown;
   readonly #crashProbe: CrashProbe;
   /**
@@ -81,6 +84,7 @@ export class Driver {
     this.#shutdown = new Shutdown(parts, this);
     const { crypto, cluster, self, identity, views, start, executor, hooks } = parts;
     this.#readsFrom = Math.max(start.newest?.instance ?? 0, parts.settledFrom);
+    this.#foundingUpgrade = followFounding(parts.foundingUpgrades, executor);
     this.space = new Space(parts);
     this.wakeUp = new WakeUp(parts.clock, () => this.schedule());
     this.authenticity = new Authenticity({ crypto, cluster, self, identity, known: executor.grants });
@@ -112,7 +116,7 @@ export class Driver {
         wakeMs: () => executor.wakeMs,
         wantsFirstBatch: isChartered(cluster),
         executedMs: () => executor.applied.timestampMs,
-        foundingUpgrades: parts.foundingUpgrades,
+        foundingUpgrade: this.#foundingUpgrade,
         links: () => this.#links,
       },
       start,
@@ -200,14 +204,14 @@ export class Driver {
   get answersReads(): boolean {
     // On a full disk the replica does not catch up, so its state may be hours old.
     if (this.space.diskFull && this.core.behind) return false;
-    if (this.core.founding) return false;
+    if (this.#foundingUpgrade()) return false;
     return this.recovered && this.core.current && !this.core.ending;
   }
 
   /** Local reads need no peers, so a lone survivor can answer them. A replica that has executed nothing refuses them. */
   get answersLocalReads(): boolean {
     const least = Math.max(1, this.#parts.settledFrom);
-    return this.executedInstance >= least && !this.core.founding && !this.core.ending && !this.core.behind;
+    return this.executedInstance >= least && !this.#foundingUpgrade() && !this.core.ending && !this.core.behind;
   }
 
   /** Grants expire by agreed time, which does not advance while nothing is ordered. So this check uses the local clock, too. */

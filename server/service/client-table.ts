@@ -159,6 +159,11 @@ export class ClientTable {
     return this.#store.clients.size;
   }
 
+  /** Stays true when the clients are dropped, because that raises the floor. */
+  get isUsed(): boolean {
+    return this.size > 0 || this.#store.floor > 0;
+  }
+
   /** All entries must be loaded, in key order, before any other call. @throws Malformed */
   load(key: string, value: Uint8Array): void {
     this.#store.load(key, value);

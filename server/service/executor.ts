@@ -285,6 +285,10 @@ export class Executor {
     return this.#clients.size;
   }
 
+  get hasServedClients(): boolean {
+    return this.#clients.isUsed;
+  }
+
   get maxClients(): number {
     return this.#settings.limit.value;
   }

@@ -184,11 +184,11 @@ export function boot(options: BootOptions): SimulatedReplica {
       firstInstance: 1,
       viewAt: () => view,
       levelNewest,
-      level: () => level + foundingUpgrades.filter(({ key }) => executedKeys.has(key)).length,
+      level: () => level,
       wakeMs: () => options.wakeMs(executedAt.timestampMs),
       wantsFirstBatch: options.wantsFirstBatch ?? false,
       executedMs: () => executedAt.timestampMs,
-      foundingUpgrades,
+      foundingUpgrade: () => foundingUpgrades.filter((each) => !executedKeys.has(each.key))[0] ?? null,
       links: () => ({ knows: () => true, queuedBytes: () => 0 }),
       options: {
         batchRequestsMax: 8,

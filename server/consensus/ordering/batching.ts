@@ -21,7 +21,6 @@ import { lowerMedian } from "../state/median.ts";
 import { type Capacity, UNLIMITED } from "./capacity.ts";
 import { ClosedLoop } from "./closed-loop.ts";
 import { Distance } from "./distance.ts";
-import type { Founding } from "./founding.ts";
 
 /** Bounds on the wait, in instance durations. The wait grows by a step after a full batch, and shrinks otherwise. */
 const WAIT_INSTANCES_MIN = 2;
@@ -58,7 +57,7 @@ export class Batching {
    * links idle.
    */
   readonly #loopLimits: { readonly batchRequestsMax: number; batchBytesMax: number };
-  readonly #founding: Pick<Founding, "next" | "decided">;
+  readonly #foundingUpgrade: () => Request | null;
   readonly #options: ConsensusOptions;
   readonly #waitInstancesMax: number;
   readonly #requestTimeoutUs: number;
@@ -80,7 +79,7 @@ export class Batching {
   constructor(
     queue: RequestQueue,
     { options, view: { rotation, faultModel }, requestTimeoutUs, priorityBytesMax, linkBytesPerSMin }: BatchingContext,
-    founding: Pick<Founding, "next" | "decided"> = { next: null, decided: () => undefined },
+    foundingUpgrade = (): Request | null => null,
     capacity = UNLIMITED,
   ) {
     this.#capacity = capacity;
@@ -89,7 +88,7 @@ export class Batching {
     this.#returning = new Returning(queue);
     this.#loopLimits = { batchRequestsMax: options.batchRequestsMax, batchBytesMax: options.batchBytesMax };
     this.#closedLoop = rotation > 0 ? null : new ClosedLoop(queue, this.#loopLimits);
-    this.#founding = founding;
+    this.#foundingUpgrade = foundingUpgrade;
     this.#options = options;
     this.#requestTimeoutUs = requestTimeoutUs;
     this.#priority = {
@@ -113,7 +112,6 @@ export class Batching {
   }
 
   decided(requests: readonly Request[], nowUs: number): void {
-    this.#founding.decided(requests);
     this.#returning.decided(requests);
     this.#decidedUs = nowUs;
     this.#othersBackUs = null;
@@ -147,7 +145,7 @@ export class Batching {
 
   /** When to propose: 0 for now, or null if there is nothing to propose. */
   due(nowUs: number, sinceUs: number, level: number): number | null {
-    if (this.#founding.next) return 0;
+    if (this.#foundingUpgrade()) return 0;
     const readyUs = this.#queue.readyUs(nowUs, sinceUs + this.#debtorWaitUs(level), this.#priority.debtsWaivedUs);
     if (readyUs === null || readyUs > nowUs) return this.#emptyWanted ? 0 : readyUs;
     const untilUs = sinceUs + this.#waitUs(nowUs, nowUs - sinceUs);
@@ -217,7 +215,7 @@ export class Batching {
 
   #fill(at: BatchPosition, nowUs: number, level: number): Taken {
     this.#emptyWanted = false;
-    const upgrade = this.#founding.next;
+    const upgrade = this.#foundingUpgrade();
     if (upgrade) {
       // An UPGRADE carries its own signatures, and needs no envelope.
       const batch = encodeBatch({ ...at, requests: [upgrade.bytes], upgrades: true });

@@ -41,7 +41,6 @@ import { Batching, type Taken } from "./batching.ts";
 import { type Capacity, capacityOf } from "./capacity.ts";
 import { Chain } from "./chain.ts";
 import { Equivocations } from "./equivocations.ts";
-import { Founding } from "./founding.ts";
 import { FutureMessages, type OrderingMessage } from "./future-messages.ts";
 import { OwnMessages } from "./own-messages.ts";
 import { Permission } from "./permission.ts";
@@ -78,7 +77,6 @@ export class Ordering implements Listener {
   readonly #equivocations: Equivocations;
   readonly chain: Chain;
   readonly permission: Permission;
-  readonly founding: Founding;
   /** True if the SYNC selected the last decided instance, which is therefore voted on again. */
   #revoting = false;
   readonly #roundTripUs = (): number => roundTripUs(this.#context);
@@ -98,9 +96,8 @@ export class Ordering implements Listener {
     this.#milestones = milestones;
     this.#suspicion = suspicion;
     this.#equivocations = new Equivocations(context);
-    this.founding = new Founding(context);
     this.#capacity = capacityOf(context);
-    this.#batching = new Batching(queue, context, this.founding, this.#capacity);
+    this.#batching = new Batching(queue, context, context.foundingUpgrade, this.#capacity);
     const progress = () => this.progress();
     this.#viewEnd = new ViewEnd(context, progress);
     this.chain = new Chain(context, queue, regency, milestones, this.#viewEnd, start, {

@@ -4,7 +4,7 @@
  * - the effects of the running step. An asynchronous effect has a *ticket*; the input that answers it carries the same ticket and runs the
  *   continuation;
  * - the list of parts that receive events (`tell`), and measurements that several of them use (`arrivals`, `writes`, `clocks`);
- * - synchronous queries of the driver, which are not inputs: `authenticate`, `settled`, `level`, `wakeMs`, `executedMs`, `viewAt` and `links`.
+ * - synchronous queries of the driver, which are not inputs: `authenticate`, `settled`, `level`, `foundingUpgrade`, `wakeMs`, `executedMs`, `viewAt` and `links`.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -49,14 +49,14 @@ export interface ContextOptions {
   /** Carried over from the previous view (caution.ts). */
   readonly cautiousUntilUs?: number;
   readonly levelNewest: number;
-  /** The level in force. The core may use it only to decide what it proposes, and whether it votes for a proposal. */
+  /** The level in force. The core may use it only to decide whether it votes for a proposal. */
   readonly level: () => number;
   readonly wakeMs?: () => number | null;
   /** Whether the cluster orders an empty batch at its start (wake-time.ts). Default false. */
   readonly wantsFirstBatch?: boolean;
   readonly executedMs?: () => number;
-  /** See ordering/founding.ts. */
-  readonly foundingUpgrades?: readonly Request[];
+  /** The UPGRADE that a new cluster needs next, if any (server/replica/founding.ts). */
+  readonly foundingUpgrade?: () => Request | null;
   readonly links?: () => LinkFacts | null;
 }
 
@@ -75,7 +75,7 @@ export class CoreContext {
   readonly wakeMs: () => number | null;
   readonly wantsFirstBatch: boolean;
   readonly executedMs: () => number;
-  readonly foundingUpgrades: readonly Request[];
+  readonly foundingUpgrade: () => Request | null;
   /** T as configured, without its doublings. */
   readonly requestTimeoutUs: number;
   readonly linkBytesPerSMin: number;
@@ -113,7 +113,7 @@ export class CoreContext {
     this.wakeMs = options.wakeMs ?? (() => null);
     this.wantsFirstBatch = options.wantsFirstBatch ?? false;
     this.executedMs = options.executedMs ?? (() => 0);
-    this.foundingUpgrades = options.foundingUpgrades ?? [];
+    this.foundingUpgrade = options.foundingUpgrade ?? (() => null);
     this.linkBytesPerSMin = linkBytesPerSMin(options.options, options.view);
     this.requestTimeoutUs = options.options.requestTimeoutMs * 1_000;
     this.priorityBytesMax = Math.min(

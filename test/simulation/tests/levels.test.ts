@@ -1,11 +1,13 @@
 /** The level rises while clients write (protocol section 9): whole replicas of two releases, on a virtual clock. */
 
-import { describe, expect, it } from "vitest";
-import { fromHex } from "../../../protocol/base/bytes.ts";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { EMPTY, fromHex } from "../../../protocol/base/bytes.ts";
 import type { QuorateError } from "../../../protocol/base/errors.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
-import { decodeRequest } from "../../../protocol/ordering/request.ts";
+import { encodeBatch } from "../../../protocol/ordering/batch.ts";
+import { decodeRequest, type Request } from "../../../protocol/ordering/request.ts";
 import { faultsTolerated, type Mode } from "../../../protocol/ordering/view.ts";
+import { Batching } from "../../../server/consensus/ordering/batching.ts";
 import { foundingUpgradesText } from "../../../server/process/founding-upgrades.ts";
 import { SOAK, variants } from "../../support/soak.ts";
 import { Administrator, addressAt, administratorIn } from "../administration.ts";
@@ -247,5 +249,44 @@ describe.each([{ mode: "bft", n: 1 } as const, ...MODES])("a new cluster of $n i
     }
     await until(at, () => levels(at).every((level) => level === LEVEL_NEWEST));
     await progress(at);
+  });
+});
+
+describe("a new cluster serves its clients at a lower level", () => {
+  function founded(): At {
+    const at = worldOf();
+    for (const machine of at.world.machines)
+      machine.foundingUpgrades = foundingUpgradesOf(at.world.crypto, at.world.cluster);
+    return at;
+  }
+  const served = (at: At) =>
+    until(at, () => at.world.machines.every(({ executor }) => executor?.hasServedClients), 120);
+
+  it("if too few members know the next one, and stays there after they have learned it", async () => {
+    const at = founded();
+    for (const id of [2, 3]) machineOf(at, id).levelNewest = LEVEL_NEWEST - 1;
+    at.world.start();
+    await served(at);
+    for (const machine of at.world.machines) {
+      machine.crash({ keep: "all", linger: false });
+      machine.levelNewest = LEVEL_NEWEST;
+      machine.start();
+    }
+    await progress(at, 10);
+    expect(new Set(levels(at))).toEqual(new Set([LEVEL_NEWEST - 1]));
+  });
+
+  it("if its first leader spoils the series by ordering the last UPGRADE first", async () => {
+    const at = founded();
+    const last = machineOf(at, 0).foundingUpgrades.at(-1) as Request;
+    const take = vi.spyOn(Batching.prototype, "take").mockImplementationOnce((place) => ({
+      batch: encodeBatch({ ...place, requests: [last.bytes], upgrades: true }),
+      requests: [last],
+      envelopes: [EMPTY],
+    }));
+    onTestFinished(() => take.mockRestore());
+    at.world.start();
+    await served(at);
+    expect(new Set(levels(at))).toEqual(new Set([0]));
   });
 });

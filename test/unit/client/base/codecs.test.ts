@@ -103,3 +103,9 @@ test("a stored value reads through the schema's transform, and update() does not
   expect(await errorOf(clock, update)).toMatchObject({ code: "INVALID_ARGUMENT" });
   expect(await awaitResult(clock, prices.get("price"))).toMatchObject({ value: 200 });
 });
+
+test("a value that is nested 3,000 levels deep passes the check of a custom codec", () => {
+  const codec = { ...json(), name: "own" };
+  const deep = Array.from({ length: 3_000 }).reduce((next) => ({ next }), null);
+  expect(storedBytes(codec, deep)).toEqual(new Uint8Array(codec.encode(deep)));
+});

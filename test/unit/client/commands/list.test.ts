@@ -89,6 +89,14 @@ test("folders continue on the next page when their names fill one", async () => 
   expect([listed.length, new Set(listed.map(({ key }) => key)).size]).toEqual([200, 200]);
 });
 
+test("a delimiter that is too long for the replicas works too", async () => {
+  const delimiter = "-".repeat(33);
+  const listed = await all(
+    clientOf(holding(LEVEL_NEWEST, ["a", `b${delimiter}1`, `b${delimiter}2`]), "alice").list({ delimiter }),
+  );
+  expect(listed.map(({ key }) => key)).toEqual(["a", `b${delimiter}`]);
+});
+
 describe("childrenAt", () => {
   const command: StoreCommandOf<"childrenAt"> = {
     type: "childrenAt",

@@ -1,6 +1,7 @@
 /** The options `ttl`, `keepTtl` and `timeLeft`, with the real service (docs/internals/store.md, "Keys with a TTL"). */
 import fc from "fast-check";
 import { describe, expect, test, vi } from "vitest";
+import { bytes } from "../../../../client/base/codecs.ts";
 import type { ExpiryOptions } from "../../../../client/base/kv-types.ts";
 import type { NestedTxn } from "../../../../client/commands/txn-types.ts";
 import { jointStep } from "../../../../client/governance/joint-steps.ts";
@@ -8,7 +9,8 @@ import type { Kv } from "../../../../client/kv/kv.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
 import { SessionNumbers } from "../../../../client/requests/session-opening.ts";
 import { fromHex } from "../../../../protocol/base/bytes.ts";
-import { TXN_DEPTH_MAX } from "../../../../protocol/base/limits.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { TXN_DEPTH_MAX, VALUE_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { decodeStoreCommand, encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { LEVEL_1, LEVEL_2, LEVEL_8, LEVEL_9 } from "../../../support/levels.ts";
@@ -256,4 +258,33 @@ test("below level 2, timeLeft reports every key as permanent, and a TTL needs le
   await run(kv.put("k", "v"));
   expect(await secondsLeft("k")).toBeNull();
   expect(await errorOf(clock, kv.put("k", "v", { ttl: 60 }))).toMatchObject({ detail: { needed: LEVEL_2 } });
+});
+
+test("a write with a TTL stores what its buffers held at the call", async () => {
+  const { kv, run } = await bench(LEVEL_NEWEST);
+  const raw = kv.withCodec(bytes);
+  const buffer = new Uint8Array(1);
+  const writes = [..."abcd"].map((letter, at) => {
+    buffer[0] = letter.charCodeAt(0);
+    return at < 2
+      ? raw.put(buffer, buffer, { ttl: 60 })
+      : raw
+          .txn()
+          .do(op.put(buffer, buffer, { ttl: 60 }))
+          .commit();
+  });
+  await run(Promise.all(writes));
+  expect((await run(kv.page())).entries.map(({ key, value }) => key + value)).toEqual(["aa", "bb", "cc", "dd"]);
+});
+
+test("keepTtl works for a value of the largest size, whether or not the key exists", async () => {
+  const { kv, run, secondsLeft } = await bench(LEVEL_NEWEST);
+  for (const [letter, ttl] of [
+    ["a", 60],
+    ["b", 6_000],
+  ] as const)
+    await run(kv.put("k", letter.repeat(VALUE_BYTES_MAX), { keepTtl: true, ttl }));
+  expect((await run(kv.get("k")))?.value[0]).toBe("b");
+  expect(await secondsLeft("k")).toBeGreaterThan(50);
+  expect(await secondsLeft("k")).toBeLessThan(64);
 });

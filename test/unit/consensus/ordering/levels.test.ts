@@ -215,7 +215,6 @@ describe.each(MODES)("a new cluster in $mode mode", ({ mode, n }) => {
     const cluster = clusterOf({
       mode,
       n,
-      level: 0,
       levelNewest: () => 2,
       foundingUpgrades: () => [upgradeTo(1), upgradeTo(2)],
     });
@@ -223,34 +222,6 @@ describe.each(MODES)("a new cluster in $mode mode", ({ mode, n }) => {
     cluster.settle();
     for (const each of cluster.replicas) expect(journaled(each)).toMatch(/^UU\.+$/);
     expect(cluster.installed).toEqual([]);
-  });
-
-  test("abandons the UPGRADEs to its initial protocol level if too few members support it, and serves clients", () => {
-    const knows = (id: number): boolean => id < (mode === "bft" ? 2 : 1);
-    const cluster = clusterOf({
-      mode,
-      n,
-      level: 0,
-      levelNewest: (id) => (knows(id) ? 1 : 0),
-      foundingUpgrades: () => [upgradeTo(1)],
-    });
-    cluster.request();
-    cluster.settle(2_000);
-    for (const each of cluster.replicas) {
-      expect(journaled(each)).toMatch(/^\.+$/);
-      expect(each.executedKeys.size).toBe(1);
-    }
-  });
-
-  test("orders no UPGRADE to its initial protocol level once another request has been ordered", () => {
-    const cluster = clusterOf({ mode, n, level: 0, foundingUpgrades: (id) => (id === 0 ? [] : [upgradeTo(1)]) });
-    cluster.request();
-    cluster.settle();
-    cluster.crash(0);
-    cluster.request();
-    cluster.settle(200);
-    expect(replica(cluster, 1).executedKeys.size).toBe(2);
-    expect(journaled(replica(cluster, 1))).toMatch(/^\.+$/);
   });
 });
 
