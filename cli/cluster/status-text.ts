@@ -122,7 +122,7 @@ function levelLines(cluster: ClusterStatus): string[] {
   const supported = Math.min(...cluster.replicas.map(({ status }) => (status ? levelsIn(status).newest : 0)));
   if (level === null || supported <= level) return [];
   const command = `kv view upgrade${supported < LEVEL_NEWEST ? ` --to ${supported}` : ""}${cluster.needsProposals ? " --propose" : ""}`;
-  const where = supported > LEVEL_NEWEST ? ", with the kv of their release" : "";
+  const where = supported > LEVEL_NEWEST ? ", after updating this program" : "";
   return [
     `the cluster is at level ${level}, and all members support level ${supported}; to raise it${where}: ${command}`,
   ];
