@@ -136,8 +136,11 @@ export interface EntryOptions extends StampOptions, InvalidOptions {
   readonly timeLeft?: boolean | undefined;
 }
 
-/** The options `O`, or those of another method. `owner` is a flag in reads and an id in `Kv.revokeLease`, so another method's may not fit. */
-export type Shared<O> = O | Omit<O, "owner">;
+/**
+ * The options `O`, or those of another method, in which the option `K` has another type. `owner` is a flag in reads and an id in
+ * `Kv.revokeLease`, and a lock's `lease` cannot be an id.
+ */
+export type Shared<O, K extends string = "owner"> = O | Omit<O, K>;
 
 /** Options of `Kv.get` and `Kv.getMany`. A skipped entry is returned as null. */
 export interface GetOptions extends PastOptions, EntryOptions {}

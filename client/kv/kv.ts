@@ -392,7 +392,7 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
    * await kv.txn().if(lock.held).do(op.put("last-report", "42")).commit();
    * ```
    */
-  async lock(name: Key, options: LockOptions = {}): Promise<Lock> {
+  async lock(name: Key, options: Shared<LockOptions, "lease"> = {}): Promise<Lock> {
     checkCall("lock", options);
     return new Lock(...(await waitFor(this.#parts, name, options)));
   }
@@ -406,7 +406,7 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
    * if (!lock) console.log("somebody else makes the reports");
    * ```
    */
-  async tryLock(name: Key, options: LockOptions = {}): Promise<Lock | null> {
+  async tryLock(name: Key, options: Shared<LockOptions, "lease"> = {}): Promise<Lock | null> {
     checkCall("tryLock", options);
     return tryLock(this.#parts, name, options);
   }
@@ -422,7 +422,7 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
    * await leadership.resign();
    * ```
    */
-  async elect(name: Key, value: T, options: LockOptions = {}): Promise<Leadership> {
+  async elect(name: Key, value: T, options: Shared<LockOptions, "lease"> = {}): Promise<Leadership> {
     checkCall("elect", options);
     return new Leadership(...(await waitFor(this.#parts, name, { ...options, value: this.#parts.scope.value(value) })));
   }

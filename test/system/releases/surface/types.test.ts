@@ -10,6 +10,9 @@ import { MISSING, RELEASES, type Release, SKIPPED } from "../../../support/relea
 import { optionBreaks } from "./option-calls.ts";
 import { programOf, typeBreaks } from "./type-breaks.ts";
 
+/** The internal constructors of `Kv` and `Txn` take `KvParts`, which no program can obtain. */
+const PARTS = ["Kv() needs more arguments", "Txn(parts).expiring is required", "Txn(parts).leases is required"];
+
 const KNOWN: Readonly<Record<Release, readonly string[]>> = {
   // Only `loadServerConfig` can make a configuration and the view in it, and it sets these.
   "3b6550c": [
@@ -19,13 +22,13 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
     "View.blocking is required",
   ],
   // Programs for 3b6550c make contexts without it. The library always sets it, and it reads as a boolean (first-programs.test.ts).
-  ec15e44a: ["ExecutionContext.allRights may be absent"],
-  b39d6f0e: [],
+  ec15e44a: ["ExecutionContext.allRights may be absent", ...PARTS],
+  b39d6f0e: PARTS,
   // These are reached only through the internal constructors, whose arguments (`KvParts`, `Session`) no program can obtain,
   // or are made only by the library (`PartyClients`, `Present`).
   c5c64f63: [
     "Kv() has fewer parameters",
-    "Kv() needs more arguments",
+    ...PARTS,
     "PartyClients.rightsOf is required",
     "Present.rules may be absent",
     "Uploads.capable is gone",
@@ -33,7 +36,7 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
     "Uploads.onCapabilities is gone",
     "Uploads.progresses is gone",
   ],
-  "57dc4726": [],
+  "57dc4726": PARTS,
 };
 
 const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];
@@ -50,7 +53,7 @@ test.skipIf(MISSING !== null)(
     );
     for (const release of RELEASES) {
       const breaks = ENTRIES.flatMap((entry) => typeBreaks(program, pathOf(entry, release), pathOf(entry)));
-      expect.soft([...new Set(breaks)].sort(), release).toEqual(KNOWN[release]);
+      expect.soft([...new Set(breaks)].sort(), release).toEqual(KNOWN[release].toSorted());
     }
   },
 );
