@@ -70,8 +70,7 @@ function candidatesFor({ holder }: Holder, stage: Stage): ReturnType<NonNullable
   if (stage.candidatesFor) return stage.candidatesFor(holder);
   const name =
     (holder.startsWith(CLIENT_HOLDER) ? stage.names.get(holder.slice(CLIENT_HOLDER.length)) : holder) || null;
-  const succession = stage.level < SINCE.successors ? { parties: stage.parties, successors: new Map() } : stage;
-  return { named: [partyNamed(stage.parties, name)], owners: [ownerNamed(succession, name)] };
+  return { named: [partyNamed(stage.parties, name)], owners: [ownerNamed(stage, name)] };
 }
 
 /** The holders whose data belongs to the party: its own clients, and those of the parties that it succeeds. */

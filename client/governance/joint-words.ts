@@ -1,5 +1,5 @@
 /** Describes an APPLY statement (a joint write), with the guarantees of describe.ts. The unsigned `now` fields show the current values. */
-import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { hex, latin1 } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { JointOperation, JointWrite } from "../../protocol/governance/joint-write.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
@@ -19,6 +19,7 @@ import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../pro
 import { formatBytes, quotedBytes } from "../base/text.ts";
 import { rangeOf } from "./after-steps.ts";
 import type { DescriptionContext, Field, Words } from "./description.ts";
+import { quotedKey } from "./effects/phrases.ts";
 import { reachesPolicy } from "./effects/writes.ts";
 import { guardedBy, idOf } from "./present.ts";
 import { leaseWarnings, ruleWarnings } from "./rule-warnings.ts";
@@ -26,9 +27,8 @@ import { leaseWarnings, ruleWarnings } from "./rule-warnings.ts";
 const TITLE_KEY_BYTES_MAX = 64;
 const LISTED_MAX = 8;
 
-const text = (key: string): string => quotedBytes(bytesOf(key));
-const keysText = (range: KeyRange): string => rangeText(range, text);
-export const listed = (items: readonly string[]): string =>
+const keysText = (range: KeyRange): string => rangeText(range, quotedKey);
+const listed = (items: readonly string[]): string =>
   items.slice(0, LISTED_MAX).join(", ") + (items.length > LISTED_MAX ? ` and ${items.length - LISTED_MAX} more` : "");
 
 export function jointWriteWords(context: DescriptionContext, write: JointWrite): Words {
@@ -129,7 +129,7 @@ function meaningOf(context: DescriptionContext, operation: JointOperation): Word
 }
 
 function ruleWords(context: DescriptionContext, prefix: string, value: string | null): Words {
-  if (value === null) return { title: `delete the rule for ${text(prefix)}` };
+  if (value === null) return { title: `delete the rule for ${quotedKey(prefix)}` };
   const rule = ruleIn(prefix, value);
   if (typeof rule === "string") return { title: "set an invalid rule", fault: rule };
   const { present } = context;
@@ -141,16 +141,16 @@ function ruleWords(context: DescriptionContext, prefix: string, value: string | 
     rule.shared && "every party's main client may read and write these keys",
     found?.writers.length &&
       `there are ${keysIn(context, rangeOfPrefix(prefix))}${rule.kind === "owned" ? "; each belongs to the party of its writer" : ""}`,
-    other !== undefined && `rules cannot be nested, so this one is refused while ${text(other)} has a rule`,
+    other !== undefined && `rules cannot be nested, so this one is refused while ${quotedKey(other)} has a rule`,
   ];
   return {
-    title: `set the rule for ${text(prefix)} to ${ruleValue(rule)}`,
+    title: `set the rule for ${quotedKey(prefix)} to ${ruleValue(rule)}`,
     notes: notes.filter((note) => typeof note === "string"),
   };
 }
 
 function successorWords(context: DescriptionContext, party: string, successor: string | null): Words {
-  if (successor === null) return { title: `delete the successor of ${text(party)}` };
+  if (successor === null) return { title: `delete the successor of ${quotedKey(party)}` };
   const fault = successorFault(party, successor);
   if (fault !== null) return { title: "set an invalid successor", fault };
   const notes = [

@@ -29,6 +29,7 @@ import { accessChangeOf, accessWarnings } from "./access.ts";
 import { describeStatement, descriptionLines } from "./describe.ts";
 import type { Description, DescriptionContext, Field } from "./description.ts";
 import { effectsOf, keysToConfirm } from "./effects/effects.ts";
+import { counted } from "./effects/phrases.ts";
 import type { Finding } from "./finding.ts";
 import { levelOfJointWrite } from "./joint-words.ts";
 import {
@@ -184,7 +185,6 @@ export function validityText({ number, notAfterMs }: Pick<Proposal, "number" | "
 }
 
 export function stepLines({ title, steps, parties, warnings, risks, refusals }: Review): string[] {
-  const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? "" : "s"}`;
   const shares = new Map<string, string[]>();
   for (const { party, replicas, administrators } of parties) {
     const share = `${counted(replicas, "replica")} and ${counted(administrators, "administrator key")}`;
