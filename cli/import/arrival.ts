@@ -4,7 +4,7 @@
  */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { isPolicyKey, OFFER_PREFIX, SUCCESSOR_PREFIX } from "../../protocol/governance/rules.ts";
+import { isPolicyOrSuccessorKey, OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import type { KeyValue } from "../input/jsonl.ts";
 import { ask } from "../terminal/ask.ts";
@@ -131,7 +131,7 @@ export class Arrival {
   /** Leaves out rules, quotas and offers if the cluster has a policy. They are counted in `found`. */
   async withoutPolicy<T extends { key: Uint8Array }>(records: readonly T[], found = this.#reserved) {
     const isReserved = ({ key }: T): boolean =>
-      isPolicyKey(latin1(key)) || [OFFER_PREFIX, SUCCESSOR_PREFIX].some((prefix) => latin1(key).startsWith(prefix));
+      isPolicyOrSuccessorKey(latin1(key)) || latin1(key).startsWith(OFFER_PREFIX);
     for (const { key } of records.filter(isReserved)) found.add(key);
     const below = (error: QuorateError) => (error.code === "LEVEL_TOO_LOW" ? null : Promise.reject(error));
     if (found.count > 0) this.#hasPolicy ??= (await this.#kv.whoami().catch(below))?.hasPolicy === true;

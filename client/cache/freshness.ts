@@ -5,7 +5,9 @@
  *    this machine's clocks, so delayed or repeated answers cannot lower it.
  * 2. After a loss, only a check that began later makes the cache current.
  */
+
 import { onAbort, pause } from "../base/cancelling.ts";
+import { type Moment, msBetween, readMoment } from "../base/moment.ts";
 import type { Clock, Scheduled } from "../base/ports.ts";
 import type { StaleListener } from "./cache-types.ts";
 
@@ -15,12 +17,6 @@ const AGE_MS_MAX = 3 * CHECK_MS;
 /** The minimum interval of checks. */
 const AGAIN_MS = 500;
 const TOO_OLD = `no quorum has confirmed the contents of the cache for ${AGE_MS_MAX / 1_000} s`;
-
-/** Both clocks, because the monotonic one may stand still while the machine is suspended. */
-interface Moment {
-  readonly monotonicMs: number;
-  readonly wallMs: number;
-}
 
 export class Freshness {
   readonly #clock: Clock;
@@ -37,7 +33,7 @@ export class Freshness {
   constructor(clock: Clock, tell: StaleListener) {
     this.#clock = clock;
     this.#tell = tell;
-    this.#confirmed = this.#now;
+    this.#confirmed = readMoment(this.#clock);
   }
 
   /** Does not depend on a timer, which is late in a program that was blocked. */
@@ -74,7 +70,7 @@ export class Freshness {
       losses = this.#losses;
       if (signal.aborted || !this.#isWatching) continue;
       if (this.isStale) this.#becomeStale(TOO_OLD);
-      const begun = this.#now;
+      const begun = readMoment(this.#clock);
       try {
         await check();
         if (!signal.aborted && losses === this.#losses) this.#confirm(begun);
@@ -84,13 +80,8 @@ export class Freshness {
     }
   }
 
-  get #now(): Moment {
-    return { monotonicMs: this.#clock.monotonicMs(), wallMs: this.#clock.wallMs() };
-  }
-
   get #ageMs(): number {
-    const { monotonicMs, wallMs } = this.#confirmed;
-    return Math.max(this.#clock.monotonicMs() - monotonicMs, this.#clock.wallMs() - wallMs);
+    return msBetween(this.#confirmed, readMoment(this.#clock));
   }
 
   #confirm(begun: Moment): void {

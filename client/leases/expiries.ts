@@ -5,10 +5,12 @@
  * 1. A write gets a lease of this client that lasts for the TTL from the start of the call, and at most a step and a second longer.
  * 2. A known lease only saves a request. The bound on leases does not depend on what a process remembers.
  */
+
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { stepMsOf } from "../../protocol/store/ttl-step.ts";
 import type { CallOptions } from "../base/kv-types.ts";
+import { type Moment, msBetween, readMoment } from "../base/moment.ts";
 import { expected } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
 import { SharedWork } from "../commands/shared-work.ts";
@@ -16,12 +18,6 @@ import { isBelowLevel } from "../commands/stamps.ts";
 import { chooseLease, type SharedLease } from "./chosen-leases.ts";
 
 const KNOWN_MAX = 256;
-
-/** Both clocks, because the monotonic one stops while the machine is suspended. */
-interface Moment {
-  readonly monotonicMs: number;
-  readonly wallMs: number;
-}
 
 interface KnownLease extends SharedLease {
   readonly askedAt: Moment;
@@ -60,7 +56,7 @@ export class Expiries {
   }
 
   async #leaseFor(ttl: number, rest: Rest): Promise<SharedLease> {
-    const begunAt = this.#now();
+    const begunAt = readMoment(this.#commands.clock);
     const suits = (lease: KnownLease): boolean => fits(lease, ttl, begunAt);
     for (;;) {
       const known = this.#known.find(suits);
@@ -72,7 +68,7 @@ export class Expiries {
 
   async #obtain(ttl: number): Promise<KnownLease> {
     const rest: Rest = () => ({});
-    const askedAt = this.#now();
+    const askedAt = readMoment(this.#commands.clock);
     const suits = (lease: SharedLease): boolean => fits({ askedAt, ...lease }, ttl, askedAt);
     const { id, leftMs } = await this.#commands
       .repeat(rest(), () => ({ type: "shareLease", seconds: ttl }) as const, expected("leaseShared"))
@@ -83,15 +79,10 @@ export class Expiries {
     this.#known = [lease, ...this.#known.slice(0, KNOWN_MAX - 1)];
     return lease;
   }
-
-  #now(): Moment {
-    const { clock } = this.#commands;
-    return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
-  }
 }
 
 /** Invariant 1. The lease clock may have stood still since the answer, so only the lower limit counts the time that has passed. */
 function fits({ leftMs, askedAt }: KnownLease, ttl: number, begunAt: Moment): boolean {
-  const passedMs = Math.max(begunAt.monotonicMs - askedAt.monotonicMs, begunAt.wallMs - askedAt.wallMs);
+  const passedMs = msBetween(askedAt, begunAt);
   return leftMs - passedMs >= 1_000 * ttl && leftMs <= 1_000 * (ttl + 1) + stepMsOf(ttl);
 }
