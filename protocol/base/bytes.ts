@@ -50,8 +50,15 @@ export function textOf(bytes: Uint8Array): string | null {
 /** A Buffer in Node, and a Uint8Array in browsers. */
 export type ByteBuffer = Uint8Array & {
   latin1Slice?(start: number, end: number): string;
-  latin1Write?(text: string, at: number): void;
+  latin1Write?(text: string, at: number, length: number): void;
 };
+
+/** Node's method accepts any Uint8Array. */
+const sliceNatively = (node?.prototype as ByteBuffer | undefined)?.latin1Slice;
+
+type ViewClass = new (buffer: ArrayBufferLike, byteOffset: number, length: number) => ByteBuffer;
+/** The class of a `subarray`. Constructing it directly takes half the time, but checks only the bounds of the whole buffer. */
+export const ByteView: ViewClass = (node && Reflect.get(node, Symbol.species)) ?? Uint8Array;
 
 /** The buffer is uninitialized. In Node, small buffers come from a pool, which is several times faster. */
 export function allocate(length: number): ByteBuffer {
@@ -79,8 +86,9 @@ export function bufferOver(bytes: Uint8Array): ByteBuffer {
   return !node || bytes instanceof node ? bytes : node.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-export function latin1Slice(bytes: ByteBuffer, start: number, end: number): string {
-  if (bytes.latin1Slice) return bytes.latin1Slice(start, end);
+/** `start` and `end` must be within the bytes. */
+export function latin1Slice(bytes: Uint8Array, start: number, end: number): string {
+  if (sliceNatively) return sliceNatively.call(bytes, start, end);
   let text = "";
   for (let at = start; at < end; at += 8192) {
     text += String.fromCharCode(...bytes.subarray(at, Math.min(end, at + 8192)));
@@ -90,12 +98,12 @@ export function latin1Slice(bytes: ByteBuffer, start: number, end: number): stri
 
 /** Converts bytes to a latin1 string, which has one character per byte. Keys, client ids and digests have this form. */
 export function latin1(bytes: Uint8Array): string {
-  return latin1Slice(bufferOver(bytes), 0, bytes.length);
+  return latin1Slice(bytes, 0, bytes.length);
 }
 
 /** Copies a long-lived substring: the result of `slice` would keep the whole string alive. */
 export function latin1Part(text: string, start: number, end = text.length): string {
-  return latin1Slice(bufferOver(bytesOf(text)), start, end);
+  return latin1Slice(bytesOf(text), start, end);
 }
 
 /** Converts a latin1 string to its bytes. The caller must not pass characters above 255. */
@@ -106,11 +114,12 @@ export function bytesOf(text: string): Uint8Array {
 }
 
 /** Up to this length, a loop is faster than a native call. */
-const LOOPED_CHARACTERS_MAX = 32;
+const LOOPED_CHARACTERS_MAX = 10;
 
 export function writeLatin1(target: ByteBuffer, at: number, text: string): void {
-  if (text.length > LOOPED_CHARACTERS_MAX && target.latin1Write) target.latin1Write(text, at);
-  else for (let index = 0; index < text.length; index++) target[at + index] = text.charCodeAt(index);
+  const { length } = text;
+  if (length > LOOPED_CHARACTERS_MAX && target.latin1Write) target.latin1Write(text, at, length);
+  else for (let index = 0; index < length; index++) target[at + index] = text.charCodeAt(index);
 }
 
 /** Converts bytes or a latin1 string to hexadecimal digits. */

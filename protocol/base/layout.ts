@@ -2,13 +2,15 @@
  * Fixed binary formats: big-endian numbers and length-prefixed byte strings. Each value has one encoding, so everything that is signed,
  * hashed or covered by a MAC is written with `Writer` or passed on unchanged. Both classes are on the hot path.
  */
-import { allocate, type ByteBuffer, bufferOver, EMPTY, latin1Slice, writeLatin1 } from "./bytes.ts";
+import { allocate, type ByteBuffer, ByteView, EMPTY, latin1Slice, writeLatin1 } from "./bytes.ts";
 import { assert, Malformed } from "./errors.ts";
 
 const KEPT_BYTES_MAX = 64 * 1024;
 
 export class Writer {
   #bytes: ByteBuffer;
+  /** The length of `#bytes`, which V8 reads through a call unless the code is fully optimized. */
+  #capacity: number;
   /** Cached, because creating a Uint8Array takes longer than writing a few fields. */
   #view: Uint8Array = EMPTY;
   readonly #keptBytesMax: number;
@@ -17,32 +19,41 @@ export class Writer {
   /** `reset` drops a buffer that has grown beyond `keptBytesMax`. */
   constructor(initialBytes = 256, keptBytesMax = KEPT_BYTES_MAX) {
     this.#bytes = allocate(initialBytes);
+    this.#capacity = initialBytes;
     this.#keptBytesMax = keptBytesMax;
   }
 
   /** `bytes` is the expected size, if known. Passing it avoids growing the buffer. */
   reset(bytes = 0): this {
-    if (bytes > this.#bytes.length) this.#replace(allocate(bytes));
-    else if (this.#bytes.length > this.#keptBytesMax && bytes <= this.#keptBytesMax) this.#replace(allocate(256));
+    if (bytes > this.#capacity) this.#replace(allocate(bytes));
+    else if (this.#capacity > this.#keptBytesMax && bytes <= this.#keptBytesMax) this.#replace(allocate(256));
     this.#at = 0;
     return this;
   }
 
   #replace(bytes: ByteBuffer): void {
     this.#bytes = bytes;
+    this.#capacity = bytes.length;
     this.#view = EMPTY;
   }
 
   #room(count: number): number {
     const at = this.#at;
-    const need = at + count;
-    if (need > this.#bytes.length) {
-      const grown = allocate(Math.max(need, this.#bytes.length * 2));
-      grown.set(this.#bytes.subarray(0, at));
-      this.#replace(grown);
-    }
-    this.#at = need;
+    this.#at = at + count;
+    if (this.#at > this.#capacity) this.#grow(at);
     return at;
+  }
+
+  #grow(writtenBytes: number): void {
+    const grown = allocate(Math.max(this.#at, this.#capacity * 2));
+    grown.set(this.#bytes.subarray(0, writtenBytes));
+    this.#replace(grown);
+  }
+
+  /** Keeps only the first `length` of the written bytes. */
+  rewind(length: number): this {
+    this.#at = length;
+    return this;
   }
 
   u8(value: number): this {
@@ -53,17 +64,15 @@ export class Writer {
 
   u32(value: number): this {
     const at = this.#room(4);
-    const bytes = this.#bytes;
-    bytes[at] = value >>> 24;
-    bytes[at + 1] = value >>> 16;
-    bytes[at + 2] = value >>> 8;
-    bytes[at + 3] = value;
+    writeU32(this.#bytes, at, value);
     return this;
   }
 
   u53(value: number): this {
+    const low = value >>> 0;
+    if (low === value) return this.u32(0).u32(low);
     assert(Number.isSafeInteger(value) && value >= 0, "u53 out of range");
-    return this.u32(Math.floor(value / 0x1_0000_0000)).u32(value >>> 0);
+    return this.u32((value - low) / 0x1_0000_0000).u32(low);
   }
 
   /** Writes no length prefix. */
@@ -96,7 +105,7 @@ export class Writer {
 
   /** Returns the written bytes in memory that the writer will not reuse. A large, full buffer is returned without a copy. */
   finish(): Uint8Array {
-    if (this.#at === this.#bytes.length && this.#at > this.#keptBytesMax) {
+    if (this.#at === this.#capacity && this.#at > this.#keptBytesMax) {
       const full = this.#bytes;
       this.#replace(allocate(256));
       this.#at = 0;
@@ -110,16 +119,20 @@ export class Writer {
 
 /** Never reads beyond the input. Returned byte strings share its memory. @throws Malformed */
 export class Reader {
-  readonly #bytes: ByteBuffer;
+  readonly #bytes: Uint8Array;
+  readonly #length: number;
+  /** Read once, and only for `raw`, because V8 asks its runtime each time. */
+  #buffer: ArrayBufferLike | null = null;
   #at = 0;
 
   constructor(bytes: Uint8Array) {
-    this.#bytes = bufferOver(bytes);
+    this.#bytes = bytes;
+    this.#length = bytes.length;
   }
 
   #take(count: number): number {
     const at = this.#at;
-    if (count > this.#bytes.length - at) throw new Malformed("TRUNCATED");
+    if (count > this.#length - at) throw new Malformed("TRUNCATED");
     this.#at = at + count;
     return at;
   }
@@ -145,7 +158,8 @@ export class Reader {
 
   raw(count: number): Uint8Array {
     const at = this.#take(count);
-    return this.#bytes.subarray(at, at + count);
+    this.#buffer ??= this.#bytes.buffer;
+    return new ByteView(this.#buffer, this.#bytes.byteOffset + at, count);
   }
 
   skip(count: number): void {
@@ -168,13 +182,20 @@ export class Reader {
   }
 
   get left(): number {
-    return this.#bytes.length - this.#at;
+    return this.#length - this.#at;
   }
 
   /** @throws Malformed if bytes are left */
   end(): void {
     if (this.left !== 0) throw new Malformed("TRAILING_BYTES");
   }
+}
+
+export function writeU32(out: Uint8Array, at: number, value: number): void {
+  out[at] = value >>> 24;
+  out[at + 1] = value >>> 16;
+  out[at + 2] = value >>> 8;
+  out[at + 3] = value;
 }
 
 /** The caller must check that the four bytes exist. */

@@ -8,7 +8,7 @@
  * Guarantees: a frame opens only if it is the next one and is unmodified. `open` never throws.
  */
 import { allocate, EMPTY, utf8 } from "../base/bytes.ts";
-import { readU32 } from "../base/layout.ts";
+import { readU32, writeU32 } from "../base/layout.ts";
 import type { Crypto, KeyStream, MacKey, SealedWith } from "./contract.ts";
 import type { NoiseKeys } from "./noise.ts";
 import { piecesOf } from "./pieces.ts";
@@ -156,11 +156,4 @@ function gcmInput(key: Uint8Array, sealed: Uint8Array): SealedWith {
   const nonce = new Uint8Array(12);
   nonce.set(sealed.subarray(MAC_BYTES, SEAL_BYTES), 4);
   return { key, nonce, covers: EMPTY };
-}
-
-function writeU32(out: Uint8Array, at: number, value: number): void {
-  out[at] = value >>> 24;
-  out[at + 1] = value >>> 16;
-  out[at + 2] = value >>> 8;
-  out[at + 3] = value;
 }

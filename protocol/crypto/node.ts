@@ -1,6 +1,6 @@
 /**
- * `Crypto` with node:crypto. `macKey` prepares the two padded blocks of HMAC, so the MAC of a short message is two
- * one-shot hashes, which take a third of the time of `createHmac`.
+ * `Crypto` with node:crypto, and with short-sha256.ts for the shortest messages. `macKey` prepares the two padded blocks of HMAC, so the
+ * MAC of a medium message is two one-shot hashes, which take a third of the time of `createHmac`.
  */
 
 import builtin, {
@@ -18,13 +18,15 @@ import builtin, {
   sign,
   verify,
 } from "node:crypto";
-import { type Digest, EMPTY, latin1, writeLatin1 } from "../base/bytes.ts";
+import { type Digest, latin1, writeLatin1 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
-import type { Crypto, KeyStream, MacKey, SealedParts, SealedWith, Signer } from "./contract.ts";
+import type { Crypto, MacKey, SealedParts, SealedWith, Signer } from "./contract.ts";
 import { isAcceptable, satisfiesEquation } from "./ed25519.ts";
+import { bufferKeyStream } from "./key-stream.ts";
 import { PIECE_BYTES, piecesOf } from "./pieces.ts";
+import { BLOCK_BYTES } from "./sha256-code.ts";
+import { HASHED_BYTES_MAX, MAC_INPUT_BYTES_MAX, openShortSha256, type ShortSha256 } from "./short-sha256.ts";
 
-const BLOCK_BYTES = 64;
 const HASH_BYTES = 32;
 const OUTER = 0x5c;
 const INNER = 0x36;
@@ -130,34 +132,19 @@ function decrypt(cipher: DecipherGCM, encrypted: Uint8Array, overwrite: boolean)
   return data;
 }
 
-const ZEROS = new Uint8Array(1_024);
-
-/** Computes the key stream of several short frames at once, because a call of the cipher costs far more than its bytes. */
-function keyStream(key: Uint8Array): KeyStream {
-  const cipher = createCipheriv("aes-256-ctr", key, new Uint8Array(16));
-  let stream: Uint8Array = EMPTY;
-  let used = 0;
-  return (data) => {
-    const out = Buffer.allocUnsafe(data.length);
-    for (let at = 0; at < data.length; ) {
-      if (used === stream.length) {
-        if (data.length - at >= ZEROS.length) {
-          out.set(cipher.update(data.subarray(at)), at);
-          break;
-        }
-        stream = cipher.update(ZEROS);
-        used = 0;
-      }
-      const [from, shift, end] = [stream, used - at, Math.min(data.length, at + stream.length - used)];
-      for (; at < end; at++) out[at] = (data[at] as number) ^ (from[at + shift] as number);
-      used = end + shift;
-    }
-    return out;
-  };
+/** `states` is null until short-sha256.ts first needs it. */
+interface PreparedKey {
+  readonly blocks: Uint8Array;
+  states: Int32Array | null;
 }
 
+let shortSha256: ShortSha256 | null = null;
+/** Building the module takes about 10 ms, which a short program would never win back. */
+let macsUntilShort = 1_000;
+
 export const nodeCrypto: Crypto = {
-  sha256: (data) => hash("sha256", data, LATIN1),
+  sha256: (data) =>
+    shortSha256 && data.length <= HASHED_BYTES_MAX ? shortSha256.hash(data) : hash("sha256", data, LATIN1),
 
   macKey(secret) {
     const block = Buffer.alloc(BLOCK_BYTES);
@@ -169,11 +156,17 @@ export const nodeCrypto: Crypto = {
       block.map((byte) => byte ^ INNER),
       BLOCK_BYTES,
     );
-    return { opaque: blocks };
+    return { opaque: { blocks, states: null } satisfies PreparedKey };
   },
 
   mac(key: MacKey, data: Uint8Array, more?: Uint8Array): Digest {
-    const blocks = key.opaque as Uint8Array;
+    const prepared = key.opaque as PreparedKey;
+    const { blocks } = prepared;
+    if (shortSha256 && !more && data.length <= MAC_INPUT_BYTES_MAX) {
+      prepared.states ??= shortSha256.prepare(blocks);
+      return shortSha256.mac(prepared.states, data);
+    }
+    if (--macsUntilShort === 0) shortSha256 = openShortSha256();
     if (more || data.length > SHORT_BYTES) {
       const hmac = createHmac(
         "sha256",
@@ -214,7 +207,7 @@ export const nodeCrypto: Crypto = {
 
   boxKeyOf: (secretKey) => publicKeyFrom(boxSecretOf(secretKey)),
 
-  keyStream,
+  keyStream: (key) => bufferKeyStream(createCipheriv("aes-256-ctr", key, new Uint8Array(16))),
 
   seal(used, data) {
     const { parts, tag } = sealParts(used, [data]);
