@@ -5,21 +5,8 @@
  */
 
 import { Encoder } from "cbor-x/index-no-eval";
-import { inThisRealm, isBytes } from "./bytes.ts";
+import { allocate, inThisRealm, isBytes } from "./bytes.ts";
 import { Malformed } from "./errors.ts";
-import {
-  decodeFlat,
-  encodeFlat,
-  type FlatField,
-  FlatFields,
-  FlatUnion,
-  flatBool,
-  flatBytes,
-  flatList,
-  flatNullable,
-  flatNumber,
-  flatRecord,
-} from "./flat-codec.ts";
 
 const DEPTH_MAX = 8;
 /**
@@ -28,6 +15,11 @@ const DEPTH_MAX = 8;
  */
 const ITEMS_MAX = 200_000;
 
+const HEAD_BYTES_MAX = 9;
+/** cbor-x writes small messages into a shared buffer, which it replaces when less than the spare bytes are left. */
+const CBOR_BUFFER_BYTES = 8_192;
+const CBOR_SPARE_BYTES = 2_048;
+
 const cbor = new Encoder({
   useRecords: false,
   variableMapSize: true,
@@ -35,7 +27,7 @@ const cbor = new Encoder({
   structuredClone: false,
   mapsAsObjects: true,
   copyBuffers: false,
-} as ConstructorParameters<typeof Encoder>[0]);
+} as ConstructorParameters<typeof Encoder>[0]) as Encoder & { useBuffer(buffer: Uint8Array): void };
 
 export type Wire = number | bigint | string | boolean | null | Uint8Array | readonly Wire[];
 
@@ -44,10 +36,6 @@ export interface Schema<T> {
   /** @throws Malformed */
   parse(value: unknown): T;
   wire(value: T): Wire;
-  /** A faster codec for the same format. Undefined if the schema contains a string or a union. */
-  readonly flat?: FlatField<T> | undefined;
-  /** The faster codec for the variants of a union. */
-  readonly flatVariants?: FlatUnion;
 }
 
 export type Infer<S> = S extends Schema<infer T> ? T : never;
@@ -56,13 +44,18 @@ function fail(code: string): never {
   throw new Malformed(code);
 }
 
+/** cbor-x would write a float for a fraction, and for any number above 2^32 - 1 that is not a bigint. Invalid numbers stay invalid. */
+function toWhole(value: number): Wire {
+  if (!(value >= 0 && value < Number.POSITIVE_INFINITY)) return value;
+  return value > 0xffff_ffff ? BigInt(Math.floor(value)) : value >>> 0;
+}
+
 export const u32: Schema<number> = {
   parse: (value) =>
     typeof value === "number" && Number.isInteger(value) && value >= 0 && value <= 0xffff_ffff
       ? value
       : fail("SHAPE_U32"),
-  wire: (value) => value,
-  flat: flatNumber(0xffff_ffff),
+  wire: toWhole,
 };
 
 /** Above 2^32 - 1, CBOR uses eight bytes, which cbor-x reads and writes as bigint. */
@@ -72,14 +65,12 @@ export const u53: Schema<number> = {
     if (typeof value === "bigint" && value > 0xffff_ffffn && value <= 9_007_199_254_740_991n) return Number(value);
     return fail("SHAPE_U53");
   },
-  wire: (value) => (value > 0xffff_ffff ? BigInt(value) : value),
-  flat: flatNumber(Number.MAX_SAFE_INTEGER),
+  wire: toWhole,
 };
 
 export const bool: Schema<boolean> = {
   parse: (value) => (typeof value === "boolean" ? value : fail("SHAPE_BOOL")),
-  wire: (value) => value,
-  flat: flatBool,
+  wire: Boolean,
 };
 
 export function bytes(limits: { max: number; min?: number }): Schema<Uint8Array> {
@@ -87,7 +78,6 @@ export function bytes(limits: { max: number; min?: number }): Schema<Uint8Array>
   return {
     parse: (value) => (isBytes(value) && value.length <= max && value.length >= min ? value : fail("SHAPE_BYTES")),
     wire: inThisRealm,
-    flat: flatBytes({ min, max }),
   };
 }
 
@@ -102,7 +92,6 @@ export function nullable<T>(inner: Schema<T>): Schema<T | null> {
   return {
     parse: (value) => (value === null ? null : inner.parse(value)),
     wire: (value) => (value === null ? null : inner.wire(value)),
-    flat: inner.flat && flatNullable(inner.flat),
   };
 }
 
@@ -119,7 +108,6 @@ export function list<T>(inner: Schema<T>, limits: { max: number }): Schema<T[]> 
       for (const item of value) wire.push(inner.wire(item));
       return wire;
     },
-    flat: inner.flat && flatList(inner.flat, limits),
   };
 }
 
@@ -130,7 +118,6 @@ type Shape<F extends Fields> = { -readonly [K in keyof F]: Infer<F[K]> };
 export function record<F extends Fields>(fields: F): Schema<Shape<F>> {
   const names = Object.keys(fields);
   const schemas = Object.values(fields);
-  const flat = flatFieldsOf(fields);
   return {
     parse(value) {
       if (!Array.isArray(value) || value.length !== names.length) return fail("SHAPE_RECORD");
@@ -141,15 +128,7 @@ export function record<F extends Fields>(fields: F): Schema<Shape<F>> {
       return parsed as Shape<F>;
     },
     wire: (value) => names.map((name, index) => (schemas[index] as Schema<unknown>).wire(value[name])),
-    flat: flat && (flatRecord(flat) as FlatField<Shape<F>>),
   };
-}
-
-function flatFieldsOf(fields: Fields): FlatFields | undefined {
-  return FlatFields.of(
-    Object.keys(fields),
-    Object.values(fields).map(({ flat }) => flat),
-  );
 }
 
 export interface UnionSchema<T, N extends PropertyKey> extends Schema<T> {
@@ -161,19 +140,15 @@ export function union<V extends Record<string, readonly [tag: number, fields: Fi
   type Value = { [K in keyof V]: { type: K } & Shape<V[K][1]> }[keyof V];
   const byTag: (readonly [string, string[], Schema<unknown>[]] | undefined)[] = [];
   const byName = new Map<string, readonly [number, string[], Schema<unknown>[]]>();
-  const flatVariants = new FlatUnion();
   for (const [name, [tag, fields]] of Object.entries(variants)) {
     const names = Object.keys(fields);
     const schemas = Object.values(fields);
     byTag[tag] = [name, names, schemas];
     byName.set(name, [tag, names, schemas]);
-    const flat = flatFieldsOf(fields);
-    if (flat) flatVariants.add({ tag, type: name, fields: flat });
   }
   const tags = Object.fromEntries(Object.entries(variants).map(([name, [tag]]) => [name, tag]));
   const schema: UnionSchema<Value, keyof V> = {
     tags: tags as { [K in keyof V]: number },
-    flatVariants,
     parse(value) {
       if (!Array.isArray(value)) return fail("SHAPE_UNION");
       const variant = typeof value[0] === "number" ? byTag[value[0]] : undefined;
@@ -198,9 +173,31 @@ export function union<V extends Record<string, readonly [tag: number, fields: Fi
   return schema;
 }
 
+/** The size of a number, or of the head that states this length. */
+export function headLength(value: number): number {
+  return value <= 23 ? 1 : value <= 0xff ? 2 : value <= 0xffff ? 3 : value <= 0xffff_ffff ? 5 : HEAD_BYTES_MAX;
+}
+
+/** Exact, except that it allows the most for text. */
+export function measureWire(wire: Wire): number {
+  if (wire === null || typeof wire === "boolean") return 1;
+  if (typeof wire === "string") return HEAD_BYTES_MAX + 3 * wire.length;
+  if (typeof wire !== "object") return headLength(Number(wire));
+  if (!Array.isArray(wire)) return headLength(wire.length) + wire.length;
+  let bytes = headLength(wire.length);
+  for (let index = 0; index < wire.length; index++) bytes += measureWire(wire[index]);
+  return bytes;
+}
+
+/** A large message gets a buffer that fits. cbor-x would take four times its size, and go on with buffers of that size for ever. */
 export function encode<T>(schema: Schema<T>, value: T): Uint8Array {
-  const { flat, flatVariants } = schema;
-  return flat ? encodeFlat(flat, value) : (flatVariants?.encode(value) ?? cbor.encode(schema.wire(value)));
+  const wire = schema.wire(value);
+  const bytes = measureWire(wire);
+  if (bytes <= CBOR_SPARE_BYTES) return cbor.encode(wire);
+  cbor.useBuffer(allocate(bytes + 2 * HEAD_BYTES_MAX));
+  const encoded = cbor.encode(wire);
+  cbor.useBuffer(allocate(CBOR_BUFFER_BYTES));
+  return encoded;
 }
 
 /**
@@ -208,32 +205,35 @@ export function encode<T>(schema: Schema<T>, value: T): Uint8Array {
  * Malformed
  */
 export function decode<T>(schema: Schema<T>, input: Uint8Array, itemsMax = ITEMS_MAX): T {
-  const flat = schema.flat ? decodeFlat(schema.flat, input) : schema.flatVariants?.decode(input);
-  if (flat !== undefined) return flat as T;
   scan(input, itemsMax);
   let value: unknown;
   try {
-    value = cbor.decode(input);
+    // cbor-x attaches a DataView to its input, which a queued command would keep.
+    value = cbor.decode(input.subarray());
   } catch {
     return fail("CBOR");
   }
   return schema.parse(value);
 }
 
+/** For `scan`: the items left in each list around the current one. */
+const leftOutside: number[] = [];
+
 /** Validates the input in one pass, without recursion or per-item allocation. @throws Malformed */
 function scan(input: Uint8Array, itemsMax: number): void {
-  const open = [1];
+  const { length } = input;
+  let left = 1;
+  let depth = 0;
   let at = 0;
   let items = 0;
-  while (open.length > 0) {
-    const depth = open.length - 1;
-    if (open[depth] === 0) {
-      open.pop();
+  while (left > 0 || depth > 0) {
+    if (left === 0) {
+      left = leftOutside[--depth] as number;
       continue;
     }
-    open[depth] = (open[depth] as number) - 1;
+    left--;
     if (++items > itemsMax) fail("CBOR_ITEMS");
-    if (at >= input.length) fail("TRUNCATED");
+    if (at >= length) fail("TRUNCATED");
     const head = input[at++] as number;
     const major = head >> 5;
     if (major === 7) {
@@ -245,23 +245,24 @@ function scan(input: Uint8Array, itemsMax: number): void {
     if (argument >= 24) {
       const width =
         argument === 24 ? 1 : argument === 25 ? 2 : argument === 26 ? 4 : argument === 27 ? 8 : fail("CBOR_LENGTH");
-      if (input.length - at < width) fail("TRUNCATED");
+      if (length - at < width) fail("TRUNCATED");
       argument = 0;
       for (let index = 0; index < width; index++) argument = argument * 256 + (input[at++] as number);
       if (argument < (width === 1 ? 24 : width === 2 ? 256 : width === 4 ? 65_536 : 4_294_967_296))
         fail("CBOR_OVERLONG");
     }
     if (major === 2 || major === 3) {
-      if (argument > input.length - at) fail("TRUNCATED");
+      if (argument > length - at) fail("TRUNCATED");
       if (major === 3) scanText(input.subarray(at, at + argument));
       at += argument;
     } else if (major === 4) {
-      if (open.length > DEPTH_MAX) fail("CBOR_DEPTH");
-      if (argument > input.length - at) fail("TRUNCATED");
-      open.push(argument);
+      if (depth >= DEPTH_MAX) fail("CBOR_DEPTH");
+      if (argument > length - at) fail("TRUNCATED");
+      leftOutside[depth++] = left;
+      left = argument;
     }
   }
-  if (at !== input.length) fail("TRAILING_BYTES");
+  if (at !== length) fail("TRAILING_BYTES");
 }
 
 const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });

@@ -9,13 +9,13 @@
 
 import { allocate, concat, type Digest, EMPTY } from "../base/bytes.ts";
 import { decoded, Malformed, type Rejection } from "../base/errors.ts";
-import { Reader, Writer } from "../base/layout.ts";
+import { Reader, Writer, writeU32 } from "../base/layout.ts";
 import { ENVELOPE_BYTES_MAX, REQUEST_BYTES_MAX, SEALED_REQUEST_BYTES_MAX, WIRE_VERSION } from "../base/limits.ts";
 import type { Crypto, MacKey } from "../crypto/contract.ts";
 import { equalMacs } from "../crypto/contract.ts";
 import { PUBLIC_KEYS_BYTES } from "../crypto/identity.ts";
 import { AUTHENTICATOR_BYTES, REQUEST_KINDS, type RequestKind, SIGNATURE_BYTES } from "../ordering/request.ts";
-import { writeTag } from "../ordering/view.ts";
+import { TaggedWriter, writeTag } from "../ordering/view.ts";
 import {
   FETCH_LINKS,
   type FetchLinks,
@@ -243,10 +243,12 @@ export function authStatement(fields: {
 }
 
 export function encodeRequestFrame(envelope: Uint8Array, request: Uint8Array): Uint8Array {
-  const start = writer.reset().u8(REQUEST).bytes(envelope).view();
-  const frame = allocate(start.length + request.length);
-  frame.set(start);
-  frame.set(request, start.length);
+  const requestAt = 5 + envelope.length;
+  const frame = allocate(requestAt + request.length);
+  frame[0] = REQUEST;
+  writeU32(frame, 1, envelope.length);
+  frame.set(envelope, 5);
+  frame.set(request, requestAt);
   return frame;
 }
 
@@ -268,11 +270,11 @@ const HEADER_BYTES = REPLICA_BYTES + 4 + 8 + 8 + 1 + 32 + 1 + 8 + 32;
 
 const REPLY_BYTES_MIN = 1 + HEADER_BYTES + AUTHENTICATOR_BYTES + 1;
 
-const macInput = new Writer(256);
+const macInput = new TaggedWriter("quorate/reply/1");
 
 /** Starts a reply's MAC input. The caller must append the reply header. */
 function macInputFor(ids: { cluster: Digest; client: Digest }): Writer {
-  return writeTag(macInput.reset(), "quorate/reply/1", ids.cluster).rawLatin1(ids.client);
+  return macInput.begin(ids.cluster, ids.client);
 }
 
 function replyMac(crypto: Crypto, key: MacKey, input: Writer): string {

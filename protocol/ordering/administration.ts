@@ -187,7 +187,7 @@ export function reconfigures(request: Pick<Request, "kind" | "commands">): boole
 
 /** Whether the request is a RECONFIGURE with an attached READY. It takes effect only in a batch that begins with "QBT5". */
 export function attachesReady(request: Pick<Request, "kind" | "commands">): boolean {
-  const [command] = request.commands;
+  const command = request.commands[0];
   if (command === undefined || !reconfigures(request)) return false;
   const signed = decoded(() => decodeSignedStatement(command));
   return !isRejection(signed) && signed.attached !== undefined;
@@ -209,7 +209,7 @@ export function decodeUpgrade(body: Uint8Array): number {
 export function upgradeIn(
   request: Pick<Request, "kind" | "commands">,
 ): { readonly signed: SignedStatement; readonly level: number } | null {
-  const [command] = request.commands;
+  const command = request.commands[0];
   if (command === undefined || statementTypeOf(request) !== "upgrade") return null;
   const upgrade = decoded(() => {
     const signed = decodeSignedStatement(command);

@@ -16,7 +16,7 @@ import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, BATCH_STATEMENTS_MAX, REQUEST_BYTE
 import type { Crypto } from "../crypto/contract.ts";
 import { attachesReady, reconfigures, upgradeIn } from "./administration.ts";
 import { decodeRequest, type Request } from "./request.ts";
-import { writeTag } from "./view.ts";
+import { TaggedWriter } from "./view.ts";
 
 const MAGIC = 0x5142_5431; // "QBT1"
 /** "QBT2": a batch with an UPGRADE. The format is frozen, so that an older release can report which level it lacks. */
@@ -226,13 +226,13 @@ export function hashBatch(crypto: Crypto, bytes: Uint8Array): BatchDigests {
   return { batch, requests };
 }
 
-const scratch = new Writer(256);
+const historyWriter = new TaggedWriter("quorate/history/1");
 
 /** h(i) = SHA-256(tag, cluster, i, h(i-1), digest of the batch). */
 export function historyDigest(
   crypto: Crypto,
   link: { cluster: Digest; instance: number; previous: Digest; batchDigest: Digest },
 ): Digest {
-  writeTag(scratch.reset(), "quorate/history/1", link.cluster).u53(link.instance);
-  return crypto.sha256(scratch.rawLatin1(link.previous).rawLatin1(link.batchDigest).view());
+  const hashed = historyWriter.begin(link.cluster).u53(link.instance);
+  return crypto.sha256(hashed.rawLatin1(link.previous).rawLatin1(link.batchDigest).view());
 }

@@ -18,7 +18,6 @@ import {
   union,
 } from "../base/codec.ts";
 import { decoded, Malformed, type Rejection } from "../base/errors.ts";
-import { flatLatin1 } from "../base/flat-codec.ts";
 import { Writer } from "../base/layout.ts";
 import {
   BATCH_BYTES_MAX,
@@ -38,7 +37,7 @@ import {
 } from "../base/limits.ts";
 import type { ImageHeader } from "./image.ts";
 import { AUTHENTICATOR_BYTES, SIGNATURE_BYTES } from "./request.ts";
-import { writeTag } from "./view.ts";
+import { TaggedWriter, writeTag } from "./view.ts";
 
 const DIGEST_BYTES = 32;
 
@@ -48,7 +47,6 @@ export const digest: Schema<Digest> = {
     return latin1(value);
   },
   wire: (value) => bytesOf(value),
-  flat: flatLatin1(DIGEST_BYTES),
 };
 
 const signature = bytes({ min: SIGNATURE_BYTES, max: SIGNATURE_BYTES });
@@ -237,8 +235,10 @@ export interface WriteStatement {
   readonly digest: Digest;
 }
 
+const voteWriter = new TaggedWriter("quorate/write/1");
+
 export function writeStatement(cluster: Digest, statement: WriteStatement): Uint8Array {
-  const writer = writeTag(new Writer(128), "quorate/write/1", cluster).u32(statement.view).u32(statement.regency);
+  const writer = voteWriter.begin(cluster).u32(statement.view).u32(statement.regency);
   return writer.u53(statement.instance).rawLatin1(statement.digest).finish();
 }
 

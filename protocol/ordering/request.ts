@@ -3,13 +3,14 @@
  * same bytes. The *envelope* accompanies the request and authenticates its sender. It is neither in batches nor in the
  * request's digest.
  */
-import { bufferOver, type Digest, latin1Slice } from "../base/bytes.ts";
+import { type Digest, latin1Slice } from "../base/bytes.ts";
 import { Malformed } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import { REPLICAS_MAX, REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX } from "../base/limits.ts";
+import { RecentDigest } from "../base/recent-digest.ts";
 import type { Crypto } from "../crypto/contract.ts";
 import { PUBLIC_KEYS_BYTES } from "../crypto/identity.ts";
-import { writeTag } from "./view.ts";
+import { TaggedWriter } from "./view.ts";
 
 /** Size of a truncated HMAC. */
 export const AUTHENTICATOR_BYTES = 16;
@@ -63,13 +64,17 @@ export function encodeRequest(request: RequestFields): Uint8Array {
   return writer.finish();
 }
 
+const recentCluster = new RecentDigest();
+const recentClient = new RecentDigest();
+
 /** Checks the format, the ranges and `ackedBelow <= sequence`. `known` saves computing the digest. @throws Malformed */
 export function decodeRequest(crypto: Crypto, bytes: Uint8Array, known: Digest | null = null): Request {
   if (bytes.length > REQUEST_BYTES_MAX) throw new Malformed("REQUEST_TOO_LARGE");
   const reader = new Reader(bytes);
   if (reader.u32() !== MAGIC) throw new Malformed("REQUEST_MAGIC");
-  const cluster = reader.rawLatin1(32) as Digest;
-  const client = reader.rawLatin1(32) as Digest;
+  reader.skip(NAME_AT - CLUSTER_AT);
+  const cluster = recentCluster.read(bytes, CLUSTER_AT);
+  const client = recentClient.read(bytes, CLIENT_AT);
   const session = reader.u53();
   const sequence = reader.u53();
   const ackedBelow = reader.u53();
@@ -81,8 +86,8 @@ export function decodeRequest(crypto: Crypto, bytes: Uint8Array, known: Digest |
   const count = reader.u32();
   if (count === 0 || count > REQUEST_COMMANDS_MAX) throw new Malformed("REQUEST_COMMANDS");
   if ((kind === "resolve" || kind === "administer") && count !== 1) throw new Malformed("REQUEST_COMMANDS");
-  const commands: Uint8Array[] = [];
-  for (let index = 0; index < count; index++) commands.push(reader.bytes(REQUEST_BYTES_MAX));
+  const commands = [reader.bytes(REQUEST_BYTES_MAX)];
+  for (let index = 1; index < count; index++) commands.push(reader.bytes(REQUEST_BYTES_MAX));
   reader.end();
   const digest = known ?? crypto.sha256(bytes);
   const key = requestKey(bytes);
@@ -90,21 +95,22 @@ export function decodeRequest(crypto: Crypto, bytes: Uint8Array, known: Digest |
 }
 
 /** Offsets in an encoded request. Session and sequence together are its *name*. */
-const CLIENT_AT = 4 + 32;
+const CLUSTER_AT = 4;
+const CLIENT_AT = CLUSTER_AT + 32;
 const NAME_AT = CLIENT_AT + 32;
 const NAME_BYTES = 2 * 8;
 const KIND_AT = NAME_AT + 3 * 8;
 
 /** Reads `Request.key` without decoding. Needs at least `HEADER_BYTES` bytes. */
 export function requestKey(bytes: Uint8Array): string {
-  return latin1Slice(bufferOver(bytes), CLIENT_AT, NAME_AT + NAME_BYTES);
+  return latin1Slice(bytes, CLIENT_AT, NAME_AT + NAME_BYTES);
 }
 
 /** Fields read from a request that has not been validated yet. */
 export interface Glance {
   readonly kind: RequestKind;
-  /** The encoded session and sequence. */
-  readonly name: Uint8Array;
+  /** A hash of the encoded session and sequence. */
+  readonly nameHash: number;
   /** True for a session's only unfinished request: `ackedBelow` equals the sequence. */
   readonly lone: boolean;
 }
@@ -115,7 +121,14 @@ export function glance(bytes: Uint8Array): Glance | null {
   if (kind === undefined) return null;
   let lone = true;
   for (let at = KIND_AT - 8; at < KIND_AT && lone; at++) lone = bytes[at] === bytes[at - 8];
-  return { kind, name: bytes.subarray(NAME_AT, NAME_AT + NAME_BYTES), lone };
+  return { kind, nameHash: hashName(bytes), lone };
+}
+
+/** FNV-1a. */
+export function hashName(bytes: Uint8Array, start = NAME_AT, end = NAME_AT + NAME_BYTES): number {
+  let hash = 0x811c_9dc5 | 0;
+  for (let at = start; at < end; at++) hash = Math.imul(hash ^ (bytes[at] as number), 0x0100_0193);
+  return hash;
 }
 
 export interface ResolveTarget {
@@ -223,9 +236,9 @@ export function macAt(macs: string, position: number): string {
   return macs.slice(position * AUTHENTICATOR_BYTES, (position + 1) * AUTHENTICATOR_BYTES);
 }
 
-const statement = new Writer(128);
+const statement = new TaggedWriter("quorate/request/1");
 
 /** The bytes that a client's MACs (purpose `client-to-replica`) or its signature cover. The next call overwrites the result. */
 export function requestStatement(cluster: Digest, view: number, digest: Digest): Uint8Array {
-  return writeTag(statement.reset(), "quorate/request/1", cluster).u32(view).rawLatin1(digest).view();
+  return statement.begin(cluster).u32(view).rawLatin1(digest).view();
 }

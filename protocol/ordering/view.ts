@@ -251,3 +251,25 @@ export function genesisDigest(crypto: Crypto, view: View, clientsDigest: Digest)
 export function writeTag(writer: Writer, tag: string, cluster: Digest): Writer {
   return writer.u8(tag.length).rawLatin1(tag).rawLatin1(cluster);
 }
+
+/** For statements that are made for each request or vote: keeps their common start from one to the next. */
+export class TaggedWriter {
+  readonly #writer = new Writer();
+  readonly #tag: string;
+  #cluster: Digest | null = null;
+  #client = "";
+  #startBytes = 0;
+
+  constructor(tag: string) {
+    this.#tag = tag;
+  }
+
+  /** Begins a statement with `writeTag`, and the id of its client if it has one. The previous statement is overwritten. */
+  begin(cluster: Digest, client: Digest = ""): Writer {
+    if (cluster === this.#cluster && client === this.#client) return this.#writer.rewind(this.#startBytes);
+    this.#cluster = cluster;
+    this.#client = client;
+    this.#startBytes = writeTag(this.#writer.reset(), this.#tag, cluster).rawLatin1(client).length;
+    return this.#writer;
+  }
+}

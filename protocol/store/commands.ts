@@ -2,6 +2,7 @@
  * The commands and results of the key-value service at levels 0 and 1; store-commands.ts has the later ones. Revisions
  * count from 1. `createRevision`, `modRevision` and `version` are as in etcd. In a condition, revision 0 means that the key must not exist.
  */
+import { allocate } from "../base/bytes.ts";
 import {
   bool,
   bytes,
@@ -17,7 +18,7 @@ import {
   union,
 } from "../base/codec.ts";
 import { Malformed } from "../base/errors.ts";
-import { Reader, Writer } from "../base/layout.ts";
+import { Reader, writeU32 } from "../base/layout.ts";
 import {
   KEY_BYTES_MAX,
   RANGE_ENTRIES_MAX,
@@ -28,8 +29,9 @@ import {
 
 // These limits exceed the service's, so that an oversized key or value gets an error code, and the connection
 // stays open.
-export const key = bytes({ max: 2 * KEY_BYTES_MAX });
-export const value = bytes({ max: VALUE_BYTES_MAX + 64 * 1024 });
+export const DECODED_BYTES_MAX = { key: 2 * KEY_BYTES_MAX, value: VALUE_BYTES_MAX + 64 * 1024 } as const;
+export const key = bytes({ max: DECODED_BYTES_MAX.key });
+export const value = bytes({ max: DECODED_BYTES_MAX.value });
 export const condition = nullable(u53);
 
 export const COMMANDS = {
@@ -86,15 +88,20 @@ export const encodeResult = (result: Result): Uint8Array => encode(resultSchema,
 /** Decodes results of levels 0 and 1. @throws Malformed */
 export const decodeResult = (input: Uint8Array): Result => decode(resultSchema, input);
 
-const writer = new Writer(4096);
-
 /** The results of one request, in the order of its commands: a u32 count, then each with a u32 length. */
 export function encodeResults(results: readonly Uint8Array[]): Uint8Array {
   let bytes = 4;
   for (const result of results) bytes += 4 + result.length;
-  writer.reset(bytes).u32(results.length);
-  for (const result of results) writer.bytes(result);
-  return writer.finish();
+  const out = allocate(bytes);
+  writeU32(out, 0, results.length);
+  let at = 4;
+  for (const result of results) {
+    const { length } = result;
+    writeU32(out, at, length);
+    out.set(result, at + 4);
+    at += 4 + length;
+  }
+  return out;
 }
 
 /** @throws Malformed */

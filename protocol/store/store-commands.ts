@@ -32,6 +32,14 @@ import {
   WATCH_RANGES_MAX,
 } from "../base/limits.ts";
 import { COMMANDS, condition, key, RESULTS, value } from "./commands.ts";
+import {
+  decodeFlatCommand,
+  decodeFlatResult,
+  encodeFlatResult,
+  encodeGet,
+  encodePage,
+  encodePut,
+} from "./flat-codec.ts";
 import { carriesLargeValue } from "./large-values.ts";
 import { PARTY_COMMANDS, PARTY_RESULTS } from "./party-commands.ts";
 
@@ -221,12 +229,29 @@ const RESULT_ITEMS_MAX = 10 * REVISION_CHANGES_MAX;
 export type StoreResult = Infer<typeof storeResultSchema>;
 export type StoreResultOf<T extends StoreResult["type"]> = Extract<StoreResult, { type: T }>;
 
-export const encodeStoreCommand = (command: StoreCommand): Uint8Array => encode(storeCommandSchema, command);
+export const encodeStoreCommand = (command: StoreCommand): Uint8Array => {
+  if (command.type === "put") return encodePut(command);
+  return command.type === "get" ? encodeGet(command.key) : encode(storeCommandSchema, command);
+};
 /** Decodes commands of all levels. @throws Malformed */
-export const decodeStoreCommand = (input: Uint8Array): StoreCommand => decode(storeCommandSchema, input);
-export const encodeStoreResult = (result: StoreResult): Uint8Array => encode(storeResultSchema, result);
+export const decodeStoreCommand = (input: Uint8Array): StoreCommand =>
+  decodeFlatCommand(input) ?? decode(storeCommandSchema, input);
+export const encodeStoreResult = (result: StoreResult): Uint8Array => {
+  switch (result.type) {
+    case "written":
+    case "found":
+      return encodeFlatResult(result);
+    case "page":
+    case "pageAt":
+    case "stampedPageAt":
+      return encodePage(storeResultSchema.wire(result));
+    default:
+      return encode(storeResultSchema, result);
+  }
+};
 /** Decodes results of all levels. @throws Malformed */
-export const decodeStoreResult = (input: Uint8Array): StoreResult => decode(storeResultSchema, input, RESULT_ITEMS_MAX);
+export const decodeStoreResult = (input: Uint8Array): StoreResult =>
+  decodeFlatResult(input) ?? decode(storeResultSchema, input, RESULT_ITEMS_MAX);
 
 const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
   put: FOUNDING_LEVEL,
@@ -269,6 +294,8 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
   shareLease: SINCE.sharedLeases,
   timeLeft: SINCE.sharedLeases,
 };
+/** V8 looks up a varying property name more slowly than a key of a Map. */
+const LEVELS_BY_TYPE = new Map(Object.entries(LEVELS));
 
 /**
  * The level that introduced a command. Below it, replicas treat the command as undecodable, because older releases do and all replicas must
@@ -276,7 +303,7 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
  */
 export function levelOfCommand(command: StoreCommand): number {
   if (command.type === "stamped") return Math.max(LEVELS.stamped, LEVELS[command.command.type]);
-  const level = LEVELS[command.type];
+  const level = LEVELS_BY_TYPE.get(command.type) as number;
   return carriesLargeValue(command) ? Math.max(level, SINCE.largeValues) : level;
 }
 

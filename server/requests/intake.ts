@@ -282,10 +282,10 @@ export class Intake {
     return known ? null : this.#advise(connection, request, "MUST_SIGN");
   }
 
-  #room({ client, account }: ClientConnection, { kind, name, lone }: Glance, { bytes, cost }: Size): boolean {
+  #room({ client, account }: ClientConnection, { kind, nameHash, lone }: Glance, { bytes, cost }: Size): boolean {
     if (kind === "unordered") return this.#reads.room(account, bytes);
     const bytesMax = bytes > SMALL_REQUEST_BYTES ? this.#parts.heap?.inFlightBytesMax : undefined;
-    const lot = lotOf(name, Math.floor(this.#parts.clock.wallMs() / LOTS_MS));
+    const lot = lotOf(nameHash, Math.floor(this.#parts.clock.wallMs() / LOTS_MS));
     const room = this.#replica.core.queue.room({ client, bytes, cost, lot, bytesMax, lone }, sourceOf(kind));
     if (!room) this.floods.refused(account);
     return room;

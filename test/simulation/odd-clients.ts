@@ -4,7 +4,13 @@
  */
 import { type Digest, utf8 } from "../../protocol/base/bytes.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
-import { decodeRequest, encodeEnvelope, encodeRequest, type Request } from "../../protocol/ordering/request.ts";
+import {
+  decodeRequest,
+  encodeEnvelope,
+  encodeRequest,
+  hashName,
+  type Request,
+} from "../../protocol/ordering/request.ts";
 import { leaderOf } from "../../protocol/ordering/view.ts";
 import { lotOf } from "../../server/consensus/queue/admission.ts";
 import { costOf } from "../../server/consensus/queue/client-queue.ts";
@@ -187,7 +193,7 @@ export class OddClients {
   #offer(replica: SimulatedReplica, request: Request): boolean {
     const { queue } = replica.core;
     if (!replica.up || replica.executedKeys.has(request.key) || queue.askedAgain(request)) return true;
-    const lot = lotOf(request.bytes.subarray(68, 84), Math.floor(this.cluster.nowUs / 1_000_000));
+    const lot = lotOf(hashName(request.bytes), Math.floor(this.cluster.nowUs / 1_000_000));
     const wanted = { client: request.client, bytes: request.bytes.length, cost: costOf(request), lot };
     if (!queue.room(wanted, "client")) return false;
     const envelope = this.#options.rotation ? SIGNED : ENVELOPE;

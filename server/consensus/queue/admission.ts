@@ -135,9 +135,9 @@ export class Admission {
   }
 
   admits({ wanted, lot, lone, cost, count, shed, total, clients }: Applicant): boolean {
-    const { capacity } = this;
     const share = this.#shared / clients;
     if (cost + wanted <= SHED_ABOVE * share) return true;
+    const { capacity } = this;
     // A client's only request is accepted whatever it costs, unless the queue is far above its capacity.
     if (count === 0) return total <= capacity || total + wanted <= QUEUE_CROWDED_MAX * capacity;
     // A session with only one request in flight cannot slow down, so refusing it would only cause more work.
@@ -149,12 +149,10 @@ export class Admission {
 
 /**
  * A request's pseudorandom number in [0, 1) for load shedding, equal at all replicas. It hashes (FNV-1a) the session and sequence number
- * (`name`) and the time interval (`round`), so a retry gets a new number.
+ * (`Glance.nameHash`) and the time interval (`round`), so a retry gets a new number.
  */
-export function lotOf(name: Uint8Array, round: number): number {
-  let hash = 0x811c_9dc5;
-  for (const byte of name) hash = Math.imul(hash ^ byte, 0x0100_0193);
-  hash = Math.imul(hash ^ (round & 0xffff), 0x0100_0193);
+export function lotOf(nameHash: number, round: number): number {
+  let hash = Math.imul(nameHash ^ (round & 0xffff), 0x0100_0193);
   // Mixes the last bytes into the high bits.
   hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b_3c6d);
   return ((hash ^ (hash >>> 12)) >>> 0) / 0x1_0000_0000;

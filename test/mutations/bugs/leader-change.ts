@@ -44,8 +44,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "1: what a WRITE signs binds its regency",
     foundBy: { suite: "targeted", seed: 1 },
     file: "protocol/ordering/messages.ts",
-    find: '"quorate/write/1", cluster).u32(statement.view).u32(statement.regency);',
-    replace: '"quorate/write/1", cluster).u32(statement.view);',
+    find: "voteWriter.begin(cluster).u32(statement.view).u32(statement.regency);",
+    replace: "voteWriter.begin(cluster).u32(statement.view);",
   },
   {
     name: "repeated-voters",

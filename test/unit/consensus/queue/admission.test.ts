@@ -8,6 +8,7 @@ import {
   REQUEST_BYTES_MAX,
   REQUEST_COMMANDS_MAX,
 } from "../../../../protocol/base/limits.ts";
+import { hashName } from "../../../../protocol/ordering/request.ts";
 import { Admission, lotOf, requestCost } from "../../../../server/consensus/queue/admission.ts";
 
 /** Admission control after `instances` instances under backlog, each of which took `us` and served `cost`. */
@@ -173,8 +174,8 @@ describe("admission control for the request queue", () => {
     let below = 0;
     for (let sequence = 0; sequence < 10_000; sequence++) {
       new DataView(name.buffer).setUint32(12, sequence);
-      lots.push(lotOf(name, 5));
-      if (lotOf(name, 5) < 0.3 && lotOf(name, 6) < 0.3) below++;
+      lots.push(lotOf(hashName(name, 0, name.length), 5));
+      if (lotOf(hashName(name, 0, name.length), 5) < 0.3 && lotOf(hashName(name, 0, name.length), 6) < 0.3) below++;
     }
     for (let tenth = 0; tenth < 10; tenth++) {
       const within = lots.filter((lot) => Math.floor(lot * 10) === tenth).length;
@@ -183,6 +184,6 @@ describe("admission control for the request queue", () => {
     }
     expect(below, "rounds are independent").toBeLessThan(1_200);
     expect(below).toBeGreaterThan(600);
-    expect(lotOf(name, 5)).toBe(lots.at(-1));
+    expect(lotOf(hashName(name, 0, name.length), 5)).toBe(lots.at(-1));
   });
 });

@@ -8,6 +8,7 @@ import type { Digest } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { RESULTS_PACE } from "../../../../protocol/base/limits.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
+import { hashName } from "../../../../protocol/ordering/request.ts";
 import { Batching } from "../../../../server/consensus/ordering/batching.ts";
 import { lotOf } from "../../../../server/consensus/queue/admission.ts";
 import { costOf, type PendingRequest } from "../../../../server/consensus/queue/client-queue.ts";
@@ -192,7 +193,8 @@ export class QueueModel {
       this.#at(this.#nowUs + this.#random.next() * SPREAD_US, () => {
         const queue = this.#queues[replica] as RequestQueue;
         if (!this.#arrivedUs.has(request.key) || queue.askedAgain(request)) return;
-        const lot = lotOf(new TextEncoder().encode(request.key), Math.floor(this.#nowUs / 1_000_000));
+        const name = new TextEncoder().encode(request.key);
+        const lot = lotOf(hashName(name, 0, name.length), Math.floor(this.#nowUs / 1_000_000));
         const wanted = { client: request.client, bytes: request.bytes.length, cost: costOf(request), lot };
         if (queue.room(wanted, "client") && queue.add(request, ENVELOPE, 0, this.#nowUs)) this.#have(replica, request);
         this.#pendingMax = Math.max(this.#pendingMax, queue.pending);

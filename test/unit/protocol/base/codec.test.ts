@@ -1,29 +1,13 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { bytesOf, latin1 } from "../../../../protocol/base/bytes.ts";
-import {
-  bool,
-  bytes as byteString,
-  decode,
-  encode,
-  list,
-  nullable,
-  record,
-  u32,
-  u53,
-  union,
-} from "../../../../protocol/base/codec.ts";
+import { bool, bytes as byteString, decode, encode, list, record, u32, u53 } from "../../../../protocol/base/codec.ts";
 import { isRejection, Malformed } from "../../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../../protocol/base/layout.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { decodeClientFrame, decodeGatewayFrame } from "../../../../protocol/gateway/client-frames.ts";
 import { decodeBatch, encodeBatch } from "../../../../protocol/ordering/batch.ts";
-import {
-  decodeMessage,
-  digest as digestSchema,
-  encodeMessage,
-  type Message,
-} from "../../../../protocol/ordering/messages.ts";
+import { decodeMessage, encodeMessage, type Message } from "../../../../protocol/ordering/messages.ts";
 import {
   decodeEnvelope,
   decodeRequest,
@@ -170,81 +154,33 @@ describe("the wire codec", () => {
   });
 });
 
-describe("the wire codec's fast path for schemas without strings", () => {
-  const pair = record({ x: u32, y: list(byteString({ max: 3 }), { max: 30 }) });
-  const short = union({
-    one: [
-      1,
-      {
-        a: u32,
-        b: u53,
-        c: byteString({ min: 1, max: 300 }),
-        d: nullable(bool),
-        e: nullable(digestSchema),
-        f: list(pair, { max: 2 }),
-      },
-    ],
-    none: [2, {}],
-  });
-  /** The same schema without its fast path. */
-  const general = { parse: short.parse, wire: short.wire };
-  const border = fc.constantFrom(0, 23, 24, 255, 256, 65_535, 65_536, 0xffff_ffff);
-  const values = fc.record({
-    type: fc.constant("one" as const),
-    a: fc.oneof(border, small),
-    b: fc.oneof(border, fc.constant(0x1_0000_0000), whole),
-    c: fc.uint8Array({ minLength: 1, maxLength: 300 }),
-    d: fc.option(fc.boolean()),
-    e: fc.option(digest),
-    f: fc.array(fc.record({ x: small, y: fc.array(bytes(3), { maxLength: 30 }) }), { maxLength: 2 }),
-  });
-
-  it("produces the same bytes and values as the general codec", () => {
-    expect(plain(encode(short, { type: "none" }))).toEqual(plain(encode(general, { type: "none" })));
-    fc.assert(
-      fc.property(values, (value) => {
-        const bytes = encode(short, value);
-        expect(plain(bytes)).toEqual(plain(encode(general, value)));
-        expect(plain(decode(short, bytes))).toEqual(plain(decode(general, bytes)));
-        expect(plain(decode(short, bytes))).toEqual(plain(value));
-      }),
-      { numRuns: searched(1_000) },
-    );
-  });
-
-  it("accepts or rejects changed, truncated and extended input exactly like the general codec", () => {
-    const verdict = (schema: typeof general, bytes: Uint8Array): unknown => {
-      try {
-        return plain(decode(schema, bytes));
-      } catch (error) {
-        return error;
-      }
-    };
-    fc.assert(
-      fc.property(values, fc.nat(), fc.nat({ max: 255 }), fc.integer({ min: -3, max: 1 }), (value, at, byte, more) => {
-        const encoded = encode(short, value);
-        const bytes = new Uint8Array(encoded.length + more);
-        bytes.set(encoded.subarray(0, bytes.length));
-        // Mostly CBOR headers: the first bytes, and those after the long byte string.
-        const first = Math.min(bytes.length, 24);
-        const place = at % 2 === 0 ? at % first : bytes.length - 1 - (at % Math.min(bytes.length, 100));
-        bytes[place] = byte;
-        expect(verdict(short, bytes)).toEqual(verdict(general, bytes));
-      }),
-      { numRuns: searched(5_000) },
-    );
-  });
-
-  it("encodes long lists like the general codec, and enforces their maximum length", () => {
+describe("the CBOR encoder", () => {
+  it("encodes long lists, and enforces their maximum length", () => {
     const numbers = list(u32, { max: 20_000 });
-    const general = { parse: numbers.parse, wire: numbers.wire };
-    for (const length of [0, 23, 24, 255, 256, 8_192, 8_193, 20_000]) {
+    for (const length of [0, 23, 24, 255, 256, 20_000]) {
       const value = Array.from({ length }, (_, index) => index);
-      const bytes = encode(numbers, value);
-      expect(Buffer.compare(bytes, encode(general, value))).toBe(0);
-      expect(decode(numbers, bytes)).toEqual(value);
+      expect(decode(numbers, encode(numbers, value))).toEqual(value);
     }
     expect(() => decode(list(u32, { max: 2 }), encode(numbers, [1, 2, 3]))).toThrow(new Malformed("SHAPE_LIST"));
+  });
+
+  it("keeps earlier messages intact, and gives none a much larger buffer than it needs", () => {
+    const schema = byteString({ max: 2_000_000 });
+    const values = [10, 2_045, 2_046, 1_000_000, 10, 2_000, 70_000, 2_000].map((size, at) => Buffer.alloc(size, at));
+    for (const [at, encoded] of values.map((value) => encode(schema, value)).entries()) {
+      expect(values[at]?.equals(decode(schema, encoded))).toBe(true);
+      expect(encoded.buffer.byteLength).toBeLessThan(encoded.length + 2 * Buffer.poolSize);
+    }
+  });
+
+  it.each([Number.NaN, -1, Number.POSITIVE_INFINITY])("does not turn %d into a valid number", (value) => {
+    expect(() => decode(u53, encode(u53, value))).toThrow(Malformed);
+  });
+
+  it("rounds fractions down, and writes any flag of an untyped caller as a boolean", () => {
+    const schema = record({ a: u32, b: u53, c: bool, d: bool });
+    const given = { a: 7.5, b: 2 ** 40 + 0.5, c: 1 as never, d: undefined as never };
+    expect(decode(schema, encode(schema, given))).toEqual({ a: 7, b: 2 ** 40, c: true, d: false });
   });
 });
 
@@ -264,6 +200,12 @@ describe("the CBOR decoder", () => {
     refused([0x81, 0x01, 0x01], "TRAILING_BYTES");
     refused([0x82, 0x01], "TRUNCATED");
     refused([0x81, 0x62, 0xff, 0xff], "CBOR_TEXT");
+  });
+
+  it("attaches nothing to its input", () => {
+    const input = Uint8Array.of(7);
+    expect(decode(u32, input)).toBe(7);
+    expect(Object.keys(input)).toEqual(["0"]);
   });
 
   it("rejects excessive nesting depth and item counts", () => {

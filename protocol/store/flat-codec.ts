@@ -1,0 +1,189 @@
+/**
+ * A faster codec for the only messages where it gains 5% (decision 075): put and get, their usual results, and the encoding of pages.
+ * Its bytes and values equal those of their schemas. Where a function here returns null, cbor-x takes over, and reports what is wrong.
+ */
+import { allocate, ByteView, EMPTY } from "../base/bytes.ts";
+import { headLength, measureWire, type Wire } from "../base/codec.ts";
+import { writeU32 } from "../base/layout.ts";
+import { COMMANDS, type Command, DECODED_BYTES_MAX, RESULTS, type Result, type ResultOf } from "./commands.ts";
+
+const [PUT] = COMMANDS.put;
+const [GET] = COMMANDS.get;
+const [WRITTEN] = RESULTS.written;
+const [FOUND] = RESULTS.found;
+
+const NUMBER = 0x00;
+const BYTES = 0x40;
+const LIST = 0x80;
+const FALSE = 0xf4;
+const TRUE = 0xf5;
+const NULL = 0xf6;
+/** The largest number or length that fits in an item's first byte. */
+const SHORT_MAX = 23;
+/** The list's head and the tag. */
+const START_BYTES = 2;
+
+/** Returns the position after the head. */
+function writeHead(out: Uint8Array, at: number, kind: number, value: number): number {
+  const length = headLength(value);
+  if (length === 1) out[at] = kind + value;
+  else if (length === 2) {
+    out[at] = kind + 24;
+    out[at + 1] = value;
+  } else if (length === 3) {
+    out[at] = kind + 25;
+    out[at + 1] = value >>> 8;
+    out[at + 2] = value;
+  } else {
+    out[at] = kind + (length === 5 ? 26 : 27);
+    if (length === 9) writeU32(out, at + 1, Math.floor(value / 0x1_0000_0000));
+    writeU32(out, at + length - 4, value);
+  }
+  return at + length;
+}
+
+function bytesLength({ length }: Uint8Array): number {
+  return headLength(length) + length;
+}
+
+function writeBytes(out: Uint8Array, at: number, bytes: Uint8Array): number {
+  const { length } = bytes;
+  const start = writeHead(out, at, BYTES, length);
+  out.set(bytes, start);
+  return start + length;
+}
+
+function begin(tag: number, fields: number, fieldBytes: number): Uint8Array {
+  const out = allocate(START_BYTES + fieldBytes);
+  out[0] = LIST + 1 + fields;
+  out[1] = tag;
+  return out;
+}
+
+export function encodePut({ key, value, ifRevision }: Extract<Command, { type: "put" }>): Uint8Array {
+  const out = begin(PUT, 3, bytesLength(key) + bytesLength(value) + headLength(ifRevision ?? 0));
+  const at = writeBytes(out, writeBytes(out, START_BYTES, key), value);
+  if (ifRevision === null) out[at] = NULL;
+  else writeHead(out, at, NUMBER, ifRevision);
+  return out;
+}
+
+export function encodeGet(key: Uint8Array): Uint8Array {
+  const out = begin(GET, 1, bytesLength(key));
+  writeBytes(out, START_BYTES, key);
+  return out;
+}
+
+export function encodeFlatResult(result: ResultOf<"written" | "found">): Uint8Array {
+  const { createRevision, modRevision, version } = result;
+  const value = result.type === "found" ? result.value : null;
+  const numberBytes = headLength(createRevision) + headLength(modRevision) + headLength(version);
+  const out = value ? begin(FOUND, 4, bytesLength(value) + numberBytes) : begin(WRITTEN, 3, numberBytes);
+  const at = writeHead(out, value ? writeBytes(out, START_BYTES, value) : START_BYTES, NUMBER, createRevision);
+  writeHead(out, writeHead(out, at, NUMBER, modRevision), NUMBER, version);
+  return out;
+}
+
+/** `page` must contain no text. cbor-x would test each key and value against its list of classes. */
+export function encodePage(page: Wire): Uint8Array {
+  const out = allocate(measureWire(page));
+  writeItem(out, 0, page);
+  return out;
+}
+
+function writeItem(out: Uint8Array, start: number, item: Wire): number {
+  if (item === null || typeof item === "boolean") {
+    out[start] = item === null ? NULL : item ? TRUE : FALSE;
+    return start + 1;
+  }
+  if (typeof item !== "object") return writeHead(out, start, NUMBER, Number(item));
+  if (!Array.isArray(item)) return writeBytes(out, start, item as Uint8Array);
+  let at = writeHead(out, start, LIST, item.length);
+  for (let index = 0; index < item.length; index++) at = writeItem(out, at, item[index]);
+  return at;
+}
+
+/** Reads the fields after the tag. Their values mean nothing unless it `isComplete` afterwards. */
+class FieldReader {
+  readonly #bytes: Uint8Array;
+  readonly #length: number;
+  #buffer: ArrayBufferLike | null = null;
+  #at = START_BYTES;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+    this.#length = bytes.length;
+  }
+
+  get isComplete(): boolean {
+    return this.#at === this.#length;
+  }
+
+  number(): number {
+    return this.#readHead(NUMBER);
+  }
+
+  numberOrNull(): number | null {
+    if (this.#bytes[this.#at] !== NULL) return this.number();
+    this.#at++;
+    return null;
+  }
+
+  bytes(max: number): Uint8Array {
+    const length = this.#readHead(BYTES);
+    const start = this.#at;
+    if (length > max || start + length > this.#length) {
+      this.#fail();
+      return EMPTY;
+    }
+    this.#at += length;
+    this.#buffer ??= this.#bytes.buffer;
+    return new ByteView(this.#buffer, this.#bytes.byteOffset + start, length);
+  }
+
+  #readHead(kind: number): number {
+    if (this.#at >= this.#length) return this.#fail();
+    const short = (this.#bytes[this.#at++] as number) - kind;
+    if (short < 0 || short > 27) return this.#fail();
+    if (short <= SHORT_MAX) return short;
+    const width = 1 << (short - 24);
+    if (this.#at + width > this.#length) return this.#fail();
+    let value = 0;
+    for (let left = width; left > 0; left--) value = value * 256 + (this.#bytes[this.#at++] as number);
+    return headLength(value) === 1 + width && value <= Number.MAX_SAFE_INTEGER ? value : this.#fail();
+  }
+
+  #fail(): 0 {
+    this.#at = this.#length + 1;
+    return 0;
+  }
+}
+
+function beginsAs(input: Uint8Array, tag: number, fields: number): boolean {
+  return input[1] === tag && input[0] === LIST + 1 + fields;
+}
+
+export function decodeFlatCommand(input: Uint8Array): Command | null {
+  const isPut = beginsAs(input, PUT, 3);
+  if (!isPut && !beginsAs(input, GET, 1)) return null;
+  const fields = new FieldReader(input);
+  const key = fields.bytes(DECODED_BYTES_MAX.key);
+  const command: Command = isPut
+    ? { type: "put", key, value: fields.bytes(DECODED_BYTES_MAX.value), ifRevision: fields.numberOrNull() }
+    : { type: "get", key };
+  return fields.isComplete ? command : null;
+}
+
+export function decodeFlatResult(input: Uint8Array): Result | null {
+  const isFound = beginsAs(input, FOUND, 4);
+  if (!isFound && !beginsAs(input, WRITTEN, 3)) return null;
+  const fields = new FieldReader(input);
+  const value = isFound ? fields.bytes(DECODED_BYTES_MAX.value) : null;
+  const createRevision = fields.number();
+  const modRevision = fields.number();
+  const version = fields.number();
+  if (!fields.isComplete) return null;
+  return value
+    ? { type: "found", value, createRevision, modRevision, version }
+    : { type: "written", createRevision, modRevision, version };
+}

@@ -1,0 +1,84 @@
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { hex } from "../../../../protocol/base/bytes.ts";
+import { decode, encode, type Schema } from "../../../../protocol/base/codec.ts";
+import { decoded } from "../../../../protocol/base/errors.ts";
+import { DECODED_BYTES_MAX } from "../../../../protocol/store/commands.ts";
+import { decodeFlatCommand, decodeFlatResult, encodePut } from "../../../../protocol/store/flat-codec.ts";
+import * as store from "../../../../protocol/store/store-commands.ts";
+import { searched } from "../../../support/soak.ts";
+
+const border = fc.constantFrom(0, 23, 24, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32);
+const number = fc.oneof(border, fc.maxSafeNat());
+const bytes = fc.constantFrom(0, 1, 2, 3, 23, 24, 256).map((length) => Buffer.alloc(length, length));
+const revisions = { createRevision: number, modRevision: number, version: number };
+const variant = (type: string, fields: object) => fc.record({ type: fc.constant(type), ...fields });
+
+const commands = fc.oneof(
+  variant("put", { key: bytes, value: bytes, ifRevision: fc.option(number) }),
+  variant("get", { key: bytes }),
+);
+const results = fc.oneof(variant("written", revisions), variant("found", { value: bytes, ...revisions }));
+
+describe.each([
+  [
+    "commands",
+    commands,
+    store.storeCommandSchema,
+    store.encodeStoreCommand,
+    decodeFlatCommand,
+    store.decodeStoreCommand,
+  ],
+  ["results", results, store.storeResultSchema, store.encodeStoreResult, decodeFlatResult, store.decodeStoreResult],
+])("the flat codec of %s", (_, values, schema: Schema<unknown>, encodeFast, decodeFlat, decodeFast) => {
+  it("writes the bytes of cbor-x, and reads them back", () => {
+    fc.assert(
+      fc.property(values, (value) => {
+        const encoded = encodeFast(value as never);
+        expect(hex(encoded)).toBe(hex(encode(schema, value)));
+        expect(decodeFlat(encoded)).toEqual(value);
+      }),
+      { numRuns: searched(1_000) },
+    );
+  });
+
+  it("accepts or rejects changed, truncated and extended input exactly like cbor-x", () => {
+    const byte = fc.oneof(fc.nat({ max: 255 }), fc.constantFrom(0, 0x18, 0x1b, 0x20, 0x58, 0xf6));
+    fc.assert(
+      fc.property(values, fc.nat(), byte, fc.constantFrom(-2, -1, 0, 0, 0, 1), (value, at, changed, more) => {
+        const encoded = encode(schema, value);
+        const input = Buffer.concat([encoded], encoded.length + more);
+        input[at % input.length] = changed;
+        expect(decoded(() => decodeFast(input))).toEqual(decoded(() => decode(schema, input)));
+      }),
+      { numRuns: searched(5_000) },
+    );
+  });
+});
+
+describe("the flat codec", () => {
+  it.each(["key", "value"] as const)("has the schema's limit for a %s", (field) => {
+    const put = { type: "put", key: Buffer.alloc(1), value: Buffer.alloc(1), ifRevision: null } as const;
+    const read = (length: number) =>
+      store.decodeStoreCommand(encodePut({ ...put, [field]: Buffer.alloc(length) })).type;
+    expect(read(DECODED_BYTES_MAX[field])).toBe("put");
+    expect(() => read(DECODED_BYTES_MAX[field] + 1)).toThrow("SHAPE_BYTES");
+  });
+
+  it.each(["page", "pageAt", "stampedPageAt"])("writes a %s with the bytes of cbor-x", (type) => {
+    const entry = fc.record({
+      key: bytes,
+      value: fc.option(bytes),
+      ...revisions,
+      lease: bytes,
+      timeMs: number,
+      writer: bytes,
+    });
+    const entries = fc.array(entry, { maxLength: 30, size: "max" });
+    fc.assert(
+      fc.property(variant(type, { revision: number, more: fc.boolean(), next: fc.option(bytes), entries }), (page) => {
+        expect(hex(store.encodeStoreResult(page as never))).toBe(hex(encode(store.storeResultSchema, page as never)));
+      }),
+    );
+  });
+});
