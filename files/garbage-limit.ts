@@ -1,16 +1,19 @@
 /**
- * Makes V8 collect garbage less often while the heap is small. V8 counts new buffers as heap growth, which triggers full collections. With
- * 64 KiB values and a small heap, these run several times a second and take a third of the CPU time.
+ * Sets how much garbage V8 may keep while the heap is small (decision 055). V8 counts new buffers as heap growth: with 64 KiB values,
+ * full collections would run several times a second and take a third of the CPU time. So the allowance follows their frequency.
  * The setting affects the whole process, so libraries must not use it.
  */
-import { PerformanceObserver } from "node:perf_hooks";
+import { constants, type PerformanceEntry, PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
 
 const MIB = 1024 * 1024;
 /** How much a small heap and its buffers may grow before a full collection. */
+const GROWTH_BYTES_MIN = 20 * MIB;
 const GROWTH_BYTES_MAX = 160 * MIB;
 /** The growth is also limited to this fraction of the heap limit. */
 const GROWTH_SHARE = 1 / 4;
+/** The intended time between two full collections. */
+const INTERVAL_MS = 3_000;
 
 /**
  * The V8 of Node.js 24 has a separate limit for buffers: it starts a full collection after each 64 MiB, unless told to count them
@@ -18,19 +21,39 @@ const GROWTH_SHARE = 1 / 4;
  */
 const HAS_BUFFER_LIMIT = process.versions.v8.startsWith("13.6.");
 
+/** The allowance after a full collection that came `intervalMs` after the previous one. */
+export function adaptGrowth(growthBytes: number, intervalMs: number): number {
+  const fitting = growthBytes * Math.min(2, INTERVAL_MS / intervalMs);
+  return Math.min(GROWTH_BYTES_MAX, Math.max(GROWTH_BYTES_MIN, fitting));
+}
+
+export function isFullCollection(entry: PerformanceEntry): boolean {
+  // The types for Node.js 20 lack `detail`.
+  const { detail } = entry as { readonly detail?: { readonly kind?: number } };
+  return detail?.kind === constants.NODE_PERFORMANCE_GC_MAJOR;
+}
+
 /** Call once, at program start. */
 export function collectLessOften(): void {
-  adapt();
-  // V8 reads the settings after each full collection. The heap grows in between, so minor collections adapt them, too.
-  new PerformanceObserver(adapt).observe({ entryTypes: ["gc"] });
+  let growthBytes = GROWTH_BYTES_MIN;
+  let collectedMs = Number.NEGATIVE_INFINITY;
+  apply(growthBytes);
+  // V8 reads the settings after each full collection. The heap grows in between, so minor collections apply them, too.
+  new PerformanceObserver((list) => {
+    for (const { startTime } of list.getEntries().filter(isFullCollection)) {
+      growthBytes = adaptGrowth(growthBytes, startTime - collectedMs);
+      collectedMs = startTime;
+    }
+    apply(growthBytes);
+  }).observe({ entryTypes: ["gc"] });
   // The code cache (build/start-program.ts) is written at exit, and V8 accepts it only with the options of that moment.
   process.prependOnceListener("exit", () => allowGrowth(0));
 }
 
-function adapt(): void {
+function apply(growthBytes: number): void {
   const { used_heap_size: used, heap_size_limit: limit } = getHeapStatistics();
-  const growth = Math.min(GROWTH_BYTES_MAX, limit * GROWTH_SHARE);
-  allowGrowth(used < growth ? Math.round((100 * growth) / used) : 0);
+  const most = Math.min(GROWTH_BYTES_MAX, limit * GROWTH_SHARE);
+  allowGrowth(used < most ? Math.ceil((100 * Math.min(growthBytes, most)) / used) : 0);
 }
 
 /** 0 restores V8's defaults. */

@@ -3,8 +3,9 @@
  * last full collection, plus the service's net growth since. Garbage does not count, so a busy replica does not refuse
  * too early, and one whose keys were deleted accepts writes again before V8 has collected them.
  */
-import { constants, PerformanceObserver } from "node:perf_hooks";
+import { PerformanceObserver } from "node:perf_hooks";
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
+import { isFullCollection } from "../../files/garbage-limit.ts";
 import { GcTrigger } from "../../files/gc-trigger.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Alarm, HeapUse } from "../../protocol/status.ts";
@@ -225,11 +226,7 @@ export const V8: HeapFigures = {
   },
   collected(then) {
     const observer = new PerformanceObserver((list) => {
-      // The types for Node.js 20 lack `detail`.
-      const entries: readonly object[] = list.getEntries();
-      const full = ({ detail }: { readonly detail?: { readonly kind?: number } }): boolean =>
-        detail?.kind === constants.NODE_PERFORMANCE_GC_MAJOR;
-      if (entries.some(full)) then();
+      if (list.getEntries().some(isFullCollection)) then();
     });
     observer.observe({ entryTypes: ["gc"] });
     return () => observer.disconnect();

@@ -37,7 +37,7 @@ export type Deliver = (replies: readonly (readonly [OrderedReply, readonly Colle
 export class ReplyCollector {
   readonly #view: Pick<View, "quorum">;
   readonly #deliver: Deliver;
-  readonly #collections = new Map<number, Collection>();
+  #collections = new Map<number, Collection>();
   #executedUpTo: number;
   #bytes = 0;
 
@@ -94,7 +94,8 @@ export class ReplyCollector {
 
   #drop(instance: number): void {
     this.#bytes -= this.#collections.get(instance)?.bytes ?? 0;
-    this.#collections.delete(instance);
+    // A new Map stays in the young generation, and with it the replies (decision 055).
+    if (this.#collections.delete(instance)) this.#collections = new Map(this.#collections);
   }
 
   #send(instance: number, collection: Collection): void {
@@ -106,7 +107,7 @@ export class ReplyCollector {
       const reply = replies[place];
       if (!reply) continue;
       const found: CollectedMac[] = [];
-      for (const [replica, theirs] of macs) {
+      for (const { 0: replica, 1: theirs } of macs) {
         if (found.length === needed) break;
         const mac = macAt(theirs, place);
         if (mac) found.push({ replica, mac });

@@ -41,6 +41,8 @@ const OPTIONS = {
 const MEMTABLE_MIB_MAX = 16;
 const MEMTABLE_SIZES = 8;
 const MEMTABLE_STEP = 5;
+/** The journal is written in key order, so smaller tables cause no more compactions. */
+const JOURNAL_MEMTABLE_SHARE = 1 / 2;
 
 export function memtableBytes(replica: number): number {
   return (MEMTABLE_MIB_MAX - ((replica * MEMTABLE_STEP) % MEMTABLE_SIZES)) * MIB;
@@ -98,7 +100,7 @@ function add(batch: WriteBatch, key: Uint8Array, value: Uint8Array | null): void
 
 async function addTo(batch: WriteBatch, changes: Iterable<PlainChange>): Promise<void> {
   let slice = 0;
-  for (const [key, value] of changes) {
+  for (const { 0: key, 1: value } of changes) {
     add(batch, key, value);
     slice += value === null ? DELETION : 1;
     if (slice < SLICE_CHANGES) continue;
@@ -133,7 +135,7 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
   }
 
   static async open(name: StoreName, path: string, memtableBytes: number, scale = 1): Promise<LevelStore> {
-    const writeBufferSize = Math.floor(memtableBytes * scale);
+    const writeBufferSize = Math.floor(memtableBytes * scale * (name === "journal" ? JOURNAL_MEMTABLE_SHARE : 1));
     const maxFileSize = Math.floor(OPTIONS[name].maxFileSize * scale);
     const sizes = { tableBytes: maxFileSize, spareBytes: SPARE_MEMTABLES * writeBufferSize };
     // In Node, a Level is a ClassicLevel. The types of Level do not have `getSync`.

@@ -26,7 +26,7 @@ export interface ForwardingTimes {
 }
 
 interface Parts {
-  readonly arrivals: Iterable<PendingRequest>;
+  readonly arrivals: () => Iterable<PendingRequest>;
   readonly clients: ReadonlyMap<Digest, ClientQueue>;
   readonly fairTime: FairTime;
   readonly drop: (entry: PendingRequest) => void;
@@ -88,7 +88,7 @@ export class OverdueRequests {
       for (const entry of urgent ?? []) if (entry.announcedUs === null && isDue(entry)) forward(entry, most);
     }
     const withFetched = new Set<ClientQueue>();
-    for (const entry of arrivals) {
+    for (const entry of arrivals()) {
       if (late.length >= most || entry.arrivedUs > beforeUs) break;
       // Of those that the leader must fetch, only an account's oldest is forwarded, so that it cannot fill the leader's link.
       const isFetched = entry.request.bytes.length > PUSHED_BYTES_MAX;
@@ -111,7 +111,7 @@ export class OverdueRequests {
     if (!this.#crowded) return false;
     const { arrivals, fairTime } = this.#parts;
     let unseen = 0;
-    for (const entry of arrivals) {
+    for (const entry of arrivals()) {
       if (entry.arrivedUs > nowUs - UNSEEN_AFTER_US) break;
       // A large request may just be delayed by a slow link.
       const isBacklog = entry.request.bytes.length > PUSHED_BYTES_MAX && !fairTime.hadTurn(entry);

@@ -51,10 +51,10 @@ const MISSED_SCAN_MAX = 1_024;
 export class RequestQueue {
   readonly accounts: Accounts;
   #accountsVersion = 0;
-  readonly #byKey = new Map<string, PendingRequest>();
-  readonly #byDigest = new Map<Digest, PendingRequest>();
+  #byKey = new Map<string, PendingRequest>();
+  #byDigest = new Map<Digest, PendingRequest>();
   readonly #clients = new Map<Digest, ClientQueue>();
-  readonly #arrivals = new Set<PendingRequest>();
+  #arrivals = new Set<PendingRequest>();
   /** Requests that were decided before this replica received them, and are not executed yet. */
   readonly #decidedUnseen = new Map<Digest, { asked: boolean }>();
   readonly #spent = new Set<Digest>();
@@ -81,7 +81,7 @@ export class RequestQueue {
   readonly #shares = new Shares();
   readonly #choice = new BatchChoice(this.#clients, this.#admission, this.#shares);
   readonly #overdue = new OverdueRequests({
-    arrivals: this.#arrivals,
+    arrivals: () => this.#arrivals,
     clients: this.#clients,
     fairTime: this.#fairTime,
     drop: (entry) => this.#drop(entry),
@@ -444,6 +444,14 @@ export class RequestQueue {
       this.#byDigest.delete(request.digest);
       if (entry.holders.size > 0) this.markSpent(request.digest);
     }
+    if (this.#byKey.size <= batch.requests.length) this.#renewTables();
+  }
+
+  /** V8 links each outgrown hash table to the next, so one in the old generation would promote all later requests (decision 055). */
+  #renewTables(): void {
+    this.#byKey = new Map(this.#byKey);
+    this.#byDigest = new Map(this.#byDigest);
+    this.#arrivals = new Set(this.#arrivals);
   }
 
   /** A request is *spent* from its decision, if it was forwarded or may repeat, until its client sends it again. Recent ones are remembered. */

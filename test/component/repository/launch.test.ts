@@ -125,10 +125,15 @@ test.each([
   expect(readFileSync(folder.in("bin/node.memory"), "utf8")).toBe(`${memory}\n`);
 });
 
+test("the kv-server launcher leaves the young generation to NODE_OPTIONS if they set its size", () => {
+  const { stdout } = launched({}, { NODE_OPTIONS: "--max-semi-space-size=32" });
+  expect(stdout).toContain(`=${heapFor(16_384)} --initial-old-space-size`);
+});
+
 test("the kv-server launcher execs node, preserving the process id, arguments and exit code", () => {
   const { pid, status, stdout, stderr } = launched({});
   expect(stdout).toBe(
-    `${pid} 2 --max-old-space-size=${heapFor(16_384)} --initial-old-space-size=48 kv-server --config a b\n`,
+    `${pid} 2 --max-old-space-size=${heapFor(16_384)} --max-semi-space-size=8 --initial-old-space-size=48 kv-server --config a b\n`,
   );
   expect({ status, stderr }).toEqual({ status: 7, stderr: "" });
 });

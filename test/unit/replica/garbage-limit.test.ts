@@ -1,0 +1,13 @@
+import { expect, it } from "vitest";
+import { adaptGrowth } from "../../../files/garbage-limit.ts";
+
+const MIB = 2 ** 20;
+
+it.each([
+  ["doubles after frequent collections", 20, 0, 40],
+  ["never exceeds its maximum", 160, 100, 160],
+  ["stays at the intended frequency", 60, 3_000, 60],
+  ["returns to its minimum after a burst", 160, 60_000, 20],
+])("the allowance for garbage %s", (_, mib, intervalMs, expected) => {
+  expect(adaptGrowth(mib * MIB, intervalMs)).toBe(expected * MIB);
+});
