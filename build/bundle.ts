@@ -174,7 +174,10 @@ const AS_SCRIPT: BuildOptions = {
   plugins: [sources("bundleUrl", withPlainMembers), loadedOnUse],
   // A field is then never `undefined` before its first value, so V8 knows its type.
   tsconfigRaw: { compilerOptions: { useDefineForClassFields: false } },
-  banner: { js: '"use strict";const bundleUrl = require("node:url").pathToFileURL(__filename).href;' },
+  // Node.js defines these two globals as getters, which V8 calls at each use.
+  banner: {
+    js: '"use strict";const { Buffer, performance } = globalThis;const bundleUrl = require("node:url").pathToFileURL(__filename).href;',
+  },
   // Only code that runs from the source files uses `import.meta`.
   logOverride: { "empty-import-meta": "silent" },
 };

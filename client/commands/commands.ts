@@ -60,11 +60,18 @@ export class Commands {
     const floor = this.service.floor.revision;
     const tally = this.#newTally();
     try {
-      let result = await this.#ordered(made, bytes, { timeoutMs, deadlineMs, signal, tally });
-      for (let again = 0; again < CROWDED_OUT_MAX && crowdedOut(result); again++) {
-        const leftMs = timeoutMs === undefined ? undefined : begunAt + timeoutMs - this.clock.monotonicMs();
-        result = await this.#ordered(made, bytes, { timeoutMs: leftMs, deadlineMs, signal, tally });
-      }
+      let result: Uint8Array;
+      let again = 0;
+      do {
+        const leftMs =
+          timeoutMs === undefined || again === 0 ? timeoutMs : begunAt + timeoutMs - this.clock.monotonicMs();
+        const asked = { timeoutMs: leftMs, deadlineMs, signal, tally };
+        try {
+          result = await this.service.invokeOrderedHashed(bytes, asked);
+        } catch (error) {
+          result = await this.#resolveRefused(made, error, asked);
+        }
+      } while (again++ < CROWDED_OUT_MAX && crowdedOut(result));
       const written = readResult(result);
       // The write's result is known, so a failed rollback check must not hide it.
       if (this.service.floor.inDoubt) await this.#checkFloor(options, begunAt).catch(() => undefined);
@@ -107,16 +114,14 @@ export class Commands {
   }
 
   /** A write that a quorum has refused may still be executed, so the client asks for its outcome. */
-  #ordered(command: StoreCommand, bytes: Uint8Array, options: OrderedOptions): Promise<Uint8Array> {
-    return this.service.invokeOrderedHashed(bytes, options).catch(async (error: unknown) => {
-      if (!(error instanceof QuorateError) || error.detail.reason === undefined || !error.detail.requestId) throw error;
-      const asked = { signal: options.signal, timeoutMs: Math.min(options.timeoutMs ?? OUTCOME_MS, OUTCOME_MS) };
-      const outcome = await this.service.outcome(error.detail.requestId as RequestId, asked).catch(() => null);
-      if (outcome?.type === "replied") return outcome.bytes;
-      const message = error.code === "NOT_PERMITTED" ? this.#forbiddenText(command) : error.message;
-      const detail = outcome?.type === "cancelled" ? { ...error.detail, outcome: "not-executed" } : error.detail;
-      throw new QuorateError(error.code, message, detail);
-    });
+  async #resolveRefused(command: StoreCommand, error: unknown, options: OrderedOptions): Promise<Uint8Array> {
+    if (!(error instanceof QuorateError) || error.detail.reason === undefined || !error.detail.requestId) throw error;
+    const asked = { signal: options.signal, timeoutMs: Math.min(options.timeoutMs ?? OUTCOME_MS, OUTCOME_MS) };
+    const outcome = await this.service.outcome(error.detail.requestId as RequestId, asked).catch(() => null);
+    if (outcome?.type === "replied") return outcome.bytes;
+    const message = error.code === "NOT_PERMITTED" ? this.#forbiddenText(command) : error.message;
+    const detail = outcome?.type === "cancelled" ? { ...error.detail, outcome: "not-executed" } : error.detail;
+    throw new QuorateError(error.code, message, detail);
   }
 
   /** Builds the error message for a refusal without one, as gateways send for a large forbidden write or a revoked client. */

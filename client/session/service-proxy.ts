@@ -134,8 +134,8 @@ export class ServiceProxy implements AsyncDisposable {
    *   see `outcome()`.
    * @throws QuorateError REQUEST_TOO_LARGE, BUSY, DEADLINE, STORAGE_FULL, REFUSED, TIMEOUT, QUORUM_UNAVAILABLE (the command was not sent)
    */
-  async invokeOrdered(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
-    return await this.#session.submit(command, this.#ordered(options, { everybody: true }));
+  invokeOrdered(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
+    return this.#submit(command, () => this.#ordered(options, { everybody: true }));
   }
 
   /**
@@ -143,8 +143,8 @@ export class ServiceProxy implements AsyncDisposable {
    * replica withholds the bytes, the client sends the request again.
    * @throws the errors of `invokeOrdered`
    */
-  async invokeOrderedHashed(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
-    return await this.#session.submit(command, this.#ordered(options, { everybody: false }));
+  invokeOrderedHashed(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
+    return this.#submit(command, () => this.#ordered(options, { everybody: false }));
   }
 
   /**
@@ -155,7 +155,7 @@ export class ServiceProxy implements AsyncDisposable {
    * CLOSED
    */
   invokeUnordered(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
-    return this.#ask(command, options, { everybody: true });
+    return this.#submit(command, () => this.#unordered(options, { everybody: true }));
   }
 
   /**
@@ -163,7 +163,7 @@ export class ServiceProxy implements AsyncDisposable {
    * @throws the errors of `invokeUnordered`
    */
   invokeUnorderedHashed(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
-    return this.#ask(command, options, { everybody: false });
+    return this.#submit(command, () => this.#unordered(options, { everybody: false }));
   }
 
   /**
@@ -184,7 +184,9 @@ export class ServiceProxy implements AsyncDisposable {
    */
   invokeUnorderedAsync(command: Uint8Array, options: UnorderedOptions & { hashed?: boolean } = {}): Invocation {
     const everybody = options.hashed !== true;
-    return this.#invocation(options, (signal) => this.#ask(command, { ...options, signal }, { everybody }));
+    return this.#invocation(options, (signal) =>
+      this.#submit(command, () => this.#unordered({ ...options, signal }, { everybody })),
+    );
   }
 
   /**
@@ -254,15 +256,19 @@ export class ServiceProxy implements AsyncDisposable {
     };
   }
 
-  /** Async, so that invalid options reject the promise like every other error. */
-  async #ask(
-    command: Uint8Array,
-    options: UnorderedOptions,
-    { everybody }: { everybody: boolean },
-  ): Promise<Uint8Array> {
+  /** Invalid options reject the promise like every other error. An async function would resolve a second promise with the bytes, which is slow. */
+  #submit(command: Uint8Array, readOptions: () => SubmitOptions): Promise<Uint8Array> {
+    try {
+      return this.#session.submit(command, readOptions());
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  #unordered(options: UnorderedOptions, { everybody }: { everybody: boolean }): SubmitOptions {
     const { timeoutMs = this.#timeoutMs, signal, crowdedOut, immutable, onReply } = options;
     const lane = this.#laneOf(options);
-    return await this.#session.submit(command, {
+    return {
       lane,
       timeoutMs: timeoutOf(timeoutMs),
       extendable: options.timeoutMs === undefined && lane !== "local",
@@ -272,7 +278,7 @@ export class ServiceProxy implements AsyncDisposable {
       onReply,
       tally: options.tally,
       everybody,
-    });
+    };
   }
 
   #laneOf({ consistency = this.#consistency, ordered = false }: UnorderedOptions): SubmitOptions["lane"] {

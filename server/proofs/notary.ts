@@ -77,7 +77,7 @@ export class Notary {
 
   /** Null unless the request is a single valid `sign` command, and the service is the store at level 6 or later. */
   answer({ client, commands }: Pick<Request, "client" | "commands">, replier: number): Signed | null {
-    const [command] = commands;
+    const command = commands[0];
     if (!command || commands.length !== 1 || !hasSignTag(command)) return null;
     const { history, level } = this.#parts.executor;
     if (!history?.timeOf || level < SINCE.receipts) return null;

@@ -105,12 +105,10 @@ export class ReplicatedState {
     const group = this.#inFlight.shift();
     assert(group, "a group became durable that was not taken");
     if (this.#cache.isEmpty) return;
-    for (const [key, value] of group) {
-      // Skip name spaces that need no cache update: they are never cached or, like the change record, are immutable.
-      if (!key.startsWith(SERVICE_SPACE) && !isStoreEntry(key) && !key.startsWith(NAME_SPACE)) continue;
+    group.forEach((value, key) => {
       if (value) this.#cache.refresh(key, value);
       else this.#cache.delete(key);
-    }
+    });
   }
 }
 

@@ -12,17 +12,17 @@ const TINY_BYTES_MAX = 16;
  * its strings, so an arena's strings should have similar lifetimes.
  */
 export class Arena {
-  #slab = new Uint8Array(0);
-  #used = 0;
+  #slab = new ArrayBuffer(0);
+  #used = SLAB_BYTES;
 
   copy(bytes: Uint8Array): Uint8Array {
     const { length } = bytes;
     if (length > PACKED_BYTES_MAX || length <= TINY_BYTES_MAX) return new Uint8Array(bytes);
-    if (this.#used + length > this.#slab.length) {
-      this.#slab = new Uint8Array(SLAB_BYTES);
+    if (this.#used + length > SLAB_BYTES) {
+      this.#slab = new ArrayBuffer(SLAB_BYTES);
       this.#used = 0;
     }
-    const copy = this.#slab.subarray(this.#used, this.#used + length);
+    const copy = new Uint8Array(this.#slab, this.#used, length);
     copy.set(bytes);
     this.#used += length;
     return copy;

@@ -300,7 +300,7 @@ export class StoredJournal implements Journal {
   }
 
   #writeNext(waiting: readonly Waiting[]): Promise<void> {
-    const [first] = waiting;
+    const first = waiting[0];
     return first && !isAppend(first) ? this.#writeTruncation(first.below) : this.#writeGroup(waiting.filter(isAppend));
   }
 

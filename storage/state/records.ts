@@ -3,9 +3,9 @@
  * with a digest or a CRC-32 of key and value.
  */
 import { crc32 } from "../../files/crc32.ts";
-import { bufferOver, latin1Slice, writeLatin1 } from "../../protocol/base/bytes.ts";
+import { latin1Slice, writeLatin1 } from "../../protocol/base/bytes.ts";
 import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
-import { Reader, readU32, Writer } from "../../protocol/base/layout.ts";
+import { Reader, readU32, Writer, writeU32 } from "../../protocol/base/layout.ts";
 import { LEVEL_ENTRY, SINCE } from "../../protocol/base/levels.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
@@ -86,12 +86,11 @@ export function groupKey(group: number): Uint8Array {
 
 /** The key of an entry, a note or a part of the saved index, without the byte for its kind. */
 export function nameIn(key: Uint8Array): string {
-  return latin1Slice(bufferOver(key), 1, key.length);
+  return latin1Slice(key, 1, key.length);
 }
 
 /** A shared buffer for sealing records, sized for the largest key-value entry. Unused pages take no memory. */
 const scratch = Buffer.allocUnsafeSlow(VALUE_BYTES_MAX + 4 * KEY_BYTES_MAX);
-const scratchNumbers = new DataView(scratch.buffer, scratch.byteOffset, scratch.length);
 
 /** A view of `scratch`, reused while its bounds stay the same. */
 class ScratchPart {
@@ -150,16 +149,18 @@ function crcOf(key: Uint8Array, value: Uint8Array): number {
  * result is valid as long as that of `sealed`.
  */
 export function sealedWithCrc(key: Uint8Array, value: Uint8Array): Uint8Array | FileValue {
-  const end = DIGEST_BYTES + key.length + value.length;
-  if (value.length >= FILED_ENTRY_BYTES_MIN || end > scratch.length) {
+  const keyBytes = key.length;
+  const valueBytes = value.length;
+  const end = DIGEST_BYTES + keyBytes + valueBytes;
+  if (valueBytes >= FILED_ENTRY_BYTES_MIN || end > scratch.length) {
     return { head: new Writer(DIGEST_BYTES).u32(CRC_MARK).u32(crcOf(key, value)).view(), body: value };
   }
   // Key and value are made contiguous to save a zlib call. The mark and the CRC then overwrite the bytes before the value.
   scratch.set(key, DIGEST_BYTES);
-  scratch.set(value, DIGEST_BYTES + key.length);
-  scratchNumbers.setUint32(key.length + 4, crc32(checked.of(DIGEST_BYTES, end)));
-  scratchNumbers.setUint32(key.length, CRC_MARK);
-  return result.of(key.length, end);
+  scratch.set(value, DIGEST_BYTES + keyBytes);
+  writeU32(scratch, keyBytes + 4, crc32(checked.of(DIGEST_BYTES, end)));
+  writeU32(scratch, keyBytes, CRC_MARK);
+  return result.of(keyBytes, end);
 }
 
 /** A view of the value. @throws Malformed if neither digest nor CRC matches */

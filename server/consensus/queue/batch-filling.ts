@@ -54,7 +54,7 @@ export function fillBatch<L extends Lane<PendingRequest>>(
   let statements = 0;
   const take = (entry: PendingRequest): boolean => {
     const size = entry.request.bytes.length + entry.envelope.length + overheadBytes;
-    const [first] = taken;
+    const first = taken[0];
     if (first && (taken.length >= requestsMax || bytes + size > bytesMax)) return false;
     if (first && standsAlone(first.request)) return false;
     if (first && standsAlone(entry.request)) {

@@ -65,7 +65,8 @@ export class Room {
     if (assured || source !== "client") return "fits";
     const { cost, count } = own;
     const { lot, lone = false } = wanted;
-    const [total, clients] = [quotas.fills.client.cost, quotas.clients + (count > 0 ? 0 : 1)];
+    const total = quotas.fills.client.cost;
+    const clients = quotas.clients + (count > 0 ? 0 : 1);
     const shed = queue?.shed ?? 0;
     return admission.admits({ wanted: wanted.cost, lot, lone, cost, count, shed, total, clients }) ? "fits" : "crowded";
   }
@@ -73,7 +74,8 @@ export class Room {
   /** Among many accounts only a cheap first request is assured, so that a crowd still gets BUSY instead of timeouts. */
   isAssured(account: Digest, { client, bytes, cost }: Pick<Wanted, "client" | "bytes" | "cost">): boolean {
     const queue = this.#competingQueue(account, client);
-    const [all, large] = [queue?.fills.client.count ?? 0, queue?.sentLarge ?? 0];
+    const all = queue?.fills.client.count ?? 0;
+    const large = queue?.sentLarge ?? 0;
     if (this.#parts.quotas.clients - (all > 0 ? 1 : 0) >= QUEUE_CLIENTS_ASSURED) return all === 0 && cost <= ROUND_COST;
     return bytes < SMALL_BYTES ? all - large < QUEUE_SMALL_ASSURED : large === 0;
   }

@@ -68,7 +68,7 @@ export function excusedUs(context: CoreContext, running: RunningInstance, decide
   const { round, sinceUs } = running;
   const { nowUs, requestTimeoutUs, options, arrivals } = context;
   const { requests } = decided.batch;
-  const [first] = requests;
+  const first = requests[0];
   const fill = first && standsAlone(first) ? 1 : Math.min(1, requests.length / options.batchRequestsMax);
   const bytes = proposedBytes(decided, round.proposal?.envelopes ?? []);
   const transferUs = Math.max(arrivals.transferUs(bytes), overlapUs(transferOf(context, running), 0, nowUs));

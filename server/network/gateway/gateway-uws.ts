@@ -1,6 +1,7 @@
 /**
  * A WebSocket server (carrier.ts) on uWebSockets.js. The ArrayBuffer of a message is detached when its handler returns.
  */
+import { ByteView } from "../../../protocol/base/bytes.ts";
 import type { Carrier, GatewayServer, GatewayServerOptions, Receiver } from "./carrier.ts";
 import { boundConnections, listenUws, type Uws, type UwsSocket } from "./uws.ts";
 
@@ -81,7 +82,7 @@ export async function openUwsGateway(uws: Uws, options: GatewayServerOptions): P
       data.session = sessions.open(data.carrier);
     },
     message(socket, message, isBinary) {
-      socket.getUserData().session?.received(new Uint8Array(message), isBinary);
+      socket.getUserData().session?.received(new ByteView(message, 0, message.byteLength), isBinary);
     },
     drain(socket) {
       const { carrier, session } = socket.getUserData();

@@ -4,7 +4,7 @@
  * allocated for it. A bad frame gives a fault code and never throws.
  */
 
-import { readU32, Writer } from "../../../protocol/base/layout.ts";
+import { readU32, Writer, writeU32 } from "../../../protocol/base/layout.ts";
 import { FRAME_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { type FrameCipher, SEAL_BYTES } from "../../../protocol/crypto/frame-cipher.ts";
 
@@ -146,14 +146,14 @@ function frameOf(
   large: Uint8Array | null,
 ): Uint8Array[] {
   const frame = Buffer.allocUnsafe(PAYLOAD_AT + payloadBytes - (large?.length ?? 0));
-  frame.writeUInt32BE(SEAL_BYTES + payloadBytes, 0);
+  writeU32(frame, 0, SEAL_BYTES + payloadBytes);
   let at = PAYLOAD_AT;
   for (const message of small) {
-    frame.writeUInt32BE(message.length, at);
+    writeU32(frame, at, message.length);
     frame.set(message, at + LENGTH_BYTES);
     at += LENGTH_BYTES + message.length;
   }
-  if (large) frame.writeUInt32BE(large.length, at);
+  if (large) writeU32(frame, at, large.length);
   return [frame, ...cipher.sealInto(frame.subarray(LENGTH_BYTES), frame.subarray(PAYLOAD_AT), large)];
 }
 

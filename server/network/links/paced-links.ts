@@ -173,7 +173,8 @@ export class PacedLinks implements Links {
   }
 
   traffic(peer: ReplicaId): Traffic {
-    return { ...this.#counters(peer), windowBytes: this.#flows.get(peer)?.queue.windowBytes ?? null };
+    const { sentBytes, receivedBytes } = this.#counters(peer);
+    return { sentBytes, receivedBytes, windowBytes: this.#flows.get(peer)?.queue.windowBytes ?? null };
   }
 
   /** Takes the maximum, not the sum, because pieces in the socket's queue are in both numbers. */

@@ -14,9 +14,6 @@ import type { IntakeStage, Judged, OpenIntakeStage, Outcome, StageOptions } from
 import { examine } from "./examine.ts";
 import { ConnectionOrder, type QueuedRequest } from "./order.ts";
 
-/** A smaller request is always copied, so that it does not keep a larger buffer alive. */
-const KEPT_BYTES_MIN = 8 * 1024;
-
 interface Signed extends Omit<Judged, "proof"> {
   readonly place: QueuedRequest;
   readonly check: SignatureCheck;
@@ -45,8 +42,7 @@ export class InThreadStage implements IntakeStage {
     const { crypto, cluster, keysOf } = this.#options;
     const envelopeBytes = copyOf(envelopeView);
     const by = { crypto, cluster, keysOf, position: this.#options.position() };
-    const keeps = requestView.length >= KEPT_BYTES_MIN && connection.ownsFrames;
-    const examined = examine(by, envelopeBytes, keeps ? requestView : copyOf(requestView));
+    const examined = examine(by, envelopeBytes, connection.ownsFrames ? requestView : copyOf(requestView));
     if (isRejection(examined)) {
       this.#settled(connection, bytes, examined);
       return true;

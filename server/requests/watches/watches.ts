@@ -444,7 +444,7 @@ const { watch: WATCH, unwatch: UNWATCH, stamped: STAMPED } = storeCommandSchema.
 
 /** Null unless the request starts or ends a watch. For most requests, the first bytes decide this. */
 function watchCommandIn({ commands }: Request, level: number): WatchCommand | StoreCommandOf<"unwatch"> | null {
-  const [bytes] = commands;
+  const bytes = commands[0];
   if (!bytes || commands.length !== 1) return null;
   // CBOR encodes tags above 23, such as `STAMPED`, in two bytes.
   if (bytes[1] !== WATCH && bytes[1] !== UNWATCH && !(bytes[1] === 24 && bytes[2] === STAMPED)) return null;

@@ -4,7 +4,7 @@
  *
  * The log holds only numbers, at most 30 bytes for each change. Keys and values are in the replicated state.
  */
-import { Column, uint16, uint32 } from "./column.ts";
+import { Column, rowOf, uint16, uint32 } from "./column.ts";
 
 export interface Change {
   readonly slot: number;
@@ -86,21 +86,22 @@ export class ChangeLog {
 
   append({ slot, revision, index, previous, bytes, deletes, writer }: Change): number {
     const at = this.#end++;
-    const changes = this.#changes;
-    changes.set(at, revision >>> 0, REVISION_LOW);
-    changes.set(at, Math.floor(revision / 0x1_0000_0000), REVISION_HIGH);
-    changes.set(at, slot, SLOT);
-    changes.set(at, writer, WRITER);
-    this.#indexes.set(at, index);
+    const page = this.#changes.page(at);
+    const row = rowOf(at) * FIELDS;
+    page[row + REVISION_LOW] = revision >>> 0;
+    page[row + REVISION_HIGH] = Math.floor(revision / 0x1_0000_0000);
+    page[row + SLOT] = slot;
+    page[row + WRITER] = writer;
+    if (index > 0) this.#indexes.set(at, index);
     this.#bytesSum += bytes;
     let rank = 0;
     if (previous !== 0) {
       const { target, rank: ranked } = this.#jumpFrom(previous);
       rank = ranked;
-      changes.set(at, at - previous, PREVIOUS);
-      changes.set(at, at - target, JUMP);
+      page[row + PREVIOUS] = at - previous;
+      page[row + JUMP] = at - target;
     }
-    changes.set(at, (bytes << BYTES_SHIFT) | (deletes ? DELETES : 0) | rank, KIND);
+    page[row + KIND] = (bytes << BYTES_SHIFT) | (deletes ? DELETES : 0) | rank;
     return at;
   }
 

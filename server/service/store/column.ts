@@ -18,6 +18,11 @@ function isZero(numbers: Page): boolean {
   return true;
 }
 
+/** A row's position in its page. The mask also works above 32 bits. */
+export function rowOf(place: number): number {
+  return place & (PAGE - 1);
+}
+
 export class Column {
   readonly #newPage: (length: number) => Page;
   readonly #fields: number;
@@ -30,20 +35,26 @@ export class Column {
   }
 
   get(place: number, field = 0): number {
-    const page = pageOf(place);
-    return this.#pages[page - this.#first]?.[(place - page * PAGE) * this.#fields + field] ?? 0;
+    const page = this.#pages[pageOf(place) - this.#first];
+    return page === undefined ? 0 : (page[rowOf(place) * this.#fields + field] as number);
   }
 
   set(place: number, value: number, field = 0): void {
-    const number = pageOf(place);
-    let page = this.#pages[number - this.#first];
-    if (page === undefined) {
-      if (value === 0) return;
-      page = this.#newPage(PAGE * this.#fields);
-      while (this.#pages.length < number - this.#first) this.#pages.push(undefined);
-      this.#pages[number - this.#first] = page;
-    }
-    page[(place - number * PAGE) * this.#fields + field] = value;
+    if (value === 0 && this.#pages[pageOf(place) - this.#first] === undefined) return;
+    this.page(place)[rowOf(place) * this.#fields + field] = value;
+  }
+
+  /** The page of a row, allocated if necessary. Code that runs for every write reads and sets several fields through it. */
+  page(place: number): Page {
+    const at = pageOf(place) - this.#first;
+    return this.#pages[at] ?? this.#addPage(at);
+  }
+
+  #addPage(at: number): Page {
+    const page = this.#newPage(PAGE * this.#fields);
+    while (this.#pages.length < at) this.#pages.push(undefined);
+    this.#pages[at] = page;
+    return page;
   }
 
   /** Copies the current rows. With `shared` pages the copy is free, but reflects later calls of `set`. */
@@ -71,9 +82,7 @@ export class Column {
     for (const { page, begin, end, at } of this.#pieces(from, from + numbers.length / this.#fields)) {
       const piece = numbers.subarray(at, at + end - begin);
       if (page < 0 || isZero(piece)) continue;
-      while (this.#pages.length < page) this.#pages.push(undefined);
-      this.#pages[page] ??= this.#newPage(PAGE * this.#fields);
-      this.#pages[page].set(piece, begin);
+      (this.#pages[page] ?? this.#addPage(page)).set(piece, begin);
     }
   }
 

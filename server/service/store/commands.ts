@@ -232,8 +232,10 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   noop: { access: noKeys, ...largeQuery(noop) },
 };
 
+const ROWS = new Map(Object.entries(COMMANDS));
+
 export function rowOf({ type }: StoreCommand): Row<StoreCommand> {
-  return COMMANDS[type] as Row<StoreCommand>;
+  return ROWS.get(type) as Row<StoreCommand>;
 }
 
 export function accessOf(command: StoreCommand, level: number): Access | null {

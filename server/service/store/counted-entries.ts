@@ -77,9 +77,9 @@ export class CountedEntries {
   }
 }
 
-/** FNV-1a. */
+/** FNV-1a, as a signed number. */
 function hashOf(name: string): number {
-  let hash = 0x811c9dc5;
+  let hash = 0x811c9dc5 | 0;
   for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ name.charCodeAt(at), 0x01000193);
-  return hash >>> 0;
+  return hash;
 }

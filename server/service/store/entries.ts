@@ -2,10 +2,11 @@
  * The entries of the store (docs/internals/formats.md, "Entries of the store"). Each value has one encoding. From level
  * 2 on, none of these names is written twice.
  */
-import { type Digest, latin1 } from "../../../protocol/base/bytes.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { Reader, type Writer } from "../../../protocol/base/layout.ts";
 import { KEY_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import { RecentDigest } from "../../../protocol/base/recent-digest.ts";
 import { STAMP_BYTES, STORE_WRITER, type Stamp, stampOf } from "../../../protocol/store/stamp.ts";
 import { numberName } from "../state.ts";
 
@@ -148,18 +149,10 @@ export function readBaseAuthorship(entry: Uint8Array): Authorship {
   return { valueBytes, writer: writerIn(entry, isStamped, valueBytes) };
 }
 
-/** Cached, because most entries have the same writer as the previous one. */
-let lastWriter = STORE_WRITER;
+const recentWriter = new RecentDigest();
 
 function writerIn(entry: Uint8Array, isStamped: boolean, valueBytes: number): Digest {
-  if (!isStamped) return STORE_WRITER;
-  const start = entry.length - valueBytes - STORE_WRITER.length;
-  for (let at = 0; at < STORE_WRITER.length; at++) {
-    if (entry[start + at] === lastWriter.charCodeAt(at)) continue;
-    lastWriter = latin1(entry.subarray(start, start + STORE_WRITER.length));
-    break;
-  }
-  return lastWriter;
+  return isStamped ? recentWriter.read(entry, entry.length - valueBytes - STORE_WRITER.length) : STORE_WRITER;
 }
 
 function readHeader(reader: Reader, revision: number): ChangeHeader {

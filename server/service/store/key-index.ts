@@ -38,9 +38,8 @@ export class KeyIndex {
     if (version === 0) keys.retire(slot);
     else if (!existed && previous !== 0) keys.revive(slot);
     this.size += Number(version > 0) - Number(existed);
-    keys.changes.set(slot, this.log.append({ slot, revision, index, previous, bytes, deletes: version === 0, writer }));
-    keys.createRevisions.set(slot, createRevision);
-    keys.versions.set(slot, version);
+    const change = this.log.append({ slot, revision, index, previous, bytes, deletes: version === 0, writer });
+    keys.setNewest(slot, createRevision, version, change);
     if (lease !== "") keys.leases.set(slot, lease);
     else if (keys.leases.size > 0) keys.leases.delete(slot);
   }
@@ -48,9 +47,12 @@ export class KeyIndex {
   /** `writer` is a writer number from `usage`. It and `valueBytes` are 0 for a missing key. */
   setAuthor(slot: number, { length: keyBytes }: string, writer: number, valueBytes: number): void {
     const { keys, usage } = this;
+    const formerWriter = keys.writers.get(slot);
+    const formerBytes = keys.valueBytes.get(slot);
+    if (writer === formerWriter && valueBytes === formerBytes) return;
     // Add before subtracting, so that a writer that replaces its only version keeps its number.
     usage.countKey(writer, 1, keyBytes, valueBytes);
-    usage.countKey(keys.writers.get(slot), -1, keyBytes, keys.valueBytes.get(slot));
+    usage.countKey(formerWriter, -1, keyBytes, formerBytes);
     keys.writers.set(slot, writer);
     keys.valueBytes.set(slot, valueBytes);
   }
@@ -95,7 +97,8 @@ export class KeyIndex {
   /** The length of the key if the change at this position created it, and otherwise 0. */
   createdKeyBytes(at: number): number {
     const { keys, log } = this;
-    const [slot, previous] = [log.slot(at), log.previous(at)];
+    const slot = log.slot(at);
+    const previous = log.previous(at);
     const creates = previous === 0 ? keys.baseRevisions.get(slot) === 0 : log.deletes(previous);
     return creates ? keys.key(slot).length : 0;
   }

@@ -6,13 +6,19 @@
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import { deleteAll, entriesIn, merged, newTree, sortedKeys } from "../sorted-tree.ts";
-import { Column, Field, float64, uint16, uint32 } from "./column.ts";
+import { Column, Field, float64, rowOf, uint16, uint32 } from "./column.ts";
 import type { Scan } from "./contract.ts";
 
 /** Bounds the Map of recently used keys, which could otherwise add 20% or more to the memory used for keys. */
 const RECENT_KEYS_MAX = 1 << 18;
 /** The approximate overhead of a key in the heap. */
 const KEY_ENTRY_BYTES = 100;
+
+const CREATE_REVISION = 0;
+const VERSION = 1;
+const BASE_REVISION = 2;
+const CHANGE = 3;
+const NUMBERS = 4;
 
 export class KeyTable {
   readonly #order = newTree<number>();
@@ -26,19 +32,19 @@ export class KeyTable {
   /** Caches the last lookup, because a key is often read and then written. */
   #lastKey = "";
   #lastSlot: number | undefined = undefined;
-  readonly #numbers = new Column(float64, 4);
+  readonly #numbers = new Column(float64, NUMBERS);
   /** Fields of each key's newest version. */
-  readonly createRevisions = new Field(this.#numbers, 0);
-  readonly versions = new Field(this.#numbers, 1);
+  readonly createRevisions = new Field(this.#numbers, CREATE_REVISION);
+  readonly versions = new Field(this.#numbers, VERSION);
   /**
    * The *base* of a key is its newest version outside the log: its revision (0 if there is none), its index in that
    * revision, and the size of its entry.
    */
-  readonly baseRevisions = new Field(this.#numbers, 2);
+  readonly baseRevisions = new Field(this.#numbers, BASE_REVISION);
   readonly baseIndexes = new Column(uint16);
   readonly baseBytes = new Column(uint32);
   /** The position of the key's newest change in the log, or 0. */
-  readonly changes = new Field(this.#numbers, 3);
+  readonly changes = new Field(this.#numbers, CHANGE);
   readonly #authors = new Column(uint32, 2);
   /** The writer number (usage.ts) and value length of each key's newest version. */
   readonly writers = new Field(this.#authors, 0);
@@ -135,6 +141,15 @@ export class KeyTable {
       column.set(slot, 0);
     }
     this.leases.delete(slot);
+  }
+
+  /** Sets `createRevisions`, `versions` and `changes` at once. */
+  setNewest(slot: number, createRevision: number, version: number, change: number): void {
+    const page = this.#numbers.page(slot);
+    const row = rowOf(slot) * NUMBERS;
+    page[row + CREATE_REVISION] = createRevision;
+    page[row + VERSION] = version;
+    page[row + CHANGE] = change;
   }
 
   /** Marks a key as deleted. It keeps its slot. */

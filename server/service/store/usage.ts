@@ -58,6 +58,8 @@ export class Usage {
   readonly #free: number[] = [];
   /** The null key is for clients without a party. */
   readonly #parties = new Map<string | null, Sums>();
+  /** The last result of `numberOf`: the commands of a request have one writer. */
+  #last: { readonly id: Digest; readonly number: number } | null = null;
   /** By successor. */
   readonly #inherited = new Map<string | null, Sums>();
   /** What `#parties` and `#inherited` were computed for. */
@@ -85,7 +87,9 @@ export class Usage {
   /** The caller must then add usage for the writer (invariant 2). */
   numberOf(id: Digest): number {
     if (id === STORE_WRITER) return 0;
-    return this.#numbers.get(id) ?? this.#add(id, this.#free.pop() ?? this.#writers.length);
+    if (id !== this.#last?.id)
+      this.#last = { id, number: this.#numbers.get(id) ?? this.#add(id, this.#free.pop() ?? this.#writers.length) };
+    return this.#last.number;
   }
 
   idOf(number: number): Digest | null {
@@ -196,6 +200,7 @@ export class Usage {
     const { id, own } = this.#writer(number);
     if (own.keys + own.leases + own.changes > 0) return;
     this.#numbers.delete(id);
+    this.#last = null;
     this.#writers[number] = undefined;
     this.#free.push(number);
   }
