@@ -114,7 +114,7 @@ export function bytesOf(text: string): Uint8Array {
 }
 
 /** Up to this length, a loop is faster than a native call. */
-const LOOPED_CHARACTERS_MAX = 10;
+const LOOPED_CHARACTERS_MAX = 12;
 
 export function writeLatin1(target: ByteBuffer, at: number, text: string): void {
   const { length } = text;

@@ -133,7 +133,7 @@ test("the kv-server launcher leaves the young generation to NODE_OPTIONS if they
 test("the kv-server launcher execs node, preserving the process id, arguments and exit code", () => {
   const { pid, status, stdout, stderr } = launched({});
   expect(stdout).toBe(
-    `${pid} 2 --max-old-space-size=${heapFor(16_384)} --max-semi-space-size=8 --initial-old-space-size=48 kv-server --config a b\n`,
+    `${pid} 2 --max-old-space-size=${heapFor(16_384)} --max-semi-space-size=16 --initial-old-space-size=48 kv-server --config a b\n`,
   );
   expect({ status, stderr }).toEqual({ status: 7, stderr: "" });
 });
