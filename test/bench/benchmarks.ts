@@ -16,6 +16,8 @@ export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: s
     "against",
     ["speed/against.ts", "seven workloads, compared with the best release for each, another commit, or etcd"],
   ],
+  ["instructions", ["instructions/main.ts", "the instructions per operation of client, leader and follower"]],
+  ["memory", ["capacity/memory.ts", "the memory of a replica during and after three minutes of load"]],
   ["rules", ["speed/rules.ts", "puts without rules, and under a rule with quotas, compared with another commit"]],
   [
     "lone-put",
