@@ -29,13 +29,26 @@ export function inThisRealm(bytes: Uint8Array): Uint8Array {
 
 /** Strings up to this length are encoded into a shared buffer and copied, which is several times faster than a new buffer. */
 const SHORT_CHARACTERS = 256;
+/** Up to this length, a loop is faster than the encoder. */
+const ASCII_CHARACTERS_MAX = 24;
 /** UTF-8 needs at most three bytes per UTF-16 code unit. */
 const encoded = new Uint8Array(3 * SHORT_CHARACTERS);
 
 /** Returns the UTF-8 bytes of a string. */
 export function utf8(text: string): Uint8Array {
   if (text.length > SHORT_CHARACTERS) return encoder.encode(text);
-  return encoded.slice(0, encoder.encodeInto(text, encoded).written);
+  const ascii = text.length <= ASCII_CHARACTERS_MAX ? encodeAscii(text) : null;
+  return ascii ?? encoded.slice(0, encoder.encodeInto(text, encoded).written);
+}
+
+function encodeAscii(text: string): Uint8Array | null {
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) {
+    const code = text.charCodeAt(at);
+    if (code > 0x7f) return null;
+    bytes[at] = code;
+  }
+  return bytes;
 }
 
 /** Decodes UTF-8 bytes, or returns `null` if they are not valid UTF-8. */

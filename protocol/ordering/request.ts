@@ -86,8 +86,9 @@ export function decodeRequest(crypto: Crypto, bytes: Uint8Array, known: Digest |
   const count = reader.u32();
   if (count === 0 || count > REQUEST_COMMANDS_MAX) throw new Malformed("REQUEST_COMMANDS");
   if ((kind === "resolve" || kind === "administer") && count !== 1) throw new Malformed("REQUEST_COMMANDS");
-  const commands = [reader.bytes(REQUEST_BYTES_MAX)];
-  for (let index = 1; index < count; index++) commands.push(reader.bytes(REQUEST_BYTES_MAX));
+  // Each command has a length, so a false count cannot reserve much.
+  const commands = new Array<Uint8Array>(Math.min(count, reader.left >>> 2));
+  for (let index = 0; index < count; index++) commands[index] = reader.bytes(REQUEST_BYTES_MAX);
   reader.end();
   const digest = known ?? crypto.sha256(bytes);
   const key = requestKey(bytes);

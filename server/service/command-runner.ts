@@ -102,20 +102,21 @@ export class CommandRunner {
     // Metering starts at a certain level, because older releases would suspect a leader that delays expensive clients.
     const meters = this.#level() >= SINCE.metering;
     const roomBytes = Math.min(batchRoomBytes, REQUEST_RESULTS_BYTES_MAX);
-    const results: Uint8Array[] = [];
+    const results = new Array<Uint8Array>(request.commands.length);
+    let done = 0;
     let left = roomBytes;
     let cost = COMMAND_COST * uncountedCommands(request.commands);
     let forbiddenBytes = 0;
     for (const command of request.commands) {
       context.replyFull = left <= 0;
-      context.replyBytesLeft = replyBytesLeft(roomBytes - left, request.commands.length - results.length);
+      context.replyBytesLeft = replyBytesLeft(roomBytes - left, request.commands.length - done);
       this.#state.accessCost = 0;
       const forbidden = this.#refusalFor(rights, command, context.replyFull ? null : request.client);
       const result = forbidden ?? this.#service.execute(command, context);
       if (forbidden) forbiddenBytes += command.length;
       else cost += Math.max(this.#service.executionCost ?? 0, meters ? this.#unpaidAccess(command, result) : 0);
       left -= result.length;
-      results.push(result);
+      results[done++] = result;
     }
     if (cost > 0) this.#charges.charge(request.client, cost);
     if (meters && forbiddenBytes > 0) {

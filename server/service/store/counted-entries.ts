@@ -6,10 +6,9 @@
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import type { NamedEntries, ServiceState } from "../contract.ts";
-import { CHANGE_SPACE, KEY_SPACE } from "./entries.ts";
+import { CHANGE_CODE, KEY_SPACE } from "./entries.ts";
 
 const KEY_CODE = KEY_SPACE.charCodeAt(0);
-const CHANGE_CODE = CHANGE_SPACE.charCodeAt(0);
 
 export class CountedEntries {
   /** Tallied separately, because versions are not read when starting from a saved index. */
@@ -80,6 +79,10 @@ export class CountedEntries {
 /** FNV-1a, as a signed number. */
 function hashOf(name: string): number {
   let hash = 0x811c9dc5 | 0;
-  for (let at = 0; at < name.length; at++) hash = Math.imul(hash ^ name.charCodeAt(at), 0x01000193);
+  for (let at = 0; at < name.length; at++) {
+    hash ^= name.charCodeAt(at);
+    // Multiplies by 0x01000193. Only V8's last tier inlines `Math.imul`.
+    hash = ((hash << 24) + hash * 0x193) | 0;
+  }
   return hash;
 }
