@@ -2,7 +2,7 @@
  * The messages between replicas, and the exact bytes that replicas sign. Every message names its view and regency (protocol section
  * 4).
  */
-import { bytesOf, type Digest, isBytes, latin1 } from "../base/bytes.ts";
+import { bytesOf, type Digest, inThisRealm, isBytes, latin1 } from "../base/bytes.ts";
 import {
   bool,
   bytes,
@@ -46,7 +46,7 @@ export const digest: Schema<Digest> = {
     if (!isBytes(value) || value.length !== DIGEST_BYTES) throw new Malformed("SHAPE_DIGEST");
     return latin1(value);
   },
-  wire: (value) => bytesOf(value),
+  wire: (value) => inThisRealm(bytesOf(value)),
 };
 
 const signature = bytes({ min: SIGNATURE_BYTES, max: SIGNATURE_BYTES });

@@ -137,7 +137,7 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
   static async open(name: StoreName, path: string, memtableBytes: number, scale = 1): Promise<LevelStore> {
     const writeBufferSize = Math.floor(memtableBytes * scale * (name === "journal" ? JOURNAL_MEMTABLE_SHARE : 1));
     const maxFileSize = Math.floor(OPTIONS[name].maxFileSize * scale);
-    const sizes = { tableBytes: maxFileSize, spareBytes: SPARE_MEMTABLES * writeBufferSize };
+    const sizes = { tableBytes: maxFileSize, spareBytes: SPARE_MEMTABLES * Math.floor(memtableBytes * scale) };
     // In Node, a Level is a ClassicLevel. The types of Level do not have `getSync`.
     const level = new Level<Buffer, Buffer>(path, {
       ...OPTIONS[name],
@@ -170,10 +170,13 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
 
   async read({ from, to }: KeyRange, { entries, bytes }: ReadLimits): Promise<readonly Entry[]> {
     try {
-      const range = { gte: from as Buffer, lt: to as Buffer, limit: entries };
+      const range = { gte: from as Buffer, lt: to as Buffer };
       const iterator = this.#level.iterator({ ...range, fillCache: false, highWaterMarkBytes: bytes });
       try {
-        return await iterator.nextv(entries);
+        const piece = await iterator.nextv(entries);
+        // `level` keeps a native copy of the last piece until a full garbage collection, and V8 does not count it. Make that piece small.
+        if (piece.length > 1) await iterator.nextv(1);
+        return piece;
       } finally {
         await iterator.close();
       }
