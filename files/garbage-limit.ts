@@ -1,6 +1,6 @@
 /**
  * Sets how much garbage V8 may keep while the heap is small (decision 055). V8 counts new buffers as heap growth: with 64 KiB values,
- * full collections would run several times a second and take a third of the CPU time. So the allowance follows their frequency.
+ * full collections would run several times a second and take a third of the CPU time. A replica's allowance follows their frequency.
  * The setting affects the whole process, so libraries must not use it.
  */
 import { constants, type PerformanceEntry, PerformanceObserver } from "node:perf_hooks";
@@ -13,7 +13,7 @@ const GROWTH_BYTES_MAX = 160 * MIB;
 /** The growth is also limited to this fraction of the heap limit. */
 const GROWTH_SHARE = 1 / 4;
 /** The intended time between two full collections. */
-const INTERVAL_MS = 3_000;
+const INTERVAL_MS = 8_000;
 
 /**
  * The V8 of Node.js 24 has a separate limit for buffers: it starts a full collection after each 64 MiB, unless told to count them
@@ -23,7 +23,7 @@ const HAS_BUFFER_LIMIT = process.versions.v8.startsWith("13.6.");
 
 /** The allowance after a full collection that came `intervalMs` after the previous one. */
 export function adaptGrowth(growthBytes: number, intervalMs: number): number {
-  const fitting = growthBytes * Math.min(2, INTERVAL_MS / intervalMs);
+  const fitting = growthBytes * Math.min(3, INTERVAL_MS / intervalMs);
   return Math.min(GROWTH_BYTES_MAX, Math.max(GROWTH_BYTES_MIN, fitting));
 }
 
@@ -33,15 +33,15 @@ export function isFullCollection(entry: PerformanceEntry): boolean {
   return detail?.kind === constants.NODE_PERFORMANCE_GC_MAJOR;
 }
 
-/** Call once, at program start. */
-export function collectLessOften(): void {
-  let growthBytes = GROWTH_BYTES_MIN;
+/** Call once, at program start. Unless it `adapts`, the allowance is always the largest. */
+export function collectLessOften({ adapts } = { adapts: false }): void {
+  let growthBytes = adapts ? GROWTH_BYTES_MIN : GROWTH_BYTES_MAX;
   let collectedMs = Number.NEGATIVE_INFINITY;
   apply(growthBytes);
   // V8 reads the settings after each full collection. The heap grows in between, so minor collections apply them, too.
   new PerformanceObserver((list) => {
     for (const { startTime } of list.getEntries().filter(isFullCollection)) {
-      growthBytes = adaptGrowth(growthBytes, startTime - collectedMs);
+      if (adapts) growthBytes = adaptGrowth(growthBytes, startTime - collectedMs);
       collectedMs = startTime;
     }
     apply(growthBytes);

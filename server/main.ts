@@ -35,7 +35,7 @@ function complain(error: unknown): number {
 }
 
 async function run(options: { config?: string; logLevel?: string }): Promise<number> {
-  collectLessOften();
+  collectLessOften({ adapts: true });
   // Without launch.sh, derive the memory size from the heap option, by inverting launch.sh's rule.
   const heapBytes = heapOptionBytes();
   if (heapBytes !== null) process.env.QUORATE_MEMORY_MIB ??= String(Math.ceil(memoryFor(heapBytes) / 2 ** 20));

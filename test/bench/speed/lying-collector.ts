@@ -53,7 +53,7 @@ function openLyingGateway(options: GatewayOptions): Promise<Gateway> {
   return openGateway({ ...options, events: { ...events, onAuthenticated } });
 }
 
-collectLessOften();
+collectLessOften({ adapts: true });
 const config = loadServerConfig(values.config ?? "", { env: {} });
 const logger = openLogger({ level: config.logLevel, replica: config.replica });
 const server = await startServer(config, logger, { service: kvService }, { openGateway: openLyingGateway });
