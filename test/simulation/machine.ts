@@ -631,9 +631,14 @@ export class Machine {
     const process = this.#process;
     const answersReads = (): boolean => replica.answersReads && (!this.forgetful || this.aware);
     if (this.trusted) watcher.booted(bootedOf(this.self, executor.view, start));
+    // Not at the core: a replica that is shutting down drops its own report, yet sends it to the others.
+    const accept = replica.input.bind(replica);
+    replica.input = (input) => {
+      if (input.type === "request" && spaceReportIn(input.request) !== null) watcher.reportedSpace(input.request);
+      accept(input);
+    };
     const step = core.step.bind(core);
     core.step = (input) => {
-      if (input.type === "request" && spaceReportIn(input.request) !== null) watcher.reportedSpace(input.request);
       const effects = step(input);
       if (this.trusted && process === this.#process)
         watcher.stepped({ replica: this.self, input, effects, answersReads });
