@@ -1,11 +1,14 @@
 /**
  * A caller's command (`Call`), the request that carries it (`InFlight`), and `Calls`, which settles each promise
  * exactly once.
+ *
+ * What lives as long as a request is not made by a literal. After a burst, V8 would allocate it in the old generation, where it keeps
+ * all that it refers to until a full collection (decision 055).
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { ReplyStatus } from "../../protocol/gateway/client-frames.ts";
-import type { BodyState } from "../../protocol/gateway/large-requests.ts";
+import { type BodyState, REPEAT_BYTES_MIN } from "../../protocol/gateway/large-requests.ts";
 import type { RequestKind } from "../../protocol/ordering/request.ts";
 import { onAbort } from "../base/cancelling.ts";
 import type { Clock } from "../base/ports.ts";
@@ -67,7 +70,7 @@ export interface Tally {
   sends: number;
 }
 
-export interface Call {
+export class Call {
   readonly command: Uint8Array;
   /** The lane now in use, which may differ from the one that the caller `asked` for. */
   lane: Lane;
@@ -88,11 +91,27 @@ export interface Call {
   readonly everybody: boolean;
   readonly onReply: ((reply: ReplicaReply) => void) | null;
   readonly tally: Tally | null;
-  done: boolean;
+  done = false;
   /** The request that carries the command, and the command's position there. */
-  entry: InFlight | null;
-  index: number;
-  forget: (() => void) | null;
+  entry: InFlight | null = null;
+  index = 0;
+  forget: (() => void) | null = null;
+
+  constructor(command: Uint8Array, options: CallOptions, caller: Caller, now: number) {
+    this.command = command;
+    this.lane = options.lane;
+    this.asked = options.lane;
+    this.deadlineMs = options.deadlineMs ?? 0;
+    this.timeoutAt = now + options.timeoutMs;
+    this.ownMs = options.extendable ? options.timeoutMs : 0;
+    this.settle = caller.settle;
+    this.reject = caller.reject;
+    this.crowdedOut = options.crowdedOut ?? null;
+    this.immutable = options.immutable ?? false;
+    this.everybody = options.everybody ?? false;
+    this.onReply = options.onReply ?? null;
+    this.tally = options.tally ?? null;
+  }
 }
 
 /** A request's delivery state on one channel. */
@@ -110,7 +129,7 @@ export interface Delivery {
  * 3. An `abandoned` request is a write that no caller waits for. It is not sent again.
  * 4. `ackedBelow` cannot pass an abandoned request, whose outcome is still needed.
  */
-export interface InFlight {
+export class InFlight {
   readonly lane: Lane;
   readonly session: number;
   readonly sequence: number;
@@ -119,7 +138,7 @@ export interface InFlight {
   readonly digest: Digest;
   readonly calls: readonly Call[];
   /** Callers of `outcome()` that ask about this request. */
-  readonly waiters: Call[];
+  readonly waiters: Call[] = [];
   /** The replies counted in the current view. */
   votes: Votes;
   readonly sentAt: number;
@@ -130,16 +149,40 @@ export interface InFlight {
   replier: number;
   readonly everybody: boolean;
   route: Route;
-  attempts: number;
+  attempts = 1;
   resendAt: number;
   /** Bytes queued ahead of this request, which delay its resend. */
-  otherBytes: number;
+  otherBytes = 0;
   /** When the replicas could first process the request; Infinity from BUSY until the resend. Transfer progress resets it. */
   heldSince: number;
-  timeoutAt: number;
+  timeoutAt = Number.POSITIVE_INFINITY;
   open: number;
-  abandoned: boolean;
-  resolver: Call | null;
+  abandoned = false;
+  resolver: Call | null = null;
+
+  constructor(
+    content: Pick<InFlight, "lane" | "session" | "sequence" | "ackedBelow" | "calls">,
+    sent: Pick<InFlight, "bytes" | "digest" | "votes" | "sentAt" | "proof" | "replier" | "route" | "resendAt">,
+  ) {
+    const { lane, calls } = content;
+    this.lane = lane;
+    this.session = content.session;
+    this.sequence = content.sequence;
+    this.ackedBelow = content.ackedBelow;
+    this.bytes = sent.bytes;
+    this.digest = sent.digest;
+    this.calls = calls;
+    this.votes = sent.votes;
+    this.sentAt = sent.sentAt;
+    this.proof = sent.proof;
+    this.deliveries = sent.bytes.length >= REPEAT_BYTES_MIN && LANE_KINDS[lane] === "ordered" ? new WeakMap() : null;
+    this.replier = sent.replier;
+    this.everybody = calls[0]?.everybody ?? false;
+    this.route = sent.route;
+    this.resendAt = sent.resendAt;
+    this.heldSince = sent.sentAt;
+    this.open = calls.length;
+  }
 }
 
 export interface CallOptions {
@@ -175,27 +218,9 @@ export class Calls {
     return this.#pending;
   }
 
-  create(command: Uint8Array, options: CallOptions, { settle, reject }: Caller): Call {
-    const { lane, signal = null } = options;
-    const call: Call = {
-      command,
-      lane,
-      asked: lane,
-      deadlineMs: options.deadlineMs ?? 0,
-      timeoutAt: this.#clock.monotonicMs() + options.timeoutMs,
-      ownMs: options.extendable ? options.timeoutMs : 0,
-      settle,
-      reject,
-      crowdedOut: options.crowdedOut ?? null,
-      immutable: options.immutable ?? false,
-      everybody: options.everybody ?? false,
-      onReply: options.onReply ?? null,
-      tally: options.tally ?? null,
-      done: false,
-      entry: null,
-      index: 0,
-      forget: null,
-    };
+  create(command: Uint8Array, options: CallOptions, caller: Caller): Call {
+    const { signal } = options;
+    const call = new Call(command, options, caller, this.#clock.monotonicMs());
     // The session itself rejects a call whose signal is already aborted.
     if (signal && !signal.aborted) call.forget = onAbort(signal, () => this.#onAbort(call, signal));
     this.#pending++;

@@ -70,7 +70,7 @@ export class LaneQueue {
    * calls are done.
    */
   take(bytesMax: number): Call[] {
-    const bundle: Call[] = [];
+    const bundle = Array.of<Call>(); // not a literal; see call.ts
     let bytes = 0;
     const countMax = this.#countMax;
     if (this.#alone > 0) this.#alone--;
@@ -115,7 +115,7 @@ export class LaneQueue {
 
   drain(): Call[] {
     const calls = this.#calls.slice(this.#head).filter((call) => !call.done);
-    this.#calls = [];
+    this.#calls = Array.of();
     this.#head = 0;
     this.#bytes = 0;
     return calls;
@@ -130,7 +130,7 @@ export class LaneQueue {
 
   #shrink(): void {
     if (this.#head === this.#calls.length) {
-      this.#calls = [];
+      this.#calls = Array.of();
       this.#head = 0;
       this.#timeoutAt = Number.POSITIVE_INFINITY;
     } else if (this.#head > 4_096) {

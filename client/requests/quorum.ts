@@ -8,7 +8,7 @@ import type { View } from "../../protocol/ordering/view.ts";
 
 /** The votes, indexed by the members' positions in the view. */
 export class Votes {
-  readonly #replies: (Reply | undefined)[] = [];
+  readonly #replies = Array.of<Reply | undefined>(); // not a literal; see call.ts
   #voters = 0;
 
   constructor(n: number) {

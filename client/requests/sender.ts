@@ -9,13 +9,7 @@
 import { LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { encodeRequestFrame } from "../../protocol/gateway/client-frames.ts";
-import {
-  type BodyState,
-  encodeRepeat,
-  PART_BYTES,
-  REPEAT_BYTES_MIN,
-  type Repeat,
-} from "../../protocol/gateway/large-requests.ts";
+import { type BodyState, encodeRepeat, PART_BYTES, type Repeat } from "../../protocol/gateway/large-requests.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import {
   type Authenticator,
@@ -28,7 +22,7 @@ import {
 import type { View } from "../../protocol/ordering/view.ts";
 import type { Credentials } from "../connections/credentials.ts";
 import type { Replicas } from "../connections/replicas.ts";
-import { type Call, type Delivery, FALLBACK, type InFlight, isUnordered, LANE_KINDS, type Lane } from "./call.ts";
+import { type Call, type Delivery, FALLBACK, InFlight, isUnordered, LANE_KINDS, type Lane } from "./call.ts";
 import { Votes } from "./quorum.ts";
 import type { Router } from "./router.ts";
 import { ADVICE } from "./verdict.ts";
@@ -100,31 +94,16 @@ export class Sender {
     const digest = this.#crypto.sha256(bytes);
     const provable = !this.signed && (this.keysKnown || this.#router.leader.isBulk(bytes.length));
     const route = this.#router.choose({ lane, calls, bytes: bytes.length, provable }, now);
-    const entry: InFlight = {
-      lane,
-      session,
-      sequence,
-      ackedBelow,
+    const entry = new InFlight(options, {
       bytes,
       digest,
-      calls,
-      waiters: [],
       votes: new Votes(view.n),
       sentAt: now,
       proof: this.#credentials.prove(digest, this.signed),
-      deliveries: bytes.length >= REPEAT_BYTES_MIN && LANE_KINDS[lane] === "ordered" ? new WeakMap() : null,
       replier: this.#replicas.nextReplier(route.type === "quorum" ? route.spared : undefined),
-      everybody: calls[0]?.everybody ?? false,
       route,
-      attempts: 1,
-      otherBytes: 0,
       resendAt: now + this.#router.waitMs({ lane, route, bytes }, 1),
-      heldSince: now,
-      timeoutAt: Number.POSITIVE_INFINITY,
-      open: calls.length,
-      abandoned: false,
-      resolver: null,
-    };
+    });
     for (let index = 0; index < calls.length; index++) {
       const call = calls[index] as Call;
       call.entry = entry;
