@@ -6,6 +6,7 @@
 declare const digestBrand: unique symbol;
 /** A SHA-256 digest as a latin1 string of exactly 32 characters. */
 export type Digest = string & { readonly [digestBrand]?: "Digest" };
+export const DIGEST_BYTES = 32;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });

@@ -1,7 +1,5 @@
 /** Reads digests that mostly repeat, such as a cluster's id. Comparing costs less than a new string, which each Map must also hash again. */
-import { type Digest, latin1Slice } from "./bytes.ts";
-
-const DIGEST_BYTES = 32;
+import { DIGEST_BYTES, type Digest, latin1Slice } from "./bytes.ts";
 
 export class RecentDigest {
   readonly #bytes = new Uint8Array(DIGEST_BYTES);

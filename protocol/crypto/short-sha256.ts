@@ -2,10 +2,9 @@
  * SHA-256 and its HMAC for short messages (decision 075). A call of node:crypto costs more than a block, and cannot resume after the
  * two blocks that depend only on an HMAC's key.
  */
-import { type Digest, EMPTY, hex, latin1Slice } from "../base/bytes.ts";
+import { DIGEST_BYTES, type Digest, EMPTY, hex, latin1Slice } from "../base/bytes.ts";
 import { BLOCK_BYTES, CONSTANTS_AT, DIGEST_AT, encodeSha256Module, MESSAGE_AT, ROUNDS } from "./sha256-code.ts";
 
-const DIGEST_BYTES = 32;
 const STATE_WORDS = 8;
 const EMPTY_DIGEST = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 /** The end marker and the length. */

@@ -147,8 +147,7 @@ export function decodeBatch(
     const request = parse(reader.bytes(REQUEST_BYTES_MAX), index);
     if (request.kind === "unordered") throw new Malformed("BATCH_UNORDERED");
     if (request.kind === "administer" && ++statements > BATCH_STATEMENTS_MAX) throw new Malformed("BATCH_STATEMENTS");
-    if (keys.has(request.key)) throw new Malformed("BATCH_DUPLICATE");
-    keys.add(request.key);
+    if (keys.add(request.key).size === index) throw new Malformed("BATCH_DUPLICATE");
     if (count > 1 && reconfigures(request)) throw new Malformed("BATCH_RECONFIGURE");
     if (outlined && reconfigures(request)) throw new Malformed("BATCH_RECONFIGURE");
     requests.push(request);
@@ -157,7 +156,7 @@ export function decodeBatch(
   if (magic === MAGIC) return { instance, timestampMs, requests };
   if (magic === OUTLINED_MAGIC) return { instance, timestampMs, requests, outlined };
   if (magic === TIMED_MAGIC) return { instance, timestampMs, requests, outlined, elapsedMs };
-  const [request] = requests;
+  const request = requests[0];
   if (magic === ATTACHED_MAGIC) {
     if (!request || !attachesReady(request)) throw new Malformed("BATCH_RECONFIGURE");
     return { instance, timestampMs, requests, attaches: true };

@@ -2,7 +2,7 @@
  * The messages between replicas, and the exact bytes that replicas sign. Every message names its view and regency (protocol section
  * 4).
  */
-import { bytesOf, type Digest, inThisRealm, isBytes, latin1 } from "../base/bytes.ts";
+import { bytesOf, DIGEST_BYTES, type Digest, inThisRealm, isBytes, latin1 } from "../base/bytes.ts";
 import {
   bool,
   bytes,
@@ -38,8 +38,6 @@ import {
 import type { ImageHeader } from "./image.ts";
 import { AUTHENTICATOR_BYTES, SIGNATURE_BYTES } from "./request.ts";
 import { TaggedWriter, writeTag } from "./view.ts";
-
-const DIGEST_BYTES = 32;
 
 export const digest: Schema<Digest> = {
   parse(value) {

@@ -294,8 +294,6 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
   shareLease: SINCE.sharedLeases,
   timeLeft: SINCE.sharedLeases,
 };
-/** V8 looks up a varying property name more slowly than a key of a Map. */
-const LEVELS_BY_TYPE = new Map(Object.entries(LEVELS));
 
 /**
  * The level that introduced a command. Below it, replicas treat the command as undecodable, because older releases do and all replicas must
@@ -303,7 +301,7 @@ const LEVELS_BY_TYPE = new Map(Object.entries(LEVELS));
  */
 export function levelOfCommand(command: StoreCommand): number {
   if (command.type === "stamped") return Math.max(LEVELS.stamped, LEVELS[command.command.type]);
-  const level = LEVELS_BY_TYPE.get(command.type) as number;
+  const level = LEVELS[command.type];
   return carriesLargeValue(command) ? Math.max(level, SINCE.largeValues) : level;
 }
 

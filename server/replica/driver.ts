@@ -259,12 +259,11 @@ export class Driver {
     this.#viewTransition.receive(from, decoded);
     const message = this.audience.permitted(from, decoded);
     if (!message) return;
-    if (isFor("replies", message)) this.#collect(from, message);
-    else if (isFor("core", message)) {
+    if (isFor("core", message)) {
       this.steps.received(from, message);
       this.#crashProbe.received(from, message);
       this.input({ type: "message", from, message });
-    }
+    } else if (isFor("replies", message)) this.#collect(from, message);
   }
 
   /** Collects another replica's MACs for the replies that the leader sends on behalf of all. */

@@ -66,7 +66,7 @@ export class ReplyCollector {
     }
     this.#bytes += collection.bytes;
     this.#send(instance, collection);
-    for (const [oldest] of this.#collections) {
+    for (const oldest of this.#collections.keys()) {
       const fits = oldest > instance - INSTANCES_MAX && this.#bytes <= BYTES_MAX;
       if (fits || oldest === instance) break;
       this.#drop(oldest);

@@ -389,12 +389,11 @@ export class Executor {
       place.index += 1;
     }
     for (const reply of replies) if (reply.request.kind !== "ordered") this.#chargeRepeatable(reply);
-    const [shared, keysOf] = [this.#shared, (party: string): string[] => this.#names.keysOf(party)];
-    if (shared)
-      this.#clients.endBatch(
-        { parties: this.#parties.parties, quotaOf: shared.quotaOf ?? (() => null), keysOf },
-        timestampMs,
-      );
+    if (this.#shared) {
+      const { quotaOf = () => null } = this.#shared;
+      const keysOf = (party: string): string[] => this.#names.keysOf(party);
+      this.#clients.endBatch({ parties: this.#parties.parties, quotaOf, keysOf }, timestampMs);
+    }
     this.#service.endBatch?.();
     this.#level.endBatch();
     this.#applied = { instance, digest, timestampMs };

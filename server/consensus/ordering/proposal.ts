@@ -75,7 +75,7 @@ function pendingCopy(queue: RequestQueue, bytes: Uint8Array): Request | undefine
 }
 
 function isSignedUpgrade({ crypto, cluster, view }: CoreContext, { requests }: Batch): boolean {
-  const [request] = requests;
+  const request = requests[0];
   const upgrade = request && upgradeIn(request);
   return upgrade != null && isAdministered(crypto, cluster, upgrade.signed, administratorsOf(view));
 }

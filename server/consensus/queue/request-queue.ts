@@ -352,7 +352,7 @@ export class RequestQueue {
   take(limits: BatchLimits): PendingRequest[] {
     const taken = this.#choice.take(limits, this.#clientsSeen);
     this.#waiting -= taken.length;
-    const [first] = taken;
+    const first = taken[0];
     const { nowUs, timestampMs: nowMs } = limits;
     if (!first || !this.overdueUpgrades.has(first.request, { nowUs, nowMs })) return taken;
     this.#drop(first);

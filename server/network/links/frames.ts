@@ -122,7 +122,7 @@ export function packMessages(cipher: FrameCipher, messages: readonly Uint8Array[
   for (const message of messages) {
     const bytes = LENGTH_BYTES + message.length;
     if (payloadBytes + bytes > PAYLOAD_BYTES_MAX || small.length >= FRAME_MESSAGES_MAX) {
-      parts.push(...frameOf(cipher, small, payloadBytes, null));
+      appendFrame(parts, cipher, small, payloadBytes, null);
       small = [];
       payloadBytes = 0;
     }
@@ -131,30 +131,32 @@ export function packMessages(cipher: FrameCipher, messages: readonly Uint8Array[
       small.push(message);
       continue;
     }
-    parts.push(...frameOf(cipher, small, payloadBytes, message));
+    appendFrame(parts, cipher, small, payloadBytes, message);
     small = [];
     payloadBytes = 0;
   }
-  if (small.length > 0) parts.push(...frameOf(cipher, small, payloadBytes, null));
+  if (small.length > 0) appendFrame(parts, cipher, small, payloadBytes, null);
   return parts;
 }
 
-function frameOf(
+function appendFrame(
+  parts: Uint8Array[],
   cipher: FrameCipher,
   small: readonly Uint8Array[],
   payloadBytes: number,
   large: Uint8Array | null,
-): Uint8Array[] {
+): void {
   const frame = Buffer.allocUnsafe(PAYLOAD_AT + payloadBytes - (large?.length ?? 0));
   writeU32(frame, 0, SEAL_BYTES + payloadBytes);
   let at = PAYLOAD_AT;
   for (const message of small) {
-    writeU32(frame, at, message.length);
+    const { length } = message;
+    writeU32(frame, at, length);
     frame.set(message, at + LENGTH_BYTES);
-    at += LENGTH_BYTES + message.length;
+    at += LENGTH_BYTES + length;
   }
   if (large) writeU32(frame, at, large.length);
-  return [frame, ...cipher.sealInto(frame.subarray(LENGTH_BYTES), frame.subarray(PAYLOAD_AT), large)];
+  parts.push(frame, ...cipher.sealInto(frame.subarray(LENGTH_BYTES), frame.subarray(PAYLOAD_AT), large));
 }
 
 /**
@@ -169,12 +171,13 @@ export function unpackMessages(
   if (body.length < SEAL_BYTES + LENGTH_BYTES) return "LINK_LENGTH";
   const payload = cipher.open(body, OVERWRITE);
   if (typeof payload === "string") return `LINK_${payload}`;
+  const end = payload.length;
   let at = 0;
-  for (let count = 0; at < payload.length; count++) {
-    if (count === FRAME_MESSAGES_MAX || payload.length - at < LENGTH_BYTES) return "LINK_LENGTH";
+  for (let count = 0; at < end; count++) {
+    if (count === FRAME_MESSAGES_MAX || end - at < LENGTH_BYTES) return "LINK_LENGTH";
     const length = readU32(payload, at);
     at += LENGTH_BYTES;
-    if (length > payload.length - at) return "LINK_LENGTH";
+    if (length > end - at) return "LINK_LENGTH";
     if (!deliver(payload.subarray(at, at + length))) return null;
     at += length;
   }

@@ -4,7 +4,7 @@
  *
  * The log holds only numbers, at most 30 bytes for each change. Keys and values are in the replicated state.
  */
-import { Column, rowOf, uint16, uint32 } from "./column.ts";
+import { Column, offsetOf, uint16, uint32 } from "./column.ts";
 
 export interface Change {
   readonly slot: number;
@@ -87,7 +87,7 @@ export class ChangeLog {
   append({ slot, revision, index, previous, bytes, deletes, writer }: Change): number {
     const at = this.#end++;
     const page = this.#changes.page(at);
-    const row = rowOf(at) * FIELDS;
+    const row = offsetOf(at) * FIELDS;
     page[row + REVISION_LOW] = revision >>> 0;
     page[row + REVISION_HIGH] = Math.floor(revision / 0x1_0000_0000);
     page[row + SLOT] = slot;

@@ -19,7 +19,7 @@ function isZero(numbers: Page): boolean {
 }
 
 /** A row's position in its page. The mask also works above 32 bits. */
-export function rowOf(place: number): number {
+export function offsetOf(place: number): number {
   return place & (PAGE - 1);
 }
 
@@ -36,12 +36,12 @@ export class Column {
 
   get(place: number, field = 0): number {
     const page = this.#pages[pageOf(place) - this.#first];
-    return page === undefined ? 0 : (page[rowOf(place) * this.#fields + field] as number);
+    return page === undefined ? 0 : (page[offsetOf(place) * this.#fields + field] as number);
   }
 
   set(place: number, value: number, field = 0): void {
     if (value === 0 && this.#pages[pageOf(place) - this.#first] === undefined) return;
-    this.page(place)[rowOf(place) * this.#fields + field] = value;
+    this.page(place)[offsetOf(place) * this.#fields + field] = value;
   }
 
   /** The page of a row, allocated if necessary. Code that runs for every write reads and sets several fields through it. */

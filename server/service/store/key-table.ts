@@ -6,7 +6,7 @@
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import { deleteAll, entriesIn, merged, newTree, sortedKeys } from "../sorted-tree.ts";
-import { Column, Field, float64, rowOf, uint16, uint32 } from "./column.ts";
+import { Column, Field, float64, offsetOf, uint16, uint32 } from "./column.ts";
 import type { Scan } from "./contract.ts";
 
 /** Bounds the Map of recently used keys, which could otherwise add 20% or more to the memory used for keys. */
@@ -146,7 +146,7 @@ export class KeyTable {
   /** Sets `createRevisions`, `versions` and `changes` at once. */
   setNewest(slot: number, createRevision: number, version: number, change: number): void {
     const page = this.#numbers.page(slot);
-    const row = rowOf(slot) * NUMBERS;
+    const row = offsetOf(slot) * NUMBERS;
     page[row + CREATE_REVISION] = createRevision;
     page[row + VERSION] = version;
     page[row + CHANGE] = change;
