@@ -248,7 +248,7 @@ export class Core {
 
   /** True if this replica, as leader, advises clients to send small requests to all replicas. */
   get wantsDirect(): boolean {
-    return this.#ordering.wantsDirect;
+    return this.#ordering.proposer.wantsDirect;
   }
 
   /** True if this replica has voted in the running instance. Until the decision, ticks have nothing to do unless a timer is due. */
@@ -257,7 +257,7 @@ export class Core {
       this.#regency.isSynced &&
       this.#ordering.chain.running.round.answered &&
       !this.#vouching.hasNews &&
-      !this.#ordering.wantsEarly
+      !this.#ordering.proposer.wantsEarly
     );
   }
 
@@ -474,13 +474,13 @@ export class Core {
       this.#statusInstance = this.lastDecided;
       this.#context.broadcast(this.#status());
       if (due) this.#caution.heartbeat();
-      if (due && this.#catchUp.abstainingUntil > this.lastDecided) this.#ordering.wantEmptyBatch();
+      if (due && this.#catchUp.abstainingUntil > this.lastDecided) this.#ordering.proposer.wantEmptyBatch();
     }
     if (this.#context.clocks.isDue(nowUs)) this.#context.tellClock(this.#regency.durable);
     if (this.#timersDue) this.#timers();
     this.#vouching.tick();
     this.#wakeTime.tick();
-    this.#ordering.propose();
+    this.#ordering.proposer.propose();
     // Every tick rearms the timer, or ticks would stop after a timer that fired slightly early.
     this.#context.emit({ type: "wake", atUs: this.#statusAtUs + intervalUs });
     if (this.#waiting) this.#wakeForTimers();

@@ -121,7 +121,7 @@ export class StopDataCollector {
       return null;
     }
     // The SYNC was lost in a restart, and one follower cannot change the leader. A decision in this regency serves it instead.
-    if (view.mode === "cft" && this.#regency.isSynced) this.#ordering.wantEmptyBatch();
+    if (view.mode === "cft" && this.#regency.isSynced) this.#ordering.proposer.wantEmptyBatch();
     const gathered = this.#gathered;
     if (!gathered || gathered.stopData.has(from) || gathered.verifying.has(from)) return null;
     const data: StopData = { replica: from, record, signature };
@@ -181,7 +181,9 @@ export class StopDataCollector {
   }
 
   #freeBatch(): { batch: Uint8Array; envelopes: Uint8Array[] } | null {
-    return this.#ordering.chain.lastDecided.instance < this.#context.firstInstance ? this.#ordering.freeBatch() : null;
+    return this.#ordering.chain.lastDecided.instance < this.#context.firstInstance
+      ? this.#ordering.proposer.freeBatch()
+      : null;
   }
 
   /** Returns null while the batch is missing. The preceding history is fetched first, then the batch. */

@@ -1,7 +1,7 @@
 /**
  * The normal case of Mod-SMaRt: PROPOSE, WRITE, ACCEPT, one instance at a time (protocol section 4). `progress` shows
- * the order of the steps. permission.ts decides what may be sent, voting.ts takes a round from proposal to ACCEPT, and
- * chain.ts keeps the decisions.
+ * the order of the steps. permission.ts decides what may be sent, proposer.ts is the leader's side, voting.ts takes a round
+ * from proposal to ACCEPT, and chain.ts keeps the decisions.
  *
  * Invariants
  * 1. No vote is sent in instance i+1 before the journal has i with the decided digest, and before i is executed if it
@@ -14,16 +14,12 @@
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { assert, isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
 import type { Link } from "../../../protocol/membership/view-chain.ts";
-import { type Batch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
 import type { Certificate, MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Progress } from "../../../protocol/ordering/progress.ts";
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
-import { overlapUs } from "../deadlines/period.ts";
-import { TIMES_T } from "../deadlines/timing.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
-import { diskAllowanceUs, roundTripUs, transferOf } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
-import type { LedInstance, Listener } from "../state/listener.ts";
+import type { Listener } from "../state/listener.ts";
 import type { Milestones } from "../state/milestones.ts";
 import { certificateOf } from "../state/records.ts";
 import type { Regency } from "../state/regency.ts";
@@ -37,11 +33,10 @@ import {
 } from "../state/running-instance.ts";
 import type { VoteBox } from "../state/votes.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
-import { Batching, type Taken } from "./batching.ts";
-import { type Capacity, capacityOf } from "./capacity.ts";
 import { Chain } from "./chain.ts";
 import { Equivocations } from "./equivocations.ts";
 import { FutureMessages, type OrderingMessage } from "./future-messages.ts";
+import { LeaderDelays } from "./leader-delays.ts";
 import { OwnMessages } from "./own-messages.ts";
 import { Permission } from "./permission.ts";
 import {
@@ -53,7 +48,7 @@ import {
   trustedProposal,
   unprovenClients,
 } from "./proposal.ts";
-import { QuorumFirst } from "./quorum-first.ts";
+import { Proposer } from "./proposer.ts";
 import { ViewEnd } from "./view-end.ts";
 import type { VoteRecovery } from "./vote-recovery.ts";
 import { Voting } from "./voting.ts";
@@ -66,20 +61,17 @@ export class Ordering implements Listener {
   readonly #queue: RequestQueue;
   readonly #regency: Regency;
   readonly #milestones: Milestones;
-  readonly #suspicion: Suspicion;
+  readonly #delays: LeaderDelays;
   readonly #future = new FutureMessages();
-  readonly #batching: Batching;
-  readonly #capacity: Capacity;
-  readonly #quorumFirst: QuorumFirst;
   readonly #viewEnd: ViewEnd;
   readonly #own: OwnMessages;
   readonly #voting: Voting;
   readonly #equivocations: Equivocations;
   readonly chain: Chain;
   readonly permission: Permission;
+  readonly proposer: Proposer;
   /** True if the SYNC selected the last decided instance, which is therefore voted on again. */
   #revoting = false;
-  readonly #roundTripUs = (): number => roundTripUs(this.#context);
 
   constructor(
     context: CoreContext,
@@ -94,10 +86,7 @@ export class Ordering implements Listener {
     this.#queue = queue;
     this.#regency = regency;
     this.#milestones = milestones;
-    this.#suspicion = suspicion;
     this.#equivocations = new Equivocations(context);
-    this.#capacity = capacityOf(context);
-    this.#batching = new Batching(queue, context, context.foundingUpgrade, this.#capacity);
     const progress = () => this.progress();
     this.#viewEnd = new ViewEnd(context, progress);
     this.chain = new Chain(context, queue, regency, milestones, this.#viewEnd, start, {
@@ -105,9 +94,11 @@ export class Ordering implements Listener {
       onDecided: (decided, candidate, below) => this.#onDecided(decided, candidate, below),
       onLearned: (certificate) => this.#onAccepted(certificate, true),
     });
-    this.#quorumFirst = new QuorumFirst(context, this.chain);
+    this.#delays = new LeaderDelays(context, queue, this.chain, suspicion);
     this.permission = new Permission(context, regency, this.chain, this.#viewEnd, voteRecovery, start);
     this.#own = new OwnMessages(context, this.chain, this.#viewEnd, this.permission, voteRecovery);
+    const { chain, permission } = this;
+    this.proposer = new Proposer(context, { queue, regency, chain, permission, own: this.#own, progress });
     this.#voting = new Voting(
       context,
       this.chain,
@@ -135,10 +126,6 @@ export class Ordering implements Listener {
   /** True if this replica must act next, but may have done so before a restart and forgotten it. */
   get obstructs(): boolean {
     return this.acting === this.#context.self && this.permission.obstructs(this.#running);
-  }
-
-  get wantsDirect(): boolean {
-    return this.#batching.distance.wantsDirect(this.#roundTripUs);
   }
 
   get bufferedMessages(): number {
@@ -195,8 +182,7 @@ export class Ordering implements Listener {
     this.#revoting = false;
     this.#own.regencyInstalled();
     this.#queue.proposalsDropped({ led: failed === this.#context.self });
-    this.#batching.forget();
-    this.#quorumFirst.end();
+    this.proposer.onRegency();
   }
 
   onAllowed(): void {
@@ -227,17 +213,6 @@ export class Ordering implements Listener {
   /** A SYNC without accept records carries the synchronizer's own batch, which is validated like a PROPOSE. */
   voteOnFree(batch: Uint8Array, envelopes: readonly Uint8Array[]): Rejection | null {
     return this.#consider(null, batch, envelopes);
-  }
-
-  freeBatch(): Taken {
-    const { instance } = this.#running;
-    const { nowUs, level } = this.#context;
-    const { agreedTime, elapsedTime } = this.chain;
-    return this.#batching.take(
-      { instance, timestampMs: agreedTime.next(), elapsedMs: elapsedTime.next() },
-      nowUs,
-      level(),
-    );
   }
 
   /** A certificate or decision of this regency shows that a correct replica has verified its SYNC. */
@@ -355,24 +330,18 @@ export class Ordering implements Listener {
       return reject("ignore", invalid?.code ?? "PROPOSE_INVALID");
     }
     this.#running.candidates.set(candidate.digest, candidate);
-    const waitingSinceUs = this.#waitingSinceUs(candidate.batch.requests, this.#context.nowUs, this.#running.sinceUs);
+    const waitingSinceUs = this.#delays.waitingSinceUs(
+      candidate.batch.requests,
+      this.#context.nowUs,
+      this.#running.sinceUs,
+    );
     round.executionUs = this.chain.executionUs;
     const proposal = examine(this.#context, this.#queue, message, { candidate, envelopes }, () => {
       this.#context.tell((part) => part.onExamined?.(proposal));
       this.progress();
     });
     round.proposal = proposal;
-    // In crash mode no leader delays on purpose, and followers decide a round trip before it can propose again.
-    if (waitingSinceUs !== null && this.#context.view.mode === "bft") {
-      const { nowUs } = this.#context;
-      const sinceUs = Math.max(waitingSinceUs, this.#running.sinceUs) + round.executionUs;
-      // The last instance's votes show how long messages take, the PROPOSE too.
-      const votingUs = this.#running.sinceUs - (this.chain.previous?.round.proposal?.sinceUs ?? this.#running.sinceUs);
-      const excusedUs =
-        overlapUs(transferOf(this.#context, this.#running), sinceUs, nowUs) +
-        Math.max(votingUs, diskAllowanceUs(this.#context));
-      this.#suspicion.proposedAfter(Math.max(0, nowUs - sinceUs - excusedUs));
-    }
+    this.#delays.reportProposal(waitingSinceUs);
     if (this.#context.view.faultModel === "malicious" && lacksSignature(proposal))
       this.#context.emit({ type: "misbehaved", replica: this.acting, code: "PROPOSE_UNSIGNED" });
     this.#context.tell((part) => part.onExamined?.(proposal));
@@ -464,39 +433,16 @@ export class Ordering implements Listener {
     if (candidate.next) this.#viewEnd.decided(candidate, below);
     this.#own.decided(decided);
     this.#revoting = false;
-    this.#batching.decided(batch.requests, this.#context.nowUs);
-    this.#quorumFirst.decided();
+    this.proposer.onDecided(batch);
     this.#own.resumeSent();
     this.#own.resumeEarly();
-    const led = this.#ledInstance(decided, batch);
+    const led = this.#delays.measureInstance(decided, batch);
     this.#context.tell((part) => part.onDecided?.(led, batch));
     const { view } = this.#context;
     if (leaderOf(view, this.#regency.number, batch.instance) !== this.chain.leader)
       this.#context.tell((part) => part.onHandedOver?.());
     this.#future.dropBelow(batch.instance);
     this.#replay();
-  }
-
-  #waitingSinceUs(requests: Batch["requests"], proposedUs: number, idleSinceUs: number): number | null {
-    const doubtUs = this.#context.requestTimeoutUs * TIMES_T.doubt;
-    const { fetchUs } = this.#context;
-    return this.#queue.waitingSinceUs(requests, { nowUs: proposedUs, doubtUs, fetchUs }, idleSinceUs);
-  }
-
-  #ledInstance(decided: RunningInstance, { requests }: Batch): LedInstance | null {
-    const { round, sinceUs, instance } = decided;
-    const { proposal, regency, executionUs } = round;
-    if (!proposal?.message || proposal.candidate.batch.instance !== instance) return null;
-    const waitingUs = this.#waitingSinceUs(requests, proposal.sinceUs, sinceUs);
-    return {
-      leader: leaderOf(this.#context.view, regency, instance),
-      startedUs: waitingUs === null ? null : Math.max(waitingUs, sinceUs) + executionUs,
-      requests: requests.length,
-      bytes: proposal.candidate.bytes.length,
-      transferUs: overlapUs(transferOf(this.#context, decided), 0, this.#context.nowUs),
-      diskUs: diskAllowanceUs(this.#context),
-      roundTripUs: this.#roundTripUs,
-    };
   }
 
   #replay(): void {
@@ -507,67 +453,11 @@ export class Ordering implements Listener {
     }
   }
 
-  // ---- the leader
-
-  propose(): void {
-    const { round, instance, sinceUs } = this.#running;
-    if (this.chain.leader !== this.#context.self || !this.permission.mayPropose(this.#running)) return;
-    if (round.proposal) {
-      if (this.wantsEarly) this.#proposeEarly(round.proposal.candidate.batch);
-      return;
-    }
-    const { nowUs, view } = this.#context;
-    const dueUs = this.#batching.due(nowUs, sinceUs, this.#context.level());
-    if (dueUs === null) return;
-    if (dueUs > 0) {
-      this.#context.emit({ type: "wake", atUs: dueUs });
-      return;
-    }
-    assert(this.chain.settled, "a proposal follows the journal record of the previous decision");
-    const { batch, requests, envelopes } = this.freeBatch();
-    const regency = this.#regency.number;
-    const message: MessageOf<"PROPOSE"> = { type: "PROPOSE", view: view.id, regency, instance, batch, envelopes };
-    const candidate = this.chain.addCandidate(batch, requests);
-    assert(!isRejection(candidate), "a proposal of our own is malformed");
-    round.proposal = trustedProposal(this.#context, message, candidate);
-    if (this.#queue.waiting === 0) this.#quorumFirst.proposing(batch.length, this.#capacity.windowBytes());
-    this.#context.broadcast(message);
-    this.progress();
-  }
-
-  /** True if a waiting request would now be proposed for the instance after the running one. */
-  get wantsEarly(): boolean {
-    return this.permission.mayProposeEarly(this.#running) && !this.#own.proposedEarly && this.#batching.wantsEarly;
-  }
-
-  /** Proposes the next instance while `running` is undecided. Followers buffer the message until they decide `running`. */
-  #proposeEarly(running: Batch): void {
-    const { nowUs, level, view } = this.#context;
-    const { agreedTime, elapsedTime, lastDecided } = this.chain;
-    if (this.#queue.readyUs(nowUs) !== nowUs) return;
-    assert(this.#running.lastRecord?.durable, "an early proposal follows the leader's accept record");
-    const instance = running.instance + 1;
-    const timestampMs = Math.max(running.timestampMs, agreedTime.next());
-    const elapsedMs = elapsedTime.next(elapsedMsOf(running, lastDecided.timestampMs));
-    const { batch, requests, envelopes } = this.#batching.takeEarly(
-      { instance, timestampMs, elapsedMs },
-      nowUs,
-      level(),
-    );
-    const regency = this.#regency.number;
-    this.#own.sendEarly({ type: "PROPOSE", view: view.id, regency, instance, batch, envelopes }, requests);
-  }
-
-  /** Requests an empty batch, for a member that abstains until more is decided or for the service (wake-time.ts). */
-  wantEmptyBatch(): void {
-    this.#batching.wantEmpty();
-  }
-
   // ---- periodic checks and resending
 
   /** Retries a fetch, or re-examines a held proposal: time has passed, or a client's keys may be known now. */
   onTimers(): void {
-    this.#quorumFirst.onTimers();
+    this.proposer.onTimers();
     const { proposal, answered } = this.#running.round;
     if (proposal && !answered) examineAgain(this.#context, this.#queue, proposal);
     else if (!this.#running.lacksBatch) return;

@@ -66,7 +66,7 @@ export class WakeTime {
   tick(): void {
     this.#ordering.chain.elapsedTime.look(this.#quorumAt(Number.POSITIVE_INFINITY));
     const leftMs = this.#leftMs;
-    if (leftMs === 0) this.#ordering.wantEmptyBatch();
+    if (leftMs === 0) this.#ordering.proposer.wantEmptyBatch();
     else this.#wakeIn(leftMs);
   }
 

@@ -343,7 +343,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, restart rules: while a member abstains, empty batches pass its instances",
     foundBy: { suite: "targeted", seed: 1 },
     file: "server/replica/core.ts",
-    find: "if (due && this.#catchUp.abstainingUntil > this.lastDecided) this.#ordering.wantEmptyBatch();",
+    find: "if (due && this.#catchUp.abstainingUntil > this.lastDecided) this.#ordering.proposer.wantEmptyBatch();",
     replace: "",
   },
   {
@@ -487,7 +487,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: a leader without its SYNC answers a STOPDATA with an empty batch",
     foundBy: "test/unit/consensus/leader-change/pre-vote.test.ts",
     file: "server/consensus/leader-change/stop-data-collector.ts",
-    find: "this.#regency.isSynced) this.#ordering.wantEmptyBatch();",
+    find: "this.#regency.isSynced) this.#ordering.proposer.wantEmptyBatch();",
     replace: "this.#regency.isSynced) return null;",
   },
   {

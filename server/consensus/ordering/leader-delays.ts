@@ -1,0 +1,63 @@
+import type { Batch } from "../../../protocol/ordering/batch.ts";
+import { leaderOf } from "../../../protocol/ordering/view.ts";
+import { overlapUs } from "../deadlines/period.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
+import type { RequestQueue } from "../queue/request-queue.ts";
+import { diskAllowanceUs, roundTripUs, transferOf } from "../state/allowance.ts";
+import type { CoreContext } from "../state/context.ts";
+import type { LedInstance } from "../state/listener.ts";
+import type { RunningInstance } from "../state/running-instance.ts";
+import type { Suspicion } from "../suspicion/suspicion.ts";
+import type { Chain } from "./chain.ts";
+
+export class LeaderDelays {
+  readonly #context: CoreContext;
+  readonly #queue: RequestQueue;
+  readonly #chain: Chain;
+  readonly #suspicion: Suspicion;
+  readonly #roundTripUs = (): number => roundTripUs(this.#context);
+
+  constructor(context: CoreContext, queue: RequestQueue, chain: Chain, suspicion: Suspicion) {
+    this.#context = context;
+    this.#queue = queue;
+    this.#chain = chain;
+    this.#suspicion = suspicion;
+  }
+
+  /** Reports the delay of the proposal that has just arrived. */
+  reportProposal(waitingSinceUs: number | null): void {
+    // In crash mode no leader delays on purpose, and followers decide a round trip before it can propose again.
+    if (waitingSinceUs === null || this.#context.view.mode !== "bft") return;
+    const { nowUs } = this.#context;
+    const { running, previous } = this.#chain;
+    const sinceUs = Math.max(waitingSinceUs, running.sinceUs) + running.round.executionUs;
+    // The last instance's votes show how long messages take, the PROPOSE too.
+    const votingUs = running.sinceUs - (previous?.round.proposal?.sinceUs ?? running.sinceUs);
+    const excusedUs =
+      overlapUs(transferOf(this.#context, running), sinceUs, nowUs) +
+      Math.max(votingUs, diskAllowanceUs(this.#context));
+    this.#suspicion.proposedAfter(Math.max(0, nowUs - sinceUs - excusedUs));
+  }
+
+  waitingSinceUs(requests: Batch["requests"], proposedUs: number, idleSinceUs: number): number | null {
+    const doubtUs = this.#context.requestTimeoutUs * TIMES_T.doubt;
+    const { fetchUs } = this.#context;
+    return this.#queue.waitingSinceUs(requests, { nowUs: proposedUs, doubtUs, fetchUs }, idleSinceUs);
+  }
+
+  measureInstance(decided: RunningInstance, { requests }: Batch): LedInstance | null {
+    const { round, sinceUs, instance } = decided;
+    const { proposal, regency, executionUs } = round;
+    if (!proposal?.message || proposal.candidate.batch.instance !== instance) return null;
+    const waitingUs = this.waitingSinceUs(requests, proposal.sinceUs, sinceUs);
+    return {
+      leader: leaderOf(this.#context.view, regency, instance),
+      startedUs: waitingUs === null ? null : Math.max(waitingUs, sinceUs) + executionUs,
+      requests: requests.length,
+      bytes: proposal.candidate.bytes.length,
+      transferUs: overlapUs(transferOf(this.#context, decided), 0, this.#context.nowUs),
+      diskUs: diskAllowanceUs(this.#context),
+      roundTripUs: this.#roundTripUs,
+    };
+  }
+}
