@@ -134,8 +134,10 @@ export class Ordering implements Listener {
 
   /** True while the vote is withheld, because a request is not authenticated yet or the timestamp is out of range. */
   get holding(): boolean {
-    const { proposal, answered } = this.#running.round;
-    return proposal !== null && !answered && !approved(proposal, this.chain.isTimely(this.#running, proposal));
+    const { proposal, phase } = this.#running.round;
+    return (
+      proposal !== null && phase === "proposed" && !approved(proposal, this.chain.isTimely(this.#running, proposal))
+    );
   }
 
   get ending(): boolean {
@@ -458,8 +460,8 @@ export class Ordering implements Listener {
   /** Retries a fetch, or re-examines a held proposal: time has passed, or a client's keys may be known now. */
   onTimers(): void {
     this.proposer.onTimers();
-    const { proposal, answered } = this.#running.round;
-    if (proposal && !answered) examineAgain(this.#context, this.#queue, proposal);
+    const { proposal, phase } = this.#running.round;
+    if (proposal && phase === "proposed") examineAgain(this.#context, this.#queue, proposal);
     else if (!this.#running.lacksBatch) return;
     this.progress();
   }

@@ -49,7 +49,7 @@ export interface ContextOptions {
   /** Carried over from the previous view (caution.ts). */
   readonly cautiousUntilUs?: number;
   readonly levelNewest: number;
-  /** The level in force. The core may use it only to decide whether it votes for a proposal. */
+  /** The level in force. It may affect what this replica proposes, votes for and reports, but not whether a certificate or decision counts. */
   readonly level: () => number;
   readonly wakeMs?: () => number | null;
   /** Whether the cluster orders an empty batch at its start (wake-time.ts). Default false. */

@@ -42,6 +42,12 @@ export interface Certification {
 /** Signed if the batch ends the view. */
 export type Accept = MessageOf<"ACCEPT"> | MessageOf<"SIGNED_ACCEPT">;
 
+/**
+ * How far this replica is in a round. It can skip phases: there is no WRITE in cft mode, and the WRITEs of others can overtake the proposal.
+ * It moves back only from "certifying", if a signature is invalid. The others can decide the instance in any phase.
+ */
+export type RoundPhase = "waiting" | "proposed" | "written" | "certifying" | "accepted";
+
 /** The attempt to decide an instance in one regency. This replica's messages are kept for resending. */
 export class VotingRound {
   readonly regency: number;
@@ -60,9 +66,17 @@ export class VotingRound {
     this.regency = regency;
   }
 
+  get phase(): RoundPhase {
+    if (this.ownAccept) return "accepted";
+    if (this.certification) return "certifying";
+    if (this.ownWrite) return "written";
+    return this.proposal ? "proposed" : "waiting";
+  }
+
   /** True once this replica has voted for the proposal or begun to build a certificate. */
   get answered(): boolean {
-    return this.ownWrite !== null || this.certification !== null;
+    const { phase } = this;
+    return phase !== "waiting" && phase !== "proposed";
   }
 }
 
