@@ -56,14 +56,14 @@ export class Replies {
     if (verdict.type === "result") this.#answer(entry, verdict.result);
     else if (verdict.type !== "wait") {
       this.#actOn(entry, verdict);
-      this.#requests.arm(this.#options.clock.monotonicMs());
+      this.#requests.timer.arm(this.#options.clock.monotonicMs());
     } else if (entry.route.type === "quorum" && entry.votes.count("OK", reply.resultDigest) < entry.votes.voters) {
       this.#fallBack(entry);
     } else if (reply.status === "OK" && this.#options.router.waitsLong(entry)) {
       // Replicas that got the request only from the leader answer when it is sent again.
       const now = this.#options.clock.monotonicMs();
       this.#options.router.hasten(entry, now);
-      this.#requests.arm(now);
+      this.#requests.timer.arm(now);
     }
   }
 

@@ -1,7 +1,7 @@
 /**
- * The life cycle of a session's requests (protocol section 3): bundles the commands of one turn of the event loop, sends them
- * within the windows (congestion.ts) along their routes (router.ts), and handles resends, timeouts and unknown
- * outcomes. replies.ts completes them.
+ * The life cycle of a session's requests (protocol section 3): bundles the commands of one turn of the event loop, and sends them
+ * within the windows (congestion.ts) along their routes (router.ts). replies.ts completes them, retry-timer.ts resends
+ * them, and resolutions.ts handles unknown outcomes.
  *
  * Invariants:
  * 1. Sequence numbers are never reused.
@@ -15,21 +15,22 @@
  *    votes count from zero, for the same bytes and the same sequence.
  */
 
-import { decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
+import type { QuorateError } from "../../protocol/base/errors.ts";
 import { SESSION_WINDOW } from "../../protocol/base/limits.ts";
 import type { Reply } from "../../protocol/gateway/client-frames.ts";
-import { PART_BYTES, type RequestProgress, type RequestState } from "../../protocol/gateway/large-requests.ts";
-import { encodeResolve, type ResolveTarget, SESSION_END } from "../../protocol/ordering/request.ts";
+import type { RequestState } from "../../protocol/gateway/large-requests.ts";
+import { encodeResolve, SESSION_END } from "../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
-import { decodeResolution, encodeResolution, type Resolution } from "../../protocol/store/commands.ts";
-import type { Clock, Scheduled } from "../base/ports.ts";
+import type { Resolution } from "../../protocol/store/commands.ts";
+import type { Clock } from "../base/ports.ts";
 import type { Replicas } from "../connections/replicas.ts";
-import { SLOW_LINK_STEP_MS } from "../connections/slow-link-budget.ts";
 import { type Call, type Calls, type InFlight, isUnordered, type Lane } from "./call.ts";
 import { type Congestion, IN_FLIGHT_BYTES_MAX } from "./congestion.ts";
-import { asExecuted, cutOff, interrupted, lostSession, timedOut } from "./failures.ts";
+import { asExecuted, cutOff, interrupted, lostSession } from "./failures.ts";
 import { LaneQueue } from "./lane-queue.ts";
-import { Outcomes, RequestTable } from "./request-table.ts";
+import { RequestTable } from "./request-table.ts";
+import { Resolutions } from "./resolutions.ts";
+import { RetryTimer } from "./retry-timer.ts";
 import { allowanceMs, OTHER_BYTES_MAX, type Router } from "./router.ts";
 import type { Sender } from "./sender.ts";
 import type { SessionOpening } from "./session-opening.ts";
@@ -37,7 +38,6 @@ import { SlowLinks } from "./slow-links.ts";
 import { Timeouts } from "./timeouts.ts";
 import { Unexecuted } from "./unexecuted.ts";
 
-const TICK_MS = 50;
 /** After a session expires, how long to wait for reports that prove its writes unexecuted. */
 const REPORTS_MS_MAX = 1_000;
 /** Each local read has its own request, so that a large result cannot delay the others. */
@@ -53,10 +53,6 @@ export interface RequestsOptions {
   readonly router: Router;
 }
 
-function isUploadToLeader({ route, bytes }: InFlight): boolean {
-  return route.type === "leader" && bytes.length > PART_BYTES;
-}
-
 export class Requests {
   readonly queues: Readonly<Record<Lane, LaneQueue>> = {
     write: new LaneQueue("write"),
@@ -69,6 +65,8 @@ export class Requests {
   readonly #allQueues = Object.values(this.queues);
   readonly timeouts = new Timeouts();
   readonly unexecuted = new Unexecuted();
+  readonly resolutions: Resolutions;
+  readonly timer: RetryTimer;
   readonly #clock: Clock;
   readonly #calls: Calls;
   readonly #replicas: Replicas;
@@ -78,14 +76,9 @@ export class Requests {
   readonly #router: Router;
   readonly #slowLinks: SlowLinks;
   readonly #table = new RequestTable();
-  readonly #outcomes = new Outcomes();
   /** When a quorum first reported this session as expired. */
   #expiredAt: number | null = null;
   #flushAskedAt: number | null = null;
-  #armedAt = 0;
-  #timer: Scheduled | null = null;
-  /** Infinity if no timer is set. */
-  #tickAt = Number.POSITIVE_INFINITY;
   #closed = false;
 
   constructor(options: RequestsOptions) {
@@ -97,6 +90,20 @@ export class Requests {
     this.#opening = options.opening;
     this.#router = options.router;
     this.#slowLinks = new SlowLinks(options.replicas);
+    const parts = { ...options, table: this.#table, slowLinks: this.#slowLinks, timeouts: this.timeouts };
+    this.resolutions = new Resolutions(parts, {
+      enqueue: (call) => this.enqueue(call),
+      conclude: (entry, resolution) => this.conclude(entry, resolution),
+      armTimer: () => this.timer.arm(this.#clock.monotonicMs()),
+    });
+    this.timer = new RetryTimer(
+      { ...parts, queues: this.#allQueues, resolutions: this.resolutions },
+      {
+        giveUp: (call, error) => this.giveUp(call, error),
+        issueAgain: (entry) => this.issueAgain(entry),
+        scheduleFlush: () => this.#scheduleFlush(),
+      },
+    );
   }
 
   enqueue(call: Call): void {
@@ -120,7 +127,7 @@ export class Requests {
     const now = this.#clock.monotonicMs();
     this.timeouts.late(askedAt, now, now - askedAt);
     if (!this.#congestion.paused(now)) this.#sendWaiting(now);
-    this.arm(now);
+    this.timer.arm(now);
   };
 
   /** The lanes take turns, one request each. Without a connected quorum only local reads are sent. */
@@ -237,8 +244,8 @@ export class Requests {
     if (!this.#table.remove(entry)) return;
     this.#scheduleFlush();
     if (entry.lane !== "write") return;
-    if (entry.open < entry.calls.length) this.#outcomes.set(entry, resolution);
-    this.#tellWaiters(entry, resolution);
+    if (entry.open < entry.calls.length) this.resolutions.outcomes.set(entry, resolution);
+    this.resolutions.tellWaiters(entry, resolution);
   }
 
   /** Sends the commands in a new request. An unordered read becomes an ordered one, unless it is local. */
@@ -277,71 +284,17 @@ export class Requests {
     this.#router.failed(entry, "givenUp", this.#clock.monotonicMs());
     if (entry.lane === "write") {
       this.#table.abandon(entry);
-      if (entry.waiters.length > 0) this.#resolve(entry);
+      if (entry.waiters.length > 0) this.resolutions.resolve(entry);
     } else {
       this.#table.remove(entry);
     }
     this.#scheduleFlush();
   }
 
-  knownOutcome(target: ResolveTarget): Resolution | undefined {
-    return this.#outcomes.get(target);
-  }
-
-  /** Sends a RESOLVE, unless callers still await `target`, whose result then settles `call`. */
-  enqueueResolve(target: ResolveTarget, call: Call): void {
-    const entry = target.session === this.#opening.number ? this.#table.ordered.get(target.sequence) : undefined;
-    if (entry?.lane !== "write") {
-      this.enqueue(call);
-      return;
-    }
-    entry.waiters.push(call);
-    if (entry.abandoned) this.#resolve(entry);
-    this.arm(this.#clock.monotonicMs());
-  }
-
-  #resolve(entry: InFlight): void {
-    if (entry.resolver) return;
-    const { session, sequence } = entry;
-    const asked = { lane: "resolve", timeoutMs: Number.POSITIVE_INFINITY } as const;
-    entry.resolver = this.#calls.create(encodeResolve({ session, sequence }), asked, {
-      settle: (result) => {
-        const resolution = decoded(() => decodeResolution(result));
-        this.conclude(entry, isRejection(resolution) ? { type: "unknown" } : resolution);
-      },
-      reject: (error) => this.#unresolved(entry, error),
-    });
-    this.enqueue(entry.resolver);
-  }
-
-  /** Handles a failed RESOLVE. The write is kept for another attempt, unless the window is filling up. */
-  #unresolved(entry: InFlight, error: unknown): void {
-    if (this.#windowNarrows) {
-      this.conclude(entry, { type: "unknown" });
-      return;
-    }
-    entry.resolver = null;
-    for (const waiter of entry.waiters.splice(0)) this.#calls.reject(waiter, error);
-  }
-
-  #tellWaiters(entry: InFlight, resolution: Resolution): void {
-    const { resolver, waiters } = entry;
-    if (waiters.length > 0) {
-      const bytes = encodeResolution(resolution);
-      for (const waiter of waiters) this.#calls.settle(waiter, bytes);
-    }
-    if (resolver && this.#calls.detach(resolver) && resolver.entry) this.#table.remove(resolver.entry);
-  }
-
-  /** Whether requests with an unknown outcome must now be resolved or dropped. */
-  get #windowNarrows(): boolean {
-    return this.#opening.mustEnd || this.#table.windowUsed >= SESSION_WINDOW / 2;
-  }
-
   /** Resolves abandoned writes even if no caller asks, because the sequence window cannot move past an unknown outcome. */
   #keepWindowOpen(): void {
-    if (!this.#windowNarrows) return;
-    for (const entry of this.#table.ordered.values()) if (entry.abandoned) this.#resolve(entry);
+    if (!this.resolutions.windowNarrows) return;
+    for (const entry of this.#table.ordered.values()) if (entry.abandoned) this.resolutions.resolve(entry);
     if (this.#opening.mustEnd && this.#table.ordered.size === 0) this.#newSession(0);
   }
 
@@ -365,9 +318,9 @@ export class Requests {
       if (entry.lane !== "write") continue;
       const cleared = this.unexecuted.verdict(entry.sequence, this.#replicas.view) === "cleared";
       const resolution: Resolution = { type: cleared ? "cancelled" : "unknown" };
-      if (cleared) this.#outcomes.set(entry, resolution);
+      if (cleared) this.resolutions.outcomes.set(entry, resolution);
       else for (const call of entry.calls) this.#calls.reject(call, lostSession(call, "SESSION_EXPIRED"));
-      this.#tellWaiters(entry, resolution);
+      this.resolutions.tellWaiters(entry, resolution);
     }
     this.unexecuted.reset();
     this.#expiredAt = null;
@@ -392,19 +345,6 @@ export class Requests {
   onRequestState(position: number, { sequence, body }: RequestState): void {
     const entry = this.#table.ordered.get(sequence);
     if (entry && !entry.abandoned) this.#sender.onRequestState(entry, position, body);
-  }
-
-  onProgress(position: number, progress: RequestProgress): void {
-    const uploads = this.#replicas.connections[position]?.uploads;
-    const now = this.#clock.monotonicMs();
-    if (!uploads || !this.#slowLinks.reports.take(uploads, progress, now)) return;
-    const entry = this.#table.ordered.get(progress.sequence);
-    if (!entry || entry.abandoned) return;
-    if (progress.place === "held") uploads.withdraw(entry);
-    this.timeouts.progressed(entry, this.#slowLinks.progressedAt(entry));
-    // A large request that waited for this answer need not wait for the timer too.
-    const waited = isUploadToLeader(entry) && entry.resendAt <= now + SLOW_LINK_STEP_MS;
-    if (waited && !this.#waitsLonger(entry, now)) this.#repeat(entry, now);
   }
 
   connected(position: number): void {
@@ -447,7 +387,7 @@ export class Requests {
    * unknown, because another program may query it.
    */
   endSession(): void {
-    const isSettled = this.#table.ordered.size === 0 && this.#outcomes.empty;
+    const isSettled = this.#table.ordered.size === 0 && this.resolutions.outcomes.empty;
     if (this.#table.nextSequence === 1 || !isSettled || !this.#replicas.quorumReady) return;
     const command = encodeResolve({ session: this.#opening.number, sequence: SESSION_END });
     const ignore = (): void => undefined;
@@ -458,124 +398,9 @@ export class Requests {
   /** Rejects all pending calls with CLOSED. Nothing more is sent. */
   close(): void {
     this.#closed = true;
-    this.#disarm();
+    this.timer.close();
     const fail = (call: Call) => this.#calls.reject(call, interrupted(call, "CLOSED", undefined));
     for (const { calls, waiters } of this.#table.reset()) for (const call of [...calls, ...waiters]) fail(call);
     for (const queue of this.#allQueues) for (const call of queue.drain()) fail(call);
-  }
-
-  /**
-   * Sets the timer; call it whenever a resend moves earlier. It ticks every `TICK_MS`, but with a single pending request it fires only at
-   * the resend or timeout, which saves CPU with many sessions.
-   */
-  arm(now: number): void {
-    const { pending } = this.#calls;
-    if (pending === 0 || this.#closed) {
-      this.#disarm();
-      return;
-    }
-    const { only } = this.#table;
-    const alone = only?.open === pending && !this.#windowNarrows;
-    const dueAt = alone ? Math.min(only.resendAt, only.timeoutAt, this.#slowLinks.reports.dueAt(only)) : now;
-    const delayMs = TICK_MS * Math.max(1, Math.ceil((dueAt - now) / TICK_MS));
-    if (this.#tickAt <= now + delayMs) return;
-    this.#timer?.cancel();
-    this.#armedAt = now;
-    this.#tickAt = now + delayMs;
-    this.#timer = this.#clock.after(delayMs, this.#tick);
-  }
-
-  #disarm(): void {
-    this.#timer?.cancel();
-    this.#timer = null;
-    this.#tickAt = Number.POSITIVE_INFINITY;
-  }
-
-  /** Handles timeouts and resends while calls are pending. */
-  readonly #tick = (): void => {
-    const now = this.#clock.monotonicMs();
-    this.timeouts.late(this.#armedAt, now, now - this.#tickAt);
-    this.#timer = null;
-    this.#tickAt = Number.POSITIVE_INFINITY;
-    let repeats = Math.ceil(this.#congestion.requests);
-    this.timeouts.look(this.#table.ordered.values(), now);
-    const { oldest } = this.timeouts;
-    if (oldest && now >= this.#slowLinks.reports.dueAt(oldest)) this.#slowLinks.reports.ask(oldest, now);
-    for (const entry of this.#table.ordered.values()) {
-      this.#expire(entry, now);
-      if (entry.abandoned || entry.open === 0 || now < entry.resendAt || this.#waitsLonger(entry, now)) continue;
-      if (repeats-- > 0) this.#repeat(entry, now);
-      else entry.resendAt = now + this.#router.waitMs(entry, 1);
-    }
-    for (const entry of this.#table.unordered.values()) {
-      this.#expire(entry, now);
-      if (entry.open === 0 || now < entry.resendAt || this.#waitsLonger(entry, now)) continue;
-      this.#readAgain(entry, now);
-    }
-    let waiting = false;
-    for (const queue of this.#allQueues) {
-      if (queue.empty) continue;
-      for (const call of queue.expired(now, this.timeouts)) {
-        this.#calls.reject(call, this.#timedOut(call, now));
-      }
-      waiting ||= !queue.empty;
-    }
-    if (waiting || this.#windowNarrows) this.#scheduleFlush();
-    this.arm(now);
-  };
-
-  #timedOut(call: Call, now: number): QuorateError {
-    return timedOut(call, this.#replicas.reach, this.timeouts.blockedMs(now));
-  }
-
-  /** Postpones the retry if a slow link explains the delay. */
-  #waitsLonger(entry: InFlight, now: number): boolean {
-    const links = this.#slowLinks;
-    if (!links.hasTime(entry, now) || !(links.awaitsLeader(entry, now) || links.downloads(entry, now))) return false;
-    this.timeouts.progressed(entry, now);
-    entry.resendAt = now + SLOW_LINK_STEP_MS;
-    return true;
-  }
-
-  #readAgain(entry: InFlight, now: number): void {
-    const { route, replier, votes, attempts } = entry;
-    const { connections, view } = this.#replicas;
-    const slowReplier = votes.at(replier)?.body !== "full" && connections[replier]?.receives(now);
-    if (slowReplier) this.#replicas.suspect(replier);
-    this.#router.failed(entry, "late", now);
-    if (route.type === "quorum") this.#sender.askSpared(entry, route.spared, now);
-    // Try another replica: ordering the read would make every replica send the large result.
-    else if (route.type === "one" || (slowReplier && attempts <= view.f)) this.#sender.elsewhere(entry, now);
-    else this.issueAgain(entry);
-  }
-
-  #repeat(entry: InFlight, now: number): void {
-    const { route, bytes } = entry;
-    if (route.type === "leader" && bytes.length > PART_BYTES)
-      this.#replicas.connections[route.position]?.uploads?.doubt(now);
-    // A small request behind the session's own upload is late through no fault of the leader.
-    if (bytes.length > PART_BYTES || !this.#uploading) this.#router.failed(entry, "late", now);
-    if (entry.attempts === 1 && !entry.everybody && entry.votes.voters >= this.#replicas.view.quorum) {
-      if (entry.votes.at(entry.replier)?.body !== "full") this.#replicas.suspect(entry.replier);
-    }
-    this.#sender.resend(entry, now);
-  }
-
-  get #uploading(): boolean {
-    const { oldest } = this.timeouts;
-    return oldest !== undefined && isUploadToLeader(oldest);
-  }
-
-  #expire(entry: InFlight, now: number): void {
-    for (const waiter of entry.waiters) {
-      if (!waiter.done && now >= waiter.timeoutAt) this.#calls.reject(waiter, this.#timedOut(waiter, now));
-    }
-    if (
-      now >= entry.timeoutAt &&
-      !entry.abandoned &&
-      (this.#slowLinks.awaitsLeader(entry, now) || this.#slowLinks.uploads(entry, now))
-    )
-      this.timeouts.progressed(entry, now);
-    for (const call of this.timeouts.overdue(entry, now)) this.giveUp(call, this.#timedOut(call, now));
   }
 }

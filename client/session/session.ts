@@ -110,7 +110,7 @@ export class Session {
         },
         onCollected: (position, reply) => replies.receiveCollected(position, reply),
         onRequestState: (position, state) => this.#requests.onRequestState(position, state),
-        onProgress: (position, progress) => this.#requests.onProgress(position, progress),
+        onProgress: (position, progress) => this.#requests.timer.onProgress(position, progress),
         onLeaderHint: () => this.#requests.onLeaderHint(),
         onLinks: (links) => this.#views.take(links),
         onAddresses: (list) => {
@@ -219,7 +219,7 @@ export class Session {
    */
   resolve(target: ResolveTarget, options: WaitOptions): Promise<Resolution> {
     return new Promise((resolve, reject) => {
-      const known = this.#requests.knownOutcome(target);
+      const known = this.#requests.resolutions.outcomes.get(target);
       if (known) {
         resolve(known);
         return;
@@ -233,7 +233,7 @@ export class Session {
       const asked = { lane: "resolve", timeoutMs, signal } as const;
       const call = this.#newCall(encodeResolve(target), asked, { settle, reject });
       if (call === null) return;
-      this.#requests.enqueueResolve(target, call);
+      this.#requests.resolutions.ask(target, call);
     });
   }
 

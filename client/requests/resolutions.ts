@@ -1,0 +1,85 @@
+/** Finds out what became of writes whose callers stopped waiting, with at most one RESOLVE at a time for each (protocol section 3). */
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { SESSION_WINDOW } from "../../protocol/base/limits.ts";
+import { encodeResolve, type ResolveTarget } from "../../protocol/ordering/request.ts";
+import { decodeResolution, encodeResolution, type Resolution } from "../../protocol/store/commands.ts";
+import type { Call, Calls, InFlight } from "./call.ts";
+import { Outcomes, type RequestTable } from "./request-table.ts";
+import type { SessionOpening } from "./session-opening.ts";
+
+interface ResolutionsParts {
+  readonly calls: Calls;
+  readonly opening: SessionOpening;
+  readonly table: RequestTable;
+}
+
+interface ResolvedRequests {
+  enqueue(call: Call): void;
+  conclude(entry: InFlight, resolution: Resolution): void;
+  armTimer(): void;
+}
+
+export class Resolutions {
+  readonly outcomes = new Outcomes();
+  readonly #calls: Calls;
+  readonly #opening: SessionOpening;
+  readonly #table: RequestTable;
+  readonly #requests: ResolvedRequests;
+
+  constructor(parts: ResolutionsParts, requests: ResolvedRequests) {
+    this.#calls = parts.calls;
+    this.#opening = parts.opening;
+    this.#table = parts.table;
+    this.#requests = requests;
+  }
+
+  /** Whether requests with an unknown outcome must now be resolved or dropped. */
+  get windowNarrows(): boolean {
+    return this.#opening.mustEnd || this.#table.windowUsed >= SESSION_WINDOW / 2;
+  }
+
+  /** Sends a RESOLVE, unless callers still await `target`, whose result then settles `call`. */
+  ask(target: ResolveTarget, call: Call): void {
+    const entry = target.session === this.#opening.number ? this.#table.ordered.get(target.sequence) : undefined;
+    if (entry?.lane !== "write") {
+      this.#requests.enqueue(call);
+      return;
+    }
+    entry.waiters.push(call);
+    if (entry.abandoned) this.resolve(entry);
+    this.#requests.armTimer();
+  }
+
+  resolve(entry: InFlight): void {
+    if (entry.resolver) return;
+    const { session, sequence } = entry;
+    const asked = { lane: "resolve", timeoutMs: Number.POSITIVE_INFINITY } as const;
+    entry.resolver = this.#calls.create(encodeResolve({ session, sequence }), asked, {
+      settle: (result) => {
+        const resolution = decoded(() => decodeResolution(result));
+        this.#requests.conclude(entry, isRejection(resolution) ? { type: "unknown" } : resolution);
+      },
+      reject: (error) => this.#unresolved(entry, error),
+    });
+    this.#requests.enqueue(entry.resolver);
+  }
+
+  /** Handles a failed RESOLVE. The write is kept for another attempt, unless the window is filling up. */
+  #unresolved(entry: InFlight, error: unknown): void {
+    if (this.windowNarrows) {
+      this.#requests.conclude(entry, { type: "unknown" });
+      return;
+    }
+    entry.resolver = null;
+    for (const waiter of entry.waiters.splice(0)) this.#calls.reject(waiter, error);
+  }
+
+  tellWaiters(entry: InFlight, resolution: Resolution): void {
+    const { resolver, waiters } = entry;
+    if (waiters.length > 0) {
+      const bytes = encodeResolution(resolution);
+      for (const waiter of waiters) this.#calls.settle(waiter, bytes);
+    }
+    if (resolver && this.#calls.detach(resolver) && resolver.entry) this.#table.remove(resolver.entry);
+  }
+}

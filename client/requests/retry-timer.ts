@@ -1,0 +1,210 @@
+/** The one timer of a session's requests (protocol section 3). It resends late requests, and times out calls. */
+import type { QuorateError } from "../../protocol/base/errors.ts";
+import { PART_BYTES, type RequestProgress } from "../../protocol/gateway/large-requests.ts";
+import type { Clock, Scheduled } from "../base/ports.ts";
+import type { Replicas } from "../connections/replicas.ts";
+import { SLOW_LINK_STEP_MS } from "../connections/slow-link-budget.ts";
+import type { Call, Calls, InFlight } from "./call.ts";
+import type { Congestion } from "./congestion.ts";
+import { timedOut } from "./failures.ts";
+import type { LaneQueue } from "./lane-queue.ts";
+import type { RequestTable } from "./request-table.ts";
+import type { Resolutions } from "./resolutions.ts";
+import type { Router } from "./router.ts";
+import type { Sender } from "./sender.ts";
+import type { SlowLinks } from "./slow-links.ts";
+import type { Timeouts } from "./timeouts.ts";
+
+const TICK_MS = 50;
+
+function isUploadToLeader({ route, bytes }: InFlight): boolean {
+  return route.type === "leader" && bytes.length > PART_BYTES;
+}
+
+interface RetryTimerParts {
+  readonly clock: Clock;
+  readonly calls: Calls;
+  readonly replicas: Replicas;
+  readonly sender: Sender;
+  readonly congestion: Congestion;
+  readonly router: Router;
+  readonly slowLinks: SlowLinks;
+  readonly table: RequestTable;
+  readonly timeouts: Timeouts;
+  readonly queues: readonly LaneQueue[];
+  readonly resolutions: Pick<Resolutions, "windowNarrows">;
+}
+
+interface TimedRequests {
+  giveUp(call: Call, error: unknown): void;
+  issueAgain(entry: InFlight): void;
+  scheduleFlush(): void;
+}
+
+export class RetryTimer {
+  readonly #clock: Clock;
+  readonly #calls: Calls;
+  readonly #replicas: Replicas;
+  readonly #sender: Sender;
+  readonly #congestion: Congestion;
+  readonly #router: Router;
+  readonly #slowLinks: SlowLinks;
+  readonly #table: RequestTable;
+  readonly #timeouts: Timeouts;
+  readonly #queues: readonly LaneQueue[];
+  readonly #resolutions: Pick<Resolutions, "windowNarrows">;
+  readonly #requests: TimedRequests;
+  #armedAt = 0;
+  #timer: Scheduled | null = null;
+  /** Infinity if no timer is set. */
+  #tickAt = Number.POSITIVE_INFINITY;
+  #closed = false;
+
+  constructor(parts: RetryTimerParts, requests: TimedRequests) {
+    this.#clock = parts.clock;
+    this.#calls = parts.calls;
+    this.#replicas = parts.replicas;
+    this.#sender = parts.sender;
+    this.#congestion = parts.congestion;
+    this.#router = parts.router;
+    this.#slowLinks = parts.slowLinks;
+    this.#table = parts.table;
+    this.#timeouts = parts.timeouts;
+    this.#queues = parts.queues;
+    this.#resolutions = parts.resolutions;
+    this.#requests = requests;
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#disarm();
+  }
+
+  /**
+   * Sets the timer; call it whenever a resend moves earlier. It ticks every `TICK_MS`, but with a single pending request it fires only at
+   * the resend or timeout, which saves CPU with many sessions.
+   */
+  arm(now: number): void {
+    const { pending } = this.#calls;
+    if (pending === 0 || this.#closed) {
+      this.#disarm();
+      return;
+    }
+    const { only } = this.#table;
+    const alone = only?.open === pending && !this.#resolutions.windowNarrows;
+    const dueAt = alone ? Math.min(only.resendAt, only.timeoutAt, this.#slowLinks.reports.dueAt(only)) : now;
+    const delayMs = TICK_MS * Math.max(1, Math.ceil((dueAt - now) / TICK_MS));
+    if (this.#tickAt <= now + delayMs) return;
+    this.#timer?.cancel();
+    this.#armedAt = now;
+    this.#tickAt = now + delayMs;
+    this.#timer = this.#clock.after(delayMs, this.#tick);
+  }
+
+  #disarm(): void {
+    this.#timer?.cancel();
+    this.#timer = null;
+    this.#tickAt = Number.POSITIVE_INFINITY;
+  }
+
+  /** Handles timeouts and resends while calls are pending. */
+  readonly #tick = (): void => {
+    const now = this.#clock.monotonicMs();
+    this.#timeouts.late(this.#armedAt, now, now - this.#tickAt);
+    this.#timer = null;
+    this.#tickAt = Number.POSITIVE_INFINITY;
+    let repeats = Math.ceil(this.#congestion.requests);
+    this.#timeouts.look(this.#table.ordered.values(), now);
+    const { oldest } = this.#timeouts;
+    if (oldest && now >= this.#slowLinks.reports.dueAt(oldest)) this.#slowLinks.reports.ask(oldest, now);
+    for (const entry of this.#table.ordered.values()) {
+      this.#expire(entry, now);
+      if (entry.abandoned || entry.open === 0 || now < entry.resendAt || this.#waitsLonger(entry, now)) continue;
+      if (repeats-- > 0) this.#repeat(entry, now);
+      else entry.resendAt = now + this.#router.waitMs(entry, 1);
+    }
+    for (const entry of this.#table.unordered.values()) {
+      this.#expire(entry, now);
+      if (entry.open === 0 || now < entry.resendAt || this.#waitsLonger(entry, now)) continue;
+      this.#readAgain(entry, now);
+    }
+    let waiting = false;
+    for (const queue of this.#queues) {
+      if (queue.empty) continue;
+      for (const call of queue.expired(now, this.#timeouts)) {
+        this.#calls.reject(call, this.#timedOut(call, now));
+      }
+      waiting ||= !queue.empty;
+    }
+    if (waiting || this.#resolutions.windowNarrows) this.#requests.scheduleFlush();
+    this.arm(now);
+  };
+
+  onProgress(position: number, progress: RequestProgress): void {
+    const uploads = this.#replicas.connections[position]?.uploads;
+    const now = this.#clock.monotonicMs();
+    if (!uploads || !this.#slowLinks.reports.take(uploads, progress, now)) return;
+    const entry = this.#table.ordered.get(progress.sequence);
+    if (!entry || entry.abandoned) return;
+    if (progress.place === "held") uploads.withdraw(entry);
+    this.#timeouts.progressed(entry, this.#slowLinks.progressedAt(entry));
+    // A large request that waited for this answer need not wait for the timer too.
+    const waited = isUploadToLeader(entry) && entry.resendAt <= now + SLOW_LINK_STEP_MS;
+    if (waited && !this.#waitsLonger(entry, now)) this.#repeat(entry, now);
+  }
+
+  #timedOut(call: Call, now: number): QuorateError {
+    return timedOut(call, this.#replicas.reach, this.#timeouts.blockedMs(now));
+  }
+
+  /** Postpones the retry if a slow link explains the delay. */
+  #waitsLonger(entry: InFlight, now: number): boolean {
+    const links = this.#slowLinks;
+    if (!links.hasTime(entry, now) || !(links.awaitsLeader(entry, now) || links.downloads(entry, now))) return false;
+    this.#timeouts.progressed(entry, now);
+    entry.resendAt = now + SLOW_LINK_STEP_MS;
+    return true;
+  }
+
+  #readAgain(entry: InFlight, now: number): void {
+    const { route, replier, votes, attempts } = entry;
+    const { connections, view } = this.#replicas;
+    const slowReplier = votes.at(replier)?.body !== "full" && connections[replier]?.receives(now);
+    if (slowReplier) this.#replicas.suspect(replier);
+    this.#router.failed(entry, "late", now);
+    if (route.type === "quorum") this.#sender.askSpared(entry, route.spared, now);
+    // Try another replica: ordering the read would make every replica send the large result.
+    else if (route.type === "one" || (slowReplier && attempts <= view.f)) this.#sender.elsewhere(entry, now);
+    else this.#requests.issueAgain(entry);
+  }
+
+  #repeat(entry: InFlight, now: number): void {
+    const { route, bytes } = entry;
+    if (route.type === "leader" && bytes.length > PART_BYTES)
+      this.#replicas.connections[route.position]?.uploads?.doubt(now);
+    // A small request behind the session's own upload is late through no fault of the leader.
+    if (bytes.length > PART_BYTES || !this.#uploading) this.#router.failed(entry, "late", now);
+    if (entry.attempts === 1 && !entry.everybody && entry.votes.voters >= this.#replicas.view.quorum) {
+      if (entry.votes.at(entry.replier)?.body !== "full") this.#replicas.suspect(entry.replier);
+    }
+    this.#sender.resend(entry, now);
+  }
+
+  get #uploading(): boolean {
+    const { oldest } = this.#timeouts;
+    return oldest !== undefined && isUploadToLeader(oldest);
+  }
+
+  #expire(entry: InFlight, now: number): void {
+    for (const waiter of entry.waiters) {
+      if (!waiter.done && now >= waiter.timeoutAt) this.#calls.reject(waiter, this.#timedOut(waiter, now));
+    }
+    if (
+      now >= entry.timeoutAt &&
+      !entry.abandoned &&
+      (this.#slowLinks.awaitsLeader(entry, now) || this.#slowLinks.uploads(entry, now))
+    )
+      this.#timeouts.progressed(entry, now);
+    for (const call of this.#timeouts.overdue(entry, now)) this.#requests.giveUp(call, this.#timedOut(call, now));
+  }
+}
