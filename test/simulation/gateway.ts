@@ -15,12 +15,8 @@ import type { Member, ReplicaId } from "../../protocol/ordering/view.ts";
 import type { ClientConnection, Gateway } from "../../server/network/base/contract.ts";
 import { authenticator } from "../../server/network/gateway/authenticator.ts";
 import type { Carrier } from "../../server/network/gateway/carrier.ts";
-import {
-  type ClientSession,
-  ClientSessions,
-  GATEWAY_LIMITS,
-  type SessionTime,
-} from "../../server/network/gateway/client-session.ts";
+import type { ClientSession } from "../../server/network/gateway/client-session.ts";
+import { ClientSessions, GATEWAY_LIMITS, type SessionTime } from "../../server/network/gateway/client-sessions.ts";
 import { observed } from "./altered-transport.ts";
 import { type Endpoint, type Network, Stream, type StreamEnd } from "./network.ts";
 

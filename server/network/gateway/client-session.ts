@@ -1,30 +1,9 @@
-/**
- * The gateway's rules for a client connection, independent of the transport (protocol sections 2, 3 and 8): HELLO with a fresh
- * nonce, AUTH with a MAC over it, WELCOME, then requests. It also bounds the handshake time, the number of connections and
- * their unread bytes.
- */
+/** Decodes the frames of one client connection, and passes on no request before AUTH (protocol sections 2 and 3). */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import { assertNever, isRejection } from "../../../protocol/base/errors.ts";
+import { isRejection } from "../../../protocol/base/errors.ts";
 import {
-  CLIENT_FRAME_BYTES_MAX,
-  CONNECTION_QUEUE_BYTES_MAX,
-  CONNECTIONS_MAX,
-  CONNECTIONS_PER_CLIENT_MAX,
-  CONNECTIONS_QUEUE_BYTES_MAX,
-  HANDSHAKE_MS_MAX,
-  IDLE_CONNECTION_MS_MAX,
-  STRANGERS_MAX,
-} from "../../../protocol/base/limits.ts";
-import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import { clientIdOf, type Identity, publicKeysFrom } from "../../../protocol/crypto/identity.ts";
-import {
-  encodeAddresses,
-  encodeCapabilities,
-  encodeLeader,
-  encodeLinks,
   encodeNotice,
-  encodePong,
   type FetchLinks,
   type PingName,
   type Signal,
@@ -34,12 +13,9 @@ import {
   type Auth,
   CLOSE_CODES,
   decodeClientFrame,
-  encodeHello,
   encodeWelcome,
-  NONCE_BYTES,
   type SealedFrame,
 } from "../../../protocol/gateway/client-frames.ts";
-import { nonceAt } from "../../../protocol/gateway/client-handshake.ts";
 import {
   encodePartAck,
   type Part,
@@ -48,73 +24,31 @@ import {
   type Upload,
 } from "../../../protocol/gateway/large-requests.ts";
 import type { ClientConnection, GatewayEvents } from "../base/contract.ts";
-import { Strangers } from "../base/strangers.ts";
-import type { Authenticate } from "./authenticator.ts";
-import type { Carrier, CarrierLimits, Receiver, Receivers } from "./carrier.ts";
-import { FloodGuard } from "./flood-guard.ts";
-import { GatewayEncryption } from "./gateway-encryption.ts";
-import { SealedQueue } from "./sealed-queue.ts";
+import type { Carrier, Receiver } from "./carrier.ts";
+import type { FloodGuard } from "./flood-guard.ts";
+import type { GatewayEncryption } from "./gateway-encryption.ts";
 
 export type CloseName = keyof typeof CLOSE_CODES;
 
-export interface GatewayLimits extends CarrierLimits {
-  readonly connectionsMax: number;
-  readonly connectionsPerClientMax: number;
-  readonly strangersMax: number;
-  /** Maximum unread bytes across all connections. */
-  readonly queuesBytesMax: number;
-}
-
-export const GATEWAY_LIMITS: GatewayLimits = {
-  connectionsMax: CONNECTIONS_MAX,
-  connectionsPerClientMax: CONNECTIONS_PER_CLIENT_MAX,
-  strangersMax: STRANGERS_MAX,
-  frameBytesMax: CLIENT_FRAME_BYTES_MAX,
-  queueBytesMax: CONNECTION_QUEUE_BYTES_MAX,
-  queuesBytesMax: CONNECTIONS_QUEUE_BYTES_MAX,
-  handshakeMs: HANDSHAKE_MS_MAX,
-  idleMs: IDLE_CONNECTION_MS_MAX,
-};
-
-export interface SessionTime {
-  /** A monotonic clock. */
-  nowMs(): number;
-  /** Repeats `run` until the returned function is called. */
-  every(periodMs: number, run: () => void): () => void;
-}
-
-const REAL_TIME: SessionTime = {
-  nowMs: () => performance.now(),
-  every(periodMs, run) {
-    const timer = setInterval(run, periodMs);
-    return () => clearInterval(timer);
-  },
-};
-
-export interface ClientSessionsOptions {
-  readonly crypto: Crypto;
-  readonly cluster: Digest;
-  readonly replica: number;
-  readonly view: number;
-  readonly authenticate: Authenticate;
-  readonly events: Omit<GatewayEvents, "admit" | "administers">;
-  readonly limits: GatewayLimits;
-  /** Without these keys, the gateway cannot encrypt. */
-  readonly identity?: Identity;
-  readonly time?: SessionTime;
-}
-
 /** The frames that the gateway answers itself. */
-type Question = FetchLinks | Exclude<Signal, { type: `CAN_${string}` }>;
+export type Question = FetchLinks | Exclude<Signal, { type: `CAN_${string}` }>;
+
+/** What a connection needs from client-sessions.ts. */
+export interface SessionOwner {
+  readonly events: Pick<GatewayEvents, "onUpload">;
+  readonly floods: Pick<FloodGuard, "turnedAway">;
+  auth(session: ClientSession, auth: Auth): void;
+  request(session: ClientSession, envelope: Uint8Array, request: Uint8Array): void;
+  repeat(session: ClientSession, repeat: Repeat): void;
+  sealed(session: ClientSession, frame: SealedFrame): void;
+  answer(session: ClientSession, question: Question): void;
+  queued(session: ClientSession): void;
+  fault(code: string, remote: string, session: ClientSession): void;
+  remove(session: ClientSession): void;
+}
 
 const WELCOME = encodeWelcome();
 const PART_ACK = encodePartAck();
-const STILL_HERE = encodeNotice(0);
-/** A client that pings gets a notice after this many seconds without a frame, because its ping may be stuck behind a large request. */
-const QUIET_LOOKS_MAX = 3;
-/** Rate limit for a connection's control queries: one per interval, with bursts of `ANSWERS_AT_ONCE_MAX`. Excess ones are dropped. */
-const ANSWER_MS_MIN = 250;
-const ANSWERS_AT_ONCE_MAX = 8;
 /** The close reason for unencrypted clients, which the first release shows to its user. At most 123 bytes. */
 export const PLAIN_REASON = "this cluster accepts only encrypted connections: install a newer release of the client";
 
@@ -145,13 +79,13 @@ export class ClientSession implements ClientConnection, Receiver {
   /** The rate limiter's virtual time: each answer advances it by `ANSWER_MS_MIN`. */
   answersPaidMs = 0;
   readonly together: ((send: () => void) => void) | null;
-  readonly #owner: ClientSessions;
+  readonly #owner: SessionOwner;
   readonly #carrier: Carrier;
   #joiner: PartJoiner | null = null;
 
   constructor(options: {
     id: number;
-    owner: ClientSessions;
+    owner: SessionOwner;
     carrier: Carrier;
     nonce: Uint8Array;
     openedMs: number;
@@ -306,271 +240,4 @@ export class ClientSession implements ClientConnection, Receiver {
     if (fault !== null) this.#owner.fault(fault, this.remote, this);
     this.#owner.remove(this);
   }
-}
-
-export class ClientSessions implements Receivers<ClientSession> {
-  readonly events: Omit<GatewayEvents, "admit" | "administers">;
-  readonly limits: GatewayLimits;
-  readonly floods = new FloodGuard((client) => this.#cutOff(client));
-  readonly #options: ClientSessionsOptions;
-  readonly #open = new Set<ClientSession>();
-  readonly #strangers = new Strangers<ClientSession>();
-  readonly #bySession = new Map<Digest, Map<number, ClientSession>>();
-  readonly #byAccount = new Map<Digest, Set<ClientSession>>();
-  /** The connections with unread bytes, as of their last check. `#queuedBytes` is the sum. */
-  readonly #slow = new Map<ClientSession, number>();
-  #queuedBytes = 0;
-  readonly #time: SessionTime;
-  readonly #endWatch: () => void;
-  readonly #sealed: SealedQueue | null;
-  #lastId = 0;
-
-  constructor(options: ClientSessionsOptions) {
-    this.#options = options;
-    this.events = options.events;
-    this.limits = options.limits;
-    this.#time = options.time ?? REAL_TIME;
-    const { sealed } = options.events;
-    this.#sealed = sealed ? new SealedQueue(sealed, this.#time) : null;
-    this.#endWatch = this.#time.every(Math.min(1_000, options.limits.handshakeMs / 4), () => this.#expire());
-  }
-
-  get size(): number {
-    return this.#open.size;
-  }
-
-  get queuedBytes(): number {
-    return this.#queuedBytes;
-  }
-
-  /**
-   * Sends HELLO. If too many connections are open, evicts an unauthenticated one, or else closes the new one.
-   */
-  open(carrier: Carrier): ClientSession {
-    const { crypto, cluster, replica, view, identity } = this.#options;
-    const timeMs = this.events.timeMs?.();
-    const encrypts = identity !== undefined;
-    const nonce = timeMs === undefined ? crypto.random(NONCE_BYTES) : nonceAt(crypto, cluster, { timeMs, encrypts });
-    const openedMs = this.#time.nowMs();
-    const session = new ClientSession({ id: ++this.#lastId, owner: this, carrier, nonce, openedMs });
-    if (this.#open.size >= this.limits.connectionsMax || this.#strangers.size >= this.limits.strangersMax) {
-      (this.#strangers.nextToEvict() ?? session).fail("TOO_MANY_CONNECTIONS", "TOO_MANY_CONNECTIONS");
-      if (session.closed) return session;
-    }
-    this.#open.add(session);
-    this.#strangers.add(session, carrier.remote);
-    const hello = encodeHello({ cluster, replica, view, nonce });
-    if (identity) session.encryption = new GatewayEncryption({ crypto, cluster, own: identity, hello });
-    session.send(hello);
-    return session;
-  }
-
-  /** If all clients together have too many unread bytes, the account with the most loses its slowest connection. */
-  queued(session: ClientSession): void {
-    this.#look(session);
-    if (this.#queuedBytes <= this.limits.queuesBytesMax) return;
-    for (const each of [...this.#slow.keys()]) this.#look(each);
-    if (this.#queuedBytes <= this.limits.queuesBytesMax) return;
-    slowestReader(this.#slow)?.fail("TOO_SLOW", "TOO_SLOW");
-  }
-
-  #look(session: ClientSession): void {
-    const { queuedBytes } = session;
-    this.#queuedBytes += queuedBytes - (this.#slow.get(session) ?? 0);
-    if (queuedBytes > 0) this.#slow.set(session, queuedBytes);
-    else this.#slow.delete(session);
-  }
-
-  connectionOf(client: Digest, session: number): ClientConnection | undefined {
-    return this.#bySession.get(client)?.get(session);
-  }
-
-  /** Handles a request, unless the flood guard closes the connection because of it. */
-  request(session: ClientSession, envelope: Uint8Array, request: Uint8Array): void {
-    this.floods.recordRequest(session.account, request.length, this.#time.nowMs());
-    if (!session.closed) this.events.onRequest(session, envelope, request);
-  }
-
-  repeat(session: ClientSession, repeat: Repeat): void {
-    this.floods.recordRequest(session.account, 0, this.#time.nowMs());
-    if (!session.closed) this.events.onRepeat?.(session, repeat);
-  }
-
-  sealed(session: ClientSession, frame: SealedFrame): void {
-    this.floods.recordRequest(session.account, frame.message.length, this.#time.nowMs());
-    if (!session.closed && !this.#sealed?.add(session, frame)) session.fail("BAD_FRAME", "UNEXPECTED_SEALED");
-  }
-
-  #cutOff(account: Digest): void {
-    for (const session of [...(this.#byAccount.get(account) ?? [])])
-      if (this.floods.barred(account, this.#time.nowMs(), session.client !== account)) session.fail("FLOOD", "FLOOD");
-  }
-
-  auth(session: ClientSession, auth: Auth): void {
-    if (session.authenticated || session.held || auth.session === 0) {
-      session.fail("BAD_FRAME", "UNEXPECTED_AUTH");
-      return;
-    }
-    const { crypto, authenticate } = this.#options;
-    const claimed = clientIdOf(crypto, publicKeysFrom(auth.keys));
-    session.account = this.events.accountOf?.(claimed) ?? claimed;
-    // Check for a ban first, because deriving the shared key is expensive.
-    session.held = this.floods.barred(session.account, this.#time.nowMs(), claimed !== session.account);
-    if (session.held) return;
-    const outcome = authenticate(auth, session.nonce, session.encrypted);
-    if ("refused" in outcome) session.fail(outcome.refused, outcome.refused, outcome.reason);
-    else if (!session.encrypted && this.events.admitPlain?.(outcome.client) === false) session.refusePlain();
-    else {
-      session.administers = outcome.administers ?? false;
-      this.#welcome(session, outcome.client, auth.session);
-      if (session.authenticated) this.events.onAuthenticated?.(session, auth.keys);
-    }
-  }
-
-  /** Answers control queries even before AUTH, because a client with an old view may not know the current members' keys. */
-  answer(session: ClientSession, question: Question): void {
-    const nowMs = this.#time.nowMs();
-    const paidMs = Math.max(session.answersPaidMs, nowMs) + ANSWER_MS_MIN;
-    if (paidMs - nowMs > ANSWER_MS_MIN * ANSWERS_AT_ONCE_MAX) {
-      this.fault("LINKS_RATE", session.remote, session);
-      return;
-    }
-    session.answersPaidMs = paidMs;
-    switch (question.type) {
-      case "FETCH_LINKS":
-        session.send(encodeLinks(question.fromView, this.events.links?.(question.fromView) ?? []));
-        return;
-      case "ASK_ADDRESSES":
-        session.send(encodeAddresses(this.events.addresses?.() ?? null));
-        return;
-      case "ASK_CAPABILITIES":
-        session.send(
-          encodeCapabilities({
-            sealedRequests: this.#sealed !== null,
-            largeRequests: this.events.onRepeat !== undefined,
-            uploadGrants: this.events.onUpload !== undefined,
-          }),
-        );
-        return;
-      case "ASK_LEADER":
-        session.followsLeader = true;
-        this.#tellLeader(session);
-        return;
-      case "PING":
-      case "BLIND_PING":
-        session.ping = question.type;
-        session.send(encodePong(question.type, this.events.serves?.() ?? true));
-        return;
-      default:
-        assertNever(question);
-    }
-  }
-
-  #tellLeader(session: ClientSession): void {
-    session.send(encodeLeader(this.events.collector?.() ?? null));
-  }
-
-  collectorChanged(): void {
-    for (const session of this.#open) if (session.followsLeader) this.#tellLeader(session);
-  }
-
-  requireEncryption(): void {
-    for (const session of this.#open) if (session.authenticated && !session.encrypted) session.refusePlain();
-  }
-
-  #welcome(session: ClientSession, client: Digest, number: number): void {
-    if (!this.#mayStay(client, session.account, number)) {
-      session.fail("TOO_MANY_CONNECTIONS", "TOO_MANY_CONNECTIONS");
-      return;
-    }
-    this.#strangers.delete(session);
-    session.client = client;
-    session.session = number;
-    session.authenticated = true;
-    const sessions = this.#bySession.get(client) ?? new Map<number, ClientSession>();
-    this.#bySession.set(client, sessions);
-    this.#byAccount.set(session.account, (this.#byAccount.get(session.account) ?? new Set()).add(session));
-    const older = sessions.get(number);
-    sessions.set(number, session);
-    older?.close(CLOSE_CODES.SUPERSEDED, "SUPERSEDED");
-    session.welcome();
-  }
-
-  /**
-   * If the gateway is full, the account with the most connections loses one. A main client is never locked out by clients that it added.
-   */
-  #mayStay(client: Digest, account: Digest, session: number): boolean {
-    const { connectionsMax, connectionsPerClientMax, strangersMax } = this.limits;
-    if (this.connectionOf(client, session)?.account === account) return true;
-    const own = this.#byAccount.get(account);
-    if (own && own.size >= connectionsPerClientMax) {
-      const added = client === account ? [...own].findLast((each) => each.client !== client) : undefined;
-      added?.fail("TOO_MANY_CONNECTIONS", "TOO_MANY_CONNECTIONS");
-      return added !== undefined;
-    }
-    const kept = Math.min(strangersMax, Math.floor(connectionsMax / 10));
-    if (this.#open.size - this.#strangers.size < connectionsMax - kept) return true;
-    // The limit is lower only if the process has too few file descriptors.
-    if (connectionsMax < CONNECTIONS_MAX) this.full();
-    let most: ReadonlySet<ClientSession> = new Set();
-    for (const sessions of this.#byAccount.values()) if (sessions.size > most.size) most = sessions;
-    if (most.size <= (own?.size ?? 0) + 1) return false;
-    [...most].at(-1)?.fail("TOO_MANY_CONNECTIONS", "TOO_MANY_CONNECTIONS");
-    return true;
-  }
-
-  full(): void {
-    this.events.onFull?.();
-  }
-
-  fault(code: string, remote: string, session?: ClientSession): void {
-    this.events.onFault(session?.authenticated ? { code, remote, client: session.client } : { code, remote });
-  }
-
-  remove(session: ClientSession): void {
-    this.#strangers.delete(session);
-    this.#queuedBytes -= this.#slow.get(session) ?? 0;
-    this.#slow.delete(session);
-    if (!this.#open.delete(session) || !session.authenticated) return;
-    const shared = this.#byAccount.get(session.account);
-    if (shared?.delete(session) && shared.size === 0) this.#byAccount.delete(session.account);
-    const sessions = this.#bySession.get(session.client);
-    if (sessions?.get(session.session) === session) {
-      sessions.delete(session.session);
-      if (sessions.size === 0) this.#bySession.delete(session.client);
-    }
-    this.events.onClosed(session);
-  }
-
-  close(): void {
-    this.#endWatch();
-    this.#sealed?.close();
-    for (const session of this.#open) session.close(CLOSE_CODES.GOING_AWAY, "GOING_AWAY");
-  }
-
-  #expire(): void {
-    for (const session of [...this.#slow.keys()]) this.#look(session);
-    for (const session of this.#open) {
-      if (session.ping !== null && ++session.quietLooks >= QUIET_LOOKS_MAX) session.send(STILL_HERE);
-    }
-    const openedBefore = this.#time.nowMs() - this.limits.handshakeMs;
-    for (const session of this.#strangers) {
-      if (session.openedMs > openedBefore) return;
-      if (session.held) session.fail("FLOOD", "FLOOD");
-      else session.fail("UNAUTHENTICATED", "HANDSHAKE_TIMEOUT");
-    }
-  }
-}
-
-/** Sums by account first, or one account's many slow connections would displace another's large reply. */
-function slowestReader(unread: ReadonlyMap<ClientSession, number>): ClientSession | undefined {
-  const byAccount = new Map<Digest, number>();
-  for (const [{ account }, bytes] of unread) byAccount.set(account, (byAccount.get(account) ?? 0) + bytes);
-  let slowest: { session: ClientSession; bytes: number; accountBytes: number } | undefined;
-  for (const [session, bytes] of unread) {
-    const accountBytes = byAccount.get(session.account) ?? 0;
-    if (!slowest || (accountBytes - slowest.accountBytes || bytes - slowest.bytes) > 0)
-      slowest = { session, bytes, accountBytes };
-  }
-  return slowest?.session;
 }

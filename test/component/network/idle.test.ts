@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { WebSocket } from "ws";
-import { GATEWAY_LIMITS } from "../../../server/network/gateway/client-session.ts";
+import { GATEWAY_LIMITS } from "../../../server/network/gateway/client-sessions.ts";
 import { openWsGateway } from "../../../server/network/gateway/gateway-ws.ts";
 
 test("the gateway pings and then disconnects a silent client, but keeps one that answers or sends slowly", async () => {

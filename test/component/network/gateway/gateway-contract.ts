@@ -30,7 +30,8 @@ import {
 } from "../../../../protocol/gateway/client-frames.ts";
 import { encodeParts, PART_BYTES } from "../../../../protocol/gateway/large-requests.ts";
 import type { ClientConnection, Gateway, GatewayEvents } from "../../../../server/network/base/contract.ts";
-import { type GatewayLimits, PLAIN_REASON } from "../../../../server/network/gateway/client-session.ts";
+import { PLAIN_REASON } from "../../../../server/network/gateway/client-session.ts";
+import type { GatewayLimits } from "../../../../server/network/gateway/client-sessions.ts";
 import { openGateway } from "../../../../server/network/gateway/gateway.ts";
 import { freeBasePort } from "../../../support/ports.ts";
 import { fakeTimers } from "../../../support/virtual-time.ts";

@@ -23,7 +23,7 @@ import {
 } from "../../../../protocol/gateway/client-frames.ts";
 import type { ClientConnection } from "../../../../server/network/base/contract.ts";
 import type { Carrier } from "../../../../server/network/gateway/carrier.ts";
-import { GATEWAY_LIMITS } from "../../../../server/network/gateway/client-session.ts";
+import { GATEWAY_LIMITS } from "../../../../server/network/gateway/client-sessions.ts";
 import { type GatewayOptions, openGateway } from "../../../../server/network/gateway/gateway.ts";
 import { Outbox, WAITING_RECORDS_MAX } from "../../../../server/network/gateway/thread/outbox.ts";
 import {

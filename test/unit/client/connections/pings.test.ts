@@ -7,11 +7,8 @@ import { readU32 } from "../../../../protocol/base/layout.ts";
 import { CLIENT_SILENCE_MS_MAX, IDLE_CONNECTION_MS_MAX, LINK_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import { encodeLinks, encodeSignal } from "../../../../protocol/gateway/capabilities.ts";
 import { decodeClientFrame } from "../../../../protocol/gateway/client-frames.ts";
-import {
-  type ClientSession,
-  ClientSessions,
-  GATEWAY_LIMITS,
-} from "../../../../server/network/gateway/client-session.ts";
+import type { ClientSession } from "../../../../server/network/gateway/client-session.ts";
+import { ClientSessions, GATEWAY_LIMITS } from "../../../../server/network/gateway/client-sessions.ts";
 import { crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
 import { awaitResult, connectedToStore, opened } from "../fixture.ts";
 

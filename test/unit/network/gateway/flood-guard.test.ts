@@ -9,11 +9,8 @@ import {
 } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { CLOSE_CODES, encodeAuth, encodeRequestFrame } from "../../../../protocol/gateway/client-frames.ts";
-import {
-  type ClientSession,
-  ClientSessions,
-  GATEWAY_LIMITS,
-} from "../../../../server/network/gateway/client-session.ts";
+import type { ClientSession } from "../../../../server/network/gateway/client-session.ts";
+import { ClientSessions, GATEWAY_LIMITS } from "../../../../server/network/gateway/client-sessions.ts";
 import { FloodGuard } from "../../../../server/network/gateway/flood-guard.ts";
 
 const STEP_MS = 10;
