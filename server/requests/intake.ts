@@ -6,10 +6,10 @@
  * 4. The core receives the request with its original bytes, so it is never re-encoded.
  */
 
-import { type Digest, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, type Rejection, reject } from "../../protocol/base/errors.ts";
-import { LARGE_RESULT_BYTES, READ_BYTES_PER_COST, READS_TURN_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
-import { CLOSE_CODES, type ReplyStatus } from "../../protocol/gateway/client-frames.ts";
+import { LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
+import { CLOSE_CODES } from "../../protocol/gateway/client-frames.ts";
 import {
   type BodyState,
   encodeProgress,
@@ -19,27 +19,26 @@ import {
 } from "../../protocol/gateway/large-requests.ts";
 import {
   decodeRequest,
-  type Envelope,
   EVERYBODY,
   type Glance,
   glance,
-  LOCAL_READ,
   type Request,
   requestKey,
 } from "../../protocol/ordering/request.ts";
 import { lotOf, requestCost } from "../consensus/queue/admission.ts";
-import { costOf } from "../consensus/queue/client-queue.ts";
 import { sourceOf } from "../consensus/queue/quotas.ts";
 import { isSigned } from "../consensus/queue/request-queue.ts";
 import type { ClientConnection } from "../network/base/contract.ts";
 import type { OrderedReply } from "../service/executor.ts";
 import { Bodies, withoutBody } from "./bodies.ts";
 import { BusyAllowance } from "./busy-allowance.ts";
-import { FairTasks } from "./fair-tasks.ts";
 import { FloodBacklog } from "./flood-backlog.ts";
 import type { IntakeCounts, IntakeParts, ServingReplica } from "./intake-contract.ts";
 import type { IntakeStage, Judged, Outcome } from "./intake-stage/contract.ts";
 import { ReadPauses } from "./read-pauses.ts";
+import { ReadScheduler } from "./read-scheduler.ts";
+import { type Asking, type Received, type Size, sizeOf } from "./received.ts";
+import { Refusals } from "./refusals.ts";
 import { Repetitions } from "./repetitions.ts";
 import { Replies } from "./replies.ts";
 import { Revocations } from "./revocations.ts";
@@ -49,27 +48,8 @@ import { Watches } from "./watches/watches.ts";
 /** A revoked client's connection is closed after this many answers. */
 const TURNED_AWAY_MAX = 64;
 
-interface Received {
-  readonly connection: ClientConnection;
-  readonly request: Request;
-  readonly envelope: Envelope;
-  readonly envelopeBytes: Uint8Array;
-}
-
-type Asking = Pick<Received, "connection" | "request">;
-
-/** A request that is answered without ordering: an unordered request, or one whose `answer` sends the reply and returns its cost. */
-type Task = Received | (Asking & { readonly answer: () => number });
-
-interface Size {
-  readonly bytes: number;
-  readonly cost: number;
-}
-
 /** Under overload, requests are refused pseudorandomly. The seed changes at this interval, so that a retry can succeed. */
 const LOTS_MS = 1_000;
-/** A client is paused this long after each answer to a replayed statement or a forbidden request, plus 1 µs per request byte. */
-const THROTTLE_US = 25_000;
 /** Up to this size a request is not refused for lack of memory, so that large ones cannot crowd it out. */
 const SMALL_REQUEST_BYTES = 1_024;
 
@@ -85,13 +65,11 @@ export class Intake {
   readonly #parts: IntakeParts;
   readonly #replica: ServingReplica;
   readonly #stage: IntakeStage;
-  readonly #emptyDigest: Digest;
   readonly #turnedAway = new WeakMap<ClientConnection, number>();
   readonly #allowance = new BusyAllowance();
   readonly #repetitions = new Repetitions();
-  readonly #reads = new FairTasks<Task>((client) => this.pauses.endUs(client));
-  /** The cost of reads that may still be answered in this turn of the event loop. */
-  #readsLeft = READS_TURN_COST;
+  readonly #refusals: Refusals;
+  readonly #reads: ReadScheduler;
 
   constructor(parts: IntakeParts, replica: ServingReplica) {
     this.#parts = parts;
@@ -110,7 +88,9 @@ export class Intake {
     this.watches = new Watches(parts, replica, this.replies, this.pauses);
     const { crypto, cluster, verifier } = parts;
     const { authenticity } = replica;
-    this.#emptyDigest = crypto.sha256(EMPTY);
+    const { counts, replies, watches, pauses } = this;
+    this.#refusals = new Refusals(crypto, replies, counts);
+    this.#reads = new ReadScheduler(parts, replica, { counts, replies, refusals: this.#refusals, watches, pauses });
     this.#stage = parts.openIntakeStage({
       crypto,
       cluster: cluster.id,
@@ -210,7 +190,7 @@ export class Intake {
       if (known.status !== "OK" || this.#parts.hooks.judgesReplies) return "missing";
       this.counts.repeated++;
       const send = (): void => this.replies.repeat(connection, known, EVERYBODY);
-      this.#metered({ connection, request }, known.result?.length ?? 0, send);
+      this.#reads.meter({ connection, request }, known.result?.length ?? 0, send);
       return "unwanted";
     }
     if (this.bodies.isInStage(connection, request.key)) return "unwanted";
@@ -223,7 +203,8 @@ export class Intake {
     if (core.queue.askedAgain(request) || core.behind) return "unwanted";
     const seen = glance(request.bytes);
     if (!draining && seen && this.#room(connection, seen, { bytes, cost: requestCost(bytes, 1) })) return "missing";
-    if (this.#allowance.tryTake(connection.account, this.#parts.clock.nowUs())) this.#busy(connection, request);
+    if (this.#allowance.tryTake(connection.account, this.#parts.clock.nowUs()))
+      this.#refusals.adviseBusy(connection, request);
     return "unwanted";
   }
 
@@ -255,8 +236,8 @@ export class Intake {
     const foreign = this.#foreign(connection, request);
     if (foreign) return foreign;
     if (!this.#hasRights(connection, request)) return this.#turnAway(connection, request);
-    if (this.#replica.draining) return this.#busy(connection, request);
-    if (envelope.view !== this.#parts.cluster.view.id) return this.#advise(connection, request, "NEWER_VIEW");
+    if (this.#replica.draining) return this.#refusals.adviseBusy(connection, request);
+    if (envelope.view !== this.#parts.cluster.view.id) return this.#refusals.advise(connection, request, "NEWER_VIEW");
     if (this.#replica.authenticity.mustSign(request.client) && envelope.authenticator.type !== "signature") {
       return this.#demandSignature({ connection, request, envelope, envelopeBytes });
     }
@@ -279,11 +260,11 @@ export class Intake {
     const known = request.kind === "unordered" ? null : this.#lookup(request);
     if (known) this.#repeat(received, known);
     else this.#replica.core.queue.askedAgain(request);
-    return known ? null : this.#advise(connection, request, "MUST_SIGN");
+    return known ? null : this.#refusals.advise(connection, request, "MUST_SIGN");
   }
 
   #room({ client, account }: ClientConnection, { kind, nameHash, lone }: Glance, { bytes, cost }: Size): boolean {
-    if (kind === "unordered") return this.#reads.room(account, bytes);
+    if (kind === "unordered") return this.#reads.hasRoom(account, bytes);
     const bytesMax = bytes > SMALL_REQUEST_BYTES ? this.#parts.heap?.inFlightBytesMax : undefined;
     const lot = lotOf(nameHash, Math.floor(this.#parts.clock.wallMs() / LOTS_MS));
     const room = this.#replica.core.queue.room({ client, bytes, cost, lot, bytesMax, lone }, sourceOf(kind));
@@ -294,7 +275,7 @@ export class Intake {
   #admit(received: Received): void {
     const { connection, request, envelope } = received;
     if (request.kind === "unordered") {
-      this.#read(received);
+      this.#reads.add(received);
       return;
     }
     const known = this.#lookup(request);
@@ -304,15 +285,15 @@ export class Intake {
     }
     const refusal = this.#parts.hooks.refusal(request) ?? this.#parts.executor.refusal(request);
     if (refusal !== null) {
-      const send = (): null => this.#refuse(connection, request, refusal);
-      if (refusal === "NOT_PERMITTED") this.#throttled(received, send);
-      else this.#metered(received, request.bytes.length, send);
+      const send = (): null => this.#refusals.refuse(connection, request, refusal);
+      if (refusal === "NOT_PERMITTED") this.#reads.throttle(received, send);
+      else this.#reads.meter(received, request.bytes.length, send);
       return;
     }
     if (this.#replica.space.diskFull) {
       const full = this.#replica.space.refusesGrowth(request);
-      if (full === null) this.#busy(connection, request);
-      else this.#refuse(connection, request, full);
+      if (full === null) this.#refusals.adviseBusy(connection, request);
+      else this.#refusals.refuse(connection, request, full);
       return;
     }
     if (this.#replica.core.queue.askedAgain(request)) {
@@ -322,13 +303,13 @@ export class Intake {
     }
     const full = this.#replica.space.refusesGrowth(request);
     if (full !== null) {
-      this.#refuse(connection, request, full);
+      this.#refusals.refuse(connection, request, full);
       return;
     }
     if (request.kind !== "ordered" && !this.#takesRepeatable(received)) return;
     const seen = glance(request.bytes);
     if (seen && !this.#room(connection, seen, sizeOf(request))) {
-      this.#busy(connection, request);
+      this.#refusals.adviseBusy(connection, request);
       return;
     }
     this.counts.admitted++;
@@ -342,12 +323,12 @@ export class Intake {
     const repeated = executor.isRepetition(request);
     if ((isStatement || repeated) && !this.#repetitions.allows(connection.account, clock.nowUs())) {
       connection.turnedAway(request.bytes.length);
-      this.#busy(connection, request);
+      this.#refusals.adviseBusy(connection, request);
       return false;
     }
     const forged = isStatement && !executor.takes(request);
     if (repeated || forged) this.#repetitions.spend(connection.account, clock.nowUs());
-    if (forged) this.#refuse(connection, request, "NOT_ADMINISTRATOR");
+    if (forged) this.#refusals.refuse(connection, request, "NOT_ADMINISTRATOR");
     return !forged;
   }
 
@@ -355,35 +336,8 @@ export class Intake {
     const { connection, request, envelope } = received;
     this.counts.repeated++;
     const send = (): void => this.replies.repeat(connection, known, envelope.replier);
-    if (request.kind === "administer") this.#throttled(received, send);
-    else this.#metered(received, known.result?.length ?? 0, send);
-  }
-
-  /** Throttles requests that a correct client sends only rarely. The first answer is not delayed. */
-  #throttled(received: Received, send: () => void): void {
-    const answer = (): number => {
-      send();
-      this.pauses.impose(received.connection.account, THROTTLE_US + received.request.bytes.length);
-      return 0;
-    };
-    this.#read({ answer, ...received });
-  }
-
-  /** An answer that involves many bytes waits for its client's turn, and is charged like a read. */
-  #metered(received: Asking, bytes: number, send: () => void): void {
-    if (bytes <= LARGE_RESULT_BYTES) {
-      send();
-      return;
-    }
-    const answer = (): number => {
-      const cost = requestCost(bytes, 0);
-      // Add an estimate for receiving, hashing and encrypting, which are not timed here.
-      const sinceUs = this.#parts.clock.nowUs() - (1_000 * bytes) / READ_BYTES_PER_COST / RESULTS_PACE;
-      send();
-      this.pauses.read(received.connection.account, { cost, sinceUs });
-      return cost;
-    };
-    this.#read({ answer, ...received });
+    if (request.kind === "administer") this.#reads.throttle(received, send);
+    else this.#reads.meter(received, known.result?.length ?? 0, send);
   }
 
   #submit({ request, envelope, envelopeBytes }: Received): void {
@@ -408,24 +362,7 @@ export class Intake {
       this.replies.repeat(connection, known, EVERYBODY);
       return null;
     }
-    return this.#replica.core.queue.askedAgain(request) ? null : this.#busy(connection, request);
-  }
-
-  /** Answers at once while this turn's budget lasts. Otherwise the read waits for its client's turn. */
-  #read(received: Task): void {
-    const { connection, request } = received;
-    if (this.#reads.size === 0 && this.#readsLeft > 0 && this.pauses.endUs(connection.account) === null) {
-      this.#readsLeft -= costOf(request) + this.#serve(received);
-      return;
-    }
-    // Check again, because the queue may have filled while the read was being authenticated.
-    if (!this.#reads.room(connection.account, request.bytes.length)) {
-      connection.turnedAway(request.bytes.length);
-      this.#busy(connection, request);
-      return;
-    }
-    this.#reads.add(connection.account, received, sizeOf(request));
-    this.#replica.schedule();
+    return this.#replica.core.queue.askedAgain(request) ? null : this.#refusals.adviseBusy(connection, request);
   }
 
   /** Serves watches and waiting reads, once per turn of the event loop. */
@@ -434,97 +371,17 @@ export class Intake {
     this.revocations.turn();
     this.grants.turn();
     this.floods.turn();
-    this.#readsLeft = READS_TURN_COST;
-    this.#reads.run(
-      () => this.#readsLeft > 0,
-      (received) => {
-        const more = this.#serve(received);
-        this.#readsLeft -= costOf(received.request) + more;
-        return more;
-      },
-    );
-    if (this.#reads.size === 0) return;
-    const { dueUs } = this.#reads;
-    if (dueUs === 0) this.#replica.schedule();
-    else this.#replica.wakeUp.by(dueUs);
-  }
-
-  /** Answers the task. Returns the cost of the answer, excluding that of the request. */
-  #serve(task: Task): number {
-    return "answer" in task ? task.answer() : this.#answerUnordered(task);
-  }
-
-  #answerUnordered({ connection, request, envelope }: Received): number {
-    this.counts.unordered++;
-    const watch = this.watches.receive(connection, request, envelope);
-    if (watch !== null) {
-      if (watch === "BUSY") this.#busy(connection, request);
-      else if (watch === "NOT_READY") this.#advise(connection, request, watch);
-      return 0;
-    }
-    const { executor, clock } = this.#parts;
-    const sinceUs = clock.nowUs();
-    const answersReads =
-      this.#replica.answersReads || (request.ackedBelow === LOCAL_READ && this.#replica.answersLocalReads);
-    const signed = this.#replica.notary?.answer(request, envelope.replier);
-    const answer = signed ?? (answersReads ? executor.query(request) : null);
-    if (!answer?.result) this.#advise(connection, request, "NOT_READY");
-    else {
-      const { result, revision: position } = answer;
-      const resultDigest = this.#parts.crypto.sha256(result);
-      this.replies.send(connection, request, {
-        status: "OK",
-        position,
-        resultDigest,
-        result,
-        replier: signed ? EVERYBODY : envelope.replier,
-      });
-      this.#parts.garbage?.read(result.length);
-    }
-    const workCost = signed?.cost ?? (answersReads ? executor.queryCost : 0);
-    const cost = requestCost(answer?.result?.length ?? 0, 0) + workCost;
-    this.pauses.read(connection.account, { cost: costOf(request) + cost, sinceUs });
-    return cost;
+    this.#reads.turn();
   }
 
   /** Refuses a client that has lost its rights since it connected. An executed request still gets its result. */
   #turnAway(connection: ClientConnection, request: Request): null {
     const known = this.#lookup(request);
-    if (!known) this.#refuse(connection, request, "NOT_PERMITTED");
+    if (!known) this.#refusals.refuse(connection, request, "NOT_PERMITTED");
     else this.replies.repeat(connection, known, EVERYBODY);
     const count = (this.#turnedAway.get(connection) ?? 0) + 1;
     this.#turnedAway.set(connection, count);
     if (count >= TURNED_AWAY_MAX) connection.close(CLOSE_CODES.NOT_A_CLIENT, "NOT_A_CLIENT");
     return null;
   }
-
-  #refuse(connection: ClientConnection, request: Request, reason: string): null {
-    this.counts.refused++;
-    const result = utf8(reason);
-    const resultDigest = this.#parts.crypto.sha256(result);
-    this.replies.send(connection, request, {
-      status: "REFUSED",
-      position: 0,
-      resultDigest,
-      result,
-      replier: EVERYBODY,
-    });
-    return null;
-  }
-
-  /** BUSY is only advice: the client asks other replicas, or this one again later. */
-  #busy(connection: ClientConnection, request: Request): null {
-    this.counts.busy++;
-    return this.#advise(connection, request, "BUSY");
-  }
-
-  #advise(connection: ClientConnection, request: Request, status: ReplyStatus): null {
-    const resultDigest = this.#emptyDigest;
-    this.replies.send(connection, request, { status, position: 0, resultDigest, result: EMPTY, replier: EVERYBODY });
-    return null;
-  }
-}
-
-function sizeOf(request: Request): Size {
-  return { cost: costOf(request), bytes: request.bytes.length };
 }

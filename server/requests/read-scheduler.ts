@@ -1,0 +1,159 @@
+/** Answers the requests that need no ordering. Accounts take turns, and each turn of the event loop has a budget (protocol section 8). */
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { LARGE_RESULT_BYTES, READ_BYTES_PER_COST, READS_TURN_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
+import { EVERYBODY, LOCAL_READ } from "../../protocol/ordering/request.ts";
+import { requestCost } from "../consensus/queue/admission.ts";
+import { costOf } from "../consensus/queue/client-queue.ts";
+import { FairTasks } from "./fair-tasks.ts";
+import type { IntakeCounts, IntakeParts, ServingReplica } from "./intake-contract.ts";
+import type { ReadPauses } from "./read-pauses.ts";
+import { type Asking, type Received, sizeOf } from "./received.ts";
+import type { Refusals } from "./refusals.ts";
+import type { Replies } from "./replies.ts";
+import type { Watches } from "./watches/watches.ts";
+
+/** A request that is answered without ordering: an unordered request, or one whose `answer` sends the reply and returns its cost. */
+type Task = Received | (Asking & { readonly answer: () => number });
+
+/** A client is paused this long after each answer to a replayed statement or a forbidden request, plus 1 µs per request byte. */
+const THROTTLE_US = 25_000;
+
+type Parts = Pick<IntakeParts, "executor" | "clock" | "crypto" | "garbage">;
+type ReadReplica = Pick<ServingReplica, "answersReads" | "answersLocalReads" | "notary" | "schedule" | "wakeUp">;
+
+interface SharedWithIntake {
+  readonly counts: IntakeCounts;
+  readonly replies: Replies;
+  readonly refusals: Refusals;
+  readonly watches: Watches;
+  readonly pauses: ReadPauses;
+}
+
+export class ReadScheduler {
+  readonly #parts: Parts;
+  readonly #replica: ReadReplica;
+  readonly #counts: IntakeCounts;
+  readonly #replies: Replies;
+  readonly #refusals: Refusals;
+  readonly #watches: Watches;
+  readonly #pauses: ReadPauses;
+  readonly #reads = new FairTasks<Task>((client) => this.#pauses.endUs(client));
+  /** The cost of reads that may still be answered in this turn of the event loop. */
+  #readsLeft = READS_TURN_COST;
+
+  constructor(parts: Parts, replica: ReadReplica, shared: SharedWithIntake) {
+    this.#parts = parts;
+    this.#replica = replica;
+    this.#counts = shared.counts;
+    this.#replies = shared.replies;
+    this.#refusals = shared.refusals;
+    this.#watches = shared.watches;
+    this.#pauses = shared.pauses;
+  }
+
+  get size(): number {
+    return this.#reads.size;
+  }
+
+  hasRoom(account: Digest, bytes: number): boolean {
+    return this.#reads.room(account, bytes);
+  }
+
+  /** Answers at once while this turn's budget lasts. Otherwise the read waits for its client's turn. */
+  add(received: Task): void {
+    const { connection, request } = received;
+    if (this.#reads.size === 0 && this.#readsLeft > 0 && this.#pauses.endUs(connection.account) === null) {
+      this.#readsLeft -= costOf(request) + this.#serve(received);
+      return;
+    }
+    // Check again, because the queue may have filled while the read was being authenticated.
+    if (!this.#reads.room(connection.account, request.bytes.length)) {
+      connection.turnedAway(request.bytes.length);
+      this.#refusals.adviseBusy(connection, request);
+      return;
+    }
+    this.#reads.add(connection.account, received, sizeOf(request));
+    this.#replica.schedule();
+  }
+
+  /** Throttles requests that a correct client sends only rarely. The first answer is not delayed. */
+  throttle(received: Received, send: () => void): void {
+    const answer = (): number => {
+      send();
+      this.#pauses.impose(received.connection.account, THROTTLE_US + received.request.bytes.length);
+      return 0;
+    };
+    this.add({ answer, ...received });
+  }
+
+  /** An answer that involves many bytes waits for its client's turn, and is charged like a read. */
+  meter(received: Asking, bytes: number, send: () => void): void {
+    if (bytes <= LARGE_RESULT_BYTES) {
+      send();
+      return;
+    }
+    const answer = (): number => {
+      const cost = requestCost(bytes, 0);
+      // Add an estimate for receiving, hashing and encrypting, which are not timed here.
+      const sinceUs = this.#parts.clock.nowUs() - (1_000 * bytes) / READ_BYTES_PER_COST / RESULTS_PACE;
+      send();
+      this.#pauses.read(received.connection.account, { cost, sinceUs });
+      return cost;
+    };
+    this.add({ answer, ...received });
+  }
+
+  turn(): void {
+    this.#readsLeft = READS_TURN_COST;
+    this.#reads.run(
+      () => this.#readsLeft > 0,
+      (received) => {
+        const more = this.#serve(received);
+        this.#readsLeft -= costOf(received.request) + more;
+        return more;
+      },
+    );
+    if (this.#reads.size === 0) return;
+    const { dueUs } = this.#reads;
+    if (dueUs === 0) this.#replica.schedule();
+    else this.#replica.wakeUp.by(dueUs);
+  }
+
+  /** Answers the task. Returns the cost of the answer, excluding that of the request. */
+  #serve(task: Task): number {
+    return "answer" in task ? task.answer() : this.#answerUnordered(task);
+  }
+
+  #answerUnordered({ connection, request, envelope }: Received): number {
+    this.#counts.unordered++;
+    const watch = this.#watches.receive(connection, request, envelope);
+    if (watch !== null) {
+      if (watch === "BUSY") this.#refusals.adviseBusy(connection, request);
+      else if (watch === "NOT_READY") this.#refusals.advise(connection, request, watch);
+      return 0;
+    }
+    const { executor, clock } = this.#parts;
+    const sinceUs = clock.nowUs();
+    const answersReads =
+      this.#replica.answersReads || (request.ackedBelow === LOCAL_READ && this.#replica.answersLocalReads);
+    const signed = this.#replica.notary?.answer(request, envelope.replier);
+    const answer = signed ?? (answersReads ? executor.query(request) : null);
+    if (!answer?.result) this.#refusals.advise(connection, request, "NOT_READY");
+    else {
+      const { result, revision: position } = answer;
+      const resultDigest = this.#parts.crypto.sha256(result);
+      this.#replies.send(connection, request, {
+        status: "OK",
+        position,
+        resultDigest,
+        result,
+        replier: signed ? EVERYBODY : envelope.replier,
+      });
+      this.#parts.garbage?.read(result.length);
+    }
+    const workCost = signed?.cost ?? (answersReads ? executor.queryCost : 0);
+    const cost = requestCost(answer?.result?.length ?? 0, 0) + workCost;
+    this.#pauses.read(connection.account, { cost: costOf(request) + cost, sinceUs });
+    return cost;
+  }
+}
