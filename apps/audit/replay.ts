@@ -19,9 +19,10 @@ import type { Request } from "../../protocol/ordering/request.ts";
 import { decodeStoreCommand, encodeStoreResult, type StoreCommand } from "../../protocol/store/store-commands.ts";
 import { statementOf } from "../../server/service/administration.ts";
 import type { ExecutionContext, ServiceState, StoredState } from "../../server/service/contract.ts";
-import { Executor, type OrderedReply } from "../../server/service/executor.ts";
+import { Executor } from "../../server/service/executor.ts";
 import { foundingOf } from "../../server/service/executor-options.ts";
 import { KvService } from "../../server/service/kv-service.ts";
+import type { OrderedReply } from "../../server/service/screening.ts";
 import type { StoredChange, Version } from "../../server/service/store/contract.ts";
 
 interface Placed {
@@ -107,7 +108,10 @@ export class Replay {
     };
     this.#options = options;
     this.executor = new Executor({ crypto, ...foundingOf(cluster), stored, applied, service });
-    this.executor.listen({ wants: () => this.#onChange !== null, changed: (change) => this.#onChange?.(change) });
+    this.executor.loader.listen({
+      wants: () => this.#onChange !== null,
+      changed: (change) => this.#onChange?.(change),
+    });
   }
 
   /** Valid until the next batch. */
@@ -134,7 +138,7 @@ export class Replay {
     };
     this.#onChange = ({ key, revision, version }) => {
       const writer = this.#service?.running ?? null;
-      const name = writer === null ? null : executor.names.get(writer);
+      const name = writer === null ? null : executor.governed.names.get(writer);
       const put = version && putOf(version);
       audited.push({ type: "change", key, revision, writer, name, stamped, put, ...placed() });
     };
@@ -158,7 +162,12 @@ export class Replay {
       const statement = statementOf(request);
       if (statement === null || statement.type === "list") continue;
       const digest = statementDigest(crypto, cluster.id, statement);
-      if (seen.has(digest) || this.executor.lookup(request) !== null || !this.executor.proven(request)) continue;
+      if (
+        seen.has(digest) ||
+        this.executor.screening.lookup(request) !== null ||
+        !this.executor.screening.proven(request)
+      )
+        continue;
       seen.add(digest);
       statements.set(index, statement);
     }

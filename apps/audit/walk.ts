@@ -275,7 +275,7 @@ class Walk {
   async #begin(state: ScratchState, applied: Position, restsOnOldKeys: boolean): Promise<void> {
     try {
       const replay = new Replay({ crypto: this.#archive.crypto, cluster: this.#cluster, stored: state, applied });
-      for await (const [key, value] of state.entries()) replay.executor.load(key, value);
+      for await (const [key, value] of state.entries()) replay.executor.loader.load(key, value);
       this.#running = { replay, state, start: { after: momentOf(replay), restsOnOldKeys } };
       this.#visitor.begin?.(replay);
     } catch (error) {

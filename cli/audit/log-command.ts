@@ -118,7 +118,7 @@ function keyLine(change: AuditedChange, { writer: wanted, keysOnly, format }: Lo
 }
 
 function clientLine({ type, instance, timeMs, ...ids }: AuditedClient, { replay, request }: Context): string {
-  const who = (id: string): Who => ({ key: hex(id), name: replay.executor.names.get(id) });
+  const who = (id: string): Who => ({ key: hex(id), name: replay.executor.governed.names.get(id) });
   const [client, sender] = [who(ids.client), who(ids.sender)];
   if (!isWanted(request.writer, [sender])) return "";
   if (request.format === "json") return `${JSON.stringify({ type, client, sender, timeMs, instance })}\n`;
@@ -129,7 +129,7 @@ function clientLine({ type, instance, timeMs, ...ids }: AuditedClient, { replay,
 function statementLine(audited: AuditedStatement, context: Context): string {
   const { statement, instance, timeMs, refusal } = audited;
   const { archive, replay, request } = context;
-  const nameOf = (digits: string): string | null => replay.executor.names.get(latin1(fromHex(digits)));
+  const nameOf = (digits: string): string | null => replay.executor.governed.names.get(latin1(fromHex(digits)));
   const signers = statement.signatures.map(({ key }) => ({ key: hex(key), name: nameOf(hex(key)) }));
   const sender = { key: hex(audited.sender), name: nameOf(hex(audited.sender)) };
   const authors = refusal === null ? signers : [sender];

@@ -40,7 +40,7 @@ function stepOf(statement: administration.Statement, { crypto, cluster, chain }:
     if (type === "invite" || (level !== null && level <= executor.level)) return "done";
     for (let id = 0; expected && id < chain().newest.id; id++)
       if (chain().of(id)?.digest === expected) return chain().of(id + 1)?.digest === resulting ? "done" : "void";
-    const verdict = executor.statements.verdictOn({ number, subject, digest: () => digest });
+    const verdict = executor.governed.statements.verdictOn({ number, subject, digest: () => digest });
     if (verdict.type !== "judged") return verdict.type === "open" ? "waiting" : "void";
     return administration.decodeAdministrationResult(verdict.result).type === "executed" ? "done" : "void";
   };

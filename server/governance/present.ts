@@ -30,5 +30,5 @@ export function presentPage(executor: Executor, question: PresentQuestion, shows
     return { ...found, writers: [...writers].map(([id, keys]) => ({ id: id ? bytesOf(id) : EMPTY, keys })) };
   });
   const keysOfClients = question.clients.map((client) => history?.keysOf?.(latin1(client)) ?? 0);
-  return { ranges, keysOfClients, rules: executor.rules?.rules.map(({ prefix }) => prefix) ?? [] };
+  return { ranges, keysOfClients, rules: executor.governed.rules?.rules.map(({ prefix }) => prefix) ?? [] };
 }

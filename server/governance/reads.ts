@@ -66,35 +66,44 @@ function withoutApply(bytes: Uint8Array): Uint8Array {
 
 type Wanted = (key: string) => boolean;
 
-function namesPage({ names }: Executor, after: Uint8Array | null, wanted?: Wanted): { names: Naming[]; more: boolean } {
+function namesPage(
+  { governed: { names } }: Executor,
+  after: Uint8Array | null,
+  wanted?: Wanted,
+): { names: Naming[]; more: boolean } {
   const found = names.after(latin1(after ?? EMPTY), NAMES_PAGE_MAX + 1, wanted);
   const page = found.slice(0, NAMES_PAGE_MAX).map(([key, name]) => ({ key: bytesOf(key), name }));
   return { names: page, more: found.length > page.length };
 }
 
-function clientsPage({ grants }: Executor, after: Uint8Array | null, wanted?: Wanted): Uint8Array {
+function clientsPage({ governed: { grants } }: Executor, after: Uint8Array | null, wanted?: Wanted): Uint8Array {
   const result = grants.list(after ?? EMPTY, { nowMs: 0, number: 0 }, wanted);
   assert(result.type === "listed", "the question has a client id or none");
   return result.page;
 }
 
-function managingIn({ parties }: Executor): string[] {
+function managingIn({ governed: { parties } }: Executor): string[] {
   return parties.parties.filter((party) => parties.managesClients(party));
 }
 
 export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readonly [string, Handler])[] {
   const overseer = (executor: Executor, keys: PublicKeys): boolean =>
     executor.view.administrators.some((key) => sameBytes(key, keys.signKey)) ||
-    executor.permitsAll(clientIdOf(crypto, keys), nowMs());
+    executor.screening.permitsAll(clientIdOf(crypto, keys), nowMs());
   const anybody = (): boolean => true;
   /**
    * An administrator sees values only if it already has access: through its party's replica, or a grant that needs only its own signature.
    */
   const seesValues = (executor: Executor, keys: PublicKeys): boolean => {
-    const { view, names } = executor;
+    const { view } = executor;
+    const { names } = executor.governed;
     const party = (key: Uint8Array): string => partyOf(names.get(latin1(key)) ?? hex(key));
     const hasReplica = view.members.some(({ signKey }) => party(signKey) === party(keys.signKey));
-    return hasReplica || view.administratorThreshold === 1 || executor.permitsAll(clientIdOf(crypto, keys), nowMs());
+    return (
+      hasReplica ||
+      view.administratorThreshold === 1 ||
+      executor.screening.permitsAll(clientIdOf(crypto, keys), nowMs())
+    );
   };
 
   function row<Q, P>(
@@ -117,13 +126,13 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
   return [
     row(NAMES_READ, anybody, (executor, { after }) => namesPage(executor, after)),
     row(SETTLED_NAMES_READ, anybody, (executor, { after }) => ({
-      ...namesPage(executor, after, (key) => !executor.parties.isManaged(key)),
+      ...namesPage(executor, after, (key) => !executor.governed.parties.isManaged(key)),
       managing: managingIn(executor),
     })),
-    row(MANAGED_NAMES_READ, anybody, ({ parties, names }, { party }) =>
+    row(MANAGED_NAMES_READ, anybody, ({ governed: { parties, names } }, { party }) =>
       parties.managedBy(party).map((key) => ({ key: bytesOf(key), name: names.get(key) ?? "" })),
     ),
-    row(VIEW_NAMES_READ, anybody, ({ names, view }) =>
+    row(VIEW_NAMES_READ, anybody, ({ governed: { names }, view }) =>
       [...view.members.map(({ signKey }) => signKey), ...view.administrators].flatMap((key) => {
         const name = names.get(latin1(key));
         return name === null ? [] : [{ key, name }];
@@ -131,18 +140,22 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
     ),
     row(CLIENTS_READ, overseer, (executor, { after }) => clientsPage(executor, after)),
     row(SETTLED_CLIENTS_READ, overseer, (executor, { after }) => ({
-      listing: clientsPage(executor, after, (client) => !executor.parties.isManaged(client)),
+      listing: clientsPage(executor, after, (client) => !executor.governed.parties.isManaged(client)),
       managing: managingIn(executor),
     })),
-    row(MANAGED_CLIENTS_READ, overseer, ({ parties, grants }, { party }) =>
+    row(MANAGED_CLIENTS_READ, overseer, ({ governed: { parties, grants } }, { party }) =>
       parties.managedBy(party).map((id) => {
         const parent = grants.parentOf(id);
         return { client: grants.recordOf(id), parent: parent === null ? null : bytesOf(parent) };
       }),
     ),
-    row(POLICY_READ, overseer, ({ level, rules, successors }) => ({ level, rules: rules?.rules ?? [], successors })),
+    row(POLICY_READ, overseer, ({ level, governed: { rules, successors } }) => ({
+      level,
+      rules: rules?.rules ?? [],
+      successors,
+    })),
     ...[RECORD_READ, WHOLE_RECORD_READ].map((read) =>
-      row(read, overseer, ({ record, statements, level }, below) => {
+      row(read, overseer, ({ governed: { record, statements }, level }, below) => {
         const count = Math.min(below.count, RECORD_PAGE_MAX);
         const entries: Uint8Array[] = [];
         let position = Math.min(below.position, record.positionOf(below.instance));
@@ -157,7 +170,7 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
     ),
     row(PRESENT_READ, overseer, (executor, asked, keys) => presentPage(executor, asked, seesValues(executor, keys))),
     row(USAGE_READ, overseer, usagePage),
-    row(STANDING_READ, overseer, ({ statements, level }, asked) => ({
+    row(STANDING_READ, overseer, ({ governed: { statements }, level }, asked) => ({
       level,
       highest: statements.number,
       verdicts: asked.map(({ digest, number, subject }) =>

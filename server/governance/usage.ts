@@ -5,7 +5,8 @@ import { CLIENT_HOLDER, type UsagePage, type UsageQuestion } from "../../protoco
 import type { Executor } from "../service/executor.ts";
 
 export function usagePage(executor: Executor, { clients }: UsageQuestion): UsagePage {
-  const { history, rules } = executor;
+  const { history } = executor;
+  const { rules } = executor.governed;
   const asked = new Map(clients.map((id) => [latin1(id), CLIENT_HOLDER + hex(id)]));
   const survey = history?.survey?.((client) => asked.get(client) ?? partyOf(executor.nameOf(client) ?? ""));
   return {

@@ -34,7 +34,8 @@ export function surroundingsIn(stage: Stage, self: ReplicaId): Surroundings | nu
   if (stage.type !== "replica") return null;
   const { replica, executor, links } = stage;
   const { core } = replica;
-  if (!replica.member || replica.draining || replica.space.diskFull || !core.state.heard) return null;
+  if (!replica.readiness.member || replica.readiness.draining || replica.space.diskFull || !core.state.heard)
+    return null;
   const { view } = executor;
   const connected = links.connected();
   const peers = view.members.flatMap(({ id }) => (id === self ? [] : { id, connected: connected.includes(id) }));

@@ -4,7 +4,10 @@ import type { Alarm } from "../../protocol/status.ts";
 import type { Executor } from "../service/executor.ts";
 
 export function quotaAlarm(
-  { rules, history }: Pick<Executor, "rules" | "history">,
+  {
+    governed: { rules },
+    history,
+  }: Pick<Executor, "history"> & { readonly governed: Pick<Executor["governed"], "rules"> },
   { diskBytes, heapBytes, sinceMs }: Readonly<Record<"diskBytes" | "heapBytes" | "sinceMs", number>>,
 ): Alarm | null {
   const quotas = rules?.usage.reduce((sum, { quota }) => sum + (quota ?? 0), 0) ?? 0;

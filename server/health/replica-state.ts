@@ -24,12 +24,12 @@ function runningState(replica: Driver): string {
   const { abstainingUntil, catchingUp, synchronized, forgotten, heard } = replica.core.state;
   // A halted replica is about to be restarted by the host.
   if (replica.halted) return "recovering";
-  if (replica.draining) return "draining";
+  if (replica.readiness.draining) return "draining";
   if (replica.space.diskFull) return "disk full";
   if (replica.space.diskStalled) return "disk stalled";
-  if (!replica.member) return catchingUp ? "catching up" : "following";
+  if (!replica.readiness.member) return catchingUp ? "catching up" : "following";
   if (catchingUp) return "catching up";
-  if (!replica.recovered) return "recovering";
+  if (!replica.readiness.recovered) return "recovering";
   if (forgotten) return "forgotten";
   if (!heard) return "recalling";
   if (!synchronized) return "synchronizing";

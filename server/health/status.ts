@@ -146,9 +146,9 @@ export class Health implements AdminRoutes {
     const lag = this.#lag;
     return report([
       { name: "running", ok: replica !== undefined && !replica.halted },
-      { name: "accepting", ok: replica !== undefined && !replica.draining && !replica.space.diskFull },
+      { name: "accepting", ok: replica !== undefined && !replica.readiness.draining && !replica.space.diskFull },
       { name: "disk", ok: !this.#parts.disk.stalled },
-      { name: "recovered", ok: replica?.recovered ?? false },
+      { name: "recovered", ok: replica?.readiness.recovered ?? false },
       // A replica that is not a member yet is not expected to vote.
       self === 0 || hindrance === null
         ? { name: "voting", ok: true }
@@ -328,7 +328,7 @@ function historyOf({ history }: Running["executor"]): HistoryStatus | null {
 }
 
 /** Omits the rules, because their prefixes reveal keys and the status needs no read permission. */
-function usageOf({ level, grants, rules }: Executor) {
+function usageOf({ level, governed: { grants, rules } }: Executor) {
   return level < SINCE.rules || grants.isOpen ? null : (rules?.usage ?? null);
 }
 
@@ -343,8 +343,8 @@ function runningStatus({ replica, executor, gateway }: Running) {
     decided: lastDecided.instance,
     executed: replica.executedInstance,
     revision: String(executor.revision),
-    clients: { known: executor.clients, most: executor.maxClients },
-    clientsMustEncrypt: executor.clientsMustEncrypt,
+    clients: { known: executor.governed.clients, most: executor.governed.maxClients },
+    clientsMustEncrypt: executor.governed.clientsMustEncrypt,
     history: historyOf(executor),
     usage: usageOf(executor),
     expiring: expiringIn(executor, Date.now()),
@@ -365,7 +365,7 @@ function runningStatus({ replica, executor, gateway }: Running) {
       waitingForTurn: replica.intake.readsWaiting,
       bufferedMessages,
       intake: replica.intake.waiting,
-      executionBacklog: replica.executionBacklog,
+      executionBacklog: replica.execution.backlog,
       clientConnections: gateway.connections,
       clientUnreadBytes: gateway.queuedBytes,
     },

@@ -121,7 +121,8 @@ export class Voters {
   /** A replica that abstains after a crash counts as voting, because it resumes after one decision or leader change. */
   #hindrance(stage: Stage): string | null {
     if (stage.type === "replica") {
-      const { halted, draining, space, core } = stage.replica;
+      const { halted, space, core } = stage.replica;
+      const { draining } = stage.replica.readiness;
       const { heard, forgotten } = core.state;
       if (space.diskStalled) return "its disk is not responding";
       if (forgotten) return "it has lost its journal";

@@ -15,7 +15,7 @@ const FORMER_MAX = 16;
 
 interface Leaving {
   readonly halted: boolean;
-  readonly draining: boolean;
+  readonly readiness: { readonly draining: boolean };
   readonly core: { statusOf(replica: ReplicaId): unknown };
   leave(ending: { readonly type: "retired" }): void;
 }
@@ -54,7 +54,7 @@ export function formerMembers(chain: ViewChain, view: View): Member[] {
 /** Polls until enough members have reached `view`, of which this replica is not a member, and then retires the replica. */
 export function retireWhenDone(replica: Leaving, view: View, clock: Clock): void {
   clock.at(clock.nowUs() + INTERVAL_US, () => {
-    if (replica.halted || replica.draining) return;
+    if (replica.halted || replica.readiness.draining) return;
     const arrived = view.members.filter(({ id }) => replica.core.statusOf(id) !== undefined);
     if (arrived.length >= view.reachable) replica.leave({ type: "retired" });
     else retireWhenDone(replica, view, clock);

@@ -46,15 +46,15 @@ export function gatewayOptions(
     ...(certificate ? { tls: () => certificate.pem } : {}),
     ...(config.workers > 0 ? { thread: { failed: (error) => replica.halt(error) } } : {}),
     events: {
-      admit: (client) => replica.admits(client),
-      hasExpired: (client) => at.executor()?.parties.hasExpired(client, replica.core.time.nowMs) ?? false,
+      admit: (client) => replica.readiness.admits(client),
+      hasExpired: (client) => at.executor()?.governed.parties.hasExpired(client, replica.core.time.nowMs) ?? false,
       accountOf: replica.core.queue.accounts.of,
       // Members are allowed too, because `kv recover` uses a replica's key.
       administers: (signKey) => views.administers(signKey) || views.isMember(signKey),
       timeMs: () => replica.core.time.nowMs,
       admitPlain: (client) => {
         plainClients.tried(client);
-        return !replica.clientsMustEncrypt;
+        return !replica.readiness.clientsMustEncrypt;
       },
       onAuthenticated: (connection, keys) => {
         if (!connection.encrypted) plainClients.connected(connection.client);
@@ -68,10 +68,10 @@ export function gatewayOptions(
       serves: () => {
         const peers = at.peers();
         const linked = view.members.filter(({ id }) => id === self || peers.includes(id));
-        return replica.answersReads && linked.length >= view.quorum;
+        return replica.readiness.answersReads && linked.length >= view.quorum;
       },
       sealed: at.sealed,
-      collector: () => replica.collector,
+      collector: () => replica.leaderHint.current,
       onClosed: (connection) => {
         if (!connection.encrypted) plainClients.disconnected(connection.client);
         replica.onClosed(connection);

@@ -104,7 +104,7 @@ export class Host implements HostView {
 
   /** The executed state, if the replica may answer reads from it now. */
   get readable(): Executor | null {
-    return this.#stage.type === "replica" && this.#stage.replica.answersReads ? this.#stage.executor : null;
+    return this.#stage.type === "replica" && this.#stage.replica.readiness.answersReads ? this.#stage.executor : null;
   }
 
   /** The progress of fetching a checkpoint or the missing log. */
@@ -138,11 +138,11 @@ export class Host implements HostView {
   /** Whether the client may copy the whole state. While no replica runs, none may. */
   mayReadAll(client: Digest): boolean {
     const stage = this.#stage;
-    return stage.type === "replica" && stage.executor.permitsAll(client, this.#parts.clock.wallMs());
+    return stage.type === "replica" && stage.executor.screening.permitsAll(client, this.#parts.clock.wallMs());
   }
 
   get clientsMustEncrypt(): boolean {
-    return this.#stage.type === "replica" && this.#stage.executor.clientsMustEncrypt;
+    return this.#stage.type === "replica" && this.#stage.executor.governed.clientsMustEncrypt;
   }
 
   /**
@@ -153,7 +153,7 @@ export class Host implements HostView {
     if (this.#views.administers(keys.signKey) || this.#views.isMember(keys.signKey)) return true;
     const client = clientIdOf(crypto, keys);
     const stage = this.#stage;
-    if (stage.type === "replica") return stage.executor.permits(client, clock.wallMs());
+    if (stage.type === "replica") return stage.executor.screening.permits(client, clock.wallMs());
     return cluster.clients === "open" || cluster.clients.has(client);
   }
 

@@ -221,7 +221,7 @@ export async function startServer(
     observer: observerOf(reporting, disk, (found) =>
       evidence.add(found, voteEvidenceText(cluster.genesis, host.views.chain, found)),
     ),
-    incarnated: (_, executor) => logNames.use(executor.names, host.views),
+    incarnated: (_, executor) => logNames.use(executor.governed.names, host.views),
     hasSpace: () => hasSpace(dataDir),
     heap,
     garbage: new GcTrigger(),

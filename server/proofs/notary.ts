@@ -57,7 +57,7 @@ export interface NotaryParts {
 }
 
 export interface SigningReplica {
-  readonly answersReads: boolean;
+  readonly readiness: { readonly answersReads: boolean };
   readonly core: { readonly otherHistory: unknown; readonly time: { readonly clockCorrectionMs: number } };
 }
 
@@ -97,7 +97,7 @@ export class Notary {
     const { cluster, executor, self, keepsOtherHistory } = this.#parts;
     if (cluster.view.mode === "cft") return "CRASH_MODE";
     if (this.#replica.core.otherHistory !== null || keepsOtherHistory()) return "OTHER_HISTORY";
-    if (!this.#replica.answersReads) return "NOT_READY";
+    if (!this.#replica.readiness.answersReads) return "NOT_READY";
     if (executor.view.id !== cluster.view.id || !memberOf(cluster.view, self)) return "NOT_READY";
     const rights = executor.rightsOf(client);
     return rights !== null && permits(rights, { reads: ranges, writes: [] }) ? null : "NOT_PERMITTED";

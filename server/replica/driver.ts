@@ -1,25 +1,24 @@
 /**
- * The driver: one event loop that feeds inputs into the core and performs its effects in order. It reaches links,
- * gateway, storage and clock only through ports, so that the simulator runs the same code.
+ * The driver: one event loop that feeds inputs into the core and performs its effects in order (effects.ts). It
+ * reaches links, gateway, storage and clock only through ports, so that the simulator runs the same code.
  *
  * In each turn the core gets the time and may propose. Then messages are flushed, one decided batch is executed and
  * answered, and messages are flushed again. So the next proposal leaves before the last decided batch executes.
  *
- * Intake, execution, archive, view transition and shutdown call the driver directly, each through an interface of its own.
+ * Each part gets only the members and callbacks that its own interface names.
  */
+
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { assertNever, isRejection, QuorateError, type Rejection } from "../../protocol/base/errors.ts";
+import { isRejection, QuorateError, type Rejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
-import type { CollectorHint } from "../../protocol/gateway/capabilities.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
 import { isFor } from "../../protocol/ordering/message-routes.ts";
 import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import { leaderOf, memberOf, type ReplicaId } from "../../protocol/ordering/view.ts";
-import type { StateSnapshot } from "../../storage/base/contract.ts";
 import { Archive } from "../archive/archive.ts";
 import { resultCosts } from "../consensus/queue/debts.ts";
 import { RequestQueue } from "../consensus/queue/request-queue.ts";
-import type { Authenticate, CoreRecord, Effect, Input, Ticket } from "../consensus/state/contract.ts";
+import type { Authenticate, Input } from "../consensus/state/contract.ts";
 import { Audience } from "../membership/audience.ts";
 import { ViewTransition } from "../membership/view-transition.ts";
 import type { ClientConnection, Gateway, Links } from "../network/base/contract.ts";
@@ -32,10 +31,12 @@ import type { SnapshotSource } from "../snapshot/access.ts";
 import type { Ending, ReplicaParts } from "./contract.ts";
 import { Core } from "./core.ts";
 import { CrashProbe } from "./crash-probe.ts";
+import { Effects } from "./effects.ts";
 import { type Executed, Execution } from "./execution.ts";
 import { followFounding } from "./founding.ts";
-import { possibleOnFullDisk } from "./full-disk.ts";
 import { StepRecorder } from "./instance-steps.ts";
+import { LeaderHint } from "./leader-hint.ts";
+import { Readiness } from "./readiness.ts";
 import { RecentInputs } from "./recent-inputs.ts";
 import { Shutdown } from "./shutdown.ts";
 import { SpaceReporter } from "./space-reporter.ts";
@@ -51,52 +52,45 @@ export class Driver {
   readonly intake: Intake;
   readonly notary: Notary;
   readonly archive: Archive;
-  readonly audience: Audience;
+  readonly #audience: Audience;
   readonly space: Space;
-  readonly wakeUp: WakeUp;
+  readonly #wakeUp: WakeUp;
   readonly steps: StepRecorder;
   readonly trees: Trees;
+  readonly readiness: Readiness;
+  readonly leaderHint: LeaderHint;
+  readonly #effects: Effects;
   readonly #parts: ReplicaParts;
   readonly #execution: Execution;
   readonly #viewTransition: ViewTransition;
   readonly #spaceReporter: SpaceReporter;
-  /** No read is answered while there is one, so that no client sees a lower level. */
-  readonly #foundingUpgrade: ReturnType<typeof followFounding>;
   readonly #shutdown: Shutdown;
   readonly #crashProbe: CrashProbe;
-  /**
-   * Reads wait until this instance is executed: the newest journaled at startup, or the one after which a fetched state is known
-   * to be correct.
-   */
-  readonly #readsFrom: number;
   #links: Links | null = null;
   #gateway: Gateway | null = null;
   #turnDue = false;
   /** True if the core has the current time and a turn is already scheduled. */
   #timeKnown = false;
-  #told = { regency: -1, collects: false, direct: false, full: false };
   /** The encryption requirements last applied to the links and the gateway. */
   #encrypts = { links: false, clients: false };
   readonly #recent = new RecentInputs();
 
   constructor(parts: ReplicaParts) {
     this.#parts = parts;
-    this.#shutdown = new Shutdown(parts, this);
     const { crypto, cluster, self, identity, views, start, executor, hooks } = parts;
-    this.#readsFrom = Math.max(start.newest?.instance ?? 0, parts.settledFrom);
-    this.#foundingUpgrade = followFounding(parts.foundingUpgrades, executor);
+    const foundingUpgrade = followFounding(parts.foundingUpgrades, executor);
     this.space = new Space(parts);
-    this.wakeUp = new WakeUp(parts.clock, () => this.schedule());
-    this.authenticity = new Authenticity({ crypto, cluster, self, identity, known: executor.grants });
+    this.#wakeUp = new WakeUp(parts.clock, () => this.schedule());
+    this.authenticity = new Authenticity({ crypto, cluster, self, identity, known: executor.governed.grants });
     // A statement also needs valid signatures of the administrators. Otherwise a client could fill batches with invalid signatures that
     // every replica has to verify.
     const authenticate: Authenticate = hooks.authenticating((request, envelope) =>
-      request.kind === "administer" && !executor.proven(request)
+      request.kind === "administer" && !executor.screening.proven(request)
         ? "unproven"
         : this.authenticity.authenticate(request, envelope),
     );
     const signer = crypto.signer(identity.signSeed);
-    this.audience = new Audience({ ...parts, signer }, () => this.#links);
+    this.#audience = new Audience({ ...parts, signer }, () => this.#links);
     const refused = (peer: ReplicaId): void => this.input({ type: "refused", peer });
     this.#crashProbe = new CrashProbe({ view: cluster.view, clock: parts.clock, links: () => this.#links, refused });
     this.core = new Core(
@@ -106,7 +100,7 @@ export class Driver {
         crypto,
         signer,
         authenticate,
-        settled: (request) => executor.settled(request),
+        settled: (request) => executor.screening.settled(request),
         options: parts.options,
         firstInstance: views.chain.firstInstanceOf(cluster.view.id),
         viewAt: (instance) => views.chain.at(instance),
@@ -116,11 +110,14 @@ export class Driver {
         wakeMs: () => executor.wakeMs,
         wantsFirstBatch: isChartered(cluster),
         executedMs: () => executor.applied.timestampMs,
-        foundingUpgrade: this.#foundingUpgrade,
+        foundingUpgrade,
         links: () => this.#links,
       },
       start,
-      new RequestQueue({ of: (client) => executor.accountOf(client), version: () => executor.grants.changes }),
+      new RequestQueue({
+        of: (client) => executor.governed.accountOf(client),
+        version: () => executor.governed.grants.changes,
+      }),
     );
     this.steps = new StepRecorder({
       self,
@@ -130,13 +127,48 @@ export class Driver {
       lastDecided: start.lastDecided.instance,
     });
     this.trees = parts.trees;
-    this.trees.start({ guard: (work) => this.guard(work), ...parts });
-    this.#execution = new Execution(parts, this);
-    this.archive = new Archive({ ...parts, signer }, this);
-    this.#viewTransition = new ViewTransition(parts, this);
-    this.notary = new Notary({ ...parts, signer, heads: parts.trees }, this);
-    this.#spaceReporter = new SpaceReporter({ ...parts, signer }, this);
-    this.intake = new Intake(parts, this);
+
+    const { core, space, authenticity, steps } = this;
+    const [wakeUp, audience] = [this.#wakeUp, this.#audience];
+    const input = (input: Input): void => this.input(input);
+    const guard = this.guard.bind(this);
+    const schedule = this.schedule.bind(this);
+    const failed = this.#failed.bind(this);
+    const leave = this.leave.bind(this);
+    const place = this.place.bind(this);
+    const send = this.#send.bind(this);
+    const broadcast = this.#broadcast.bind(this);
+    const shutdown = new Shutdown(parts, { core, space, input, save: () => this.#save(), close: () => this.#close() });
+    const readiness = new Readiness(parts, { core, space, shutdown, foundingUpgrade });
+    this.#shutdown = shutdown;
+    this.readiness = readiness;
+    this.trees.start({ guard, ...parts });
+    this.#execution = new Execution(parts, { shutdown, space, wakeUp, schedule, failed });
+    const cut: Execution["cut"] = (then) => this.#execution.cut(then);
+    const queuedBytes = (to: ReplicaId): number => this.#links?.queuedBytes(to) ?? 0;
+    const signing = { ...parts, signer };
+    this.archive = new Archive(signing, { audience, place, cut, send, broadcast, queuedBytes, leave, failed });
+    this.#viewTransition = new ViewTransition(parts, { input, send, leave });
+    this.notary = new Notary({ ...signing, heads: parts.trees }, { core, readiness });
+    this.#spaceReporter = new SpaceReporter(signing, { core, space, readiness, input, broadcast });
+    const serving = { core, space, readiness, authenticity, wakeUp, notary: this.notary };
+    this.intake = new Intake(parts, { ...serving, input, guard, schedule, failed });
+    this.leaderHint = new LeaderHint(cluster.view, { core, space, readiness, floods: this.intake.floods });
+    this.#effects = new Effects(parts, {
+      space,
+      audience,
+      steps,
+      authenticity,
+      wakeUp,
+      shutdown,
+      input,
+      failed,
+      execution: this.#execution,
+      archive: this.archive,
+      viewTransition: this.#viewTransition,
+      crashProbe: this.#crashProbe,
+      links: () => this.#links,
+    });
   }
 
   /** Connects the replica to the network, and resends earlier messages. */
@@ -158,12 +190,6 @@ export class Driver {
     return this.#parts.executor.applied.instance;
   }
 
-  /** The newest instance that the journal or the state contained at startup. */
-  get newestAtStart(): number {
-    const { newest, lastDecided } = this.#parts.start;
-    return Math.max(newest?.instance ?? 0, lastDecided.instance);
-  }
-
   get snapshotSource(): SnapshotSource {
     return this.archive.source(() => this.core.offerFacts);
   }
@@ -177,71 +203,23 @@ export class Driver {
     return this.#parts.executor.heldBytes + this.trees.heldBytes;
   }
 
-  get executionBacklog(): number {
-    return this.#execution.backlog;
-  }
-
-  get member(): boolean {
-    return memberOf(this.#parts.cluster.view, this.#parts.self) !== undefined;
+  get execution(): Pick<Execution, "backlog" | "cut"> {
+    return this.#execution;
   }
 
   get halted(): boolean {
     return this.#shutdown.halted;
   }
 
-  get draining(): boolean {
-    return this.#shutdown.draining;
-  }
-
-  /** True once the journal found at startup is executed, and any fetched state is known to be correct (settled.ts). */
-  get recovered(): boolean {
-    return this.executedInstance >= this.#readsFrom;
-  }
-
-  /**
-   * No unordered read is answered while the state may be older than one that clients have seen (protocol section 3).
-   */
-  get answersReads(): boolean {
-    // On a full disk the replica does not catch up, so its state may be hours old.
-    if (this.space.diskFull && this.core.behind) return false;
-    if (this.#foundingUpgrade()) return false;
-    return this.recovered && this.core.current && !this.core.ending;
-  }
-
-  /** Local reads need no peers, so a lone survivor can answer them. A replica that has executed nothing refuses them. */
-  get answersLocalReads(): boolean {
-    const least = Math.max(1, this.#parts.settledFrom);
-    return this.executedInstance >= least && !this.#foundingUpgrade() && !this.core.ending && !this.core.behind;
-  }
-
-  /** Grants expire by agreed time, which does not advance while nothing is ordered. So this check uses the local clock, too. */
-  admits(client: Digest): boolean {
-    return this.#parts.executor.permits(client, this.core.time.nowMs);
-  }
-
-  /** The hint that tells clients whether to send requests only to the leader. */
-  get collector(): CollectorHint {
-    const { id: view, faultModel, rotation } = this.#parts.cluster.view;
-    const { regency, leads, behind, queue } = this.core;
-    const able = this.recovered && !behind && !this.draining && !this.space.diskFull && rotation === 0;
-    // If the leader is in cautious mode or its queue is nearly full, clients must send their requests to the other replicas as well.
-    const collects = leads && able && !queue.cautious && !this.intake.floods.crowded && faultModel !== "malicious";
-    return { view, regency, collects, direct: collects && this.core.wantsDirect, full: this.space.refusesSome };
-  }
-
   place(): { readonly view: number; readonly regency: number } {
     return { view: this.#parts.cluster.view.id, regency: this.core.regency };
-  }
-
-  get clientsMustEncrypt(): boolean {
-    return this.#parts.executor.clientsMustEncrypt;
   }
 
   /** Closes unencrypted connections as soon as the executed state forbids them (section 2, "Encryption"). */
   #requireEncryption(): void {
     if (this.#links === null) return;
     const links = this.#parts.executor.level >= SINCE.encryption;
-    const clients = this.clientsMustEncrypt;
+    const clients = this.readiness.clientsMustEncrypt;
     if (links && !this.#encrypts.links) this.#links.requireEncryption();
     if (clients && !this.#encrypts.clients) this.#gateway?.requireEncryption();
     this.#encrypts = { links, clients };
@@ -257,7 +235,7 @@ export class Driver {
       return;
     }
     this.#viewTransition.receive(from, decoded);
-    const message = this.audience.permitted(from, decoded);
+    const message = this.#audience.permitted(from, decoded);
     if (!message) return;
     if (isFor("core", message)) {
       this.steps.received(from, message);
@@ -285,7 +263,7 @@ export class Driver {
 
   onConnected(peer: ReplicaId): void {
     if (this.halted) return;
-    this.audience.connected(peer);
+    this.#audience.connected(peer);
     this.#crashProbe.connected(peer);
     this.input({ type: "connected", peer });
     this.archive.connected(peer);
@@ -336,20 +314,11 @@ export class Driver {
       this.#links?.flush();
       this.#spaceReporter.turn();
       this.intake.turn();
-      this.#tellClients();
+      this.leaderHint.announceIfChanged(this.#gateway);
       this.#execution.write();
     });
     if (this.#execution.due) this.schedule();
   };
-
-  /** Notifies clients when the leader hint (`collector`) has changed. */
-  #tellClients(): void {
-    const { regency, collects, direct, full } = this.collector;
-    const told = this.#told;
-    if (regency === told.regency && collects === told.collects && direct === told.direct && full === told.full) return;
-    this.#told = { regency, collects, direct, full };
-    this.#gateway?.collectorChanged?.();
-  }
 
   #giveTime(type: "tick" | "time"): boolean {
     const { clock } = this.#parts;
@@ -360,139 +329,17 @@ export class Driver {
     this.#recent.add(input);
     const effects = this.core.step(input);
     if (effects.length === 0) return false;
-    for (const effect of effects) this.#perform(effect);
+    for (const effect of effects) this.#effects.perform(effect);
     return true;
   }
 
-  // ---- effects
-
-  #perform(effect: Effect): void {
-    if (this.space.diskFull && !possibleOnFullDisk(effect)) return;
-    switch (effect.type) {
-      case "send":
-        if (effect.message.type === "FETCH_BATCH") this.#parts.observer.fetched("batch");
-        if (effect.message.type === "FETCH_HISTORY") this.#parts.observer.fetched("history");
-        this.audience.send(effect.to, effect.message);
-        return;
-      case "broadcast":
-        this.steps.sent(effect.message);
-        this.audience.broadcast(effect.message);
-        return;
-      case "throttle":
-        this.#links?.throttle?.(effect.peer, effect.bytes);
-        return;
-      case "journal":
-        this.#journal(effect.ticket, effect.records);
-        return;
-      case "verify": {
-        const since = this.#parts.clock.nowUs();
-        this.#parts.verifier(effect.checks, (valid) => {
-          this.#observe("verify", since);
-          this.input({ type: "verified", ticket: effect.ticket, valid });
-        });
-        return;
-      }
-      case "decide":
-        this.steps.decided(effect.decision);
-        this.#execution.decided(effect.decision);
-        return;
-      case "durable":
-        this.#execution.durable(effect.instance);
-        return;
-      case "serveHistory":
-        this.archive.log.history(effect.to, effect.from, effect.upTo);
-        return;
-      case "serveBatch":
-        this.archive.log.batch(effect.to, effect.instance, effect.digest);
-        return;
-      case "offer":
-        this.archive.stillFetches(effect.to);
-        this.audience.send(effect.to, this.archive.offer(effect.facts, effect.rootsFrom));
-        return;
-      case "serveImage":
-        this.archive.serve(effect.to, effect.message);
-        return;
-      case "root":
-        this.archive.root(effect.from, effect.message);
-        return;
-      case "transfer":
-        this.leave({ type: "transfer", reason: effect.reason });
-        return;
-      case "compareHistory": {
-        const { member, instance, digest: theirs } = effect;
-        this.archive.log.digestAt(instance, (ours) => this.input({ type: "compared", member, instance, theirs, ours }));
-        return;
-      }
-      case "otherHistory": {
-        const { instance, replicas } = effect;
-        this.leave({ type: "otherHistory", found: { instance, replicas } });
-        return;
-      }
-      case "forgotten":
-        this.#parts.rolledBack();
-        return;
-      case "remembered":
-        this.#parts.remembered();
-        return;
-      case "levelUnknown":
-        this.halt(effect.error);
-        return;
-      case "viewLink":
-        this.#viewTransition.adopt(effect.link);
-        return;
-      case "probe":
-        this.#crashProbe.check(effect.peer);
-        return;
-      case "suspect":
-        this.#parts.observer.suspected(effect.leader, effect.reason);
-        return;
-      case "regency":
-        this.#parts.observer.regencyInstalled(effect.regency, effect.leader);
-        return;
-      case "move":
-        this.#parts.observer.moveOrdered(effect.leader, effect.hindrance);
-        return;
-      case "mustSign":
-        this.authenticity.demandSignatures(effect.client);
-        return;
-      case "misbehaved":
-        this.#parts.observer.fault("message", effect.replica, effect.code);
-        return;
-      case "equivocated":
-        this.#parts.observer.equivocated(effect.equivocation);
-        return;
-      case "wake":
-        this.wakeUp.by(effect.atUs);
-        return;
-      case "stopping":
-        this.#links?.flush();
-        this.#shutdown.coreStopped(effect.messages);
-        return;
-      default:
-        assertNever(effect);
-    }
-  }
-
-  #observe(phase: "journal" | "verify", sinceUs: number): void {
-    this.#parts.observer.phase(phase, (this.#parts.clock.nowUs() - sinceUs) / 1_000_000);
-  }
-
-  #journal(ticket: Ticket, records: readonly CoreRecord[]): void {
-    const since = this.#parts.clock.nowUs();
-    this.#parts.storage.journal.append(records).then(
-      () => {
-        this.#observe("journal", since);
-        this.input({ type: "journaled", ticket });
-      },
-      (error: unknown) => this.failed(error),
-    );
-  }
+  // ---- a full disk
 
   /** Handles a failed write by halting, unless the disk is full. Then the replica keeps serving reads, so that they still get a quorum. */
-  failed(error: unknown): void {
+  #failed(error: unknown): void {
     if (this.space.diskFull) return;
     const full = error instanceof QuorateError && error.code === "STORAGE_FULL";
-    if (!full || this.halted || this.draining) {
+    if (!full || this.halted || this.#shutdown.draining) {
       this.halt(error);
       return;
     }
@@ -521,7 +368,7 @@ export class Driver {
     if (!this.#execution.aheadOfLinks && !this.space.diskFull)
       this.archive.executed(instance, { requests: requests.length, raised });
     this.intake.executed(requests, this.core.queue.accounts.of);
-    const { work, pausesMs, revoked, move } = this.#parts.executor;
+    const { work, pausesMs, revoked, move } = this.#parts.executor.lastBatch;
     this.intake.revocations.executed(revoked);
     this.#parts.heap?.executed(this, this.heldBytes);
     const costs = resultCosts(replies, instance, work);
@@ -535,27 +382,19 @@ export class Driver {
     const { leader, regency } = this.core;
     const macs = this.intake.replies.executed({ instance, replies, envelopes, leader }, this.#gateway);
     const { id: view } = this.#parts.cluster.view;
-    if (macs) this.audience.send(leader, { type: "REPLY_MACS", view, regency, instance, macs });
-  }
-
-  cut(then: (snapshot: StateSnapshot) => void): boolean {
-    return this.#execution.cut(then);
+    if (macs) this.#audience.send(leader, { type: "REPLY_MACS", view, regency, instance, macs });
   }
 
   // ---- messages that do not come from the core; they are sent in the next turn
 
-  send(to: ReplicaId, message: Message): void {
-    this.audience.send(to, message);
+  #send(to: ReplicaId, message: Message): void {
+    this.#audience.send(to, message);
     this.schedule();
   }
 
-  broadcast(message: Message): void {
-    this.audience.broadcast(message);
+  #broadcast(message: Message): void {
+    this.#audience.broadcast(message);
     this.schedule();
-  }
-
-  queuedBytes(to: ReplicaId): number {
-    return this.#links?.queuedBytes(to) ?? 0;
   }
 
   // ---- shutdown (shutdown.ts)
@@ -579,16 +418,16 @@ export class Driver {
   /**
    * Executes the durable batches. Writes the view links before the state, so that the next start can prove its view.
    */
-  async save(): Promise<void> {
+  async #save(): Promise<void> {
     while (this.#execution.due) this.#execute();
     this.archive.close();
     await this.#parts.views.store(this.#parts.storage.state);
     await this.#execution.finish();
   }
 
-  close(): void {
+  #close(): void {
     this.archive.close();
-    this.wakeUp.cancel();
+    this.#wakeUp.cancel();
     this.#crashProbe.close();
     this.trees.stop();
     this.#viewTransition.close();

@@ -10,7 +10,7 @@
 import type { Batch } from "../../protocol/ordering/batch.ts";
 import type { StateSnapshot } from "../../storage/base/contract.ts";
 import type { Decision } from "../consensus/state/contract.ts";
-import type { OrderedReply } from "../service/executor.ts";
+import type { OrderedReply } from "../service/screening.ts";
 import type { ReplicaParts } from "./contract.ts";
 import { IndexWriter, type SavingReplica } from "./index-writer.ts";
 import { WriteBehind, type WritingReplica } from "./write-behind.ts";

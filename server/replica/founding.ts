@@ -12,7 +12,7 @@ import { upgradeIn } from "../../protocol/ordering/administration.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import type { Executor } from "../service/executor.ts";
 
-type Executed = Pick<Executor, "hasServedClients" | "statements" | "view" | "level" | "levelNewest">;
+type Executed = Pick<Executor, "governed" | "view" | "level" | "levelNewest">;
 
 /** Returns a function that gives the UPGRADE to propose now, or null. */
 export function followFounding(upgrades: readonly Request[], executor: Executed): () => Request | null {
@@ -20,8 +20,8 @@ export function followFounding(upgrades: readonly Request[], executor: Executed)
   return () => {
     const { level } = executor;
     const next = level < executor.levelNewest ? byLevel.get(level + 1) : undefined;
-    if (!next || executor.hasServedClients || executor.view.id > 0) return null;
+    if (!next || executor.governed.hasServedClients || executor.view.id > 0) return null;
     // An UPGRADE's number is its level. A higher number is another statement's, or that of an UPGRADE which a faulty leader ordered early.
-    return executor.statements.number <= level ? next : null;
+    return executor.governed.statements.number <= level ? next : null;
   };
 }

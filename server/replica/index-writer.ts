@@ -11,7 +11,7 @@ import type { IndexChange, IndexUpdate, ServiceIndex } from "../service/store/co
 const WRITE_BYTES = 8 * 1024 * 1024;
 
 export interface SavingReplica {
-  readonly halted: boolean;
+  readonly shutdown: { readonly halted: boolean };
   readonly space: { readonly shortage: number; readonly diskFull: boolean };
   schedule(): void;
   failed(error: unknown): void;
@@ -64,7 +64,7 @@ export class IndexWriter {
         this.#replica.schedule();
       },
       (error: unknown) => {
-        if (!this.#replica.halted) this.#replica.failed(error);
+        if (!this.#replica.shutdown.halted) this.#replica.failed(error);
       },
     );
   }
@@ -84,7 +84,7 @@ export class IndexWriter {
         changes = [];
         bytes = 0;
       } else if (slices.due) await slices.turn();
-      if (replica.halted || replica.space.shortage !== 0) return;
+      if (replica.shutdown.halted || replica.space.shortage !== 0) return;
     }
     if (changes.length > 0) await storage.state.writeIndex(changes);
     this.#written = { update, instance };

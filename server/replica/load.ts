@@ -95,7 +95,7 @@ function newExecutor(options: LoadOptions): Executor {
 }
 
 function listen(executor: Executor, listener: ChangeListener | undefined): void {
-  if (!listener || executor.listen(listener)) return;
+  if (!listener || executor.loader.listen(listener)) return;
   throw new QuorateError("CONFIG_INVALID", "only the key-value store can be mirrored; remove the setting mirrored");
 }
 
@@ -118,8 +118,8 @@ async function load(
       // A deleted entry can reappear on the disk (decision 050). Such a *stray* is not loaded, but deleted again.
       for await (const chunk of snapshot.chunks(range)) {
         for (const [key, value] of chunk) {
-          if (executor.isStray(key)) strays.push(key);
-          else executor.load(key, value);
+          if (executor.loader.isStray(key)) strays.push(key);
+          else executor.loader.load(key, value);
           heap?.passed(key.length + value.length);
         }
         heap?.require();

@@ -33,8 +33,7 @@ type Parts = Pick<ReplicaParts, "crypto" | "cluster" | "self" | "identity" | "ex
 interface ReportingReplica {
   readonly space: Pick<Space, "shortage" | "diskFull">;
   readonly core: { readonly regency: number; readonly lastDecided: number; readonly forgotten: Forgotten | null };
-  readonly member: boolean;
-  readonly recovered: boolean;
+  readonly readiness: { readonly member: boolean; readonly recovered: boolean };
   input(input: InputOf<"request">): void;
   broadcast(message: Message): void;
 }
@@ -58,7 +57,7 @@ export class SpaceReporter {
     const reported = executor.spaceReports.of(self);
     const due = this.#isRecoveryStalled() || reported.shortage !== replica.space.shortage;
     if (!due || executor.level < SINCE.spaceReports) return;
-    if (!replica.member || !replica.recovered || replica.space.diskFull) return;
+    if (!replica.readiness.member || !replica.readiness.recovered || replica.space.diskFull) return;
     const sequence = reported.sequence + 1;
     if (sequence === this.#sent.sequence && clock.nowUs() < this.#sent.atUs + RESEND_US) return;
     this.#sent = { sequence, atUs: clock.nowUs() };

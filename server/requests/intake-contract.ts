@@ -22,20 +22,9 @@ export interface IntakeParts {
   readonly crypto: Crypto;
   readonly cluster: Cluster;
   readonly self: ReplicaId;
-  readonly executor: Pick<
-    Executor,
-    | "applied"
-    | "lookup"
-    | "query"
-    | "queryCost"
-    | "takes"
-    | "history"
-    | "rightsOf"
-    | "level"
-    | "nameOf"
-    | "refusal"
-    | "isRepetition"
-  >;
+  readonly executor: Pick<Executor, "applied" | "query" | "queryCost" | "history" | "rightsOf" | "level" | "nameOf"> & {
+    readonly screening: Pick<Executor["screening"], "lookup" | "takes" | "refusal" | "isRepetition">;
+  };
   /** The state is unverified, and not used for answers, until this instance is executed. */
   readonly settledFrom: number;
   readonly hooks: Pick<RequestHooks, "maySend" | "refusal" | "judgesReplies">;
@@ -57,25 +46,27 @@ export interface Signed {
 
 export interface ServingReplica extends WatchedReplica {
   /** `answer` returns null for requests other than `sign` (server/proofs/notary.ts). */
-  readonly notary?: { answer(request: Request, replier: number): Signed | null };
+  readonly notary: { answer(request: Request, replier: number): Signed | null };
   readonly authenticity: Authenticity;
   readonly space: Pick<Space, "diskFull" | "refusesGrowth">;
   readonly core: {
     /** W other members are far ahead. */
     readonly behind: boolean;
-    readonly leads?: boolean;
+    readonly leads: boolean;
     readonly queue: Pick<
       RequestQueue,
       "room" | "askedAgain" | "receivedDirectly" | "find" | "capacity" | "eligibleOf"
     > &
       BacklogQueue;
   };
-  /** Shutting down: new requests get BUSY. */
-  readonly draining: boolean;
-  readonly answersReads: boolean;
-  /** The state is good enough for local reads, which may be out of date. */
-  readonly answersLocalReads?: boolean;
-  admits(client: Digest): boolean;
+  readonly readiness: {
+    /** Shutting down: new requests get BUSY. */
+    readonly draining: boolean;
+    readonly answersReads: boolean;
+    /** The state is good enough for local reads, which may be out of date. */
+    readonly answersLocalReads: boolean;
+    admits(client: Digest): boolean;
+  };
   input(input: InputOf<"request">): void;
   /** Requests a turn of the event loop, in which `Intake.turn` runs. */
   schedule(): void;

@@ -29,7 +29,7 @@ import { lotOf, requestCost } from "../consensus/queue/admission.ts";
 import { sourceOf } from "../consensus/queue/quotas.ts";
 import { isSigned } from "../consensus/queue/request-queue.ts";
 import type { ClientConnection } from "../network/base/contract.ts";
-import type { OrderedReply } from "../service/executor.ts";
+import type { OrderedReply } from "../service/screening.ts";
 import { Bodies, withoutBody } from "./bodies.ts";
 import { BusyAllowance } from "./busy-allowance.ts";
 import { FloodBacklog } from "./flood-backlog.ts";
@@ -78,7 +78,7 @@ export class Intake {
     this.bodies = new Bodies(parts.clock);
     this.grants = new UploadGrants({
       nowUs: () => parts.clock.nowUs(),
-      leads: () => replica.core.leads === true,
+      leads: () => replica.core.leads,
       wakeBy: (atUs) => replica.wakeUp.by(atUs),
       capacity: () => replica.core.queue.capacity,
       isPending: (connection, key) => this.#awaitsLeader(connection, key),
@@ -173,7 +173,7 @@ export class Intake {
   /** Handles one REPEAT frame. Answers "missing" if the client must resend the full request. */
   repeat(connection: ClientConnection, repeat: Repeat): void {
     const request = withoutBody(this.#parts.crypto, this.#parts.cluster.id, connection, repeat);
-    const state = this.#replica.admits(request.client)
+    const state = this.#replica.readiness.admits(request.client)
       ? this.#repeatByDigest({ connection, request }, repeat)
       : "missing";
     const { sequence, purpose } = repeat;
@@ -184,7 +184,7 @@ export class Intake {
   }
 
   #repeatByDigest({ connection, request }: Asking, { purpose, requestBytes: bytes }: Repeat): BodyState {
-    const { core, draining, authenticity } = this.#replica;
+    const { core, readiness, authenticity } = this.#replica;
     const known = this.#lookup(request);
     if (known) {
       if (known.status !== "OK" || this.#parts.hooks.judgesReplies) return "missing";
@@ -202,7 +202,8 @@ export class Intake {
     }
     if (core.queue.askedAgain(request) || core.behind) return "unwanted";
     const seen = glance(request.bytes);
-    if (!draining && seen && this.#room(connection, seen, { bytes, cost: requestCost(bytes, 1) })) return "missing";
+    if (!readiness.draining && seen && this.#room(connection, seen, { bytes, cost: requestCost(bytes, 1) }))
+      return "missing";
     if (this.#allowance.tryTake(connection.account, this.#parts.clock.nowUs()))
       this.#refusals.adviseBusy(connection, request);
     return "unwanted";
@@ -228,7 +229,10 @@ export class Intake {
   }
 
   #hasRights(connection: ClientConnection, request: Request): boolean {
-    return (request.kind === "administer" && connection.administers === true) || this.#replica.admits(request.client);
+    return (
+      (request.kind === "administer" && connection.administers === true) ||
+      this.#replica.readiness.admits(request.client)
+    );
   }
 
   #take(connection: ClientConnection, { request, envelope, envelopeBytes, proof }: Judged): Rejection | null {
@@ -236,7 +240,7 @@ export class Intake {
     const foreign = this.#foreign(connection, request);
     if (foreign) return foreign;
     if (!this.#hasRights(connection, request)) return this.#turnAway(connection, request);
-    if (this.#replica.draining) return this.#refusals.adviseBusy(connection, request);
+    if (this.#replica.readiness.draining) return this.#refusals.adviseBusy(connection, request);
     if (envelope.view !== this.#parts.cluster.view.id) return this.#refusals.advise(connection, request, "NEWER_VIEW");
     if (this.#replica.authenticity.mustSign(request.client) && envelope.authenticator.type !== "signature") {
       return this.#demandSignature({ connection, request, envelope, envelopeBytes });
@@ -283,7 +287,7 @@ export class Intake {
       this.#repeat(received, known);
       return;
     }
-    const refusal = this.#parts.hooks.refusal(request) ?? this.#parts.executor.refusal(request);
+    const refusal = this.#parts.hooks.refusal(request) ?? this.#parts.executor.screening.refusal(request);
     if (refusal !== null) {
       const send = (): null => this.#refusals.refuse(connection, request, refusal);
       if (refusal === "NOT_PERMITTED") this.#reads.throttle(received, send);
@@ -320,13 +324,13 @@ export class Intake {
   #takesRepeatable({ connection, request }: Received): boolean {
     const { executor, clock } = this.#parts;
     const isStatement = request.kind === "administer";
-    const repeated = executor.isRepetition(request);
+    const repeated = executor.screening.isRepetition(request);
     if ((isStatement || repeated) && !this.#repetitions.allows(connection.account, clock.nowUs())) {
       connection.turnedAway(request.bytes.length);
       this.#refusals.adviseBusy(connection, request);
       return false;
     }
-    const forged = isStatement && !executor.takes(request);
+    const forged = isStatement && !executor.screening.takes(request);
     if (repeated || forged) this.#repetitions.spend(connection.account, clock.nowUs());
     if (forged) this.#refusals.refuse(connection, request, "NOT_ADMINISTRATOR");
     return !forged;
@@ -347,7 +351,7 @@ export class Intake {
   /** The stored reply if the request was executed or cancelled. Null while the state is unverified. */
   #lookup(request: Request): OrderedReply | null {
     const { executor, settledFrom } = this.#parts;
-    return executor.applied.instance < settledFrom ? null : executor.lookup(request);
+    return executor.applied.instance < settledFrom ? null : executor.screening.lookup(request);
   }
 
   /**

@@ -19,7 +19,7 @@ type Task = Received | (Asking & { readonly answer: () => number });
 const THROTTLE_US = 25_000;
 
 type Parts = Pick<IntakeParts, "executor" | "clock" | "crypto" | "garbage">;
-type ReadReplica = Pick<ServingReplica, "answersReads" | "answersLocalReads" | "notary" | "schedule" | "wakeUp">;
+type ReadReplica = Pick<ServingReplica, "readiness" | "notary" | "schedule" | "wakeUp">;
 
 interface SharedWithIntake {
   readonly counts: IntakeCounts;
@@ -135,8 +135,9 @@ export class ReadScheduler {
     const { executor, clock } = this.#parts;
     const sinceUs = clock.nowUs();
     const answersReads =
-      this.#replica.answersReads || (request.ackedBelow === LOCAL_READ && this.#replica.answersLocalReads);
-    const signed = this.#replica.notary?.answer(request, envelope.replier);
+      this.#replica.readiness.answersReads ||
+      (request.ackedBelow === LOCAL_READ && this.#replica.readiness.answersLocalReads);
+    const signed = this.#replica.notary.answer(request, envelope.replier);
     const answer = signed ?? (answersReads ? executor.query(request) : null);
     if (!answer?.result) this.#refusals.advise(connection, request, "NOT_READY");
     else {

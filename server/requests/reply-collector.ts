@@ -9,7 +9,7 @@
 import { allocate, type Digest, writeLatin1 } from "../../protocol/base/bytes.ts";
 import { AUTHENTICATOR_BYTES } from "../../protocol/ordering/request.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
-import type { OrderedReply } from "../service/executor.ts";
+import type { OrderedReply } from "../service/screening.ts";
 
 /** Maximum number of instances being collected at once. */
 const INSTANCES_MAX = 64;

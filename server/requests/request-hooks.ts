@@ -10,7 +10,7 @@ import type { Request } from "../../protocol/ordering/request.ts";
 import { decodeResults } from "../../protocol/store/commands.ts";
 import type { Authenticate } from "../consensus/state/contract.ts";
 import type { DriverLogger } from "../ports/logger.ts";
-import type { OrderedReply } from "../service/executor.ts";
+import type { OrderedReply } from "../service/screening.ts";
 
 /** Longer reasons are truncated, because clients display no more than this. */
 const REASON_CHARACTERS_MAX = 64;

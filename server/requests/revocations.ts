@@ -10,7 +10,7 @@ const GRACE_US = 1_000_000;
 interface Replica {
   readonly authenticity: { readonly keyring: Pick<ClientKeyring, "connectionsOf"> };
   readonly wakeUp: { by(atUs: number): void };
-  admits(client: Digest): boolean;
+  readonly readiness: { admits(client: Digest): boolean };
 }
 
 export class Revocations {
@@ -34,7 +34,7 @@ export class Revocations {
         return;
       }
       this.#waiting.shift();
-      for (const client of next.clients) if (!this.#replica.admits(client)) this.#disconnect(client);
+      for (const client of next.clients) if (!this.#replica.readiness.admits(client)) this.#disconnect(client);
     }
   }
 

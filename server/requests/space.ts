@@ -7,7 +7,7 @@ import type { Executor } from "../service/executor.ts";
 import type { SpaceRefusal } from "../service/space-reports.ts";
 
 interface Parts {
-  readonly executor: Pick<Executor, "grows" | "spaceReports">;
+  readonly executor: Pick<Executor, "screening" | "spaceReports">;
   readonly self: ReplicaId;
   readonly logger: DriverLogger;
 }
@@ -66,12 +66,12 @@ export class Space {
 
   /**
    * The error code if this replica is too low on space for the request. Once the shortage is in the replicated state,
-   * `Executor.refusal` applies instead.
+   * `Executor.screening.refusal` applies instead.
    */
   refusesGrowth(request: Request): SpaceRefusal | null {
     const shortage = this.#unreported;
-    if (shortage & LOW_DISK && this.#executor.grows(request, "disk")) return "STORAGE_FULL";
-    return shortage & LOW_MEMORY && this.#executor.grows(request, "memory") ? "MEMORY_FULL" : null;
+    if (shortage & LOW_DISK && this.#executor.screening.grows(request, "disk")) return "STORAGE_FULL";
+    return shortage & LOW_MEMORY && this.#executor.screening.grows(request, "memory") ? "MEMORY_FULL" : null;
   }
 
   get #unreported(): Shortage {

@@ -12,7 +12,7 @@ export interface SnapshotSettings {
   readonly clientsMustEncrypt: boolean;
 }
 
-export interface SnapshotContents extends Pick<Executor, "grants" | "rules"> {
+export interface SnapshotContents extends Pick<Executor["governed"], "grants" | "rules"> {
   readonly settings: SnapshotSettings;
   /** Sorted by id. Includes expired grants, and founding clients that were revoked. */
   readonly clients: readonly ListedClient[];

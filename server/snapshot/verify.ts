@@ -316,7 +316,7 @@ class Replay {
     const executor = orUnwritten("", () => {
       return new Executor({ crypto, ...founding, stored: this.#state, applied, service });
     });
-    for await (const [key, value] of this.#state.entries()) orUnwritten(key, () => executor.load(key, value));
+    for await (const [key, value] of this.#state.entries()) orUnwritten(key, () => executor.loader.load(key, value));
     this.#executor = executor;
     return executor;
   }
@@ -381,11 +381,11 @@ class Replay {
   }
 
   #contents(executor: Executor): SnapshotContents {
-    const { maxClients, retention: history, clientsMustEncrypt, grants, rules } = executor;
+    const { maxClients, retention: history, clientsMustEncrypt, grants, rules } = executor.governed;
     return {
       settings: { open: this.#frame.cluster.clients === "open", maxClients, history, clientsMustEncrypt },
       ...{ grants, rules, clients: grants.all() },
-      names: executor.names.all,
+      names: executor.governed.names.all,
       keys: () => this.#service?.newestVersions() ?? [],
     };
   }

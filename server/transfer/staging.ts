@@ -135,7 +135,7 @@ export class Staging {
     try {
       for await (const chunk of snapshot.chunks({ from: "", to: KEYS_END })) {
         try {
-          for (const [key, value] of chunk) executor.load(key, value);
+          for (const [key, value] of chunk) executor.loader.load(key, value);
         } catch (error) {
           return { type: "unusable", error };
         }

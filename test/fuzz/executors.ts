@@ -85,7 +85,7 @@ function run(seed: number): number {
     const { replies } = steady.execute(bytes);
     deepStrictEqual(textsOf(restarted.execute(bytes).replies), textsOf(replies), `replies of batch ${instance}`);
     for (const { request, status, result } of replies) {
-      steady.executor.settled(request);
+      steady.executor.screening.settled(request);
       if (request.kind !== "ordered" || status !== "OK" || !result) continue;
       executed++;
       for (const each of resultsIn(result)) if (each.type === "leaseGranted") known.leases.push(each.id);
@@ -113,7 +113,8 @@ function tryForgedState(stored: Map<string, Uint8Array>, applied: Position, batc
       applied,
       ...OPTIONS,
     });
-    for (const name of [...stored.keys()].sort()) executor.load(name, Buffer.from(stored.get(name) as Uint8Array));
+    for (const name of [...stored.keys()].sort())
+      executor.loader.load(name, Buffer.from(stored.get(name) as Uint8Array));
     executor.execute(decodeBatch(nodeCrypto, batch), nodeCrypto.sha256(batch));
   } catch {}
 }

@@ -329,10 +329,10 @@ export class Machine {
         nowMs: () => clock.nowUs() / 1000,
         every: (periodMs, run) => this.#every(process, periodMs * 1000, run),
       },
-      admits: (client) => replica.admits(client),
+      admits: (client) => replica.readiness.admits(client),
       timeMs: () => this.attacker?.toldTimeMs?.(replica.core.time.nowMs) ?? replica.core.time.nowMs,
       lying: this.attacker?.answer ? (client, frame, send) => this.#answer(replica, { client, frame }, send) : null,
-      collector: () => replica.collector,
+      collector: () => replica.leaderHint.current,
       onAuthenticated: (connection, keys) => replica.authenticity.keyring.connected(connection, keys),
       onRepeat: (connection, repeat) => replica.guard(() => replica.intake.repeat(connection, repeat)),
       onUpload: (connection, upload) => replica.guard(() => replica.intake.grants.ask(connection, upload)),
@@ -626,10 +626,13 @@ export class Machine {
     const { core } = replica;
     const service = this.#service;
     const { instance: executedInstance } = executor.applied;
-    watcher.started(this, { newestInstance: replica.newestAtStart, executedInstance });
+    watcher.started(this, {
+      newestInstance: Math.max(start.newest?.instance ?? 0, start.lastDecided.instance),
+      executedInstance,
+    });
     this.corruptReplica?.(replica, this.#signer(this.#identityIn(executor.view).signSeed));
     const process = this.#process;
-    const answersReads = (): boolean => replica.answersReads && (!this.forgetful || this.aware);
+    const answersReads = (): boolean => replica.readiness.answersReads && (!this.forgetful || this.aware);
     if (this.trusted) watcher.booted(bootedOf(this.self, executor.view, start));
     // Not at the core: a replica that is shutting down drops its own report, yet sends it to the others.
     const accept = replica.input.bind(replica);

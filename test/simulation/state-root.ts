@@ -15,9 +15,9 @@ import type {
   Service,
   ServiceState,
 } from "../../server/service/contract.ts";
-import type { OrderedReply } from "../../server/service/executor.ts";
 import { KvService } from "../../server/service/kv-service.ts";
 import type { PartyClients, SharedStore } from "../../server/service/party-contract.ts";
+import type { OrderedReply } from "../../server/service/screening.ts";
 import { SERVICE_SPACE } from "../../server/service/state.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory } from "../../server/service/store/contract.ts";
 import { fastCrypto } from "./fast-crypto.ts";

@@ -308,7 +308,7 @@ export class World {
         state.regency === regency &&
         state.lastDecided.digest === lastDecided.digest &&
         replica.executedInstance === lastDecided.instance &&
-        replica.executionBacklog === 0
+        replica.execution.backlog === 0
       );
     });
   }
@@ -517,7 +517,7 @@ export class World {
       for (const { replica, storage, trusted, self } of this.machines) {
         if (!replica || !storage || !trusted) continue;
         const { pendingRequests, pendingBytes, bufferedMessages } = replica.core.state;
-        const { executionBacklog } = replica;
+        const executionBacklog = replica.execution.backlog;
         const logRecords = storage.journal.last - storage.journal.base.instance;
         const counts = { pendingRequests, pendingBytes, bufferedMessages, executionBacklog, logRecords };
         this.#told((observer) => observer.memory?.({ replica: self, counts }));

@@ -84,9 +84,8 @@ export interface WatchParts {
 }
 
 export interface WatchedReplica {
-  readonly answersReads: boolean;
+  readonly readiness: { readonly answersReads: boolean; admits(client: Digest): boolean };
   readonly wakeUp: { by(atUs: number): void };
-  admits(client: Digest): boolean;
   schedule(): void;
 }
 
@@ -173,7 +172,7 @@ export class Watches {
       this.#say(connection, { request, replier }, { position: history.revision, result: UNWATCHED });
       return "taken";
     }
-    if (!this.#replica.answersReads) return "NOT_READY";
+    if (!this.#replica.readiness.answersReads) return "NOT_READY";
     this.#remove(this.#feeds.get(connection)?.watches.get(request.sequence));
     if (this.#feeds.size === 0) this.#seen = history.revision;
     const isAhead = command.after > this.#seen;
@@ -245,7 +244,7 @@ export class Watches {
 
   /** Call once per event loop turn, after executing a batch. */
   turn(): void {
-    if (this.#feeds.size === 0 || !this.#replica.answersReads) return;
+    if (this.#feeds.size === 0 || !this.#replica.readiness.answersReads) return;
     const { history } = this.#parts.executor;
     if (!history) return;
     const turn: Turn = { history, nowUs: this.#parts.clock.nowUs() };
@@ -413,7 +412,7 @@ export class Watches {
   /** The ranges are checked only if the client's rights have changed. */
   #mayRead(watch: Watch): boolean {
     const { client } = watch.request;
-    const rights = this.#replica.admits(client) ? this.#parts.executor.rightsOf(client) : null;
+    const rights = this.#replica.readiness.admits(client) ? this.#parts.executor.rightsOf(client) : null;
     if (rights === null) return false;
     if (rights !== watch.rights && !permits(rights, { reads: watch.filter.ranges, writes: [] })) return false;
     watch.rights = rights;

@@ -6,6 +6,7 @@
  *
  *   npm run bench -- intake --signed 6000 --maced 40000 --large 2000 --rounds 5
  */
+
 import { readFileSync } from "node:fs";
 import { tableText } from "../../../cli/terminal/text.ts";
 import { Credentials } from "../../../client/connections/credentials.ts";
@@ -20,9 +21,10 @@ import type { SignatureCheck } from "../../../server/consensus/state/contract.ts
 import type { ClientConnection } from "../../../server/network/base/contract.ts";
 import { threadPoolVerifier } from "../../../server/ports/verifier.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
-import { Intake } from "../../../server/requests/intake.ts";
+import type { Intake } from "../../../server/requests/intake.ts";
 import { inThreadStage } from "../../../server/requests/intake-stage/in-thread.ts";
 import { workerStage } from "../../../server/requests/intake-stage/worker-stage.ts";
+import { buildIntake } from "../../support/intake.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
 
 const MINUTES_MAX = 10;
@@ -150,57 +152,15 @@ class Feed {
     const grants = { keysOf: () => null, knows: () => true };
     const authenticity = new Authenticity({ crypto: nodeCrypto, cluster, self: SELF, identity, known: grants });
     for (const { credentials } of setting.clients) authenticity.keysOf(credentials.client, credentials.publicKeys);
-    const refuse = (what: string): never => {
-      throw new Error(`a recorded request was not admitted: ${what}`);
-    };
-    this.#intake = new Intake(
+    this.#intake = buildIntake(
       {
-        crypto: nodeCrypto,
         cluster,
         self: SELF,
-        executor: {
-          applied: { instance: 0, digest: cluster.genesis, timestampMs: 0 },
-          lookup: () => null,
-          query: () => null,
-          queryCost: 0,
-          takes: () => true,
-          refusal: () => null,
-          isRepetition: () => false,
-          history: null,
-          level: 6,
-          nameOf: () => null,
-          rightsOf: () => null,
-        },
-        settledFrom: 0,
-        hooks: { judgesReplies: false, maySend: () => true, refusal: () => null },
-        clock: { nowUs: () => 0, wallMs: () => 0 },
-        verifier: threadPoolVerifier,
         openIntakeStage: workers === 0 ? inThreadStage : workerStage({ workers, boxSecret: identity.boxSecret }),
-        observer: { clientFault: (_client, code) => refuse(code) },
       },
       {
         authenticity,
-        space: { diskFull: false, refusesGrowth: () => null },
-        core: {
-          behind: false,
-          queue: {
-            room: () => true,
-            askedAgain: () => false,
-            receivedDirectly: () => false,
-            find: () => undefined,
-            capacity: 0,
-            eligibleOf: () => 0,
-            pendingRequests: () => [],
-            forget: () => undefined,
-          },
-        },
-        draining: false,
-        answersReads: false,
-        wakeUp: { by: () => undefined },
-        admits: () => true,
         input: () => this.#admit(),
-        schedule: () => undefined,
-        guard: (work) => work(),
         failed: (error) => this.#failed(error instanceof Error ? error : new Error(String(error))),
       },
     );

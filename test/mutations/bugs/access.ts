@@ -187,7 +187,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "authorization",
     rule: "2: when clients must encrypt, the connections of others are closed",
     foundBy: "test/component/network/gateway/gateway.test.ts",
-    file: "server/network/gateway/client-session.ts",
+    file: "server/network/gateway/client-sessions.ts",
     find: "if (session.authenticated && !session.encrypted) session.refusePlain();",
     replace: "void session;",
   },

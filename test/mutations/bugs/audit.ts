@@ -170,7 +170,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "12: only statements of administrators are shown",
     foundBy: "test/unit/cli/audit/log.test.ts",
     file: "apps/audit/replay.ts",
-    find: " || !this.executor.proven(request)",
+    find: " || !this.executor.screening.proven(request)",
     replace: "",
   },
 ];

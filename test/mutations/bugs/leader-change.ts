@@ -442,7 +442,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: a MOVE is carried out once",
     foundBy: "test/unit/service/move.test.ts",
     file: "server/service/executor.ts",
-    find: "this.#move = null;",
+    find: "this.#parts.move = null;",
     replace: "",
   },
   {

@@ -152,7 +152,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "9.7: a founding UPGRADE whose number is used up is not proposed again",
     foundBy: "test/simulation/tests/levels.test.ts",
     file: "server/replica/founding.ts",
-    find: "executor.statements.number <= level ? next : null",
+    find: "executor.governed.statements.number <= level ? next : null",
     replace: "next",
   },
   {

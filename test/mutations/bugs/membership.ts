@@ -277,8 +277,8 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "3: no unordered read from accepting the end of a view on",
     foundBy: "test/simulation/tests/views.test.ts",
-    file: "server/replica/driver.ts",
-    find: " && !this.core.ending;",
+    file: "server/replica/readiness.ts",
+    find: " && !this.#core.ending;",
     replace: ";",
   },
   {
@@ -376,8 +376,8 @@ export const BUGS: readonly Mutation[] = [
     breaks: "authorization",
     rule: "7: statements are judged by the administrators of the view in force",
     foundBy: "test/unit/service/administration.test.ts",
-    file: "server/service/executor.ts",
-    find: "administratorsOf(this.#membership.view)",
+    file: "server/service/state-parts.ts",
+    find: "administratorsOf(this.membership.view)",
     replace: "administratorsOf(options.view)",
   },
   {

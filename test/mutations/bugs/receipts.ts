@@ -71,7 +71,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "12: a replica that answers no reads signs nothing",
     foundBy: "test/unit/proofs/notary.test.ts",
     file: "server/proofs/notary.ts",
-    find: 'if (!this.#replica.answersReads) return "NOT_READY";',
+    find: 'if (!this.#replica.readiness.answersReads) return "NOT_READY";',
     replace: "",
   },
   {

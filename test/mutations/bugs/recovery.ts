@@ -338,9 +338,9 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "6: a state accepted by a trial is not read before the tried instance",
     foundBy: "test/simulation/tests/world.test.ts",
-    file: "server/replica/driver.ts",
-    find: "Math.max(start.newest?.instance ?? 0, parts.settledFrom)",
-    replace: "start.newest?.instance ?? 0",
+    file: "server/replica/readiness.ts",
+    find: "Math.max(parts.start.newest?.instance ?? 0, parts.settledFrom)",
+    replace: "parts.start.newest?.instance ?? 0",
   },
   {
     name: "roots-before-settled",

@@ -134,7 +134,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "3: only a read that is marked as local is answered before the replica has heard the others",
     foundBy: "test/unit/requests/intake.test.ts",
-    file: "server/requests/intake.ts",
+    file: "server/requests/read-scheduler.ts",
     find: "request.ackedBelow === LOCAL_READ && ",
     replace: "",
   },
@@ -143,8 +143,8 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "3: after a start no read is answered before every journaled instance is executed",
     foundBy: "test/simulation/tests/reads-after-start.test.ts",
-    file: "server/replica/driver.ts",
-    find: "this.recovered && this.core.current && !this.core.ending",
+    file: "server/replica/readiness.ts",
+    find: "this.recovered && this.#core.current && !this.#core.ending",
     replace: "true",
   },
   {
@@ -329,8 +329,8 @@ export const BUGS: readonly Mutation[] = [
     also: [
       {
         file: "client/requests/requests.ts",
-        find: "#armedAt = 0; #timer",
-        replace: "#silent = true; #reached = new Set(); #armedAt = 0; #timer",
+        find: "#closed = false;",
+        replace: "#silent = true; #reached = new Set(); #closed = false;",
       },
       {
         file: "client/requests/requests.ts",

@@ -14,7 +14,7 @@ import { decodeGrant } from "../../../protocol/ordering/grants.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import { decodeStoreCommand, decodeStoreResult, encodeStoreCommand } from "../../../protocol/store/store-commands.ts";
 import { statementOf } from "../../../server/service/administration.ts";
-import type { OrderedReply } from "../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../server/service/screening.ts";
 import { type Change, JOINT, RulesModel } from "../../unit/service/rules/model.ts";
 import { Violation } from "../contract.ts";
 import type { ExecutedBatch, ExecutedChange, ExecutedCommand, ReplayListener } from "./replay.ts";
@@ -73,7 +73,7 @@ export class RulesChecker implements ReplayListener {
         `the end of its lease ${version ? "kept" : "deleted"} ${key} in revision ${revision}`,
       );
     }
-    for (const { party, keys, valueBytes } of (changesUsage && executor.rules?.usage) || []) {
+    for (const { party, keys, valueBytes } of (changesUsage && executor.governed.rules?.usage) || []) {
       const expected = this.#model.usage(party || null);
       if (keys === expected.keys && valueBytes === expected.valueBytes) continue;
       const counted = `${keys} keys with ${valueBytes} bytes, not ${expected.keys} with ${expected.valueBytes}`;

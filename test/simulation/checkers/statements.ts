@@ -53,7 +53,7 @@ export class StatementsChecker implements ReplayListener {
     });
     if (statements.length === 0) return;
     for (const { statement, result } of statements) this.#take(statement, result, level);
-    const { first, next } = executor.record;
+    const { first, next } = executor.governed.record;
     const at = `after instance ${executor.applied.instance}`;
     if (next !== this.#recorded.length) {
       throw new Violation(
@@ -106,7 +106,7 @@ export class StatementsChecker implements ReplayListener {
   }
 
   /** Whether the state is as this statement left it. */
-  #holds(statement: Statement, { grants, names, maxClients }: Executor): boolean {
+  #holds(statement: Statement, { governed: { grants, names, maxClients } }: Executor): boolean {
     const { type, body } = statement;
     if (type === "name") return (names.get(latin1(body.subarray(0, 32))) ?? "") === latin1(body.subarray(32));
     if (type === "limit") return maxClients === decodeClientLimit(body);

@@ -50,7 +50,7 @@ export class LeaseTrouble {
   #takeSnapshot(): void {
     const { machines, scheduler } = this.#world;
     const machine = machines.find((each) => each.trusted && each.replica && (each.executor?.level ?? 0) >= LEVEL_6);
-    machine?.replica?.cut((snapshot) => {
+    machine?.replica?.execution.cut((snapshot) => {
       entriesOf(snapshot).then(
         (entries) => {
           this.#snapshot = entries;

@@ -96,7 +96,10 @@ export class PartyPrograms {
       this.#jointWrite(Object.fromEntries(Object.entries(rules).map(([at, rule]) => [`.quorate/rule/${at}`, rule]))),
     ].map((step) => this.#approved(step));
     this.#administer();
-    await world.run({ untilUs: world.nowUs + FOUNDING_US_MAX, done: () => this.#executor?.rules?.rules.length === 3 });
+    await world.run({
+      untilUs: world.nowUs + FOUNDING_US_MAX,
+      done: () => this.#executor?.governed.rules?.rules.length === 3,
+    });
     const labels = PARTIES.flatMap((party) => [() => party, () => `${party}/${this.#apps.get(party) ?? 0}`]);
     for (const [at, label] of [...labels, () => WANDERER].entries()) {
       this.#act(this.#endpoint + at, label).catch((error: unknown) => world.scheduler.fail(error));
@@ -126,8 +129,8 @@ export class PartyPrograms {
     this.#missing = this.#missing.filter(({ type, body }) => {
       if (type === "name") return !executor?.nameOf(latin1(body.subarray(0, 32)));
       return type === "grant"
-        ? !executor?.permits(executor.grants.clientOf(body) ?? "")
-        : !executor?.rules?.rules.length;
+        ? !executor?.screening.permits(executor.governed.grants.clientOf(body) ?? "")
+        : !executor?.governed.rules?.rules.length;
     });
     const next = () => (random.chance(0.15) ? random.pick(this.#sent) : this.#approved(this.#change()));
     for (const statement of this.#missing.length > 0 ? this.#missing : [next()]) {
@@ -180,7 +183,7 @@ export class PartyPrograms {
         if (client?.label !== label) {
           await client?.kv.close();
           client = null;
-          if (!this.#executor?.permits(idOf(label))) continue;
+          if (!this.#executor?.screening.permits(idOf(label))) continue;
           const ends = { cluster: file, identity: identity(label), crypto, transport: this.#world.transport(endpoint) };
           const kv = await open<string>({
             ...ends,

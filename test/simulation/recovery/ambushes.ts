@@ -143,7 +143,7 @@ export class Ambushes {
       return;
     }
     // Outside the core, a stage writes to all stores.
-    const phase = machine.replica?.draining === false ? null : phaseOf(machine);
+    const phase = machine.replica?.readiness.draining === false ? null : phaseOf(machine);
     if (phase && this.#world.scheduler.random.chance(this.#plan.chance / 2))
       this.#ambush(machine, `${phase}, ${store} store`);
   }

@@ -56,7 +56,7 @@ it.each([
   async ({ rttMs, direct }) => {
     await roundTrips({ rttMs, clientRttMs: () => 50 }, 2, async (world, sessions) => {
       const taken = await world.closedLoop(sessions, 4);
-      expect(world.machines[0]?.replica?.collector).toMatchObject({ collects: true, direct });
+      expect(world.machines[0]?.replica?.leaderHint.current).toMatchObject({ collects: true, direct });
       return taken;
     });
   },

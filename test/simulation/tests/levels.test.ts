@@ -223,7 +223,7 @@ describe.each(MODES)("a protocol level upgrade in $mode mode", (sizes) => {
     const answering = new Set<number | undefined>();
     at.world.start();
     await until(at, () => {
-      for (const { replica, executor } of machines) if (replica?.answersReads) answering.add(executor?.level);
+      for (const { replica, executor } of machines) if (replica?.readiness.answersReads) answering.add(executor?.level);
       return at.world.decided >= 5;
     });
     expect([...answering]).toEqual([1]);
@@ -260,7 +260,7 @@ describe("a new cluster serves its clients at a lower level", () => {
     return at;
   }
   const served = (at: At) =>
-    until(at, () => at.world.machines.every(({ executor }) => executor?.hasServedClients), 120);
+    until(at, () => at.world.machines.every(({ executor }) => executor?.governed.hasServedClients), 120);
 
   it("if too few members know the next one, and stays there after they have learned it", async () => {
     const at = founded();

@@ -18,7 +18,10 @@ test("a restarted replica answers no reads until it has heard from its peers", a
   machine.start();
   await world.run({ untilUs: world.nowUs + SECOND_US, done: () => machine.replica !== null });
   expect(machine.replica?.core.state.heard).toBe(false);
-  expect(machine.replica?.answersReads).toBe(false);
-  await world.run({ untilUs: world.nowUs + 10 * SECOND_US, done: () => machine.replica?.answersReads ?? false });
-  expect(machine.replica?.answersReads).toBe(true);
+  expect(machine.replica?.readiness.answersReads).toBe(false);
+  await world.run({
+    untilUs: world.nowUs + 10 * SECOND_US,
+    done: () => machine.replica?.readiness.answersReads ?? false,
+  });
+  expect(machine.replica?.readiness.answersReads).toBe(true);
 });

@@ -235,7 +235,7 @@ describe("a client that floods the cluster with large puts", () => {
         await world.scheduler.sleep(5_000);
       }
       expect(closed.map((atUs) => atUs - sinceUs < 1.3 * SECOND_US)).toEqual([true, true, true, true]);
-      expect(world.machines[0]?.replica?.collector.collects, "the leader answers for all again").toBe(true);
+      expect(world.machines[0]?.replica?.leaderHint.current.collects, "the leader answers for all again").toBe(true);
       await other;
       await world.scheduler.sleep(SECOND_US);
       expect(world.machines.map(({ replica }) => replica?.core.queue.pending)).toEqual([0, 0, 0, 0]);

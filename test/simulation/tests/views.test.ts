@@ -392,7 +392,7 @@ describe("membership (view) changes under load", () => {
     expect(accepted).toBe(true);
     const left = [4, 5, 6].map((id) => world.machines[id]?.replica);
     expect(left.map((replica) => replica?.core.state.view)).toEqual([0, 0, 0]);
-    expect(left.map((replica) => replica?.answersReads)).toEqual([false, true, true]);
+    expect(left.map((replica) => replica?.readiness.answersReads)).toEqual([false, true, true]);
   });
 
   it("a restarted replica that completes a view change before it has heard from its peers still enters the next view", async () => {

@@ -154,7 +154,11 @@ describe("a simulated replica", () => {
       const { replica } = machine;
       if (!replica) continue;
       const { newest } = replica.archive.status.checkpoints;
-      seen.push({ executed: replica.executedInstance, reads: replica.recovered, roots: newest?.instance ?? settled });
+      seen.push({
+        executed: replica.executedInstance,
+        reads: replica.readiness.recovered,
+        roots: newest?.instance ?? settled,
+      });
     }
     const before = seen.filter(({ executed }) => executed < settled);
     const after = seen.filter(({ executed }) => executed >= settled);

@@ -349,7 +349,7 @@ export class FakeCluster implements Transport {
   }
 
   get clientsMustEncrypt(): boolean {
-    return this.#executor.clientsMustEncrypt;
+    return this.#executor.governed.clientsMustEncrypt;
   }
 
   /** The newest view. */
@@ -634,7 +634,7 @@ export class FakeCluster implements Transport {
       this.#reply(connection, request, envelope, known);
       return;
     }
-    if (request.kind === "administer" && !reconfigures(request) && !this.#executor.takes(request)) {
+    if (request.kind === "administer" && !reconfigures(request) && !this.#executor.screening.takes(request)) {
       this.#reply(connection, request, envelope, {
         status: "REFUSED",
         body: "full",

@@ -28,6 +28,7 @@ function watched() {
   };
   const replica = {
     core: { state },
+    readiness: { draining: false },
     space: { diskFull: false, diskStalled: false },
     place: () => ({ view: 0, regency: 0 }),
   };

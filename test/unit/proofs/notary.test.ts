@@ -1,4 +1,5 @@
 /** What a replica signs, and what it refuses (protocol section 12, "Signing notes"). The store and the executor are the real ones. */
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { bytesOf, EMPTY, latin1, utf8 } from "../../../protocol/base/bytes.ts";
@@ -26,12 +27,10 @@ import {
   encodeStoreCommand,
   type StoreCommand,
 } from "../../../protocol/store/store-commands.ts";
-import { threadPoolVerifier } from "../../../server/ports/verifier.ts";
 import { type Heads, Notary } from "../../../server/proofs/notary.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
-import { Intake } from "../../../server/requests/intake.ts";
-import { inThreadStage } from "../../../server/requests/intake-stage/in-thread.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
+import { buildIntake } from "../../support/intake.ts";
 import { LEVEL_6 } from "../../support/levels.ts";
 import { searched } from "../../support/soak.ts";
 import { identityOf } from "../archive/fixture.ts";
@@ -77,7 +76,7 @@ class Replica {
   view = cluster.view;
   executedView = cluster.view;
   self = SELF;
-  answersReads = true;
+  readiness = { answersReads: true };
   keepsOtherHistory = false;
   readonly core = { otherHistory: null as object | null, time: { clockCorrectionMs: 0 } };
   /** How far its clock is behind agreed time. */
@@ -250,7 +249,11 @@ describe("a replica refuses to sign receipts", () => {
   const QUESTIONS = [keys(2), changes(0, 2), head(START_MS)];
 
   test.each<[string, Partial<Replica>, string]>([
-    ["while it does not serve reads, such as with an unverified state", { answersReads: false }, "NOT_READY"],
+    [
+      "while it does not serve reads, such as with an unverified state",
+      { readiness: { answersReads: false } },
+      "NOT_READY",
+    ],
     [
       "for its old view after it has executed a membership change",
       { executedView: { ...cluster.view, id: 1 } },
@@ -432,46 +435,9 @@ describe("a request to sign a receipt (SIGN)", () => {
       known: EVERYBODY_KNOWN,
     });
     authenticity.keysOf(client.id, client.keys);
-    const never = () => expect.unreachable();
-    const intake = new Intake(
-      {
-        crypto,
-        cluster,
-        self: SELF,
-        executor: replica.bench.executor,
-        settledFrom: 0,
-        hooks: { judgesReplies: false, maySend: () => true, refusal: () => null },
-        clock: { nowUs: () => 0, wallMs: () => 0 },
-        verifier: threadPoolVerifier,
-        openIntakeStage: inThreadStage,
-        observer: { clientFault: never },
-      },
-      {
-        authenticity,
-        notary: replica.notary,
-        space: { diskFull: false, refusesGrowth: () => null },
-        core: {
-          behind: false,
-          queue: {
-            room: () => true,
-            askedAgain: () => false,
-            receivedDirectly: () => false,
-            find: () => undefined,
-            capacity: 0,
-            eligibleOf: () => 0,
-            pendingRequests: () => [],
-            forget: () => undefined,
-          },
-        },
-        draining: false,
-        answersReads: true,
-        wakeUp: { by: () => undefined },
-        admits: () => true,
-        input: never,
-        schedule: () => undefined,
-        guard: (work) => work(),
-        failed: never,
-      },
+    const intake = buildIntake(
+      { crypto, cluster, self: SELF, executor: replica.bench.executor },
+      { authenticity, notary: replica.notary },
     );
     for (let count = 0; count < 10; count++) {
       const sent = client.send({ replier: SELF + 1, fields: { kind: "unordered", commands: [encodeSign(keys(21))] } });

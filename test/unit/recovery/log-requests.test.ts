@@ -47,7 +47,7 @@ function fetchLog({ batches, batchBytes, bytesPerS, faulty = 0, provenFrom = 1, 
       const bytes = (bytesPerS(member, nowUs / 1_000_000) * STEP_US) / 1_000_000;
       transit.sent += bytes;
       if (member < faulty || transit.sent < answer.batches.length * batchBytes) {
-        requests.timer.onProgress(member, { type: "HISTORY", bytes });
+        requests.onProgress(member, { type: "HISTORY", bytes });
         continue;
       }
       sending.delete(member);

@@ -15,5 +15,5 @@ test.each([0, LEVEL_8])("a cluster at level %i stays used after its only client 
   cluster.run("alice", put("k", "v"));
   expect(next()).toBeNull();
   cluster.batch([], cluster.nowMs + 400 * 86_400_000);
-  expect([cluster.executor.clients, next()]).toEqual([0, null]);
+  expect([cluster.executor.governed.clients, next()]).toEqual([0, null]);
 });

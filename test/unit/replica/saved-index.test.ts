@@ -126,7 +126,7 @@ class World {
     const failed = (error: unknown): never => {
       throw error;
     };
-    return new IndexWriter(parts, { halted: false, space, schedule: () => this.#writer.look(), failed });
+    return new IndexWriter(parts, { shutdown: { halted: false }, space, schedule: () => this.#writer.look(), failed });
   }
 
   /** Both replicas must give the same answer. */

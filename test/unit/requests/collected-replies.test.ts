@@ -17,7 +17,7 @@ import { COLLECTOR, decodeRequest, EVERYBODY, type Request } from "../../../prot
 import { RequestQueue } from "../../../server/consensus/queue/request-queue.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
 import { Replies } from "../../../server/requests/replies.ts";
-import type { OrderedReply } from "../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../server/service/screening.ts";
 import { identityOf } from "../archive/fixture.ts";
 import { cluster, EVERYBODY_KNOWN, type Sent, TestClient, TestConnection } from "./intake-requests.ts";
 

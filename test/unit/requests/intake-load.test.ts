@@ -1,4 +1,5 @@
 /** The intake under overload, and how it shares its time between clients (protocol section 8). */
+
 import { describe, expect, it } from "vitest";
 import { Credentials } from "../../../client/connections/credentials.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
@@ -26,8 +27,8 @@ import {
 import type { Source } from "../../../server/consensus/queue/quotas.ts";
 import type { ClientConnection } from "../../../server/network/base/contract.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
-import { Intake } from "../../../server/requests/intake.ts";
-import { inThreadStage } from "../../../server/requests/intake-stage/in-thread.ts";
+import type { Intake } from "../../../server/requests/intake.ts";
+import { buildIntake, EMPTY_QUEUE, IDLE_EXECUTOR } from "../../support/intake.ts";
 import { CLUSTER, GENESIS, identityOf, viewOfSize } from "../archive/fixture.ts";
 import { EVERYBODY_KNOWN } from "./intake-requests.ts";
 
@@ -127,63 +128,39 @@ class Bench {
       known: EVERYBODY_KNOWN,
     });
     this.authenticity = authenticity;
-    this.intake = new Intake(
+    this.intake = buildIntake(
       {
         crypto,
         cluster,
         self: 0,
         executor: {
-          applied: { instance: 0, digest: GENESIS, timestampMs: 0 },
-          lookup: () => null,
+          ...IDLE_EXECUTOR,
           query: (request) => {
             this.read.push(request.client);
             return { result: new Uint8Array(this.resultBytes), revision: 1 };
           },
-          queryCost: 0,
-          takes: () => true,
-          refusal: () => null,
-          isRepetition: () => false,
-          history: null,
-          level: 6,
-          nameOf: () => null,
-          rightsOf: () => null,
         },
-        settledFrom: 0,
-        hooks: { judgesReplies: false, maySend: () => true, refusal: () => null },
         clock: { nowUs: () => this.nowUs, wallMs: () => 0 },
         verifier: (checks, then) => this.verifying.push(() => then(checks.map(() => true))),
-        openIntakeStage: inThreadStage,
-        observer: { clientFault: (_client, code) => expect.unreachable(code) },
       },
       {
         authenticity,
-        space: { diskFull: false, refusesGrowth: () => null },
         core: {
           behind: false,
+          leads: false,
           queue: {
+            ...EMPTY_QUEUE,
             room: (_, source) => {
               this.asked.push(source);
               return this.room;
             },
             askedAgain: ({ key }) => this.pending.has(key),
-            receivedDirectly: () => false,
-            find: () => undefined,
-            capacity: 0,
-            eligibleOf: () => 0,
-            pendingRequests: () => [],
-            forget: () => undefined,
           },
         },
-        draining: false,
-        answersReads: true,
-        wakeUp: { by: () => undefined },
-        admits: () => true,
         input: ({ request }) => this.submitted.push(request),
         schedule: () => {
           this.turns++;
         },
-        guard: (work) => work(),
-        failed: (error) => expect.unreachable(String(error)),
       },
     );
   }

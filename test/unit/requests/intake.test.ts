@@ -1,4 +1,5 @@
 /** How the intake handles the outcomes of its stage (protocol sections 2, 3 and 8), with a stub stage. */
+
 import { beforeEach, describe, expect, test } from "vitest";
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";
@@ -8,12 +9,12 @@ import { decodeGatewayFrame } from "../../../protocol/gateway/client-frames.ts";
 import type { Cluster } from "../../../protocol/membership/cluster.ts";
 import { decodeEnvelope, decodeRequest, LOCAL_READ } from "../../../protocol/ordering/request.ts";
 import type { ClientConnection } from "../../../server/network/base/contract.ts";
-import { threadPoolVerifier } from "../../../server/ports/verifier.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
-import { Intake } from "../../../server/requests/intake.ts";
+import type { Intake } from "../../../server/requests/intake.ts";
 import type { IntakeParts } from "../../../server/requests/intake-contract.ts";
 import type { Proof, StageOptions } from "../../../server/requests/intake-stage/contract.ts";
-import type { OrderedReply } from "../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../server/service/screening.ts";
+import { buildIntake, EMPTY_QUEUE, IDLE_EXECUTOR } from "../../support/intake.ts";
 import { identityOf } from "../archive/fixture.ts";
 import { cluster, EVERYBODY_KNOWN, SELF, type Sent, TestClient, TestConnection } from "./intake-requests.ts";
 
@@ -29,7 +30,7 @@ let maySend: boolean;
 let submitted: string[];
 let misbehaved: string[];
 let nowUs: number;
-let overrides: Partial<IntakeParts["executor"]>;
+let overrides: Partial<IntakeParts["executor"]["screening"]>;
 
 function intakeOf(of: Cluster = cluster, answersReads = true): { intake: Intake; authenticity: Authenticity } {
   const authenticity = new Authenticity({
@@ -39,32 +40,25 @@ function intakeOf(of: Cluster = cluster, answersReads = true): { intake: Intake;
     identity: identityOf(SELF),
     known: EVERYBODY_KNOWN,
   });
-  const intake = new Intake(
+  const intake = buildIntake(
     {
-      crypto: nodeCrypto,
       cluster: of,
       self: SELF,
       executor: {
+        ...IDLE_EXECUTOR,
         applied: { instance: 1, digest: of.genesis, timestampMs: 0 },
-        lookup: (request) =>
-          executed
-            ? { request, status: "OK", instance: 1, resultDigest: nodeCrypto.sha256(EMPTY), result: EMPTY }
-            : null,
         query: () => ({ result: EMPTY, revision: 1 }),
-        queryCost: 0,
-        takes: () => true,
-        refusal: () => null,
-        isRepetition: () => false,
-        history: null,
-        level: 6,
-        nameOf: () => null,
-        rightsOf: () => null,
-        ...overrides,
+        screening: {
+          ...IDLE_EXECUTOR.screening,
+          lookup: (request) =>
+            executed
+              ? { request, status: "OK", instance: 1, resultDigest: nodeCrypto.sha256(EMPTY), result: EMPTY }
+              : null,
+          ...overrides,
+        },
       },
-      settledFrom: 0,
       hooks: { judgesReplies: false, maySend: () => maySend, refusal: () => null },
       clock: { nowUs: () => nowUs, wallMs: () => 0 },
-      verifier: threadPoolVerifier,
       openIntakeStage: (options) => {
         stage = options;
         return { waiting: 0, submit: () => submitToStage(), close: () => Promise.resolve() };
@@ -73,33 +67,22 @@ function intakeOf(of: Cluster = cluster, answersReads = true): { intake: Intake;
     },
     {
       authenticity,
-      space: { diskFull: false, refusesGrowth: () => null },
       core: {
         get behind() {
           return behind;
         },
-        queue: {
-          room: () => true,
-          askedAgain: () => false,
-          receivedDirectly: () => false,
-          find: () => undefined,
-          capacity: 0,
-          eligibleOf: () => 0,
-          pendingRequests: () => [],
-          forget: () => undefined,
+        leads: false,
+        queue: EMPTY_QUEUE,
+      },
+      readiness: {
+        get draining() {
+          return draining;
         },
+        answersReads,
+        answersLocalReads: true,
+        admits: () => permitted,
       },
-      get draining() {
-        return draining;
-      },
-      answersReads,
-      answersLocalReads: true,
-      wakeUp: { by: () => undefined },
-      admits: () => permitted,
       input: ({ request }) => submitted.push(`${request.session}.${request.sequence}`),
-      schedule: () => undefined,
-      guard: (work) => work(),
-      failed: () => undefined,
     },
   );
   return { intake, authenticity };

@@ -4,7 +4,7 @@ import { utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { decodeRequest } from "../../../protocol/ordering/request.ts";
 import { macsByPlace, ReplyCollector } from "../../../server/requests/reply-collector.ts";
-import type { OrderedReply } from "../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../server/service/screening.ts";
 import { viewOfSize } from "../archive/fixture.ts";
 import { TestClient } from "./intake-requests.ts";
 

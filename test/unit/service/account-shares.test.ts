@@ -90,8 +90,8 @@ test("nine clients with large cached replies cannot evict one within its share, 
     );
     bench.restart();
     bench.batch([], 3);
-    expect(bench.executor.clients, "the table is within its limit again").toBeLessThanOrEqual(8);
-    return bench.executor.lookup(request({ client: ALICE, commands: own.commands }))?.status;
+    expect(bench.executor.governed.clients, "the table is within its limit again").toBeLessThanOrEqual(8);
+    return bench.executor.screening.lookup(request({ client: ALICE, commands: own.commands }))?.status;
   });
   expect(statuses).toEqual(["ACKED", "OK"]);
 });

@@ -13,7 +13,7 @@ import {
 import { encodeListing } from "../../../protocol/ordering/grants.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { ADMINISTRATION_KEY } from "../../../server/service/administration.ts";
-import type { OrderedReply } from "../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../server/service/screening.ts";
 import { Reconfigured } from "../protocol/view-fixture.ts";
 import { Bench, BOB, CAROL, CLUSTER, request, viewWith } from "./fixtures.ts";
 
@@ -65,7 +65,7 @@ describe("a signed administrator command", () => {
   test("opens no session and adds no client table entry for the submitting client", () => {
     const at = bench();
     at.one(statement({}, [ANN], { client: CAROL }));
-    expect(at.executor.clients).toBe(0);
+    expect(at.executor.governed.clients).toBe(0);
   });
 });
 
@@ -97,7 +97,7 @@ describe("replay protection for administrator commands", () => {
     at.restart();
     const again = at.one(statement({}, [BEN], { client: BOB, sequence: 5 }));
     expect(hex(again.result ?? EMPTY)).toBe(hex(first.result ?? utf8("-")));
-    const known = at.executor.lookup(statement());
+    const known = at.executor.screening.lookup(statement());
     expect(hex(known?.result ?? EMPTY)).toBe(hex(first.result ?? utf8("-")));
   });
 
@@ -107,7 +107,7 @@ describe("replay protection for administrator commands", () => {
     for (const number of [1, 19, 20]) {
       const other = statement({ number, body: utf8("other") });
       expect(execute(at, other)).toBe("overtaken");
-      expect(at.executor.lookup(other)).not.toBeNull();
+      expect(at.executor.screening.lookup(other)).not.toBeNull();
     }
     at.restart();
     expect(execute(at, statement({ number: 20, body: utf8("other") }))).toBe("overtaken");
@@ -120,10 +120,10 @@ describe("an administrator command with time limits", () => {
   test("is rejected after its expiry time, but not at exactly that time", () => {
     const at = bench();
     expect(execute(at, statement({ notAfterMs: NOW - 1 }))).toBe("DEADLINE");
-    expect(at.executor.lookup(statement({ notAfterMs: NOW - 1 }))).toBeNull();
+    expect(at.executor.screening.lookup(statement({ notAfterMs: NOW - 1 }))).toBeNull();
     expect(execute(at, statement({ notAfterMs: NOW }))).toBe("INVALID_ARGUMENT");
     // It has a stored result, which remains valid after the deadline.
-    expect(at.executor.lookup(statement({ notAfterMs: NOW }))).not.toBeNull();
+    expect(at.executor.screening.lookup(statement({ notAfterMs: NOW }))).not.toBeNull();
   });
 
   test("does not use up a time-based sequence number far in the future, which would lock out later commands", () => {

@@ -17,12 +17,15 @@ function order(at: Bench, body: Uint8Array, number: number): AdministrationResul
 test("client encryption is optional by default; administrators can turn it on and off, and the setting persists", () => {
   const at = benchAt(LEVEL_3);
   at.restart();
-  expect([at.executor.clientsMustEncrypt, at.store.has(ENTRY)]).toEqual([false, false]);
+  expect([at.executor.governed.clientsMustEncrypt, at.store.has(ENTRY)]).toEqual([false, false]);
   for (const [number, required] of [true, false, true].entries()) {
     expect(order(at, encodeClientEncryption(required), 10 + number)).toEqual({ type: "executed" });
-    expect(at.executor.clientsMustEncrypt).toBe(required);
+    expect(at.executor.governed.clientsMustEncrypt).toBe(required);
     at.restart();
-    expect([at.executor.clientsMustEncrypt, [...(at.store.get(ENTRY) ?? [])]]).toEqual([required, [+required]]);
+    expect([at.executor.governed.clientsMustEncrypt, [...(at.store.get(ENTRY) ?? [])]]).toEqual([
+      required,
+      [+required],
+    ]);
   }
 });
 
@@ -31,7 +34,7 @@ test("a replayed old administrator command does not turn required client encrypt
   order(at, encodeClientEncryption(false), 10);
   order(at, encodeClientEncryption(true), 11);
   expect(order(at, encodeClientEncryption(false), 10)).toEqual({ type: "overtaken" });
-  expect(at.executor.clientsMustEncrypt).toBe(true);
+  expect(at.executor.governed.clientsMustEncrypt).toBe(true);
 });
 
 test("a malformed administrator command to require client encryption is rejected and leaves the setting unchanged", () => {
@@ -40,7 +43,7 @@ test("a malformed administrator command to require client encryption is rejected
   for (const [index, body] of [EMPTY, Uint8Array.of(2), Uint8Array.of(0, 0)].entries()) {
     expect(order(at, body, 11 + index)).toMatchObject({ type: "refused", code: "INVALID_ARGUMENT" });
   }
-  expect(at.executor.clientsMustEncrypt).toBe(true);
+  expect(at.executor.governed.clientsMustEncrypt).toBe(true);
 });
 
 test("below protocol level 3, the command to require client encryption is rejected as unknown, as in older releases", () => {
@@ -49,5 +52,5 @@ test("below protocol level 3, the command to require client encryption is reject
   expect(order(at, encodeClientEncryption(true), 10)).toEqual({ type: "refused", code: "INVALID_ARGUMENT", message });
   at.one(request({ sequence: 1 }));
   at.write();
-  expect([at.executor.clientsMustEncrypt, at.store.has(ENTRY)]).toEqual([false, false]);
+  expect([at.executor.governed.clientsMustEncrypt, at.store.has(ENTRY)]).toEqual([false, false]);
 });

@@ -106,10 +106,12 @@ describe("a client request with an already used sequence number", () => {
       maybeRestart();
       bench.one(request({ sequence: 6, session: 1000, commands: reply }));
       const held = (session: number, sequence: number): boolean =>
-        bench.executor.lookup(request({ session, sequence, commands: reply }))?.result !== null;
+        bench.executor.screening.lookup(request({ session, sequence, commands: reply }))?.result !== null;
       expect([held(2000, 1), held(1000, 7), held(2000, 5), held(1000, 6)]).toEqual([false, false, true, true]);
       // The limit is per client.
-      expect(bench.executor.lookup(request({ client: BOB, session: 2000, commands: reply }))?.result).not.toBeNull();
+      expect(
+        bench.executor.screening.lookup(request({ client: BOB, session: 2000, commands: reply }))?.result,
+      ).not.toBeNull();
       // An acknowledged reply frees its bytes.
       bench.one(request({ session: 1000, sequence: 8, ackedBelow: 7, commands: reply }));
       expect([held(2000, 5), held(1000, 8)]).toEqual([true, true]);
@@ -182,7 +184,7 @@ describe("a client request with a deadline", () => {
       const late = request({ sequence: 1, deadlineMs: 500 });
       expect(bench.one(late, 501)).toMatchObject({ status: "DEADLINE", result: EMPTY });
       maybeRestart();
-      expect(bench.executor.lookup(late)).toBeNull();
+      expect(bench.executor.screening.lookup(late)).toBeNull();
       expect(bench.one(request({ sequence: 1, deadlineMs: 600 }), 600).status).toBe("OK");
       expect(bench.executor.revision).toBe(1);
     },
@@ -221,7 +223,7 @@ describe("the client session table", () => {
   test("breaks an eviction tie by session number, and never evicts the session just opened", () => {
     const bench = new Bench({ limits: { sessionsMax: 2 } });
     bench.batch([request({ session: 30 }), request({ session: 20 }), request({ session: 10 })]);
-    const statuses = [30, 20, 10].map((session) => bench.executor.lookup(request({ session }))?.status);
+    const statuses = [30, 20, 10].map((session) => bench.executor.screening.lookup(request({ session }))?.status);
     expect(statuses).toEqual(["OK", "SESSION_EXPIRED", "OK"]);
   });
 
@@ -240,15 +242,15 @@ describe("the client session table", () => {
     for (let session = 1; session <= SESSIONS_MAX; session++) bench.one(open(session));
     expect(bench.one(open(1)).status).toBe("OK");
     bench.one(open(SESSIONS_MAX + 1));
-    expect(bench.executor.lookup(open(1))?.status).toBe("SESSION_EXPIRED");
-    expect(bench.executor.lookup(open(2))?.status).toBe("OK");
+    expect(bench.executor.screening.lookup(open(1))?.status).toBe("SESSION_EXPIRED");
+    expect(bench.executor.screening.lookup(open(2))?.status).toBe("OK");
   });
 
   test("rejects a time-based session number more than an hour in the future and stores nothing", () => {
     const bench = new Bench();
     const edge = (NOW + SESSION_AHEAD_MS_MAX) * 1000;
     expect(reasonOf(bench.one(request({ session: edge + 1 }), NOW))).toBe("REFUSED SESSION_AHEAD");
-    expect(bench.executor.clients).toBe(0);
+    expect(bench.executor.governed.clients).toBe(0);
     expect(bench.one(request({ session: edge }), NOW).status).toBe("OK");
     expect(bench.one(request({ session: edge + 1 }), NOW + 1).status).toBe("OK");
   });
@@ -263,9 +265,9 @@ describe("the table of known clients", () => {
       bench.one(request({ client: BOB, session: 300 }), NOW + 5);
       maybeRestart();
       bench.batch([], NOW + CLIENT_IDLE_MS_MAX);
-      expect(bench.executor.clients).toBe(2);
+      expect(bench.executor.governed.clients).toBe(2);
       bench.batch([], NOW + CLIENT_IDLE_MS_MAX + 1);
-      expect(bench.executor.clients).toBe(1);
+      expect(bench.executor.governed.clients).toBe(1);
       maybeRestart();
       const replayed = bench.one(request({ session: 700 }));
       expect([replayed.status, watermarkOf(replayed)]).toEqual(["SESSION_EXPIRED", 700]);
@@ -286,9 +288,9 @@ describe("the table of known clients", () => {
     bench.one(request(), 100);
     bench.one(request(), 110);
     bench.batch([], 120);
-    expect(bench.executor.clients).toBe(1);
+    expect(bench.executor.governed.clients).toBe(1);
     bench.batch([], 121);
-    expect(bench.executor.clients).toBe(0);
+    expect(bench.executor.governed.clients).toBe(0);
   });
 
   testWithRestart(
@@ -300,7 +302,7 @@ describe("the table of known clients", () => {
       expect(reasonOf(bench.one(request({ client: CAROL, session: 2000 }), 110))).toBe("REFUSED CLIENTS_FULL");
       expect(bench.one(request({ session: 2000 }), 110).status).toBe("OK");
       expect(bench.one(request({ client: CAROL, session: 2000 }), 116).status).toBe("OK");
-      expect(bench.executor.clients).toBe(2);
+      expect(bench.executor.governed.clients).toBe(2);
     },
     { maxClients: 2, limits: { clientIdleMsMax: 10 } },
   );
@@ -330,7 +332,7 @@ describe("a RESOLVE request (query for a request's outcome)", () => {
     expect(resolutionOf(bench.one(resolve({ sequence: 1 })))).toEqual({ type: "cancelled" });
     maybeRestart();
     const late = request({ sequence: 1 });
-    expect(bench.executor.lookup(late)).toMatchObject({ status: "CANCELLED", result: EMPTY });
+    expect(bench.executor.screening.lookup(late)).toMatchObject({ status: "CANCELLED", result: EMPTY });
     expect(bench.one(late)).toMatchObject({ status: "CANCELLED", result: EMPTY, instance: 2 });
     expect(resolutionOf(bench.one(resolve({ sequence: 1 })))).toEqual({ type: "cancelled" });
     expect(bench.one(request({ sequence: 1, commands: [put("other")] })).status).toBe("CANCELLED");
@@ -392,7 +394,7 @@ describe("a RESOLVE request (query for a request's outcome)", () => {
     const bench = new Bench();
     bench.one(request({ client: BOB, session: 10 }));
     expect(resolutionOf(bench.one(resolve({ session: 10, sequence: 1 })))).toEqual({ type: "cancelled" });
-    expect(bench.executor.lookup(request({ client: BOB, session: 10 }))?.status).toBe("OK");
+    expect(bench.executor.screening.lookup(request({ client: BOB, session: 10 }))?.status).toBe("OK");
   });
 
   test("is refused if the target's session number is too far in the future or the client table is full", () => {
@@ -419,25 +421,25 @@ describe("a RESOLVE request (query for a request's outcome)", () => {
   ])("is refused as malformed if it has %s", (_name, bytes) => {
     const bench = new Bench();
     expect(reasonOf(bench.one(request({ kind: "resolve", commands: [bytes] })))).toBe("REFUSED INVALID_ARGUMENT");
-    expect(bench.executor.clients).toBe(0);
+    expect(bench.executor.governed.clients).toBe(0);
   });
 });
 
 describe("looking up a request in the client session table before consensus", () => {
   test("returns nothing for requests that need consensus, and never changes the state", () => {
     const bench = new Bench();
-    expect(bench.executor.lookup(request())).toBeNull();
-    expect(bench.executor.clients).toBe(0);
+    expect(bench.executor.screening.lookup(request())).toBeNull();
+    expect(bench.executor.governed.clients).toBe(0);
     bench.one(request());
     bench.write();
     const before = dump(bench.store);
-    expect(bench.executor.lookup(request({ sequence: 9, ackedBelow: 9 }))).toBeNull();
-    expect(bench.executor.lookup(request({ sequence: 9_999 }))).toBeNull();
-    expect(bench.executor.lookup(request({ session: 5 }))).toBeNull();
-    expect(bench.executor.lookup(resolve({ sequence: 1 }))).toBeNull();
-    expect(bench.executor.lookup(request({ kind: "unordered" }))).toBeNull();
-    expect(bench.executor.lookup(request({ cluster: BOB }))).toBeNull();
-    expect(bench.executor.lookup(request())?.status).toBe("OK");
+    expect(bench.executor.screening.lookup(request({ sequence: 9, ackedBelow: 9 }))).toBeNull();
+    expect(bench.executor.screening.lookup(request({ sequence: 9_999 }))).toBeNull();
+    expect(bench.executor.screening.lookup(request({ session: 5 }))).toBeNull();
+    expect(bench.executor.screening.lookup(resolve({ sequence: 1 }))).toBeNull();
+    expect(bench.executor.screening.lookup(request({ kind: "unordered" }))).toBeNull();
+    expect(bench.executor.screening.lookup(request({ cluster: BOB }))).toBeNull();
+    expect(bench.executor.screening.lookup(request())?.status).toBe("OK");
     bench.batch([]);
     bench.write();
     expect(dump(bench.store)).toEqual(before);
@@ -447,11 +449,11 @@ describe("looking up a request in the client session table before consensus", ()
     const bench = new Bench({ limits: { sessionsMax: 1 } });
     bench.one(request({ session: 10 }));
     bench.one(request({ session: 20, sequence: 3, ackedBelow: 2 }));
-    expect(bench.executor.lookup(request({ session: 20, sequence: 1 }))?.status).toBe("ACKED");
-    expect(bench.executor.lookup(request({ session: 20, sequence: 3, commands: [put("x")] }))?.status).toBe(
+    expect(bench.executor.screening.lookup(request({ session: 20, sequence: 1 }))?.status).toBe("ACKED");
+    expect(bench.executor.screening.lookup(request({ session: 20, sequence: 3, commands: [put("x")] }))?.status).toBe(
       "SEQUENCE_CONFLICT",
     );
-    const expired = bench.executor.lookup(request({ session: 10 }));
+    const expired = bench.executor.screening.lookup(request({ session: 10 }));
     expect(expired?.status).toBe("SESSION_EXPIRED");
     expect(watermarkOf(expired ?? { result: EMPTY })).toBe(10);
   });
@@ -461,7 +463,7 @@ test("the executor refuses a request for another cluster, or an unordered read i
   const bench = new Bench();
   expect(reasonOf(bench.one(request({ cluster: BOB })))).toBe("REFUSED CLUSTER_MISMATCH");
   expect(reasonOf(bench.one(request({ kind: "unordered" })))).toBe("REFUSED INVALID_ARGUMENT");
-  expect([bench.executor.clients, bench.executor.revision]).toEqual([0, 0]);
+  expect([bench.executor.governed.clients, bench.executor.revision]).toEqual([0, 0]);
 });
 
 test("a request with several commands is not a transaction: each command succeeds or fails separately", () => {

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { type Digest, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { SESSION_END } from "../../../protocol/ordering/request.ts";
-import type { OrderedReply } from "../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../server/service/screening.ts";
 import { ALICE, Bench, type BenchOptions, BOB, dump, request, resolutionOf, resolve } from "./fixtures.ts";
 
 const MINUTE_MS = 60_000;
@@ -37,7 +37,7 @@ describe("eviction from the client session table", () => {
     const bench = benchAt(1);
     flood(bench, 3, { atMs: START_MS });
     expect(bench.one(request({ session: START_MS * 1000 }), START_MS + 1).status).toBe("OK");
-    expect(bench.executor.clients).toBe(3);
+    expect(bench.executor.governed.clients).toBe(3);
   });
 
   test("does not happen at protocol level 0, where a full table refuses new clients", () => {
@@ -65,7 +65,7 @@ describe("eviction from the client session table", () => {
     flood(bench, 3, { atMs: START_MS + 1 });
     bench.restart();
     const executed = bench.executor.revision;
-    expect(bench.executor.lookup(request({ session, sequence: 2 }))?.status).toBe("ACKED");
+    expect(bench.executor.screening.lookup(request({ session, sequence: 2 }))?.status).toBe("ACKED");
     expect(bench.one(request({ session, sequence: 2 })).status).toBe("ACKED");
     expect(resolutionOf(bench.one(resolve({ session, sequence: 2 }, { session })))).toEqual({ type: "unknown" });
     expect(bench.one(request({ session: session - 1 })).status).toBe("SESSION_EXPIRED");
@@ -158,7 +158,7 @@ describe("eviction from the client session table", () => {
     for (let sequence = 1; sequence < 6; sequence++)
       bench.one(request({ client: BOB, session, sequence }), START_MS + 99);
     bench.batch([], START_MS + 100);
-    expect(bench.executor.clients).toBe(1);
+    expect(bench.executor.governed.clients).toBe(1);
     expect(bench.one(request({ session: session + 2, sequence: 6 })).status).toBe("OK");
   });
 
@@ -175,7 +175,7 @@ describe("eviction from the client session table", () => {
       if (sequence === 4) bench.restart();
     }
     bench.batch([], START_MS + 10);
-    expect(bench.executor.clients).toBeLessThan(15);
+    expect(bench.executor.governed.clients).toBeLessThan(15);
     expect(bench.one(request({ session })).instance).toBe(first.instance);
   });
 
@@ -186,7 +186,7 @@ describe("eviction from the client session table", () => {
       flood(bench, 2, { atMs: START_MS + second * 1_000 });
     }
     bench.batch([], START_MS + 10_000);
-    expect(bench.executor.clients).toBeLessThan(3);
+    expect(bench.executor.governed.clients).toBeLessThan(3);
     const client = stranger();
     const ahead = (aheadMs: number) =>
       reasonOf(bench.one(request({ client, session: (START_MS + 10_000 + aheadMs) * 1000 })));
@@ -246,9 +246,9 @@ describe("a client session", () => {
   test("once closed, needs no consensus for a repeated close request", () => {
     const bench = benchAt(6);
     bench.one(request({ session: live }), START_MS);
-    expect(bench.executor.settled(end(ALICE, live))).toBe(false);
+    expect(bench.executor.screening.settled(end(ALICE, live))).toBe(false);
     bench.one(end(ALICE, live), START_MS);
-    expect(bench.executor.settled(end(ALICE, live))).toBe(true);
+    expect(bench.executor.screening.settled(end(ALICE, live))).toBe(true);
   });
 
   test("cannot be closed from another session, or at all below protocol level 6", () => {

@@ -9,7 +9,7 @@ import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { type Request, SESSION_END } from "../../../protocol/ordering/request.ts";
 import { type Command, encodeCommand } from "../../../protocol/store/commands.ts";
-import type { OrderedReply } from "../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../server/service/screening.ts";
 import { searched } from "../../support/soak.ts";
 import { ALICE, Bench, BOB, CAROL, dump, request, resolutionOf, resolve } from "./fixtures.ts";
 import { Model, type ModelAnswer } from "./model.ts";
@@ -173,9 +173,14 @@ test.each(LEVELS)(
             inFlight = 0;
           }
           const lookUp = (at: Bench["executor"] | Model) =>
-            sent.slice(-20).map((one) => one.kind === "ordered" && shape(at.lookup(one)));
+            sent
+              .slice(-20)
+              .map((one) => one.kind === "ordered" && shape(("screening" in at ? at.screening : at).lookup(one)));
           expect(lookUp(bench.executor)).toEqual(lookUp(model));
-          expect([bench.executor.revision, bench.executor.clients]).toEqual([model.revision, model.clients.length]);
+          expect([bench.executor.revision, bench.executor.governed.clients]).toEqual([
+            model.revision,
+            model.clients.length,
+          ]);
         }
       }),
       { numRuns: searched(300, 120) },
@@ -235,7 +240,7 @@ test("with random requests and client eviction, none is executed twice and a new
         const served = bench.one(request({ client: honest, session: now * 1000 + 1 }), now);
         expect(served.status).toBe("OK");
         if (afterwards === "restart") bench.restart();
-        expect(bench.executor.clients).toBeLessThanOrEqual(MAX_CLIENTS[1]);
+        expect(bench.executor.governed.clients).toBeLessThanOrEqual(MAX_CLIENTS[1]);
       });
     }),
     { numRuns: searched(300, 30) },

@@ -152,7 +152,7 @@ describe("loading the stored state into the executor", () => {
     ["a truncated key-value entry", "kkey", new Uint8Array(23)],
     ["an oversized revision", "k", new Uint8Array(9)],
   ])("rejects %s as corrupt", (_name, key, value) => {
-    expect(() => new Bench().executor.load(key, value)).toThrow(QuorateError);
+    expect(() => new Bench().executor.loader.load(key, value)).toThrow(QuorateError);
   });
 });
 

@@ -17,9 +17,10 @@ import {
   type Result,
 } from "../../../protocol/store/commands.ts";
 import type { ServiceState } from "../../../server/service/contract.ts";
-import { Executor, type OrderedReply } from "../../../server/service/executor.ts";
+import { Executor } from "../../../server/service/executor.ts";
 import type { ExecutorOptions, Founding } from "../../../server/service/executor-options.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
+import type { OrderedReply } from "../../../server/service/screening.ts";
 
 export const CLUSTER = nodeCrypto.sha256(utf8("a cluster"));
 export const GENESIS = nodeCrypto.sha256(utf8("genesis"));
@@ -98,7 +99,7 @@ export class Bench {
     const base = { crypto: nodeCrypto, ...founding, stored: this.store, applied, service: kv };
     const executor = new Executor({ ...base, ...this.#options, applied, stored: this.store });
     for (const key of [...this.store.keys()].sort(byteOrder)) {
-      executor.load(key, Buffer.from(this.store.get(key) as Uint8Array));
+      executor.loader.load(key, Buffer.from(this.store.get(key) as Uint8Array));
     }
     return executor;
   }

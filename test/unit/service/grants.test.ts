@@ -21,7 +21,7 @@ import { encodeClientLimit } from "../../../protocol/ordering/settings.ts";
 import { decodeResults } from "../../../protocol/store/commands.ts";
 import { canonicalPrefixes, rangeOfKey } from "../../../protocol/store/key-ranges.ts";
 import type { AccessRules } from "../../../server/service/contract.ts";
-import type { OrderedReply } from "../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../server/service/screening.ts";
 import { type SnapshottedService, snapshotted } from "../../../server/service/snapshotted.ts";
 import { CounterService } from "./counter-service.ts";
 import {
@@ -123,7 +123,7 @@ describe("client authorization", () => {
     const replica = new Replica();
     expect(outcomes(replica.one(request({ client: CAROL.id })))).toEqual(["REFUSED", "NOT_PERMITTED"]);
     expect(outcomes(replica.one(resolve({ sequence: 1 }, { client: CAROL.id })))).toEqual(["REFUSED", "NOT_PERMITTED"]);
-    expect(replica.executor.clients).toBe(0);
+    expect(replica.executor.governed.clients).toBe(0);
     expect(outcomes(replica.one(request()))).toEqual(["written"]);
     expect(replica.grant(CAROL, { write: ["key"] })).toBe("executed");
     expect(outcomes(replica.one(request({ client: CAROL.id })))).toEqual(["written"]);
@@ -133,9 +133,9 @@ describe("client authorization", () => {
     const replica = new Replica({ maxClients: 3 });
     replica.grant(CAROL, { write: [""] });
     replica.one(request({ client: CAROL.id, session: 2000 }));
-    expect(replica.executor.clients).toBe(1);
+    expect(replica.executor.governed.clients).toBe(1);
     expect(replica.revoke(CAROL.id)).toBe("executed");
-    expect(replica.executor.clients).toBe(0);
+    expect(replica.executor.governed.clients).toBe(0);
     expect(outcomes(replica.one(request({ client: CAROL.id, session: 2000 })))[0]).toBe("SESSION_EXPIRED");
     expect(outcomes(replica.one(request({ client: CAROL.id, session: 2001 })))).toEqual(["REFUSED", "NOT_PERMITTED"]);
     expect(replica.revoke(CAROL.id)).toBe("INVALID_ARGUMENT");
@@ -176,8 +176,8 @@ describe("client authorization", () => {
     const replica = new Replica();
     replica.grant(CAROL, { write: [""], expiresMs: NOW + 10 });
     expect(outcomes(replica.one(request({ client: CAROL.id, sequence: 1 }), NOW + 9))).toEqual(["written"]);
-    expect(replica.executor.permits(CAROL.id)).toBe(true);
-    expect(replica.executor.permits(CAROL.id, NOW + 10)).toBe(false);
+    expect(replica.executor.screening.permits(CAROL.id)).toBe(true);
+    expect(replica.executor.screening.permits(CAROL.id, NOW + 10)).toBe(false);
     const late = request({ client: CAROL.id, sequence: 2 });
     expect(outcomes(replica.one(late, NOW + 10))).toEqual(["REFUSED", "NOT_PERMITTED"]);
     // A request executed before the expiry still gets its cached reply.
@@ -359,8 +359,10 @@ describe("the administrator command LIMIT (sets maxClients)", () => {
     replica.batch([request({ client: DAVE.id, session, sequence: 2 })], NOW + 3);
     expect(limit(replica, 1)).toBe("executed");
     replica.batch([], NOW + 9);
-    expect([replica.executor.clients, replica.executor.maxClients]).toEqual([1, 1]);
-    const cached = [CAROL, DAVE, EVE].map(({ id }) => replica.executor.lookup(request({ client: id, session })));
+    expect([replica.executor.governed.clients, replica.executor.governed.maxClients]).toEqual([1, 1]);
+    const cached = [CAROL, DAVE, EVE].map(({ id }) =>
+      replica.executor.screening.lookup(request({ client: id, session })),
+    );
     expect(cached.map((reply) => reply?.status === "OK" && reply.result !== null)).toEqual([false, true, false]);
     expect(replica.one(request({ client: CAROL.id, session, sequence: 2 })).status).toBe("OK");
   });
@@ -373,25 +375,25 @@ describe("the administrator command LIMIT (sets maxClients)", () => {
     replica.batch(requests, NOW);
     expect(limit(replica, 1)).toBe("executed");
     replica.batch([], NOW + 1);
-    expect(replica.executor.clients).toBe(500);
+    expect(replica.executor.governed.clients).toBe(500);
     replica.batch([], NOW + 2);
-    expect(replica.executor.clients).toBe(1);
+    expect(replica.executor.governed.clients).toBe(1);
   });
 
   test("is rejected for a limit of 0 or above one million", () => {
     const replica = new Replica({ store: level1() });
     expect([limit(replica, 0), limit(replica, 1_000_001)]).toEqual(["INVALID_ARGUMENT", "INVALID_ARGUMENT"]);
-    expect(replica.executor.maxClients).toBe(100);
+    expect(replica.executor.governed.maxClients).toBe(100);
   });
 
   test("is rejected as unknown at protocol level 0, as in release 0.1.0, and is not queued for ordering", () => {
     const replica = new Replica();
     const statement = replica.statement("limit", encodeClientLimit(5));
-    expect(replica.executor.proven(statement)).toBe(false);
+    expect(replica.executor.screening.proven(statement)).toBe(false);
     const refused = { type: "refused", code: "INVALID_ARGUMENT", message: "the bytes are no statement" };
     expect(decodeAdministrationResult(replica.one(statement).result ?? EMPTY)).toEqual(refused);
     expect(replica.grant(CAROL, { read: ["a"] })).toBe("executed");
-    expect(replica.executor.lookup(statement)).toBeNull();
+    expect(replica.executor.screening.lookup(statement)).toBeNull();
   });
 });
 
@@ -467,7 +469,7 @@ test("a granted client's public keys survive a restart and are still known right
   const replica = new Replica();
   replica.grant(CAROL, { read: ["a"] });
   replica.restart();
-  const { grants } = replica.executor;
+  const { grants } = replica.executor.governed;
   expect(hex(grants.keysOf(CAROL.id) ?? EMPTY)).toBe(hex(CAROL.keys));
   expect([grants.knows(CAROL.id), grants.knows(ALICE), grants.knows(EVE.id)]).toEqual([true, true, false]);
   replica.revoke(CAROL.id);

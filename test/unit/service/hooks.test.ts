@@ -62,7 +62,7 @@ describe("a custom replicated service", () => {
     const bench = new Bench({ service: (state) => new Recorder(state) });
     bench.one(request());
     expect(bench.executor.revision).toBe(1);
-    expect(bench.executor.grows(request())).toBe(true);
+    expect(bench.executor.screening.grows(request())).toBe(true);
   });
 });
 

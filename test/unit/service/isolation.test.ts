@@ -96,7 +96,7 @@ describe("low disk or memory reported by replicas", () => {
     const compact = encoded({ type: "compact", revision: 1 });
     expect(replica.run(ALICE, get("old"), remove("old"), compact)).toEqual(["found", "deleted", "compacted"]);
     replica.revokeApp();
-    expect(replica.executor.permits(APP)).toBe(false);
+    expect(replica.executor.screening.permits(APP)).toBe(false);
     replica.one(report(3, 2, 0));
     expect(replica.run(ALICE, put("new"))).toEqual(["written"]);
   });
@@ -106,7 +106,7 @@ describe("low disk or memory reported by replicas", () => {
     const { resultDigest } = replica.one(request());
     replica.batch([report(0, 1, LOW_DISK), report(1, 1, LOW_DISK)]);
     expect(replica.one(request())).toMatchObject({ status: "OK", resultDigest });
-    expect(replica.executor.settled(request({ sequence: 2 }))).toBe(true);
+    expect(replica.executor.screening.settled(request({ sequence: 2 }))).toBe(true);
   });
 
   test("blocks attaching a lease when memory is low, and throttles large no-ops when disks are low", () => {
@@ -116,15 +116,15 @@ describe("low disk or memory reported by replicas", () => {
     expect(replica.run(ALICE, attach("old", 1))).toBe("MEMORY_FULL");
     replica.batch([report(0, 2, LOW_DISK), report(1, 2, LOW_DISK)]);
     replica.run(APP, encoded({ type: "noop", payload: new Uint8Array(500_000), replyBytes: 0 }));
-    expect(replica.executor.pausesMs?.get(APP)).toBeGreaterThan(500);
+    expect(replica.executor.lastBatch.pausesMs?.get(APP)).toBeGreaterThan(500);
   });
 
   test("is ignored unless the report comes from a member and has its next sequence number", () => {
     const replica = new Replica();
     replica.batch([report(0, 1, LOW_DISK), report(1, 1, LOW_DISK), report(1, 2, 0)]);
     const stale = [report(1, 1, LOW_DISK), report(1, 4, LOW_DISK), report(2, Number.MAX_SAFE_INTEGER, LOW_DISK)];
-    for (const each of stale) expect(replica.executor.settled(each)).toBe(true);
-    expect(replica.executor.proven(report(9, 1, LOW_DISK))).toBe(false);
+    for (const each of stale) expect(replica.executor.screening.settled(each)).toBe(true);
+    expect(replica.executor.screening.proven(report(9, 1, LOW_DISK))).toBe(false);
     replica.batch([...stale, report(9, 1, LOW_DISK), report(0, 2, LOW_DISK)]);
     expect(replica.run(ALICE, put("new"))).toEqual(["written"]);
   });
@@ -150,8 +150,8 @@ describe("per-client accounting of execution cost", () => {
     };
     const [old, replica] = [new Replica(6, { service }), new Replica(7, { service })];
     for (const each of [old, replica]) each.one(request());
-    expect(replica.executor.work?.get(ALICE) ?? 0).toBeGreaterThan(250_000);
-    expect(old.executor.work).toBeNull();
+    expect(replica.executor.lastBatch.work?.get(ALICE) ?? 0).toBeGreaterThan(250_000);
+    expect(old.executor.lastBatch.work).toBeNull();
     old.executor.query(request({ kind: "unordered" }));
     expect(old.executor.queryCost).toBeGreaterThan(60_000);
   });
@@ -159,7 +159,7 @@ describe("per-client accounting of execution cost", () => {
   test("charges nothing extra for plain writes", () => {
     const replica = new Replica();
     replica.run(ALICE, put("a"), put("b", "x".repeat(1_000_000)), remove("a"));
-    expect(replica.executor.work).toBeNull();
+    expect(replica.executor.lastBatch.work).toBeNull();
   });
 
   test("charges a range read for the large value at which its page ends, and answers BUSY above the batch limit", () => {
@@ -169,25 +169,25 @@ describe("per-client accounting of execution cost", () => {
     const commands = Array(100).fill(page);
     expect(replica.executor.query(request({ kind: "unordered", commands }))).toBeNull();
     expect(replica.run(ALICE, ...commands)).toEqual([...Array(34).fill("page"), ...Array(66).fill("BUSY")]);
-    expect(replica.executor.work?.get(ALICE)).toBeGreaterThan(2_000_000);
+    expect(replica.executor.lastBatch.work?.get(ALICE)).toBeGreaterThan(2_000_000);
   });
 
   test("charges for lease renewals and answers BUSY to too many in one batch", () => {
     const replica = new Replica();
     const keep = encoded({ type: "keepLeases", ids: Array.from({ length: 10_000 }, (_, id) => leaseId(id)) });
     expect(replica.run(APP, keep, keep)).toEqual(["leasesKept", "BUSY"]);
-    expect(replica.executor.work?.get(APP)).toBeGreaterThan(RESULTS_FREE_COST);
+    expect(replica.executor.lastBatch.work?.get(APP)).toBeGreaterThan(RESULTS_FREE_COST);
   });
 
   test("answers an outcome query (RESOLVE) for a large result without consensus, and charges only once if it is ordered", () => {
     const replica = new Replica();
     replica.run(ALICE, encoded({ type: "noop", payload: new Uint8Array(), replyBytes: 60_000 }));
-    const known = replica.executor.lookup(resolve({ sequence: 1 }));
+    const known = replica.executor.screening.lookup(resolve({ sequence: 1 }));
     expect(replica.one(resolve({ sequence: 1 })).resultDigest).toBe(known?.resultDigest);
-    expect(replica.executor.work?.get(ALICE)).toBeGreaterThan(15_000);
-    expect(replica.executor.isRepetition(resolve({ sequence: 1 }))).toBe(true);
+    expect(replica.executor.lastBatch.work?.get(ALICE)).toBeGreaterThan(15_000);
+    expect(replica.executor.screening.isRepetition(resolve({ sequence: 1 }))).toBe(true);
     replica.one(resolve({ sequence: 1 }));
-    expect(replica.executor.work).toBeNull();
+    expect(replica.executor.lastBatch.work).toBeNull();
   });
 });
 
@@ -208,10 +208,10 @@ describe("protection against useless requests", () => {
   ])("%s", (_, commands, outcome) => {
     const replica = new Replica();
     const whole = typeof outcome === "string";
-    expect(replica.executor.settled(request({ client: APP, commands }))).toBe(whole);
+    expect(replica.executor.screening.settled(request({ client: APP, commands }))).toBe(whole);
     expect(replica.run(APP, ...commands)).toEqual(outcome);
-    expect(replica.executor.pausesMs?.has(APP) ?? false).toBe(!whole);
-    expect(new Replica(6).executor.settled(request({ client: APP, commands }))).toBe(false);
+    expect(replica.executor.lastBatch.pausesMs?.has(APP) ?? false).toBe(!whole);
+    expect(new Replica(6).executor.screening.settled(request({ client: APP, commands }))).toBe(false);
   });
 
   const setF = (expected: Digest) =>
@@ -223,8 +223,8 @@ describe("protection against useless requests", () => {
     ["an expired LIST", statement("list", encodeListing(null), { notAfterMs: NOW - 1 })],
   ])("%s from an administrator is answered without consensus", (_, stale) => {
     const replica = new Replica();
-    expect(replica.executor.lookup(stale)?.resultDigest).toBe(replica.one(stale).resultDigest);
-    expect(new Replica(6).executor.settled(stale)).toBe(false);
+    expect(replica.executor.screening.lookup(stale)?.resultDigest).toBe(replica.one(stale).resultDigest);
+    expect(new Replica(6).executor.screening.settled(stale)).toBe(false);
   });
 
   test.each([

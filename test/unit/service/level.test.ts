@@ -6,7 +6,7 @@ import { LEVEL_ENTRY } from "../../../protocol/base/levels.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { decodeAdministrationResult } from "../../../protocol/ordering/administration.ts";
 import type { Batch } from "../../../protocol/ordering/batch.ts";
-import type { OrderedReply } from "../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../server/service/screening.ts";
 import { Bench, type BenchOptions, only, request, type StoredMap } from "./fixtures.ts";
 import { batchOf, NOW, statement, upgrade, VIEW } from "./upgrade-fixture.ts";
 

@@ -23,7 +23,7 @@ test("a 16-byte key loaded from disk uses less than 165 bytes of heap", () => {
   const before = heapUsed();
   for (let index = 1; index <= KEYS; index++) {
     const value = new Writer(32).u53(index).u53(index).u53(1).finish();
-    executor.load(latin1(utf8(`krecord/${String(index).padStart(9, "0")}`)), value);
+    executor.loader.load(latin1(utf8(`krecord/${String(index).padStart(9, "0")}`)), value);
   }
   expect((heapUsed() - before) / KEYS).toBeLessThan(KEY_BYTES_MAX);
   expect(executor.heldBytes).toBeGreaterThan(100 * KEYS);

@@ -11,16 +11,16 @@ import { benchAt, NOW, statement } from "./upgrade-fixture.ts";
 /** The result, and the leader that is passed to the core. */
 function order(at: Bench, body: Uint8Array, number: number) {
   const reply = only(at.batch([statement("move", body, { number: NOW * 1000 + number })]));
-  return [decodeAdministrationResult(reply.result ?? EMPTY), at.executor.move];
+  return [decodeAdministrationResult(reply.result ?? EMPTY), at.executor.lastBatch.move];
 }
 
 test("the administrator command to move the leader takes effect once, even if replayed, and enters the audit record", () => {
   const at = benchAt(LEVEL_6);
-  const { next } = at.executor.record;
+  const { next } = at.executor.governed.record;
   expect(order(at, encodeMove(0), 11)).toEqual([{ type: "executed" }, 0]);
   expect(order(at, encodeMove(0), 11)).toEqual([{ type: "executed" }, null]);
   expect(order(at, encodeMove(0), 10)).toEqual([{ type: "overtaken" }, null]);
-  expect(at.executor.record.next).toBe(next + 1);
+  expect(at.executor.governed.record.next).toBe(next + 1);
 });
 
 test("the command to move the leader is refused for a non-member, for a malformed body and under leader rotation", () => {

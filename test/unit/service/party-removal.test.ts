@@ -41,7 +41,7 @@ describe("removing a party with REVOKE", () => {
     const clients = Array.from({ length: 33 }, () => newIdentity(nodeCrypto));
     replica.order(...clients.map((client, at) => grantingAs(1, client, `dave/${at}`)), removing(2));
     expect([...clients, APP, OTHER].filter((client) => replica.reads(client))).toEqual([APP, OTHER]);
-    expect(replica.executor.grants.rightsOf(ALICE, NOW)).toBeNull();
+    expect(replica.executor.governed.grants.rightsOf(ALICE, NOW)).toBeNull();
   });
 
   test.each([
@@ -85,7 +85,7 @@ describe("removing a party with REVOKE", () => {
 
 test("a GRANT that names a client does not overwrite the name from a later NAME command, in either execution order", () => {
   for (const replica of orders([grantingAs(10, APP, "bob"), naming(20, idOf(APP), "carol")]).map(restartedAfter)) {
-    expect([replica.reads(APP), replica.executor.names.get(idOf(APP))]).toEqual([["a/"], "carol"]);
+    expect([replica.reads(APP), replica.executor.governed.names.get(idOf(APP))]).toEqual([["a/"], "carol"]);
   }
 });
 

@@ -77,6 +77,6 @@ export class Governed extends Bench {
   }
 
   reads(client: Identity): readonly string[] | null {
-    return this.executor.grants.rightsOf(idOf(client), NOW)?.read ?? null;
+    return this.executor.governed.grants.rightsOf(idOf(client), NOW)?.read ?? null;
   }
 }

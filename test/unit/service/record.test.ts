@@ -32,7 +32,8 @@ const [APP, OTHER] = [newIdentity(nodeCrypto), newIdentity(nodeCrypto)];
 const at = (level: number, record = {}) =>
   new Governed({ level }, { limits: { record: { ...RECORD_LIMITS, ...record } } });
 
-function entriesOf({ executor: { record } }: Governed) {
+function entriesOf({ executor }: Governed) {
+  const { record } = executor.governed;
   return Array.from({ length: record.next - record.first }, (_, index) =>
     decodeRecordEntry(record.read(record.first + index)),
   );
@@ -58,16 +59,18 @@ describe("sequence numbers of administrator commands", () => {
       "overtaken",
     ]);
     expect(replica.order(naming(9, BOB, "b"), naming(8, BOB, "c"))).toEqual(["executed", "overtaken"]);
-    expect([replica.executor.maxClients, replica.executor.names.get(BOB)]).toEqual([50, "b"]);
+    expect([replica.executor.governed.maxClients, replica.executor.governed.names.get(BOB)]).toEqual([50, "b"]);
   });
 
   test("give a replayed command its original result without executing it again", () => {
     const replica = at(6);
     replica.order(limiting(10, 50), limiting(20, 60));
     replica.restart();
-    expect(outcomeOf(replica.executor.lookup(replica.requestOf(limiting(10, 50)))?.result ?? null)).toBe("executed");
+    expect(outcomeOf(replica.executor.screening.lookup(replica.requestOf(limiting(10, 50)))?.result ?? null)).toBe(
+      "executed",
+    );
     expect(replica.order(limiting(10, 50), limiting(20, 60))).toEqual(["executed", "executed"]);
-    expect([replica.executor.maxClients, replica.executor.record.next]).toEqual([60, 2]);
+    expect([replica.executor.governed.maxClients, replica.executor.governed.record.next]).toEqual([60, 2]);
   });
 
   test("keep a delayed or replayed GRANT from undoing a later REVOKE", () => {
@@ -93,7 +96,7 @@ describe("sequence numbers of administrator commands", () => {
       "INVALID_ARGUMENT",
       "DEADLINE",
     ]);
-    expect(replica.executor.record.next).toBe(0);
+    expect(replica.executor.governed.record.next).toBe(0);
     expect(replica.order(upgrading(7, 7), upgrading(8, 8))).toEqual(["executed", "executed"]);
   });
 
@@ -101,7 +104,7 @@ describe("sequence numbers of administrator commands", () => {
     const replica = at(6);
     replica.order(granting(20, APP));
     const settled = [granting(20, APP), revoking(19, APP), granting(10, OTHER), revoking(21, APP)].map((statement) =>
-      replica.executor.settled(replica.requestOf(statement)),
+      replica.executor.screening.settled(replica.requestOf(statement)),
     );
     expect(settled).toEqual([true, true, false, false]);
   });
@@ -123,7 +126,7 @@ describe("the minimum sequence number for administrator commands", () => {
   test("blocks commands from before the upgrade to protocol level 6, which is the audit record's first entry", () => {
     const replica = at(5);
     replica.order(granting(10, APP), revoking(20, APP));
-    expect(replica.executor.record.next).toBe(0);
+    expect(replica.executor.governed.record.next).toBe(0);
     replica.order(upgrading(30, 6));
     replica.restart();
     expect(replica.order(granting(10, APP), granting(29, OTHER), upgrading(30, 6))).toEqual([
@@ -141,8 +144,8 @@ describe("the minimum sequence number for administrator commands", () => {
   ])("rises to the highest number trimmed from the audit record by its %s limit, and never falls", (_, limits) => {
     const replica = at(6, limits);
     replica.order(granting(10, APP), revoking(30, APP), naming(15, ALICE, "a"), naming(50, BOB, "b"), limiting(60, 9));
-    expect(replica.executor.record.first).toBe(3);
-    expect(replica.executor.statements.floor).toBe(30);
+    expect(replica.executor.governed.record.first).toBe(3);
+    expect(replica.executor.governed.statements.floor).toBe(30);
     replica.restart();
     expect(replica.order(granting(10, APP), granting(20, APP), revoking(30, APP))).toEqual([
       "overtaken",
@@ -219,7 +222,7 @@ describe("names of client and administrator keys", () => {
     const replica = at(5);
     const result = decodeAdministrationResult(replica.resultOf(naming(10, BOB, "b")) ?? EMPTY);
     expect(result).toEqual({ type: "refused", code: "INVALID_ARGUMENT", message: "the bytes are no statement" });
-    expect(replica.executor.takes(replica.requestOf(naming(10, BOB, "b")))).toBe(false);
+    expect(replica.executor.screening.takes(replica.requestOf(naming(10, BOB, "b")))).toBe(false);
     expect(listedNumber(replica)).toBe(0);
   });
 
@@ -227,7 +230,7 @@ describe("names of client and administrator keys", () => {
     const replica = at(6);
     replica.order(naming(1, BOB, "b"), naming(2, BOB, "bob/app"), naming(1, ALICE, "a"), naming(2, ALICE, ""));
     replica.restart();
-    expect([...replica.executor.names.all]).toEqual([[BOB, "bob/app"]]);
+    expect([...replica.executor.governed.names.all]).toEqual([[BOB, "bob/app"]]);
   });
 
   test.each([
@@ -280,5 +283,5 @@ test("a cluster founded with grants, names and a client limit has the entries th
   ordered.write();
   expect(dump(founded.store)).toHaveLength(4);
   expect(dump(ordered.store)).toEqual(expect.arrayContaining(dump(founded.store)));
-  expect([founded.reads(APP), founded.executor.statements.floor]).toEqual([["a/"], null]);
+  expect([founded.reads(APP), founded.executor.governed.statements.floor]).toEqual([["a/"], null]);
 });

@@ -45,8 +45,8 @@ test("history retention limits set at protocol level 2 stay in force at level 4,
     );
     bench.executor.execute(batch, nodeCrypto.sha256(utf8(`level ${level}`)));
   }
-  expect([bench.executor.level, bench.executor.retention]).toEqual([LEVEL_4, low]);
+  expect([bench.executor.level, bench.executor.governed.retention]).toEqual([LEVEL_4, low]);
   bench.restart();
-  expect([bench.executor.level, bench.executor.retention]).toEqual([LEVEL_4, low]);
+  expect([bench.executor.level, bench.executor.governed.retention]).toEqual([LEVEL_4, low]);
   expect(bench.store.get("mhistory")).toEqual(Uint8Array.from(encodeRetention(low)));
 });

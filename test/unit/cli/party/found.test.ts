@@ -310,9 +310,11 @@ describe("the initial state of a cluster founded by parties", () => {
     for (const name of ["alice", "bob"]) await parties.foundWith(name);
     const { outcome, executor, cluster, entries } = await parties.start("alice");
     expect([outcome, executor.level, executor.revision]).toEqual(["installed", LEVEL_NEWEST, 0]);
-    expect(executor.grants.rightsOf(parties.client("bob"), 0)).toMatchObject({ read: [""], write: ["bob/"] });
+    expect(executor.governed.grants.rightsOf(parties.client("bob"), 0)).toMatchObject({ read: [""], write: ["bob/"] });
     const keys = [...cluster.view.members.map(({ signKey }) => signKey), ...cluster.view.administrators].map(latin1);
-    const named = [...keys, ...NAMES.map((name) => parties.client(name))].map((key) => executor.names.get(key));
+    const named = [...keys, ...NAMES.map((name) => parties.client(name))].map((key) =>
+      executor.governed.names.get(key),
+    );
     expect(named).toEqual([...NAMES, ...NAMES, ...NAMES]);
     expect((await parties.start("bob")).entries).toEqual(entries);
   });
@@ -323,7 +325,10 @@ describe("the initial state of a cluster founded by parties", () => {
     ["both parties and unknown clients write every key", "open", [""], [""]],
   ])("lets %s with --clients %s", async (_, clients, party, stranger) => {
     await parties.foundWith("alice", "--clients", clients);
-    const { grants, level } = (await parties.start("alice")).executor;
+    const {
+      governed: { grants },
+      level,
+    } = (await parties.start("alice")).executor;
     const writes = [parties.client("bob"), nodeCrypto.sha256(new Uint8Array())].map(
       (id) => grants.rightsOf(id, 0)?.write,
     );

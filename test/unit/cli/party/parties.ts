@@ -95,7 +95,7 @@ export class Parties {
     const outcome = await foundOrigin({ directory, cluster, charter, crypto, storage, logger });
     const stored = new Map(entries);
     const executor = new Executor({ crypto, ...foundingOf(cluster), stored, applied, service: kvService });
-    for (const [key, value] of entries) executor.load(key, value);
+    for (const [key, value] of entries) executor.loader.load(key, value);
     return { outcome, executor, cluster, entries: entries.map(([key, value]) => `${hex(key)} ${hex(value)}`) };
   }
 }

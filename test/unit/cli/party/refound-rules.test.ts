@@ -71,8 +71,8 @@ async function founded(...options: string[]) {
   const { code, out, err } = await parties.foundWith("alice", ...options);
   expect(code, err).toBe(0);
   const { executor, entries } = await parties.start("alice");
-  const keysOf = (party: string) => executor.rules?.usage.find((each) => each.party === party)?.keys;
-  const writes = (id: Digest) => executor.grants.rightsOf(id, 0)?.write ?? null;
+  const keysOf = (party: string) => executor.governed.rules?.usage.find((each) => each.party === party)?.keys;
+  const writes = (id: Digest) => executor.governed.grants.rightsOf(id, 0)?.write ?? null;
   return { parties, out, err, executor, entries, keysOf, writes, alice: parties.client("alice") };
 }
 
@@ -89,7 +89,7 @@ async function refusal(dave: { level?: number; client?: Identity }, ...options: 
 
 test("kv party found --quota sets a default quota at revision 1, and omitting it prints a warning", async () => {
   const { executor, err } = await founded("--quota", "2MiB");
-  expect([err, executor.revision, executor.rules?.quotas]).toEqual(["", 1, [{ party: "*", bytes: 2 << 20 }]]);
+  expect([err, executor.revision, executor.governed.rules?.quotas]).toEqual(["", 1, [{ party: "*", bytes: 2 << 20 }]]);
   const plain = await founded();
   expect([plain.err, plain.executor.revision]).toEqual([expect.stringMatching(/no default quota/), 0]);
   expect(readFileSync(plain.parties.of("alice", "charter.json"), "utf8")).not.toMatch(/quota|former/);
@@ -97,15 +97,19 @@ test("kv party found --quota sets a default quota at revision 1, and omitting it
 
 test("kv party found --from-snapshot without --keep preserves write rules, quotas and key owners, but not client rights", async () => {
   const { executor, out, err, keysOf, writes } = await founded(...from);
-  expect(executor.rules).toMatchObject({ rules: [{ kind: "owned" }], quotas: [{ bytes: 50_000 }] });
+  expect(executor.governed.rules).toMatchObject({ rules: [{ kind: "owned" }], quotas: [{ bytes: 50_000 }] });
   expect([err, keysOf("alice"), writes(main.id), writes(shop.id)]).toEqual(["", 2, null, null]);
-  expect([main, erin, orphan].map(({ id }) => executor.names.get(id))).toEqual(["alice", "erin/app", "alice/orphan"]);
+  expect([main, erin, orphan].map(({ id }) => executor.governed.names.get(id))).toEqual([
+    "alice",
+    "erin/app",
+    "alice/orphan",
+  ]);
   expect(out).toMatch(/\nowners +alice, erin: any current or future party with one of these names inherits/);
 });
 
 test("kv party found --from-snapshot --quota replaces the snapshot's default quota", async () => {
   const { executor } = await founded(...from, "--quota", "7");
-  expect([executor.revision, executor.rules?.quotas]).toEqual([2 ** 32 + 5, [{ party: "*", bytes: 7 }]]);
+  expect([executor.revision, executor.governed.rules?.quotas]).toEqual([2 ** 32 + 5, [{ party: "*", bytes: 7 }]]);
 });
 
 test("kv party found --keep moves a party's rights and application clients to its new client key, even if the old is dropped", async () => {
@@ -113,7 +117,7 @@ test("kv party found --keep moves a party's rights and application clients to it
   const { parties, executor, entries, alice, keysOf, writes, out } = await founded(...options);
   expect([alice, parties.client("bob"), main.id].map(writes)).toEqual([["alice/", "extra/"], ["bob/"], null]);
   expect([shop.id, orphan.id, stolen.id].map(writes)).toEqual([["alice/shop/", "names/"], null, null]);
-  const { grants } = executor;
+  const { grants } = executor.governed;
   expect([grants.parentOf(shop.id), grants.expiryOf(brief.id)]).toEqual([alice, 2 * START_MS]);
   expect([grants.isFinal(stolen.id), keysOf("alice")]).toEqual([true, 2]);
   expect(out).toMatch(new RegExp(`${hex(alice)} +alice +"r/" +"alice/" "extra/"`));
@@ -127,7 +131,7 @@ test("kv party found --keep lets --clients override the snapshot's rights, and -
 });
 
 test("kv party found --from-snapshot --clients open drops former writers' names, which would let them own keys", async () => {
-  expect((await founded(...from, "--clients", "open")).executor.names.get(main.id)).toBeNull();
+  expect((await founded(...from, "--clients", "open")).executor.governed.names.get(main.id)).toBeNull();
 });
 
 test("kv party found rejects quotas and write rules below protocol level 7, and reuse of another party's old client key", async () => {

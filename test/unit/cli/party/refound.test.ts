@@ -46,7 +46,7 @@ const save = (history: History) => history.writeSnapshot(path, { roots: { 0: his
 const from = (): string[] => ["--from-snapshot", path, "--cluster", keys.clusterPath];
 const refound = (dir: string, ...options: string[]) => parties.foundWith(dir, ...from(), ...options);
 const writesOf = async (...clients: Digest[]) => {
-  const { grants } = (await parties.start("alice")).executor;
+  const { grants } = (await parties.start("alice")).executor.governed;
   return clients.map((id) => grants.rightsOf(id, 0)?.write ?? null);
 };
 
@@ -75,7 +75,11 @@ describe("kv party found --from-snapshot", () => {
     expect(err).toBe("");
     expect(out).toMatch(/\nproven +the old cluster had this data.*\nnot proven +that the newest writes and revoc/s);
     const { executor, cluster } = await parties.start("alice");
-    expect([executor.revision, executor.maxClients, executor.clientsMustEncrypt]).toEqual([2 ** 32 + 2, 10_000, false]);
+    expect([executor.revision, executor.governed.maxClients, executor.governed.clientsMustEncrypt]).toEqual([
+      2 ** 32 + 2,
+      10_000,
+      false,
+    ]);
     expect(cluster.view).toMatchObject({ rotation: 7, administratorThreshold: 3 });
     expect(await writesOf(app.id, founder, parties.client("bob"))).toEqual([null, null, ["bob/"]]);
   });
@@ -97,8 +101,8 @@ describe("kv party found --from-snapshot", () => {
     expect(err).toMatch(/clients of erin keep their rights.*threshold of 1, each party can change the cluster alone/s);
     const { executor, entries } = await parties.start("alice");
     expect(executor).toMatchObject({ maxClients: 500, retention: HISTORY, clientsMustEncrypt: true });
-    expect([...executor.names.all.values()].filter((name) => /erin|owner/.test(name))).toEqual(["erin/app"]);
-    expect(executor.grants.rightsOf(expiring.id, 0)).toMatchObject({ expiresMs: expiring.expiresMs });
+    expect([...executor.governed.names.all.values()].filter((name) => /erin|owner/.test(name))).toEqual(["erin/app"]);
+    expect(executor.governed.grants.rightsOf(expiring.id, 0)).toMatchObject({ expiresMs: expiring.expiresMs });
     expect(await writesOf(app.id, founder, expired.id)).toEqual([app.write, [""], null]);
     await refound("bob", "--keep");
     expect((await parties.start("bob")).entries).toEqual(entries);
@@ -137,14 +141,14 @@ describe("kv party found --from-snapshot", () => {
     await expectRefused(2, /has no such client/, "--keep", "--drop-client", hex(app.id).slice(0, 8));
     await refound("alice", "--keep", "--drop-client", hex(app.id), "--drop-client", hex(founder).toUpperCase());
     expect(await writesOf(app.id, founder, expiring.id)).toEqual([null, null, app.write]);
-    expect((await parties.start("alice")).executor.names.get(app.id)).toBe("erin/app");
+    expect((await parties.start("alice")).executor.governed.names.get(app.id)).toBe("erin/app");
   });
 
   test("--keep leaves a cluster open to all clients if it was, and refuses --clients open if it was not", async () => {
     await expectRefused(2, /cannot keep the grants/, "--keep", "--clients", "open");
     await oldCluster("--clients", "open");
     expect((await refound("alice", "--keep")).err).toContain("the cluster is open");
-    expect((await parties.start("alice")).executor.names.get(app.id)).toBe("erin/app");
+    expect((await parties.start("alice")).executor.governed.names.get(app.id)).toBe("erin/app");
   });
 
   test("requires --unproven for a snapshot salvaged from one replica, and records that in charter.json", async () => {

@@ -262,7 +262,7 @@ export class History {
     const { position: applied, entries: before } = this.#step(this.last);
     const digest = historyDigest(crypto, { cluster: cluster.id, instance, previous: applied.digest, batchDigest });
     const executor = new Executor({ crypto, ...foundingOf(cluster), stored: before, applied, service: kvService });
-    for (const [key, value] of sorted(before)) executor.load(key, value);
+    for (const [key, value] of sorted(before)) executor.loader.load(key, value);
     executor.execute(decodeBatch(crypto, batch), digest);
     const entries = new Map(before);
     for (const [key, value] of executor.takeGroup()?.changes ?? []) {

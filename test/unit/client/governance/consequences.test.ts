@@ -38,7 +38,7 @@ async function usageOf(cluster: Shared, { released = false, clients = [] as stri
   const status = {
     ...position,
     cluster: "0".repeat(64),
-    usage: executor.rules?.usage,
+    usage: executor.governed.rules?.usage,
     history: { oldest: "0", ...cluster.kept },
   };
   const sources: UsageSources = {
@@ -64,9 +64,9 @@ async function usageOf(cluster: Shared, { released = false, clients = [] as stri
 function stageOf({ executor }: Shared): Stage {
   return {
     level: executor.level,
-    parties: executor.parties.parties,
-    quotas: new Map(executor.rules?.quotas.map(({ party, bytes }) => [party, bytes])),
-    successors: new Map(executor.successors.map((each) => [each.party, each.successor])),
+    parties: executor.governed.parties.parties,
+    quotas: new Map(executor.governed.rules?.quotas.map(({ party, bytes }) => [party, bytes])),
+    successors: new Map(executor.governed.successors.map((each) => [each.party, each.successor])),
     names: new Map([[DAVE, executor.nameOf(id("dave")) ?? ""]]),
   };
 }

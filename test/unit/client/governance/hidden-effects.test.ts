@@ -170,8 +170,9 @@ function writableKeys(cluster: Shared, label: string): string[] {
 }
 
 function observe(cluster: Shared) {
-  const { rules, history } = cluster.executor;
-  const parties = cluster.executor.parties as Parties;
+  const { rules } = cluster.executor.governed;
+  const { history } = cluster.executor;
+  const parties = cluster.executor.governed.parties as Parties;
   const clients = CLIENTS.map((label) => {
     const rights = parties.rightsOf(id(label), cluster.nowMs);
     const isMain = parties.partyLedBy({ client: id(label), timestampMs: cluster.nowMs }) !== null;
@@ -242,12 +243,12 @@ function hiddenGains(before: Observed, now: Observed, effects: readonly Finding[
 
 /** Moving keys also moves their usage, whether or not a rule gives them an owner. */
 function hiddenMoves(
-  before: Shared["executor"]["names"]["all"],
+  before: Shared["executor"]["governed"]["names"]["all"],
   cluster: Shared,
   effects: readonly Finding[],
 ): string[] {
   const { history } = cluster.executor;
-  const parties = cluster.executor.parties as Parties;
+  const parties = cluster.executor.governed.parties as Parties;
   return CLIENTS.flatMap((label) => {
     const [was, now] = [before.get(id(label))?.split("/")[0], parties.partyOf(id(label))];
     const isShown = effects.some(
@@ -277,7 +278,7 @@ it(
       const present = await readPresent(sources, { ...context, steps }, {});
       const { effects = [], refusals } = reviewed(steps, { ...context, chain, present });
       if (refusals.length > 0) return;
-      const [before, names] = [observe(cluster), new Map(cluster.executor.names.all)];
+      const [before, names] = [observe(cluster), new Map(cluster.executor.governed.names.all)];
       for (const at of order.filter((each) => each < steps.length)) {
         const statement = { ...(steps[at] as Step), number: 1_000 + at, notAfterMs: cluster.nowMs + 1_000 };
         if (outcome(cluster.submit(cluster.requestOf(statement))) !== "executed") continue;

@@ -89,7 +89,7 @@ export class SigningCluster extends FakeCluster {
         clock: this.clock,
         keepsOtherHistory: () => false,
       },
-      { answersReads: true, core: { otherHistory: null, time: { clockCorrectionMs: 0 } } },
+      { readiness: { answersReads: true }, core: { otherHistory: null, time: { clockCorrectionMs: 0 } } },
     );
   }
 }

@@ -69,8 +69,7 @@ class Replica {
         clock,
       },
       {
-        answersReads: true,
-        admits: () => true,
+        readiness: { answersReads: true, admits: () => true },
         schedule: () => this.#clock.turnEnd(turn),
         wakeUp: { by: (atUs) => void this.#clock.after(Math.max(1, atUs / 1_000 - this.#clock.now), turn) },
       },

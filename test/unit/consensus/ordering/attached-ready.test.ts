@@ -59,6 +59,6 @@ test.each([LEVEL_5, LEVEL_6])(
 for (const level of [LEVEL_5, LEVEL_6]) {
   const verdict = level === LEVEL_6 ? "admits" : "refuses";
   test(`at protocol level ${level}, a replica ${verdict} a client's join request with the new replica's signed READY`, () => {
-    expect(benchAt(level).executor.takes(request({ kind: "administer", commands }))).toBe(level === LEVEL_6);
+    expect(benchAt(level).executor.screening.takes(request({ kind: "administer", commands }))).toBe(level === LEVEL_6);
   });
 }

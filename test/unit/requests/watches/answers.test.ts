@@ -1,4 +1,5 @@
 /** Watches behind the whole intake: what a client sends, and the frames that it gets (docs/internals/store.md, "At the replicas"). */
+
 import { describe, expect, test } from "vitest";
 import { bytesOf } from "../../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../../protocol/base/errors.ts";
@@ -6,14 +7,13 @@ import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { decodeGatewayFrame, type Reply } from "../../../../protocol/gateway/client-frames.ts";
 import { NO_COMMAND } from "../../../../protocol/store/commands.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
-import { threadPoolVerifier } from "../../../../server/ports/verifier.ts";
 import { Authenticity } from "../../../../server/requests/authenticity.ts";
-import { Intake } from "../../../../server/requests/intake.ts";
-import { inThreadStage } from "../../../../server/requests/intake-stage/in-thread.ts";
+import type { Intake } from "../../../../server/requests/intake.ts";
 import type { Service } from "../../../../server/service/contract.ts";
 import { Executor } from "../../../../server/service/executor.ts";
 import { foundingOf } from "../../../../server/service/executor-options.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
+import { buildIntake } from "../../../support/intake.ts";
 import { identityOf } from "../../archive/fixture.ts";
 import { ModelStore } from "../../service/store/model-store.ts";
 import { cluster, EVERYBODY_KNOWN, SELF, TestClient, TestConnection } from "../intake-requests.ts";
@@ -46,44 +46,9 @@ class Replica {
         return options.hasHistory ? Object.defineProperty(service, "history", { value: this.store }) : service;
       },
     });
-    this.intake = new Intake(
-      {
-        crypto: nodeCrypto,
-        cluster,
-        self: SELF,
-        executor,
-        settledFrom: 0,
-        hooks: { judgesReplies: false, maySend: () => true, refusal: () => null },
-        clock: { nowUs: () => this.#nowUs, wallMs: () => 0 },
-        verifier: threadPoolVerifier,
-        openIntakeStage: inThreadStage,
-        observer: { clientFault: (_client, code) => expect.unreachable(code) },
-      },
-      {
-        authenticity,
-        space: { diskFull: false, refusesGrowth: () => null },
-        core: {
-          behind: false,
-          queue: {
-            room: () => true,
-            askedAgain: () => false,
-            receivedDirectly: () => false,
-            find: () => undefined,
-            capacity: 0,
-            eligibleOf: () => 0,
-            pendingRequests: () => [],
-            forget: () => undefined,
-          },
-        },
-        draining: false,
-        answersReads: true,
-        wakeUp: { by: () => undefined },
-        admits: () => true,
-        input: () => expect.unreachable("a watch is never ordered"),
-        schedule: () => undefined,
-        guard: (work) => work(),
-        failed: (error) => expect.unreachable(String(error)),
-      },
+    this.intake = buildIntake(
+      { cluster, self: SELF, executor, clock: { nowUs: () => this.#nowUs, wallMs: () => 0 } },
+      { authenticity },
     );
   }
 

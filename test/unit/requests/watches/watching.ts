@@ -122,15 +122,17 @@ export class WatchedStore {
         clock,
       },
       {
-        get answersReads() {
-          return bench.answersReads;
+        readiness: {
+          admits: () => this.admits,
+          get answersReads() {
+            return bench.answersReads;
+          },
         },
         wakeUp: {
           by: (atUs) => {
             this.#wakeUs = Math.min(this.#wakeUs, atUs);
           },
         },
-        admits: () => this.admits,
         schedule: () => {
           this.#wakeUs = this.nowUs;
         },

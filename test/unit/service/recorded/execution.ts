@@ -7,8 +7,9 @@ import { type Digest, fromHex, hex, latin1, utf8 } from "../../../../protocol/ba
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { decodeBatch } from "../../../../protocol/ordering/batch.ts";
 import { type View, viewOf } from "../../../../protocol/ordering/view.ts";
-import { Executor, type OrderedReply } from "../../../../server/service/executor.ts";
+import { Executor } from "../../../../server/service/executor.ts";
 import type { ExecutorOptions } from "../../../../server/service/executor-options.ts";
+import type { OrderedReply } from "../../../../server/service/screening.ts";
 import { ALICE, byteOrder, CLUSTER, GENESIS, kv } from "../fixtures.ts";
 
 /** What release 0.1.0 executed at level 0. Recordings of later levels are text files (recording.ts). */
@@ -73,7 +74,7 @@ export class Machine {
   restart(): void {
     this.#executor = this.#start(this.#executor.applied);
     const names = [...this.entries.keys()].sort(byteOrder);
-    for (const name of names) this.#executor.load(name, Buffer.from(this.entries.get(name) as Uint8Array));
+    for (const name of names) this.#executor.loader.load(name, Buffer.from(this.entries.get(name) as Uint8Array));
   }
 
   get executor(): Executor {

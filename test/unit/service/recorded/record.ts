@@ -8,7 +8,7 @@
 import { latin1 } from "../../../../protocol/base/bytes.ts";
 import { decoded } from "../../../../protocol/base/errors.ts";
 import { decodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
-import type { OrderedReply } from "../../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../../server/service/screening.ts";
 import { plain } from "../store/fixture.ts";
 import { recorded } from "./recording.ts";
 import { Run, resultsIn } from "./script.ts";

@@ -12,7 +12,7 @@ import { encodeBatch } from "../../../../protocol/ordering/batch.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
 import { decodeResults } from "../../../../protocol/store/commands.ts";
 import { decodeStoreResult, encodeStoreCommand, type StoreResult } from "../../../../protocol/store/store-commands.ts";
-import type { OrderedReply } from "../../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../../server/service/screening.ts";
 import { type Random, seeded } from "../../../simulation/random.ts";
 import { LEVEL_2, LEVEL_7 } from "../../../support/levels.ts";
 import { ALICE, BOB, CAROL, get, request, resolve } from "../fixtures.ts";
@@ -185,7 +185,7 @@ export class Run implements Known {
   #ordered(level: number): Request {
     const random = this.#random;
     const picked = random.pick(this.#senders);
-    const stranger = !this.machine.executor.permits(picked.client);
+    const stranger = !this.machine.executor.screening.permits(picked.client);
     const sender = stranger && random.chance(0.9) ? (this.#senders[0] as Sender) : picked;
     if (random.chance(0.05)) Object.assign(sender, { session: this.#nowMs * 1_000 + random.below(1_000), sequence: 0 });
     const { client, session } = sender;

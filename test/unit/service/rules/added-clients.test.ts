@@ -65,7 +65,7 @@ test("a client added by a party is limited to the current rights of the client t
   cluster.apply(rule("b/", "owned"));
   expect(writes()).toEqual(["written", NO, NO, NO]);
   cluster.wait(2);
-  expect(cluster.executor.permits(id(APP))).toBe(false);
+  expect(cluster.executor.screening.permits(id(APP))).toBe(false);
 });
 
 test.each([
@@ -75,24 +75,27 @@ test.each([
   ["its name is deleted", APP, ""],
 ])("a client added by a party loses its rights when %s", (_, client, name) => {
   const cluster = withApp();
-  expect(cluster.executor.permits(id(APP))).toBe(true);
+  expect(cluster.executor.screening.permits(id(APP))).toBe(true);
   cluster.name(id(client), name);
-  expect(cluster.executor.permits(id(APP))).toBe(false);
+  expect(cluster.executor.screening.permits(id(APP))).toBe(false);
 });
 
 test("a GRANT from the administrators makes a party's client independent of the client that added it", () => {
   const cluster = withApp();
-  expect(cluster.executor.accountOf(id(APP))).toBe(id("alice"));
+  expect(cluster.executor.governed.accountOf(id(APP))).toBe(id("alice"));
   cluster.grant(APP, only("c/"));
   expect(cluster.tries("alice", adding("alice", APP), revoking("alice"))).toEqual(["REFUSED", DONE]);
-  expect([cluster.executor.accountOf(id(APP)), ...cluster.tries(APP, put("c/1", ""))]).toEqual([id(APP), "written"]);
+  expect([cluster.executor.governed.accountOf(id(APP)), ...cluster.tries(APP, put("c/1", ""))]).toEqual([
+    id(APP),
+    "written",
+  ]);
 });
 
 test("a party's revocation of its client takes effect in the same batch and cannot be undone", () => {
   const cluster = withApp();
   const batch = [cluster.requestBy("alice", revoking(APP)), cluster.requestBy(APP, put("a/1", ""))];
   expect(cluster.batch(batch).flatMap(resultsIn).map(outcome)).toEqual([DONE, `request ${NO}`]);
-  expect(cluster.executor.revoked).toEqual([id(APP)]);
+  expect(cluster.executor.lastBatch.revoked).toEqual([id(APP)]);
   cluster.submit(cluster.signed("revoke", encodeRevocation(id(APP))));
   cluster.restart();
   expect([cluster.grant(APP), cluster.executor.nameOf(id(APP))]).toEqual(["REFUSED", APP]);
@@ -104,7 +107,7 @@ test("a party's main client that revokes itself also disables the clients it add
   cluster.lease(APP);
   const reply = cluster.one(cluster.requestBy("alice", revoking("alice"), adding("alice", "alice/late")));
   expect(resultsIn(reply).map(outcome)).toEqual([DONE, NO]);
-  expect(cluster.executor.revoked).toEqual([id("alice"), id(APP)]);
+  expect(cluster.executor.lastBatch.revoked).toEqual([id("alice"), id(APP)]);
   expect([cluster.usage("alice")?.leases, ...cluster.tries(APP, get("a/1"))]).toEqual([0, `request ${NO}`]);
   expect(cluster.grant("alice")).toBe("REFUSED");
 });

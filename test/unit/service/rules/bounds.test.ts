@@ -107,7 +107,7 @@ test("a flood of sessions from a read-only client is bounded and evicts no other
   const { records, bytes } = sessionsOf(cluster, "alice/public");
   expect(records).toBeLessThanOrEqual(QUOTA / 2_048);
   expect(bytes).toBeLessThanOrEqual(QUOTA / 8 + records * 100);
-  expect(cluster.executor.lookup(earlier)?.result?.length).toBeGreaterThan(0);
+  expect(cluster.executor.screening.lookup(earlier)?.result?.length).toBeGreaterThan(0);
 });
 
 function randomCommands(random: Random, lease: Uint8Array | null): StoreCommand[] {

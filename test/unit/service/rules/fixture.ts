@@ -22,8 +22,8 @@ import {
   type StoreCommand,
   type StoreCommandOf,
 } from "../../../../protocol/store/store-commands.ts";
-import type { OrderedReply } from "../../../../server/service/executor.ts";
 import type { FirstState } from "../../../../server/service/founding-entries.ts";
+import type { OrderedReply } from "../../../../server/service/screening.ts";
 import type { KeptHistory } from "../../../../server/service/store/contract.ts";
 import { type BenchOptions, CLUSTER, request, viewWith } from "../fixtures.ts";
 import { Governed, idOf } from "../record-fixture.ts";
@@ -162,7 +162,7 @@ export class Shared extends Governed {
   }
 
   usage(party: string) {
-    return this.executor.rules?.usage.find((each) => each.party === party);
+    return this.executor.governed.rules?.usage.find((each) => each.party === party);
   }
 
   /** Its administrator loses the name, which ends the party. */

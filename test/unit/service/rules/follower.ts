@@ -1,7 +1,8 @@
 /** A replica that flushes at different times, and restarts in three ways. */
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import type { Batch } from "../../../../protocol/ordering/batch.ts";
-import { Executor, type OrderedReply } from "../../../../server/service/executor.ts";
+import { Executor } from "../../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../../server/service/screening.ts";
 import { ALICE, CLUSTER, GENESIS, kv, type StoredMap } from "../fixtures.ts";
 import type { Shared } from "./fixture.ts";
 
@@ -59,7 +60,7 @@ export class Follower {
     for (const name of [...this.#index.keys()].sort()) index?.restore(name, this.#index.get(name) as Uint8Array);
     const { from, to } = index?.restored(applied.instance) ?? { from: "", to: "" };
     for (const name of [...this.entries.keys()].sort()) {
-      if (name < from || name >= to) this.executor.load(name, Buffer.from(this.entries.get(name) as Uint8Array));
+      if (name < from || name >= to) this.executor.loader.load(name, Buffer.from(this.entries.get(name) as Uint8Array));
     }
   }
 }

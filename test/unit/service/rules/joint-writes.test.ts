@@ -15,7 +15,7 @@ test("a joint (administrator-approved) write bypasses prefix rules and quotas, a
   expect(outcome(cluster.apply({ k: "v" }))).toBe("executed");
   const { entry } = cluster.run("bob", { type: "stamped", command: getAt("k") });
   expect(entry).toMatchObject({ value: "v", writer: JOINT_WRITER, timeMs: cluster.nowMs });
-  expect(cluster.executor.rules?.usage.map(({ used }) => used)).toEqual([0, 0, 0, 0, 0]);
+  expect(cluster.executor.governed.rules?.usage.map(({ used }) => used)).toEqual([0, 0, 0, 0, 0]);
 });
 
 test("a new prefix rule applies from the next command in the same batch until the rule is deleted", () => {
@@ -40,9 +40,9 @@ test.each<[string, Writes]>([
   ["is larger than 64 KiB", { large: "x".repeat(65_536) }],
 ])("a joint (administrator-approved) write is refused entirely if it %s", (_, writes) => {
   const cluster = Shared.with(rule("a/", "owned"));
-  const before = cluster.executor.rules;
+  const before = cluster.executor.governed.rules;
   expect(outcome(cluster.apply({ k: "v", ...writes }))).toBe("INVALID_ARGUMENT");
-  expect([cluster.value("k"), cluster.executor.rules]).toEqual([null, before]);
+  expect([cluster.value("k"), cluster.executor.governed.rules]).toEqual([null, before]);
 });
 
 test("a joint (administrator-approved) write is refused if it is malformed or would be invalid as a normal command", () => {
@@ -73,7 +73,7 @@ test("distinct joint (administrator-approved) writes may execute out of order, a
 test("at protocol level 6, a joint (administrator-approved) write is rejected as unknown and uses up no sequence number", () => {
   const cluster = new Shared({ level: 6 });
   expect(cluster.apply({ k: "v" })).toMatchObject({ message: "the bytes are no statement" });
-  expect([cluster.value("k"), cluster.executor.statements.number]).toEqual([null, 0]);
+  expect([cluster.value("k"), cluster.executor.governed.statements.number]).toEqual([null, 0]);
 });
 
 test("a joint (administrator-approved) write is refused if the cluster runs a custom service", () => {

@@ -99,7 +99,7 @@ describe("the party named as successor of a removed party", () => {
     expect(cluster.tries("alice", remove("names/oak"))).toEqual([NO]);
     cluster.order({ type: "upgrade", number: 1_000, notAfterMs: cluster.nowMs + 1_000, body: encodeUpgrade(8) });
     expect(cluster.tries("alice", remove("names/oak"))).toEqual(["deleted"]);
-    expect(cluster.executor.successors).toEqual([{ party: "dave", successor: "alice" }]);
+    expect(cluster.executor.governed.successors).toEqual([{ party: "dave", successor: "alice" }]);
   });
 });
 

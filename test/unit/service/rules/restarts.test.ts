@@ -6,7 +6,8 @@ import { encodeUpgrade } from "../../../../protocol/ordering/administration.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
 import type { StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { usagePage } from "../../../../server/governance/usage.ts";
-import type { Executor, OrderedReply } from "../../../../server/service/executor.ts";
+import type { Executor } from "../../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../../server/service/screening.ts";
 import { type Random, seeded } from "../../../simulation/random.ts";
 import { SEARCH_MS_MAX, SEED, searched } from "../../../support/soak.ts";
 import { dump, GENESIS } from "../fixtures.ts";
@@ -59,7 +60,8 @@ function randomCommands(random: Random, lease: Uint8Array): StoreCommand[] {
 }
 
 function derivedBy(executor: Executor) {
-  const { rules, wakeMs, history } = executor;
+  const { rules } = executor.governed;
+  const { wakeMs, history } = executor;
   return {
     rules,
     wakeMs,

@@ -11,7 +11,7 @@ import type { Statement } from "../../../../protocol/ordering/administration.ts"
 import { encodeGrant, encodeRevocation } from "../../../../protocol/ordering/grants.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
 import type { StoreCommand } from "../../../../protocol/store/store-commands.ts";
-import type { OrderedReply } from "../../../../server/service/executor.ts";
+import type { OrderedReply } from "../../../../server/service/screening.ts";
 import { type Random, seeded } from "../../../simulation/random.ts";
 import { SEARCH_MS_MAX, SEED, searched } from "../../../support/soak.ts";
 import { dump, GENESIS } from "../fixtures.ts";
@@ -70,7 +70,7 @@ class Script {
   constructor(cluster: Shared, random: Random) {
     this.#cluster = cluster;
     this.#random = random;
-    for (const [key, name] of cluster.executor.names.all) this.model.names.set(key, name);
+    for (const [key, name] of cluster.executor.governed.names.all) this.model.names.set(key, name);
     for (const label of [...PARTIES, LONER]) this.model.grants.set(id(label), grantOf(label));
   }
 
@@ -305,7 +305,7 @@ function run(seed: number, seen: Set<string>): void {
     expect(outcomes, `${at}: ${JSON.stringify(results)}`).toEqual(drawn.map(({ expected }) => expected));
     for (const { kind, expected } of drawn) seen.add(`${kind}: ${expected}`);
     const usage = [...model.parties, null].map((party) => ({ party: party ?? "", ...model.usage(party) }));
-    expect(cluster.executor.rules?.usage, at).toMatchObject(usage);
+    expect(cluster.executor.governed.rules?.usage, at).toMatchObject(usage);
 
     const digests = (all: OrderedReply[]) => all.map(({ resultDigest }) => resultDigest);
     expect(digests(follower.execute(batch)), at).toEqual(digests(replies));
@@ -313,8 +313,12 @@ function run(seed: number, seen: Set<string>): void {
     if (roll < 0.02) follower.transfer();
     else if (roll < 0.12) follower.restart(roll > 0.04);
     else if (roll < 0.5) follower.write();
-    const { rules, wakeMs } = cluster.executor;
-    expect({ rules: follower.executor.rules, wakeMs: follower.executor.wakeMs }, at).toEqual({ rules, wakeMs });
+    const { rules } = cluster.executor.governed;
+    const { wakeMs } = cluster.executor;
+    expect({ rules: follower.executor.governed.rules, wakeMs: follower.executor.wakeMs }, at).toEqual({
+      rules,
+      wakeMs,
+    });
   }
   for (const key of [...KEYS, ...KEYS.map(offer)]) {
     const [newest] = cluster.executor.history?.changesOf(key, Number.MAX_SAFE_INTEGER) ?? [];

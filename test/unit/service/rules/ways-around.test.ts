@@ -239,7 +239,7 @@ test("a removed party's owned keys stay locked until an administrator-approved w
   cluster.tries("dave", adding("dave", "dave/app"), put("names/d1", "d"), put("names/d2", "d"), put("names/d3", "d"));
   cluster.submit(cluster.signed("revoke", encodePartyRevocation({ party: "dave", except: null })));
   cluster.name(latin1(administratorOf("dave")), "erin");
-  expect(["dave", "dave/app"].map((client) => cluster.executor.permits(id(client)))).toEqual([false, false]);
+  expect(["dave", "dave/app"].map((client) => cluster.executor.screening.permits(id(client)))).toEqual([false, false]);
   expect([cluster.usage("dave"), cluster.usage("")?.keys]).toEqual([undefined, 3]);
   cluster.apply({ "names/d1": null, [offer("names/d2")]: "bob" });
   const all = ["names/d1", "names/d2", "names/d3"].map((key) => put(key, "b"));
@@ -288,8 +288,8 @@ test("when two parties put the same new key under an 'owned' rule in one batch, 
 
 test("a joint (administrator-approved) write can delete append-only keys, and enters the audit record", () => {
   const cluster = registry();
-  const { next } = cluster.executor.record;
+  const { next } = cluster.executor.governed.record;
   const erasure = encodeJointWrite({ type: "txn", conditions: [], operations: [deletePrefix("log/")] });
   expect(outcome(cluster.submit(cluster.signed("apply", erasure)))).toBe("executed");
-  expect([cluster.value("log/1"), cluster.executor.record.next]).toEqual([null, next + 1]);
+  expect([cluster.value("log/1"), cluster.executor.governed.record.next]).toEqual([null, next + 1]);
 });

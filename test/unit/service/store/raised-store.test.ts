@@ -111,7 +111,7 @@ describe("the upgrade to protocol level 2 (revision history)", () => {
     at.write();
     expect(["l", "o", "t", "v"].flatMap((space) => names(at, space))).toEqual([]);
     const name = `l${"\0".repeat(7)}\u0009`;
-    expect(() => at.executor.load(name, EMPTY)).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
+    expect(() => at.executor.loader.load(name, EMPTY)).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
   });
 
   test("makes a custom service without history support fail with STORAGE_DAMAGED on a stored history entry", () => {

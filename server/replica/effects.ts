@@ -1,0 +1,167 @@
+import { assertNever } from "../../protocol/base/errors.ts";
+import type { Archive } from "../archive/archive.ts";
+import type { CoreRecord, Effect, Input, Ticket } from "../consensus/state/contract.ts";
+import type { Audience } from "../membership/audience.ts";
+import type { ViewTransition } from "../membership/view-transition.ts";
+import type { Links } from "../network/base/contract.ts";
+import type { Authenticity } from "../requests/authenticity.ts";
+import type { Space } from "../requests/space.ts";
+import type { ReplicaParts } from "./contract.ts";
+import type { CrashProbe } from "./crash-probe.ts";
+import type { Execution } from "./execution.ts";
+import { possibleOnFullDisk } from "./full-disk.ts";
+import type { StepRecorder } from "./instance-steps.ts";
+import type { Shutdown } from "./shutdown.ts";
+import type { WakeUp } from "./wake-up.ts";
+
+type Parts = Pick<ReplicaParts, "clock" | "observer" | "verifier" | "storage" | "rolledBack" | "remembered">;
+
+interface Targets {
+  readonly space: Pick<Space, "diskFull">;
+  readonly audience: Pick<Audience, "send" | "broadcast">;
+  readonly steps: Pick<StepRecorder, "sent" | "decided">;
+  readonly execution: Pick<Execution, "decided" | "durable">;
+  readonly archive: Pick<Archive, "log" | "stillFetches" | "offer" | "serve" | "root">;
+  readonly viewTransition: Pick<ViewTransition, "adopt">;
+  readonly crashProbe: Pick<CrashProbe, "check">;
+  readonly authenticity: Pick<Authenticity, "demandSignatures">;
+  readonly wakeUp: Pick<WakeUp, "by">;
+  readonly shutdown: Pick<Shutdown, "leave" | "halt" | "coreStopped">;
+  links(): Pick<Links, "flush" | "throttle"> | null;
+  input(input: Input): void;
+  failed(error: unknown): void;
+}
+
+export class Effects {
+  readonly #parts: Parts;
+  readonly #to: Targets;
+
+  constructor(parts: Parts, targets: Targets) {
+    this.#parts = parts;
+    this.#to = targets;
+  }
+
+  perform(effect: Effect): void {
+    if (this.#to.space.diskFull && !possibleOnFullDisk(effect)) return;
+    switch (effect.type) {
+      case "send":
+        if (effect.message.type === "FETCH_BATCH") this.#parts.observer.fetched("batch");
+        if (effect.message.type === "FETCH_HISTORY") this.#parts.observer.fetched("history");
+        this.#to.audience.send(effect.to, effect.message);
+        return;
+      case "broadcast":
+        this.#to.steps.sent(effect.message);
+        this.#to.audience.broadcast(effect.message);
+        return;
+      case "throttle":
+        this.#to.links()?.throttle?.(effect.peer, effect.bytes);
+        return;
+      case "journal":
+        this.#journal(effect.ticket, effect.records);
+        return;
+      case "verify": {
+        const since = this.#parts.clock.nowUs();
+        this.#parts.verifier(effect.checks, (valid) => {
+          this.#observe("verify", since);
+          this.#to.input({ type: "verified", ticket: effect.ticket, valid });
+        });
+        return;
+      }
+      case "decide":
+        this.#to.steps.decided(effect.decision);
+        this.#to.execution.decided(effect.decision);
+        return;
+      case "durable":
+        this.#to.execution.durable(effect.instance);
+        return;
+      case "serveHistory":
+        this.#to.archive.log.history(effect.to, effect.from, effect.upTo);
+        return;
+      case "serveBatch":
+        this.#to.archive.log.batch(effect.to, effect.instance, effect.digest);
+        return;
+      case "offer":
+        this.#to.archive.stillFetches(effect.to);
+        this.#to.audience.send(effect.to, this.#to.archive.offer(effect.facts, effect.rootsFrom));
+        return;
+      case "serveImage":
+        this.#to.archive.serve(effect.to, effect.message);
+        return;
+      case "root":
+        this.#to.archive.root(effect.from, effect.message);
+        return;
+      case "transfer":
+        this.#to.shutdown.leave({ type: "transfer", reason: effect.reason });
+        return;
+      case "compareHistory": {
+        const { member, instance, digest: theirs } = effect;
+        this.#to.archive.log.digestAt(instance, (ours) =>
+          this.#to.input({ type: "compared", member, instance, theirs, ours }),
+        );
+        return;
+      }
+      case "otherHistory": {
+        const { instance, replicas } = effect;
+        this.#to.shutdown.leave({ type: "otherHistory", found: { instance, replicas } });
+        return;
+      }
+      case "forgotten":
+        this.#parts.rolledBack();
+        return;
+      case "remembered":
+        this.#parts.remembered();
+        return;
+      case "levelUnknown":
+        this.#to.shutdown.halt(effect.error);
+        return;
+      case "viewLink":
+        this.#to.viewTransition.adopt(effect.link);
+        return;
+      case "probe":
+        this.#to.crashProbe.check(effect.peer);
+        return;
+      case "suspect":
+        this.#parts.observer.suspected(effect.leader, effect.reason);
+        return;
+      case "regency":
+        this.#parts.observer.regencyInstalled(effect.regency, effect.leader);
+        return;
+      case "move":
+        this.#parts.observer.moveOrdered(effect.leader, effect.hindrance);
+        return;
+      case "mustSign":
+        this.#to.authenticity.demandSignatures(effect.client);
+        return;
+      case "misbehaved":
+        this.#parts.observer.fault("message", effect.replica, effect.code);
+        return;
+      case "equivocated":
+        this.#parts.observer.equivocated(effect.equivocation);
+        return;
+      case "wake":
+        this.#to.wakeUp.by(effect.atUs);
+        return;
+      case "stopping":
+        this.#to.links()?.flush();
+        this.#to.shutdown.coreStopped(effect.messages);
+        return;
+      default:
+        assertNever(effect);
+    }
+  }
+
+  #observe(phase: "journal" | "verify", sinceUs: number): void {
+    this.#parts.observer.phase(phase, (this.#parts.clock.nowUs() - sinceUs) / 1_000_000);
+  }
+
+  #journal(ticket: Ticket, records: readonly CoreRecord[]): void {
+    const since = this.#parts.clock.nowUs();
+    this.#parts.storage.journal.append(records).then(
+      () => {
+        this.#observe("journal", since);
+        this.#to.input({ type: "journaled", ticket });
+      },
+      (error: unknown) => this.#to.failed(error),
+    );
+  }
+}

@@ -1,0 +1,115 @@
+/** Judges a request by the executed state before it is ordered (protocol section 3). It changes nothing. */
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
+import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
+import { reconfigures, statementDigest } from "../../protocol/ordering/administration.ts";
+import type { Rights } from "../../protocol/ordering/grants.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
+import { spaceReportIn } from "../../protocol/ordering/space-report.ts";
+import { statementOf } from "./administration.ts";
+import type { Answer } from "./client-records.ts";
+import type { Resource } from "./contract.ts";
+import { mayReadAll } from "./grants.ts";
+import type { SpaceRefusal } from "./space-reports.ts";
+import type { StateParts } from "./state-parts.ts";
+
+export type Refusal = SpaceRefusal | "NOT_PERMITTED";
+
+export interface OrderedReply extends Answer {
+  readonly request: Request;
+}
+
+export class Screening {
+  readonly #parts: StateParts;
+
+  constructor(parts: StateParts) {
+    this.#parts = parts;
+  }
+
+  /** Whether the client has any rights at `atMs`, or at the time of the last batch if that is later. */
+  permits(client: Digest, atMs = 0): boolean {
+    return this.#parts.parties.rightsOf(client, Math.max(atMs, this.#parts.applied.timestampMs)) !== null;
+  }
+
+  /** Whether the client may read the whole state; `atMs` is as in `permits`. */
+  permitsAll(client: Digest, atMs: number): boolean {
+    const rights = this.#parts.parties.rightsOf(client, Math.max(atMs, this.#parts.applied.timestampMs));
+    return rights !== null && mayReadAll(rights);
+  }
+
+  /**
+   * The answer to a request that need not be ordered: it was executed, cancelled or acknowledged, its session has expired, or its sequence
+   * number is used. Otherwise null. Read-only.
+   */
+  lookup(request: Request): OrderedReply | null {
+    if (request.cluster !== this.#parts.cluster) return null;
+    const answer = this.#known(request);
+    if (answer === null) return null;
+    const { status, instance, resultDigest, result } = answer;
+    return { request, status, instance, resultDigest, result };
+  }
+
+  #known(request: Request): Answer | null {
+    const { instance, timestampMs } = this.#parts.applied;
+    if (request.kind === "ordered") return this.#parts.clients.lookup(request, instance);
+    if (request.kind === "resolve") return this.#parts.clients.lookupResolution(request, instance);
+    const result = reconfigures(request)
+      ? (this.#parts.membership.lookup(request) ??
+        (this.#parts.level.inForce >= SINCE.replayLookups
+          ? this.#parts.membership.obsolete(request, timestampMs)
+          : null))
+      : this.#parts.administration.lookup(request, timestampMs);
+    return result && this.#parts.clients.answerOf(result, instance);
+  }
+
+  /** Whether the request no longer needs ordering, so that a leader that omits it is not suspected. */
+  settled(request: Request): boolean {
+    if (this.lookup(request) !== null || this.#parts.clients.endsClosedSession(request)) return true;
+    if (request.kind === "administer") return spaceReportIn(request) !== null && !this.#parts.space.isNext(request);
+    return !this.permits(request.client) || this.refusal(request) !== null;
+  }
+
+  /** Why execution would now refuse the whole request. Always null below level 7. */
+  refusal(request: Request): Refusal | null {
+    if (this.#parts.level.inForce < SINCE.requestRefusals || request.kind === "administer") return null;
+    const rights = this.#parts.rightsOf(request.client);
+    return rights === null ? "NOT_PERMITTED" : this.refusalWith(rights, request);
+  }
+
+  refusalWith(rights: Rights, request: Request): Refusal | null {
+    if (this.#parts.level.inForce < SINCE.requestRefusals || request.kind !== "ordered") return null;
+    return this.#parts.commands.isForbidden(request, rights) ? "NOT_PERMITTED" : this.#parts.space.refusal(request);
+  }
+
+  /** Whether this statement, or this RESOLVE with a large result, was executed recently. */
+  isRepetition(request: Request): boolean {
+    return request.kind !== "ordered" && this.#parts.charges.wasCharged(this.repeatableId(request));
+  }
+
+  /** A statement is identified by its own digest, because any client can wrap it in a new request. */
+  repeatableId(request: Request): Digest {
+    const statement = statementOf(request);
+    return statement ? statementDigest(this.#parts.crypto, this.#parts.cluster, statement) : request.digest;
+  }
+
+  /** Whether the request is a statement signed by the current administrators, or a member's report of its free space. */
+  proven(request: Request): boolean {
+    if (this.#parts.space.senderOf(request) !== null) return true;
+    const signed = this.#parts.administration.statementIn(request);
+    return signed !== null && this.#parts.administration.proven(signed);
+  }
+
+  /**
+   * Like `proven`, for a statement received directly from its signers. Also rejects weak signatures, which only some Node.js versions
+   * accept (protocol/crypto/ed25519.ts).
+   */
+  takes(request: Request): boolean {
+    const signatures = this.#parts.administration.statementIn(request)?.signatures;
+    if (!signatures) return false;
+    return signatures.every(({ key, signature }) => isAcceptable(key, signature)) && this.proven(request);
+  }
+
+  grows(request: Request, resource?: Resource): boolean {
+    return this.#parts.grows(request, resource);
+  }
+}

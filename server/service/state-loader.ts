@@ -1,0 +1,60 @@
+/** Hands each stored entry to the part of the state that owns it, before anything is executed (protocol section 6). */
+import { latin1Part } from "../../protocol/base/bytes.ts";
+import { decoded, Malformed, QuorateError } from "../../protocol/base/errors.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
+import { GRANT_SPACE, isStoreEntry, NAME_SPACE, RECORD_SPACE, SERVICE_SPACE } from "./state.ts";
+import type { StateParts } from "./state-parts.ts";
+import type { ChangeListener } from "./store/contract.ts";
+
+export class StateLoader {
+  readonly #parts: StateParts;
+
+  constructor(parts: StateParts) {
+    this.#parts = parts;
+  }
+
+  /** Call this before `load`. Returns false if the service does not report its changes. */
+  listen(listener: ChangeListener): boolean {
+    this.#parts.service.listen?.(listener);
+    return this.#parts.service.listen !== undefined;
+  }
+
+  /**
+   * All entries must be loaded, in key order, before any other call, except those that `savedIndex` has restored.
+   * @throws QuorateError STORAGE_DAMAGED when no group ever contained such an entry
+   */
+  load(key: string, value: Uint8Array): void {
+    try {
+      if (key.startsWith(SERVICE_SPACE)) this.#parts.service.load(latin1Part(key, SERVICE_SPACE.length), value);
+      else if (key.startsWith(GRANT_SPACE)) this.#parts.grants.load(key, value);
+      else if (this.#parts.level.inForce >= SINCE.store && isStoreEntry(key)) this.#loadNamed(key, value);
+      else this.#loadOwn(key, value);
+    } catch (cause) {
+      if (!(cause instanceof Malformed)) throw cause;
+      const message = "the stored state contains an invalid entry; rebuild it from the journal or from peers";
+      const detail = { store: "state", key: [...key].map((byte) => byte.charCodeAt(0)) };
+      throw new QuorateError("STORAGE_DAMAGED", message, detail, cause);
+    }
+  }
+
+  #loadOwn(key: string, value: Uint8Array): void {
+    const level = this.#parts.level.inForce;
+    const single = this.#parts.singles.get(key);
+    if (single && level >= single.level) single.part.load(value);
+    else if (level >= SINCE.statementRecord && key.startsWith(RECORD_SPACE)) this.#parts.record.load(key, value);
+    else if (level >= SINCE.names && key.startsWith(NAME_SPACE)) this.#parts.names.load(key, value);
+    else this.#parts.clients.load(key, value);
+  }
+
+  #loadNamed(name: string, value: Uint8Array): void {
+    if (!this.#parts.service.loadNamed) throw new Malformed("STORED_KEY");
+    this.#parts.service.loadNamed(name, value);
+  }
+
+  /** Whether this entry was deleted and has reappeared, judging by the entries loaded so far (decision 050). Do not load such an entry. */
+  isStray(key: string): boolean {
+    if (key.startsWith(SERVICE_SPACE) || isStoreEntry(key)) return false;
+    const stray = decoded(() => this.#parts.clients.isStray(key));
+    return stray === true;
+  }
+}

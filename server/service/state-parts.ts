@@ -1,0 +1,151 @@
+/** Assembles the parts of the replicated state. Only executor.ts and state-loader.ts change them. */
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { FOUNDING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
+import type { Position } from "../../protocol/base/position.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { RECORD_LIMITS } from "../../protocol/governance/record.ts";
+import { administratorsOf } from "../../protocol/ordering/administration.ts";
+import type { Rights } from "../../protocol/ordering/grants.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
+import { DEFAULT_RETENTION } from "../../protocol/ordering/settings.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { ADMINISTRATION_KEY, Administration } from "./administration.ts";
+import { Charges } from "./charges.ts";
+import { CLIENT_TABLE_LIMITS, ClientTable } from "./client-table.ts";
+import { CommandRunner } from "./command-runner.ts";
+import type { Resource, Service } from "./contract.ts";
+import type { ExecutorOptions } from "./executor-options.ts";
+import { Grants, mayDoAll } from "./grants.ts";
+import { executeJointWrite, NO_JOINT_WRITES } from "./joint-writes.ts";
+import { Level } from "./level.ts";
+import { Membership, VIEW_KEY } from "./membership.ts";
+import { Names } from "./names.ts";
+import { Parties } from "./parties.ts";
+import type { SharedStore } from "./party-contract.ts";
+import { StatementRecord } from "./record.ts";
+import { SETTINGS, Setting } from "./settings.ts";
+import { SPACE_KEY, SpaceReports } from "./space-reports.ts";
+import { ReplicatedState, ServiceSpace } from "./state.ts";
+import { type Administered, carryOut } from "./statement-effects.ts";
+
+const NO_PREFIXES: readonly string[] = [];
+
+/** A part of the state that is stored in a single entry, which can exist from `level` on. */
+interface Single {
+  readonly level: number;
+  readonly part: { load(value: Uint8Array): void; writeChanges(state: ReplicatedState): void };
+}
+
+export class StateParts {
+  readonly crypto: Crypto;
+  readonly cluster: Digest;
+  readonly state: ReplicatedState;
+  readonly level: Level;
+  readonly clients: ClientTable;
+  readonly administration: Administration;
+  readonly grants: Grants;
+  readonly names: Names;
+  readonly parties: Parties;
+  readonly shared: SharedStore | null;
+  readonly record: StatementRecord;
+  readonly membership: Membership;
+  readonly space: SpaceReports;
+  readonly service: Service;
+  readonly commands: CommandRunner;
+  readonly charges = new Charges();
+  readonly settings: Administered["settings"];
+  readonly singles: ReadonlyMap<string, Single>;
+  applied: Position;
+  /** Clients that the running request has revoked. */
+  readonly unreleased: Digest[] = [];
+  /** The leader that administrators chose in the last batch, if any. It is not stored. */
+  move: ReplicaId | null = null;
+
+  /** @throws QuorateError LEVEL_UNKNOWN if the state has a level of a later release */
+  constructor(options: ExecutorOptions) {
+    this.crypto = options.crypto;
+    this.cluster = options.cluster;
+    this.state = new ReplicatedState(options.stored, options.cacheBytesMax);
+    this.level = new Level(options.stored, options.levelNewest ?? LEVEL_NEWEST);
+    const { crypto, cluster } = options;
+    this.settings = {
+      limit: new Setting(SETTINGS.limit, options.maxClients),
+      history: new Setting(SETTINGS.history, DEFAULT_RETENTION, (retention) => this.service.retain?.(retention)),
+      encryption: new Setting<boolean>(SETTINGS.encryption, false),
+    };
+    const maxClients = () => this.settings.limit.value;
+    const level = () => this.level.inForce;
+    const limits = { ...CLIENT_TABLE_LIMITS, ...options.limits };
+    this.clients = new ClientTable({ crypto, limits, maxClients, level });
+    this.membership = new Membership(crypto, options.view);
+    this.names = new Names(this.state, (key) => this.shared?.renamed(key));
+    this.record = new StatementRecord({ crypto, cluster, state: this.state, limits: limits.record ?? RECORD_LIMITS });
+    this.administration = new Administration({
+      crypto,
+      cluster,
+      administrators: () => administratorsOf(this.membership.view),
+      carryOut: (statement, place) => carryOut(administered, statement, place),
+      level,
+      record: this.record,
+    });
+    const rightsInForce = (client: Digest) => this.parties.rightsOf(client, 0);
+    this.grants = new Grants({ crypto, clients: options.clients, maxClients, rightsInForce });
+    const revoked = (client: Digest): void => void this.unreleased.push(client);
+    this.parties = new Parties({
+      crypto,
+      grants: this.grants,
+      names: this.names,
+      view: () => this.membership.view,
+      level,
+      maxClients,
+      sharedPrefixes: () => this.shared?.sharedPrefixes ?? NO_PREFIXES,
+      revoked,
+    });
+    this.service = options.service(new ServiceSpace(this.state), level);
+    this.service.followLevel?.(level);
+    this.shared = this.service.joinParties?.(this.parties) ?? null;
+    this.commands = new CommandRunner({ service: this.service, state: this.state, charges: this.charges, level });
+    this.space = new SpaceReports({ crypto, level, view: () => this.membership.view, grows: this.grows.bind(this) });
+    const administered: Administered = {
+      administration: this.administration,
+      record: this.record,
+      grants: this.grants,
+      names: this.names,
+      level: this.level,
+      membership: this.membership,
+      settings: this.settings,
+      keepsHistory: this.service.retain !== undefined,
+      revoked,
+      apply: (body, place) =>
+        this.shared?.takesJointWrites ? executeJointWrite(this.service, body, place, level()) : NO_JOINT_WRITES,
+      moveLeader: (leader) => {
+        this.move = leader;
+      },
+    };
+    this.singles = new Map<string, Single>([
+      [ADMINISTRATION_KEY, { level: FOUNDING_LEVEL, part: this.administration }],
+      ...Object.values(this.settings).map(
+        (part) => [part.definition.entry, { level: part.definition.level, part }] as const,
+      ),
+      [VIEW_KEY, { level: FOUNDING_LEVEL, part: this.membership }],
+      [SPACE_KEY, { level: SINCE.spaceReports, part: this.space }],
+      [LEVEL_ENTRY, { level: FOUNDING_LEVEL, part: this.level }],
+    ]);
+    this.applied = options.applied;
+  }
+
+  grows(request: Request, resource: Resource = "disk"): boolean {
+    if (request.kind !== "ordered") return false;
+    return request.commands.some((command) => this.service.grows?.(command, resource) ?? true);
+  }
+
+  /** The client's rights at agreed time. Null if it may not use the service at all. */
+  rightsOf(client: Digest): Rights | null {
+    const rights = this.parties.rightsOf(client, this.applied.timestampMs);
+    return rights !== null && this.maySpeak(rights) ? rights : null;
+  }
+
+  maySpeak(rights: Rights): boolean {
+    return this.service.accessRules !== undefined || mayDoAll(rights);
+  }
+}
