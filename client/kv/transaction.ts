@@ -2,15 +2,16 @@
  * `Txn`: builds a transaction, sends it as one command, and reads its results (docs/internals/store.md,
  * "Transactions").
  */
+
 import { EMPTY, isBytes } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { TXN_DEPTH_MAX, TXN_LIST_MAX, TXN_PARTS_MAX } from "../../protocol/base/limits.ts";
+import { isRead, type StoreOperation } from "../../protocol/store/operations.ts";
 import {
   type Comparison,
   decodeStoreResult,
   encodeStoreCommand,
   RELATIONS,
-  type StoreCommand,
   type StoreResult,
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
@@ -107,10 +108,10 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
     checkCall("commit", options);
     const { commands, scope, expiring } = this.#parts;
     requireSize(this);
-    const ttls = new Set<number>();
-    const draft = draftOf(scope, this, ttls);
+    const found: Findings = { ttls: new Set(), writes: false };
+    const draft = draftOf(scope, this, found);
     const decode = (result: StoreResult) => resultOf(scope, this, result) as TxnResult<T, S, F>;
-    if (changes(this)) return expiring.write(options, { ttls: [...ttls], command: draft }, decode);
+    if (found.writes) return expiring.write(options, { ttls: [...found.ttls], command: draft }, decode);
     return commands.read({ ...options, consistency: "linearizable" }, () => draft(noLease), decode);
   }
 
@@ -126,13 +127,6 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
   }): Txn<T, S2, F2> {
     return new Txn(this.#parts, content);
   }
-}
-
-function changes<T>({ success, failure }: NestedTxn<T>): boolean {
-  return [...success, ...failure].some((operation) => {
-    if (operation.type === "txn") return changes(operation);
-    return operation.type === "put" || operation.type === "delete" || operation.type === "deleteRange";
-  });
 }
 
 /** Replicas treat a transaction above the limits as malformed. @throws QuorateError TXN_TOO_LARGE */
@@ -162,28 +156,35 @@ function sizeOf<T>({ conditions, success, failure }: NestedTxn<T>): { parts: num
   return { parts, depth: below + 1, longest };
 }
 
-/** Adds the TTLs of all branches to `ttls`. */
-function draftOf<T>(scope: Scope<T>, operation: Operation<T>, ttls: Set<number>): Draft {
+/** What `draftOf` finds in all branches. */
+interface Findings {
+  readonly ttls: Set<number>;
+  writes: boolean;
+}
+
+function draftOf<T>(scope: Scope<T>, operation: Operation<T>, found: Findings): Draft {
   if (operation.type === "put") {
     const { key, value, lease, ttl, keepTtl } = operation;
     const put = withOwnBytes(scope.put(key, value, { lease, ttl, keepTtl }));
-    if (ttl !== undefined) ttls.add(ttl);
+    if (ttl !== undefined) found.ttls.add(ttl);
+    found.writes = true;
     return putOperation(put, { ttl, keepTtl });
   }
   if (operation.type !== "txn") {
     const command = withOwnBytes(commandOf(scope, operation));
+    found.writes ||= !isRead(command);
     return () => command;
   }
   const conditions = operation.conditions.map((condition) => withOwnBytes(comparisonOf(scope, condition)));
-  const success = operation.success.map((each) => draftOf(scope, each, ttls));
-  const failure = operation.failure.map((each) => draftOf(scope, each, ttls));
+  const success = operation.success.map((each) => draftOf(scope, each, found));
+  const failure = operation.failure.map((each) => draftOf(scope, each, found));
   return (leaseFor) => {
     const encoded = (draft: Draft) => encodeStoreCommand(draft(leaseFor));
     return { type: "txn", conditions, success: success.map(encoded), failure: failure.map(encoded) };
   };
 }
 
-function commandOf<T>(scope: Scope<T>, operation: Exclude<Operation<T>, { type: "put" | "txn" }>): StoreCommand {
+function commandOf<T>(scope: Scope<T>, operation: Exclude<Operation<T>, { type: "put" | "txn" }>): StoreOperation {
   switch (operation.type) {
     case "get": {
       const { key, revision } = operation;

@@ -7,8 +7,51 @@
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
-import { encodeStoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
+import { encodeStoreCommand, type StoreResult, type StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { readResult } from "../base/results.ts";
+
+/** An upper bound on the store's revision before the write. Null if the result is not checked. */
+type RevisionBefore<R> = ((result: R) => number) | null;
+
+const REVISION_BEFORE: { readonly [T in StoreResult["type"]]: RevisionBefore<StoreResultOf<T>> } = {
+  written: ({ modRevision }) => modRevision - 1,
+  deleted: ({ revision }) => revision - 1,
+  txn: ({ revision }) => revision,
+  deletedRange: ({ revision }) => revision,
+  found: null,
+  absent: null,
+  conflict: null,
+  page: null,
+  noop: null,
+  refused: null,
+  level: null,
+  whoami: null,
+  rules: null,
+  clientChanged: null,
+  succession: null,
+  inheritance: null,
+  entryAt: null,
+  pageAt: null,
+  counted: null,
+  versions: null,
+  compacted: null,
+  history: null,
+  leaseGranted: null,
+  leasesKept: null,
+  leaseRevoked: null,
+  lease: null,
+  leases: null,
+  changes: null,
+  now: null,
+  stampedEntryAt: null,
+  stampedPageAt: null,
+  stampedVersions: null,
+  stampedChanges: null,
+  name: null,
+  compactionMark: null,
+  leaseShared: null,
+  timeLeft: null,
+};
 
 interface CallOptions {
   readonly timeoutMs: number;
@@ -81,9 +124,8 @@ export class RevisionFloor {
 
   /** Checks a linearizable result. `floor` is the value of `revision` before the call. */
   compare(result: StoreResult, floor: number): void {
-    if (result.type === "written") this.#require(result.modRevision - 1, floor);
-    else if (result.type === "deleted") this.#require(result.revision - 1, floor);
-    else if (result.type === "txn" || result.type === "deletedRange") this.#require(result.revision, floor);
+    const revisionBefore = REVISION_BEFORE[result.type] as RevisionBefore<StoreResult>;
+    if (revisionBefore) this.#require(revisionBefore(result), floor);
   }
 
   #require(revision: number, floor: number): void {

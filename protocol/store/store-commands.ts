@@ -307,11 +307,3 @@ export function levelOfCommand(command: StoreCommand): number {
 
 /** The error message for an operation that cannot be decoded, or does not exist at the current level. */
 export const NO_OPERATION = "an operation of the transaction is no command";
-
-/** The commands that a transaction may contain. */
-const OPERATIONS = ["put", "get", "delete", "range", "getAt", "rangeAt", "count", "set", "deleteRange", "txn"] as const;
-export type OperationCommand = StoreCommandOf<(typeof OPERATIONS)[number]>;
-
-export function isOperation(command: StoreCommand): command is OperationCommand {
-  return (OPERATIONS as readonly string[]).includes(command.type);
-}

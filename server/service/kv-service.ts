@@ -284,7 +284,7 @@ export class KvService implements Service {
   grows(bytes: Uint8Array, resource: Resource = "disk"): boolean {
     const command = this.#decode(bytes);
     if (command === null) return false;
-    return rowOf(command).grows?.(this.#parts, command, resource) ?? false;
+    return rowOf(command).grows(this.#parts, command, resource);
   }
 
   get queryCost(): number {

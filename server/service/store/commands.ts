@@ -49,8 +49,8 @@ interface Row<C> {
   readonly execute: (parts: Parts, command: C, context: ExecutionContext) => Outcome;
   /** Answers without ordering. If this is missing or returns null, the command must be ordered. */
   readonly query?: (parts: Parts, command: C) => Outcome | null;
-  /** Whether the command could need more of the resource. If this is missing, it never does. */
-  readonly grows?: (parts: Parts, command: C, resource: Resource) => boolean;
+  /** Whether the command could need more of the resource. A full disk or heap then refuses it. */
+  readonly grows: (parts: Parts, command: C, resource: Resource) => boolean;
 }
 
 // ---- rights
@@ -88,14 +88,20 @@ function accessOfTransaction(command: StoreCommandOf<"txn">, level: number): Acc
 
 type Execution<C> = Omit<Row<C>, "access">;
 
+const neverGrows = (): boolean => false;
+
 /** A query with a small result, which runs the same way when ordered. */
 function smallQuery<C>(query: (parts: Parts, command: C) => Outcome): Execution<C> {
-  return { query, execute: query };
+  return { query, execute: query, grows: neverGrows };
 }
 
 /** A query whose result can be too large for the rest of the reply. */
 function largeQuery<C>(query: (parts: Parts, command: C) => Outcome): Execution<C> {
-  return { query, execute: (parts, command, { replyFull }) => (replyFull ? REPLY_FULL : query(parts, command)) };
+  return {
+    query,
+    execute: (parts, command, { replyFull }) => (replyFull ? REPLY_FULL : query(parts, command)),
+    grows: neverGrows,
+  };
 }
 
 const KEY_COMMAND: Execution<KeyCommand> = {
@@ -109,6 +115,7 @@ const KEY_QUERY: Execution<KeyCommand> = {
 };
 
 const PARTY_COMMAND: Execution<StoreCommandOf<"whoami" | "addClient" | "revokeClient">> = {
+  grows: neverGrows,
   execute: ({ parties, meter }, command, context) =>
     context.replyFull ? REPLY_FULL : parties.execute(command, context, meter.inBatch(context.client)),
 };
@@ -134,13 +141,14 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
     execute: ({ plain }, { key, value, expect }) => plain.put(key, value, expect),
     grows: plainWriteGrows,
   },
-  delete: { access: writesKey, execute: ({ plain }, command) => plain.delete(command) },
+  delete: { access: writesKey, execute: ({ plain }, command) => plain.delete(command), grows: neverGrows },
   get: { access: readsKey, ...largeQuery(({ plain }, command) => plain.get(command)) },
   range: {
     access: readsRange,
     execute: ({ plain, meter }, command, { replyFull, client }) =>
       replyFull ? REPLY_FULL : plain.range(command, meter.inBatch(client)),
     query: ({ plain, meter }, command) => plain.range(command, meter.alone()),
+    grows: neverGrows,
   },
 
   getAt: { access: readsKey, ...KEY_QUERY },
@@ -169,6 +177,7 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
       type: "timeLeft",
       leftMs: leases.leftMsOf(keys.leaseOf(command, meter.inBatch(client))),
     }),
+    grows: neverGrows,
   },
   keepLeases: {
     access: noKeys,
@@ -177,31 +186,36 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
       if (level() >= SINCE.metering) meter.inBatch(context.client).renew(command.ids.length);
       return leases.keep(command, context);
     },
+    grows: neverGrows,
   },
   revokeLease: {
     access: noKeys,
     execute: ({ leases, meter }, command, context) => leases.revoke(command, context, meter.inBatch(context.client)),
+    grows: neverGrows,
   },
   revokeLeaseOf: {
     access: noKeys,
     execute: ({ leases, meter }, command, context) => leases.revokeOf(command, context, meter.inBatch(context.client)),
+    grows: neverGrows,
   },
   lease: {
     access: noKeys,
     execute: ({ leases, meter }, command, context) =>
       context.replyFull ? REPLY_FULL : leases.show(command, context, meter.inBatch(context.client)),
+    grows: neverGrows,
   },
   leases: {
     access: noKeys,
     execute: ({ leases, meter }, command, context) =>
       context.replyFull ? REPLY_FULL : leases.list(command, context, meter.inBatch(context.client)),
+    grows: neverGrows,
   },
 
   history: { access: noKeys, ...smallQuery(({ store }) => ({ type: "history", ...store.state() })) },
-  compact: { access: everyKey, execute: compact },
+  compact: { access: everyKey, execute: compact, grows: neverGrows },
   compactionMark: { access: noKeys, ...smallQuery(compactionMark) },
-  markCompaction: { access: everyKey, execute: markCompaction },
-  raiseRevision: { access: everyKey, execute: raiseRevision },
+  markCompaction: { access: everyKey, execute: markCompaction, grows: neverGrows },
+  raiseRevision: { access: everyKey, execute: raiseRevision, grows: neverGrows },
 
   watch: { access: ({ ranges }) => ({ reads: ranges.map(rangeOf), writes: [] }), ...WATCHING },
   unwatch: { access: noKeys, ...WATCHING },
@@ -209,6 +223,7 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   now: {
     access: noKeys,
     execute: ({ store }, _, { timestampMs }) => ({ type: "now", revision: store.revision, timeMs: timestampMs }),
+    grows: neverGrows,
   },
   stamped: {
     access: ({ command }, level) => accessOf(command, level),
@@ -218,6 +233,7 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
     },
     query: ({ keys, meter }, { command }) =>
       command.type === "watch" ? NO_COMMAND : unlessEarly(keys.stamped(command, meter.alone())),
+    grows: neverGrows,
   },
   name: { access: noKeys, ...smallQuery(nameOf) },
 

@@ -2,9 +2,9 @@
  * The rule of levels 2 and 3 against changing a key twice in a transaction (later levels: single-writes.ts). A key must
  * not be put twice, nor put and deleted. The two branches may change the same keys, and deletions may overlap. The rule does not depend on the state.
  */
-import { latin1 } from "../../../protocol/base/bytes.ts";
+
 import { rangeOfKey } from "../../../protocol/store/key-ranges.ts";
-import { scanOf } from "./reads.ts";
+import { listWrites } from "../../../protocol/store/operations.ts";
 import { refuse } from "./refusal.ts";
 import type { Step, Transaction } from "./steps.ts";
 
@@ -59,21 +59,12 @@ function writesOf(steps: readonly Step[]): Write[] {
 }
 
 function writesOfStep(step: Step): Write[] {
-  switch (step.type) {
-    case "put":
-    case "set":
-      return [{ puts: true, ...rangeOfKey(latin1(step.key)) }];
-    case "delete":
-      return [{ puts: false, ...rangeOfKey(latin1(step.key)) }];
-    case "deleteRange": {
-      const { from, to } = scanOf(step);
-      return isAbove(to, from) ? [{ puts: false, from, to }] : [];
-    }
-    case "transaction":
-      return [...writesOf(step.success), ...writesOf(step.failure)];
-    default:
-      return [];
-  }
+  if (step.type === "transaction") return [...writesOf(step.success), ...writesOf(step.failure)];
+  const { puts, deletions } = listWrites(step);
+  return [
+    ...puts.map(({ key }) => ({ puts: true, ...rangeOfKey(key) })),
+    ...deletions.filter(({ from, to }) => isAbove(to, from)).map((range) => ({ puts: false, ...range })),
+  ];
 }
 
 /** Deletions come first among equal keys, because a put is compared with the deletions before it. */

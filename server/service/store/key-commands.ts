@@ -6,14 +6,15 @@
  * 1. All changes of a command are committed together at its end. A refused command changes nothing.
  * 2. A result depends only on the store, the command, its context and the earlier commands of the batch.
  */
-import { latin1 } from "../../../protocol/base/bytes.ts";
+
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { TXN_RESULTS_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import { isRead, type KeyPut, listWrites, type StoreOperation } from "../../../protocol/store/operations.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../../protocol/store/store-commands.ts";
 import type { ExecutionContext, Resource } from "../contract.ts";
 import type { Store, StoreHistory } from "./contract.ts";
 import { requireDistinctKeys } from "./distinct-keys.ts";
-import { isRead, type Operation, Operations, requireValid } from "./operations.ts";
+import { Operations, requireValid } from "./operations.ts";
 import { Overlay } from "./overlay.ts";
 import { Reads, type StampedRead } from "./reads.ts";
 import { answered, REPLY_FULL, Refusal, refusable, requireKey } from "./refusal.ts";
@@ -99,12 +100,12 @@ export class KeyCommands {
 
   /** Overwriting an existing key needs no memory, unless it attaches a lease. */
   grows(command: KeyCommand, resource: Resource): boolean {
-    const adds = (operation: Operation): boolean => {
-      if (operation.type !== "put" && operation.type !== "set") return false;
+    const needsMore = ({ key, attachesLease }: KeyPut): boolean => {
       if (resource === "disk") return true;
-      const present = this.#store.find(latin1(operation.key));
-      return present === null || (operation.type === "set" && present.lease === "" && Boolean(operation.lease?.length));
+      const present = this.#store.find(key);
+      return present === null || (attachesLease && present.lease === "");
     };
+    const adds = (operation: StoreOperation): boolean => listWrites(operation).puts.some(needsMore);
     if (command.type === "versions" || command.type === "childrenAt") return false;
     if (command.type !== "txn") return adds(command);
     const transaction = refusable(() => decodeTransaction(command, this.#level()));

@@ -1,23 +1,19 @@
 /** Executes *operations*: the commands that a transaction may contain, except inner transactions. */
+
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { assertNever } from "../../../protocol/base/errors.ts";
-import type { OperationCommand, StoreResult } from "../../../protocol/store/store-commands.ts";
+import type { StoreOperation } from "../../../protocol/store/operations.ts";
+import type { StoreResult } from "../../../protocol/store/store-commands.ts";
 import type { Overlay } from "./overlay.ts";
 import { Reads } from "./reads.ts";
 import { requireKey, requireLease, requireValue } from "./refusal.ts";
 import { type WriteOptions, Writes } from "./writes.ts";
 
-export type Operation = Exclude<OperationCommand, { type: "txn" }>;
-
 /** Runs the stateless checks. @throws Refusal */
-export function requireValid(operation: Operation, level: number): void {
+export function requireValid(operation: StoreOperation, level: number): void {
   if ("key" in operation) requireKey(operation.key);
   if ("value" in operation && operation.value) requireValue(operation.value, level);
   if ("lease" in operation && operation.lease) requireLease(operation.lease);
-}
-
-export function isRead({ type }: Operation): boolean {
-  return type === "get" || type === "getAt" || type === "range" || type === "rangeAt" || type === "count";
 }
 
 export class Operations {
@@ -30,7 +26,7 @@ export class Operations {
   }
 
   /** @throws Refusal */
-  execute(operation: Operation): StoreResult {
+  execute(operation: StoreOperation): StoreResult {
     switch (operation.type) {
       case "get":
         return this.#reads.get(operation);

@@ -5,9 +5,9 @@
  *
  * Invariant: if an accepted transaction changes a key twice, it first puts the key and then deletes it.
  */
-import { latin1 } from "../../../protocol/base/bytes.ts";
-import { type KeyRange, rangeOfKey } from "../../../protocol/store/key-ranges.ts";
-import { scanOf } from "./reads.ts";
+
+import type { KeyRange } from "../../../protocol/store/key-ranges.ts";
+import { listWrites } from "../../../protocol/store/operations.ts";
 import { refuse } from "./refusal.ts";
 import type { Step, Transaction } from "./steps.ts";
 
@@ -34,25 +34,18 @@ function writesOf(steps: readonly Step[]): Writes {
       puts.add(key);
     }
   };
+  const topLevel = steps.filter((step) => step.type !== "transaction").map(listWrites);
   // The loop order implements the rule: top-level deletions conflict with all puts, but nested deletions only with top-level puts and those
   // of later nested transactions.
-  for (const step of steps) {
-    const range = deletedBy(step);
-    if (range) deletions.add(range);
-  }
+  for (const writes of topLevel) for (const range of writes.deletions) deletions.add(range);
   for (const step of steps) {
     if (step.type !== "transaction") continue;
     const branches = [writesOf(step.success), writesOf(step.failure)];
     add(new Set(branches.flatMap((branch) => [...branch.puts])));
     for (const branch of branches) for (const range of branch.deletions.ranges) deletions.add(range);
   }
-  for (const step of steps) if (step.type === "put" || step.type === "set") add([latin1(step.key)]);
+  for (const writes of topLevel) add(writes.puts.map(({ key }) => key));
   return { puts, deletions };
-}
-
-function deletedBy(step: Step): KeyRange | null {
-  if (step.type === "delete") return rangeOfKey(latin1(step.key));
-  return step.type === "deleteRange" ? scanOf(step) : null;
 }
 
 /** A set of keys as sorted, disjoint ranges. Ranges that overlap or touch are joined. */

@@ -1,17 +1,18 @@
 /** Decodes a transaction and its nested transactions, and runs the stateless checks on both branches. */
+
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { storeLimitsAt } from "../../../protocol/base/limits.ts";
+import { isOperation, type StoreOperation } from "../../../protocol/store/operations.ts";
 import {
   type Comparison,
   decodeStoreCommand,
-  isOperation,
   levelOfCommand,
   NO_OPERATION,
   type StoreCommand,
   type StoreCommandOf,
 } from "../../../protocol/store/store-commands.ts";
 import { requireComparison } from "./comparison.ts";
-import { type Operation, requireValid } from "./operations.ts";
+import { requireValid } from "./operations.ts";
 import { refuse } from "./refusal.ts";
 
 export interface Transaction {
@@ -21,7 +22,7 @@ export interface Transaction {
   readonly failure: readonly Step[];
 }
 
-export type Step = Operation | Transaction;
+export type Step = StoreOperation | Transaction;
 
 /** Cached, because the permission check and execution both decode the transaction. */
 const decodedOf = new WeakMap<StoreCommandOf<"txn">, Transaction>();
@@ -55,11 +56,11 @@ export function comparisonsOf({ conditions, success, failure }: Transaction): Co
   return [...conditions, ...inner];
 }
 
-export function operationsOf({ success, failure }: Transaction): Operation[] {
+export function operationsOf({ success, failure }: Transaction): StoreOperation[] {
   return [...success, ...failure].flatMap((step) => (step.type === "transaction" ? operationsOf(step) : [step]));
 }
 
-function operationOf(command: Exclude<StoreCommand, { type: "txn" }>, level: number): Operation {
+function operationOf(command: Exclude<StoreCommand, { type: "txn" }>, level: number): StoreOperation {
   if (!isOperation(command)) refuse("INVALID_ARGUMENT", `a transaction cannot contain the command "${command.type}"`);
   if ("ifRevision" in command && command.ifRevision !== null) {
     refuse("INVALID_ARGUMENT", "an operation of a transaction has no condition; use a comparison");

@@ -5,10 +5,12 @@
  * 1. All comparisons, including those of nested transactions, are evaluated before the first operation.
  * 2. Changes go to an overlay. If one operation is refused, so is the whole transaction, and the store is unchanged.
  */
+
 import { REVISION_CHANGES_MAX, storeLimitsAt } from "../../../protocol/base/limits.ts";
+import type { StoreOperation } from "../../../protocol/store/operations.ts";
 import { encodeStoreResult, type StoreResult, type StoreResultOf } from "../../../protocol/store/store-commands.ts";
 import { Comparisons } from "./comparison.ts";
-import { type Operation, Operations } from "./operations.ts";
+import { Operations } from "./operations.ts";
 import type { Overlay } from "./overlay.ts";
 import { refuse } from "./refusal.ts";
 import type { Transaction } from "./steps.ts";
@@ -20,7 +22,7 @@ const RESULT_FRAME_BYTES = 32;
 interface Branch {
   readonly type: "branch";
   readonly succeeded: boolean;
-  readonly steps: readonly (Operation | Branch)[];
+  readonly steps: readonly (StoreOperation | Branch)[];
 }
 
 /** `view` must have no changes yet. @throws Refusal */
@@ -64,7 +66,7 @@ function branchOf({ conditions, success, failure }: Transaction, comparisons: Co
 }
 
 /** In a transaction, a conflict or a partial result fails the whole transaction. */
-function executed(operations: Operations, operation: Operation): StoreResult {
+function executed(operations: Operations, operation: StoreOperation): StoreResult {
   const result = operations.execute(operation);
   if (result.type === "conflict") {
     refuse("CONFLICT", "the transaction would keep the value or the lease of a key that does not exist");

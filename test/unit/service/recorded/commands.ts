@@ -2,14 +2,11 @@
  * Random commands for the recordings (script.ts). The same seed must always make the same commands. So code that a recording has used
  * may not change the order or the number of its random choices: new commands belong to a new list for their level.
  */
+
 import { bytesOf, EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { isOperation } from "../../../../protocol/store/operations.ts";
 import type { PARTY_COMMANDS } from "../../../../protocol/store/party-commands.ts";
-import {
-  type Comparison,
-  encodeStoreCommand,
-  isOperation,
-  type StoreCommand,
-} from "../../../../protocol/store/store-commands.ts";
+import { type Comparison, encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import type { Random } from "../../../simulation/random.ts";
 import { LEVEL_2 } from "../../../support/levels.ts";
 
@@ -145,7 +142,7 @@ export class Commands {
     const random = this.#random;
     if (random.chance(0.15)) return this.#command(random.chance(0.7) ? "txn" : "deleteRange", depth);
     const command = this.#command(random.pick(random.chance(0.99) ? OPERATIONS : STORE_TYPES), depth);
-    return isOperation(command) || random.chance(0.2) ? command : this.#command("put", depth);
+    return command.type === "txn" || isOperation(command) || random.chance(0.2) ? command : this.#command("put", depth);
   }
 
   #comparison(): Comparison {

@@ -1,7 +1,9 @@
 /** The rules for transactions (docs/internals/store.md, "Transactions"), one by one. */
+
 import { describe, expect, test } from "vitest";
 import { EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
-import { isOperation, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
+import { isOperation } from "../../../../protocol/store/operations.ts";
+import type { StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { LEVEL_4 } from "../../../support/levels.ts";
 import {
   Bench,
@@ -236,7 +238,7 @@ describe("transaction validation", () => {
       { type: "unwatch", sequence: 1 },
     ];
     for (const other of others) {
-      expect(isOperation(other)).toBe(false);
+      expect(other.type === "txn" || isOperation(other)).toBe(false);
       refuses("INVALID_ARGUMENT", [other]);
       refuses("INVALID_ARGUMENT", [], [other]);
     }
