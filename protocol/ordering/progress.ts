@@ -17,7 +17,7 @@ export const BANDWIDTH_MBIT_MIN = 4;
 
 /** The lowest link rate that timeouts allow for. A site's links share its bandwidth. */
 export function linkBytesPerSMin(
-  { bandwidthMbitMin = BANDWIDTH_MBIT_MIN }: { readonly bandwidthMbitMin?: number | undefined },
+  { bandwidthMbitMin }: { readonly bandwidthMbitMin: number },
   { n }: { readonly n: number },
 ): number {
   return (bandwidthMbitMin * 125_000) / Math.max(1, n - 1);

@@ -5,7 +5,6 @@
  * aborting other transfers.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { StateSnapshot } from "../../storage/base/contract.ts";
 import type { Image } from "./image-builder.ts";
@@ -16,7 +15,7 @@ const PINS_MAX = 2;
 const FETCH_GRACE_US = 600_000_000;
 
 /** The time limit for fetching a state of this size, assuming that writes use half of the bandwidth. */
-export function fetchUsMax(bytes: number, bandwidthMbitMin: number = BANDWIDTH_MBIT_MIN): number {
+export function fetchUsMax(bytes: number, bandwidthMbitMin: number): number {
   return FETCH_GRACE_US + (2 * 8 * bytes) / bandwidthMbitMin;
 }
 
@@ -82,9 +81,9 @@ export class HeldImages {
   /** The multiple of `fetchUsMax` for each receiver that has run out of time. */
   readonly #times = new Map<ReplicaId, number>();
   #cancelTimer: (() => void) | null = null;
-  readonly #bandwidthMbitMin: number | undefined;
+  readonly #bandwidthMbitMin: number;
 
-  constructor(clock: PaceClock, unpinned: () => void, bandwidthMbitMin?: number) {
+  constructor(clock: PaceClock, unpinned: () => void, bandwidthMbitMin: number) {
     this.#bandwidthMbitMin = bandwidthMbitMin;
     this.#clock = clock;
     this.#unpinned = unpinned;

@@ -66,7 +66,7 @@ export interface CheckpointsParts {
   readonly period: number;
   /** No root is computed below this instance, where the state may be wrong (decision 021). */
   readonly settledFrom: number;
-  readonly bandwidthMbitMin?: number | undefined;
+  readonly bandwidthMbitMin: number;
   readonly clock: PaceClock;
   readonly port: CheckpointsPort;
 }

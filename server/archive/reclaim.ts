@@ -32,7 +32,7 @@ export interface ReclaimParts {
     readonly images: { readonly inUse: boolean };
   };
   readonly executor: { readonly space: ServiceSpaceUse | null; readonly applied: { readonly instance: number } };
-  readonly bandwidthMbitMin?: number | undefined;
+  readonly bandwidthMbitMin: number;
   readonly clock: Pick<PaceClock, "nowUs">;
 }
 

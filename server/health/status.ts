@@ -173,7 +173,7 @@ export class Health implements AdminRoutes {
     for (const [name, bytes] of Object.entries(await this.#diskUse())) {
       metrics.setDiskBytes(name.replace(/Bytes$/, ""), bytes);
     }
-    metrics.peers = this.#peers().map((peer) => ({ ...peer, ...this.#links?.traffic?.(peer.replica) }));
+    metrics.peers = this.#peers().map((peer) => ({ ...peer, ...this.#links?.traffic(peer.replica) }));
     metrics.ready = this.readyz().ok;
     metrics.refusesPuts = running?.replica.space.refusesSome ?? host.diskLow;
     metrics.quorum = this.#view.quorum;

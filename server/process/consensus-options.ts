@@ -1,5 +1,7 @@
 /** The settings of a server's core: some from node.yaml, the others fixed. */
+
 import { STATUS_INTERVAL_MS } from "../../protocol/base/limits.ts";
+import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
 import type { ServerConfig } from "../config.ts";
 import type { ConsensusOptions } from "../consensus/state/contract.ts";
 import { batchBytesMax } from "../health/settings.ts";
@@ -22,7 +24,8 @@ export function consensusOptions(
     farUs: FAR_US,
     clockDriftMs: CLOCK_DRIFT_MS,
     requestTimeoutMs: config.requestTimeoutMs,
-    bandwidthMbitMin: config.bandwidthMbitMin,
+    // A program written for an earlier release builds its configuration without it.
+    bandwidthMbitMin: config.bandwidthMbitMin ?? BANDWIDTH_MBIT_MIN,
     statusIntervalMs: STATUS_INTERVAL_MS,
     executionLagMax: EXECUTION_LAG_MAX,
     emptyLagMax: EMPTY_LAG_MAX,

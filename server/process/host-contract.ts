@@ -12,7 +12,7 @@ import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { OpenStorage, Storage } from "../../storage/base/contract.ts";
 import type { ConsensusOptions } from "../consensus/state/contract.ts";
 import type { Start } from "../consensus/state/restart.ts";
-import type { Gateway, Links } from "../network/base/contract.ts";
+import type { Gateway, TimedLinks } from "../network/base/contract.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { DriverObserver } from "../ports/observer.ts";
@@ -35,7 +35,7 @@ export interface Peers {
 
 export interface LinkListener {
   onMessage(from: ReplicaId, message: Message | Rejection, bytes: number): void;
-  onProgress?(from: ReplicaId, progress: Progress): void;
+  onProgress(from: ReplicaId, progress: Progress): void;
   onConnected(peer: ReplicaId): void;
   onDisconnected(peer: ReplicaId): void;
 }
@@ -56,11 +56,10 @@ export interface HostParts {
   readonly identityOf: (view: View) => Identity;
   readonly crypto: Crypto;
   readonly openStorage: (options: Parameters<OpenStorage>[0]["founding"]) => Promise<Storage>;
-  readonly openLinks: (listener: LinkListener, peers: Peers) => Promise<Links>;
+  readonly openLinks: (listener: LinkListener, peers: Peers) => Promise<TimedLinks>;
   readonly openGateway: (replica: Driver, view: View) => Promise<Gateway>;
   readonly service: ServiceFactory;
-  /** By default every authentic request is accepted, and every reply is sent. */
-  readonly hooks?: RequestHooks;
+  readonly hooks: RequestHooks;
   readonly options: ConsensusOptions;
   readonly checkpointPeriod: number;
   /** The prefixes (latin1) for which the replica keeps Merkle trees. Default: none. */
@@ -70,7 +69,7 @@ export interface HostParts {
   /** Smaller limits for the client table and the record, used by the simulator. They must be the same on all replicas. */
   readonly clientLimits?: ExecutorOptions["limits"];
   /** The UPGRADEs that a new cluster starts with (founding-upgrades.ts). */
-  readonly foundingUpgrades?: readonly Request[];
+  readonly foundingUpgrades: readonly Request[];
   readonly clock: Clock;
   readonly verifier: Verifier;
   /** By default the intake stage runs on the event loop. */

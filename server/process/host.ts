@@ -418,7 +418,7 @@ export class Host implements HostView {
   invite(bytes: Uint8Array): boolean {
     const member = this.#invitations.take(bytes, this.#views.chain.newest, this.#parts.clock.wallMs());
     const stage = this.#stage;
-    if (member && (stage.type === "replica" || stage.type === "transfer")) stage.links.admit?.(member);
+    if (member && (stage.type === "replica" || stage.type === "transfer")) stage.links.admit(member);
     if (member) this.#guests.add(member.id);
     return member !== null;
   }
@@ -432,7 +432,7 @@ export class Host implements HostView {
       if (invited.some(({ id }) => id === guest)) continue;
       this.#guests.delete(guest);
       // Disconnect only if the id is still unassigned. An assigned id is now a member, or is disconnected in the next view.
-      if (guest >= newest.idsBelow) stage.links.dismiss?.(guest);
+      if (guest >= newest.idsBelow) stage.links.dismiss(guest);
     }
   }
 }

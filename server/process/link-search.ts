@@ -30,6 +30,7 @@ export async function fetchLinks(options: {
         if (!isRejection(message)) views.receive(from, message, view.id);
         if (views.chain.newest.id >= upTo) arrived(true);
       },
+      onProgress: () => undefined,
       onConnected: () => undefined,
       onDisconnected: () => undefined,
     },

@@ -88,7 +88,7 @@ export function linksOptions(
       },
       onProgress: (from, progress) => {
         contact.heard(from);
-        listener.onProgress?.(from, progress);
+        listener.onProgress(from, progress);
       },
       onConnected: (peer) => {
         connected(peer, true);

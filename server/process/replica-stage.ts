@@ -11,13 +11,12 @@ import type { DiskWatch } from "../health/disk-watch.ts";
 import type { Stage } from "../health/host-view.ts";
 import { removalsUpTo, retireWhenDone } from "../membership/retirement.ts";
 import type { Views } from "../membership/views.ts";
-import type { Gateway, Links } from "../network/base/contract.ts";
+import type { Gateway, TimedLinks } from "../network/base/contract.ts";
 import { Trees } from "../proofs/trees.ts";
 import { Driver } from "../replica/driver.ts";
 import { type Recovered, recover } from "../replica/recover.ts";
 import { settledFrom } from "../replica/settled.ts";
 import { inThreadStage } from "../requests/intake-stage/in-thread.ts";
-import { RequestHooks } from "../requests/request-hooks.ts";
 import type { HostParts, Kept, Peers, StageEnding } from "./host-contract.ts";
 import type { Interruption } from "./interruption.ts";
 import { fetchLinks } from "./link-search.ts";
@@ -64,7 +63,7 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
   parts.incarnated?.(replica, executor, start);
   replica.space.diskLow = options.disk.low;
   heap?.guard(replica, replica.heldBytes);
-  let links: Links | null = null;
+  let links: TimedLinks | null = null;
   let gateway: Gateway | null = null;
   try {
     links = await parts.openLinks(
@@ -171,7 +170,7 @@ function driverOf(
   const { view } = executor;
   const cluster: Cluster = { ...parts.cluster, view };
   const replica: Driver = new Driver({
-    hooks: parts.hooks ?? new RequestHooks({ logger }),
+    hooks: parts.hooks,
     garbage: parts.garbage,
     heap: parts.heap,
     cluster,
@@ -186,7 +185,7 @@ function driverOf(
     settledFrom,
     options: transfersWithoutCheckpoint > 0 ? withoutCheckpoint(options, transfersWithoutCheckpoint) : options,
     checkpointPeriod,
-    foundingUpgrades: parts.foundingUpgrades ?? [],
+    foundingUpgrades: parts.foundingUpgrades,
     clock,
     verifier,
     openIntakeStage: parts.openIntakeStage ?? inThreadStage,

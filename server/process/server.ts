@@ -47,7 +47,7 @@ import { threadPoolVerifier } from "../ports/verifier.ts";
 import { Heap, V8 } from "../replica/heap.ts";
 import { ProcessMemory } from "../replica/process-memory.ts";
 import { workerStage } from "../requests/intake-stage/worker-stage.ts";
-import type { RequestHooks } from "../requests/request-hooks.ts";
+import { RequestHooks } from "../requests/request-hooks.ts";
 import type { ServiceFactory } from "../service/contract.ts";
 import { kvService } from "../service/kv-service.ts";
 import { SnapshotAccess, type SnapshotSource } from "../snapshot/access.ts";
@@ -207,7 +207,8 @@ export async function startServer(
       };
       return waiting.until(() => network.openGateway({ ...gatewayOptions(config, replica, at), limits }));
     },
-    ...application,
+    service: application.service,
+    hooks: application.hooks ?? new RequestHooks({ logger }),
     options: consensusOptions(config),
     checkpointPeriod: config.checkpointPeriod,
     mirrored: config.mirrored?.map((prefix) => latin1(utf8(prefix))),

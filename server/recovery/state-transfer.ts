@@ -46,7 +46,7 @@ export interface StateTransferOptions {
   readonly genesis: View;
   readonly self: ReplicaId;
   readonly crypto: Crypto;
-  readonly bandwidthMbitMin?: number | undefined;
+  readonly bandwidthMbitMin: number;
   readonly logBufferBytesMax?: number;
 }
 

@@ -117,7 +117,7 @@ export class Core {
     const ordering = new Ordering(context, queue, regency, milestones, voteRecovery, suspicion, start);
     const holders = new Holders(context.view);
     const vouching = new Vouching(context, queue, regency, holders, ordering);
-    const caution = new Caution(context, queue, vouching, options.cautiousUntilUs ?? Number.NEGATIVE_INFINITY);
+    const caution = new Caution(context, queue, vouching, options.cautiousUntilUs);
     const catchUp = new CatchUp(context, regency, ordering.chain);
     ordering.chain.logSourceOf = (instance) => catchUp.sourceOf(instance);
     const wakeTime = new WakeTime(context, ordering, catchUp);

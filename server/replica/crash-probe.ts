@@ -48,7 +48,7 @@ export class CrashProbe {
     if (!links || message.view !== view.id || !memberOf(view, from)) return;
     const port: Port = { address: null, probing: false };
     this.#ports.set(from, port);
-    links.probe?.(from, null, (result) => {
+    links.probe(from, null, (result) => {
       if (result.type === "accepted") port.address = result.address;
     });
   }
@@ -63,7 +63,7 @@ export class CrashProbe {
     const { clock, links, refused } = this.#parts;
     if (this.#ports.get(peer) !== port) return;
     port.probing = true;
-    links()?.probe?.(peer, port.address, ({ type }) => {
+    links()?.probe(peer, port.address, ({ type }) => {
       if (this.#ports.get(peer) !== port) return;
       const pauseUs = type === "refused" ? undefined : PAUSES_US[attempt];
       port.probing = pauseUs !== undefined;

@@ -21,7 +21,7 @@ import { RequestQueue } from "../consensus/queue/request-queue.ts";
 import type { Authenticate, Input } from "../consensus/state/contract.ts";
 import { Audience } from "../membership/audience.ts";
 import { ViewTransition } from "../membership/view-transition.ts";
-import type { ClientConnection, Gateway, Links } from "../network/base/contract.ts";
+import type { ClientConnection, Gateway, TimedLinks } from "../network/base/contract.ts";
 import { Notary } from "../proofs/notary.ts";
 import type { Trees } from "../proofs/trees.ts";
 import { Authenticity } from "../requests/authenticity.ts";
@@ -66,7 +66,7 @@ export class Driver {
   readonly #spaceReporter: SpaceReporter;
   readonly #shutdown: Shutdown;
   readonly #crashProbe: CrashProbe;
-  #links: Links | null = null;
+  #links: TimedLinks | null = null;
   #gateway: Gateway | null = null;
   #turnDue = false;
   /** True if the core has the current time and a turn is already scheduled. */
@@ -172,7 +172,7 @@ export class Driver {
   }
 
   /** Connects the replica to the network, and resends earlier messages. */
-  run(links: Links, gateway: Gateway): void {
+  run(links: TimedLinks, gateway: Gateway): void {
     // Messages that arrived while the gateway opened may already have ended the replica.
     if (this.halted) return;
     this.#links = links;

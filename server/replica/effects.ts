@@ -54,7 +54,7 @@ export class Effects {
         this.#to.audience.broadcast(effect.message);
         return;
       case "throttle":
-        this.#to.links()?.throttle?.(effect.peer, effect.bytes);
+        this.#to.links()?.throttle(effect.peer, effect.bytes);
         return;
       case "journal":
         this.#journal(effect.ticket, effect.records);

@@ -39,6 +39,6 @@ export class LeaderHint {
     const told = this.#told;
     if (regency === told.regency && collects === told.collects && direct === told.direct && full === told.full) return;
     this.#told = { regency, collects, direct, full };
-    gateway?.collectorChanged?.();
+    gateway?.collectorChanged();
   }
 }

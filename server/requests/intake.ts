@@ -229,10 +229,7 @@ export class Intake {
   }
 
   #hasRights(connection: ClientConnection, request: Request): boolean {
-    return (
-      (request.kind === "administer" && connection.administers === true) ||
-      this.#replica.readiness.admits(request.client)
-    );
+    return (request.kind === "administer" && connection.administers) || this.#replica.readiness.admits(request.client);
   }
 
   #take(connection: ClientConnection, { request, envelope, envelopeBytes, proof }: Judged): Rejection | null {

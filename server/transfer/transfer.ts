@@ -38,7 +38,7 @@ export interface TransferParts {
   readonly clientLimits?: StagingOptions["clientLimits"];
   /** Throws if the heap is too small for the keys loaded so far. */
   readonly fits?: (() => void) | undefined;
-  readonly bandwidthMbitMin?: number | undefined;
+  readonly bandwidthMbitMin: number;
   readonly garbage?: StagingOptions["garbage"];
   readonly clock: Clock;
   readonly verifier: Verifier;

@@ -8,11 +8,13 @@ import { bytesOf, type Digest, latin1, utf8 } from "../../protocol/base/bytes.ts
 import type { Position } from "../../protocol/base/position.ts";
 import { decodeBatch } from "../../protocol/ordering/batch.ts";
 import { certificateChecks } from "../../protocol/ordering/certificate.ts";
+import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
 import { encodeEnvelope, type Request } from "../../protocol/ordering/request.ts";
 import { faultsTolerated, type Mode, type View, viewOf } from "../../protocol/ordering/view.ts";
 import type { Authentication, CoreRecord, JournaledInstance } from "../../server/consensus/state/contract.ts";
 import { decidedInstance, type Forgotten, type Start, startOf } from "../../server/consensus/state/restart.ts";
 import { Core } from "../../server/replica/core.ts";
+import { UNMEASURED_LINKS } from "../support/core-options.ts";
 import { fastCrypto, fastPublicKey } from "./fast-crypto.ts";
 
 export const CLUSTER = latin1(new Uint8Array(32).fill(7)) as Digest;
@@ -189,8 +191,10 @@ export function boot(options: BootOptions): SimulatedReplica {
       wantsFirstBatch: options.wantsFirstBatch ?? false,
       executedMs: () => executedAt.timestampMs,
       foundingUpgrade: () => foundingUpgrades.filter((each) => !executedKeys.has(each.key))[0] ?? null,
-      links: () => ({ knows: () => true, queuedBytes: () => 0 }),
+      links: () => UNMEASURED_LINKS,
+      cautiousUntilUs: Number.NEGATIVE_INFINITY,
       options: {
+        bandwidthMbitMin: BANDWIDTH_MBIT_MIN,
         batchRequestsMax: 8,
         batchBytesMax: 1_000_000,
         batchWaitUs: 1_000,

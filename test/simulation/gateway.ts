@@ -17,6 +17,7 @@ import { authenticator } from "../../server/network/gateway/authenticator.ts";
 import type { Carrier } from "../../server/network/gateway/carrier.ts";
 import type { ClientSession } from "../../server/network/gateway/client-session.ts";
 import { ClientSessions, GATEWAY_LIMITS, type SessionTime } from "../../server/network/gateway/client-sessions.ts";
+import { OPEN_GATEWAY_EVENTS } from "../support/network-stubs.ts";
 import { observed } from "./altered-transport.ts";
 import { type Endpoint, type Network, Stream, type StreamEnd } from "./network.ts";
 
@@ -185,8 +186,17 @@ export class SimulatedGateway implements Gateway {
       cluster: cluster.id,
       replica,
       view: port.view,
-      authenticate: authenticator({ crypto, cluster: cluster.id, replica, identity, admit, administers }),
+      authenticate: authenticator({
+        crypto,
+        cluster: cluster.id,
+        replica,
+        identity,
+        admit,
+        administers,
+        hasExpired: () => false,
+      }),
       events: {
+        ...OPEN_GATEWAY_EVENTS,
         onAuthenticated: (connection, keys) => port.onAuthenticated(connection, keys),
         onRequest: (connection, envelope, request) => port.onRequest(connection, envelope, request),
         onRepeat: (connection, repeat) => port.onRepeat(connection, repeat),
@@ -195,7 +205,6 @@ export class SimulatedGateway implements Gateway {
         links: (fromView) => port.links(fromView),
         collector: () => port.collector(),
         onClosed: (connection) => port.onClosed(connection),
-        onFault: () => undefined,
       },
       limits: GATEWAY_LIMITS,
       ...(options.encrypts ? { identity } : {}),

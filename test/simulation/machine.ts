@@ -17,7 +17,7 @@ import { spaceReportIn } from "../../protocol/ordering/space-report.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { ConsensusOptions, Effect, SignatureCheck } from "../../server/consensus/state/contract.ts";
 import type { Start } from "../../server/consensus/state/restart.ts";
-import type { Gateway, Links } from "../../server/network/base/contract.ts";
+import type { Gateway, TimedLinks } from "../../server/network/base/contract.ts";
 import { VOCABULARY } from "../../server/network/links/vocabulary.ts";
 import type { Clock } from "../../server/ports/clock.ts";
 import { Host } from "../../server/process/host.ts";
@@ -29,6 +29,7 @@ import type { StoreHistory } from "../../server/service/store/contract.ts";
 import type { StoreName } from "../../storage/base/byte-store.ts";
 import type { Founding, Storage } from "../../storage/base/contract.ts";
 import { LEVEL_3 } from "../support/levels.ts";
+import { NO_LINKS } from "../support/network-stubs.ts";
 import { type Booted, bootedOf, type Stepped } from "./checkers/events.ts";
 import type { Answer, Attacker, Outgoing } from "./contract.ts";
 import { identityOf, identityOfMember } from "./crypto.ts";
@@ -506,7 +507,7 @@ export class Machine {
 
   // ---- what enters and leaves
 
-  #links(process: number, listener: LinkListener): Links {
+  #links(process: number, listener: LinkListener): TimedLinks {
     const { links } = this.parts;
     const queues = new Map<ReplicaId, Uint8Array[]>();
     let reported: Uint8Array | null = null;
@@ -529,11 +530,12 @@ export class Machine {
       encrypts: this.levelNewest >= LEVEL_3,
       mustEncrypt: false,
       onMessages: (from, payloads) => enter(() => this.#deliver(listener, from, payloads)),
-      onProgress: (from, progress) => enter(() => listener.onProgress?.(from, progress)),
+      onProgress: (from, progress) => enter(() => listener.onProgress(from, progress)),
       onConnected: (peer) => enter(() => listener.onConnected(peer)),
       onDisconnected: (peer) => enter(() => listener.onDisconnected(peer)),
     });
     return {
+      ...NO_LINKS,
       send,
       flush: () => {
         if (!alive()) return;

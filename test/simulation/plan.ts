@@ -3,6 +3,7 @@
  * of its own. Runs in which few kinds are enabled find what a mix of everything hides.
  */
 
+import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
 import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
 import { leastPeriod } from "../../server/archive/checkpoints.ts";
 import type { ConsensusOptions } from "../../server/consensus/state/contract.ts";
@@ -359,6 +360,7 @@ function drawConsensus(random: Random): ConsensusOptions {
   const batchRequestsMax = random.pick([1, 2, 8, 100]);
   const batchWaitUs = random.pick([0, 2_000, 20_000]);
   return {
+    bandwidthMbitMin: BANDWIDTH_MBIT_MIN,
     batchRequestsMax,
     batchBytesMax: 1_000_000,
     batchWaitUs,

@@ -6,6 +6,7 @@
  *
  * With `--lies donor` it lies to whoever fetches the state, in the way that `--donor-way` names (lying-donor.ts).
  */
+
 import { parseArgs } from "node:util";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
@@ -35,6 +36,7 @@ import type {
 } from "../../server/service/contract.ts";
 import { KvService, kvService } from "../../server/service/kv-service.ts";
 import { DONOR_WAYS, type DonorWay, openLyingDonorLinks } from "./lying-donor.ts";
+import { NewConnection } from "./network-stubs.ts";
 import { random, randomBytes } from "./random.ts";
 import { WrappedLinks } from "./wrapped-links.ts";
 
@@ -236,6 +238,7 @@ function wrongHistory(message: MessageOf<"HISTORY">): MessageOf<"HISTORY"> {
 /** Sends what it is given, and frames nobody asked for beside it. */
 function lyingConnection(inner: ClientConnection): ClientConnection {
   return {
+    ...new NewConnection(),
     id: inner.id,
     client: inner.client,
     account: inner.account,
@@ -264,6 +267,7 @@ async function openLyingGateway(options: GatewayOptions): Promise<Gateway> {
     },
   });
   return {
+    collectorChanged: () => undefined,
     port: inner.port,
     get connections() {
       return inner.connections;

@@ -36,6 +36,26 @@ export abstract class WrappedLinks implements Links {
     return this.inner.queuedBytes(peer);
   }
 
+  admit(...given: Parameters<Links["admit"]>) {
+    return this.inner.admit(...given);
+  }
+
+  dismiss(...given: Parameters<Links["dismiss"]>) {
+    return this.inner.dismiss(...given);
+  }
+
+  probe(...given: Parameters<Links["probe"]>) {
+    return this.inner.probe(...given);
+  }
+
+  throttle(...given: Parameters<Links["throttle"]>) {
+    return this.inner.throttle(...given);
+  }
+
+  traffic(...given: Parameters<Links["traffic"]>) {
+    return this.inner.traffic(...given);
+  }
+
   close(): Promise<void> {
     return this.inner.close();
   }

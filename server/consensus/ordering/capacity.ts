@@ -27,7 +27,7 @@ export function capacityOf(context: CoreContext): Capacity {
     const values: number[] = [];
     for (const { id } of view.members) {
       if (id === self || !links?.knows(id, "PROPOSE")) continue;
-      values.push(measure(links.traffic?.(id).windowBytes ?? Number.POSITIVE_INFINITY, links.queuedBytes(id)));
+      values.push(measure(links.traffic(id).windowBytes ?? Number.POSITIVE_INFINITY, links.queuedBytes(id)));
     }
     return values.sort((a, b) => b - a || 0)[view.quorum - 2] ?? Number.POSITIVE_INFINITY;
   };

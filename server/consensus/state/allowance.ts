@@ -38,7 +38,7 @@ export function fetchRetryUs(context: CoreContext): number {
 /** The median round trip to the other members, which f of them cannot raise above that of a correct one. */
 export function roundTripUs({ view, self, links }: CoreContext): number {
   const others = view.members.filter(({ id }) => id !== self);
-  return 1_000 * (lowerMedian(others.map(({ id }) => links()?.roundTripMs?.(id) ?? 0)) ?? 0);
+  return 1_000 * (lowerMedian(others.map(({ id }) => links()?.roundTripMs(id) ?? 0)) ?? 0);
 }
 
 /**

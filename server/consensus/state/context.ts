@@ -47,17 +47,17 @@ export interface ContextOptions {
   readonly firstInstance: number;
   readonly viewAt: (instance: number) => View;
   /** Carried over from the previous view (caution.ts). */
-  readonly cautiousUntilUs?: number;
+  readonly cautiousUntilUs: number;
   readonly levelNewest: number;
   /** The level in force. It may affect what this replica proposes, votes for and reports, but not whether a certificate or decision counts. */
   readonly level: () => number;
-  readonly wakeMs?: () => number | null;
-  /** Whether the cluster orders an empty batch at its start (wake-time.ts). Default false. */
-  readonly wantsFirstBatch?: boolean;
-  readonly executedMs?: () => number;
+  readonly wakeMs: () => number | null;
+  /** Whether the cluster orders an empty batch at its start (wake-time.ts). */
+  readonly wantsFirstBatch: boolean;
+  readonly executedMs: () => number;
   /** The UPGRADE that a new cluster needs next, if any (server/replica/founding.ts). */
-  readonly foundingUpgrade?: () => Request | null;
-  readonly links?: () => LinkFacts | null;
+  readonly foundingUpgrade: () => Request | null;
+  readonly links: () => LinkFacts | null;
 }
 
 export class CoreContext {
@@ -110,17 +110,17 @@ export class CoreContext {
     this.viewAt = options.viewAt;
     this.levelNewest = options.levelNewest;
     this.level = options.level;
-    this.wakeMs = options.wakeMs ?? (() => null);
-    this.wantsFirstBatch = options.wantsFirstBatch ?? false;
-    this.executedMs = options.executedMs ?? (() => 0);
-    this.foundingUpgrade = options.foundingUpgrade ?? (() => null);
+    this.wakeMs = options.wakeMs;
+    this.wantsFirstBatch = options.wantsFirstBatch;
+    this.executedMs = options.executedMs;
+    this.foundingUpgrade = options.foundingUpgrade;
     this.linkBytesPerSMin = linkBytesPerSMin(options.options, options.view);
     this.requestTimeoutUs = options.options.requestTimeoutMs * 1_000;
     this.priorityBytesMax = Math.min(
       options.options.batchBytesMax,
       (this.linkBytesPerSMin * this.requestTimeoutUs) / 1e6,
     );
-    this.links = options.links ?? (() => null);
+    this.links = options.links;
     this.arrivals = new Arrivals(this, this.linkBytesPerSMin);
     this.#observes = !memberOf(options.view, options.self);
     this.clocks = new Clocks({ view: options.view, toleranceMs: options.options.clockDriftMs / 2 });

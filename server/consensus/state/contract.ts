@@ -172,8 +172,8 @@ export type Settled = (request: Request) => boolean;
 export interface LinkFacts {
   knows(peer: ReplicaId, type: Message["type"]): boolean;
   queuedBytes(peer: ReplicaId): number;
-  traffic?(peer: ReplicaId): { readonly windowBytes: number | null };
-  roundTripMs?(peer: ReplicaId): number | null;
+  traffic(peer: ReplicaId): { readonly windowBytes: number | null };
+  roundTripMs(peer: ReplicaId): number | null;
 }
 
 /** No value of these settings can break agreement. */
@@ -189,7 +189,7 @@ export interface ConsensusOptions {
   /** T: a pending request is forwarded after T, and its leader suspected after 2 T. */
   readonly requestTimeoutMs: number;
   /** Timeouts allow for sites with this bandwidth. */
-  readonly bandwidthMbitMin?: number | undefined;
+  readonly bandwidthMbitMin: number;
   readonly statusIntervalMs: number;
   /** Backpressure: voting pauses while more decided batches than this await execution. */
   readonly executionLagMax: number;

@@ -29,7 +29,7 @@ export interface AdminAccessOptions extends AdminRequestCheck {
   readonly access: "local" | "all";
   /** The bearer token for status and metrics, or null if there is none. */
   readonly token: string | null;
-  mustEncrypt?(): boolean;
+  mustEncrypt(): boolean;
   /** Whether the keys belong to a client, an administrator or a replica of this cluster. */
   knows(keys: PublicKeys): boolean;
 }
@@ -80,7 +80,7 @@ export class AdminAccess {
   refusesSnapshot(request: AccessRequest): string | null {
     if (new URLSearchParams(request.query).has(UNSEALED_PARAMETER)) return HIDDEN;
     if (request.sealed || isThisMachine(request.remote)) return null;
-    return this.#options.access === "all" && !this.#options.mustEncrypt?.() ? null : ENCRYPT;
+    return this.#options.access === "all" && !this.#options.mustEncrypt() ? null : ENCRYPT;
   }
 
   #isOpenTo({ remote }: AccessRequest): boolean {

@@ -62,8 +62,8 @@ export interface SnapshotAnswer {
 
 export interface Answering {
   readonly routes: AdminRoutes;
-  /** If omitted, everybody may read everything, and there are no encrypted requests. */
-  readonly access?: AdminAccess;
+  /** If null, everybody may read everything, and there are no encrypted requests. */
+  readonly access: AdminAccess | null;
   /** Called when a route throws. The caller gets status 500 without the reason. */
   readonly onError?: (error: unknown) => void;
 }

@@ -21,17 +21,17 @@ export interface LinkFault {
 export interface LinkEvents {
   onMessage(from: ReplicaId, payload: Uint8Array): void;
   /** Not called for the bytes that complete a message. */
-  onProgress?(from: ReplicaId, progress: Progress): void;
+  onProgress(from: ReplicaId, progress: Progress): void;
   /** Messages queued before this call are lost, and must be resent. */
   onConnected(peer: ReplicaId): void;
   onDisconnected(peer: ReplicaId): void;
   /** Dialling a member has failed for some time. Not reported again until a link has been established. */
-  onUnreachable?(peer: ReplicaId, last: { readonly address: string; readonly reason: string }): void;
+  onUnreachable(peer: ReplicaId, last: { readonly address: string; readonly reason: string }): void;
   /** A member that should dial this replica has not done so for some time. */
-  onAbsent?(peer: ReplicaId): void;
+  onAbsent(peer: ReplicaId): void;
   /** A new connection from `host` is about to replace the peer's open link. */
-  onReplaced?(peer: ReplicaId, host: string): void;
-  onListening?(address: string): void;
+  onReplaced(peer: ReplicaId, host: string): void;
+  onListening(address: string): void;
   onFault(fault: LinkFault): void;
 }
 
@@ -55,7 +55,7 @@ export type ProbeResult =
  * Authenticated links to every other member. Small messages may overtake large ones. Messages are lost only when a link
  * reconnects, apart from outdated proposals (links/bulk-queue.ts).
  */
-export interface Links {
+export interface BareLinks {
   /** Queues a message for the next `flush`, or drops it while there is no link. */
   send(peer: ReplicaId, payload: Uint8Array): void;
   /** Sends what this turn of the event loop queued, in one frame for each peer if the limit allows. */
@@ -63,26 +63,33 @@ export interface Links {
   /** Closes the link after a malformed message. It reconnects with backoff. */
   punish(peer: ReplicaId, code: string): void;
   /** Also allows a link with `member`, which is not in the view. */
-  admit?(member: Member): void;
+  admit(member: Member): void;
   /** Closes the link to an admitted replica, and allows no new one. */
-  dismiss?(replica: ReplicaId): void;
+  dismiss(replica: ReplicaId): void;
   connected(): readonly ReplicaId[];
   /** Whether both ends of the link support this feature; unsupported ones must not be used. False while there is no link. */
   knows(peer: ReplicaId, feature: LinkFeature): boolean;
   /** Closes plain links, and refuses new ones. Only early releases cannot encrypt. */
   requireEncryption(): void;
   queuedBytes(peer: ReplicaId): number;
-  /** Allows this many more bytes of large batches to be sent to the peer. Null removes the limit. */
-  throttle?(peer: ReplicaId, bytes: number | null): void;
-  traffic?(peer: ReplicaId): Traffic;
   /**
    * Connects to the peer's client port, at `address` or else at its host, and hangs up. Abandons an unfinished probe of this peer, as
    * `close` does.
    */
-  probe?(peer: ReplicaId, address: string | null, then: (result: ProbeResult) => void): void;
-  /** The shortest recent round trip, if one was measured. A faulty peer can lengthen its own. */
-  roundTripMs?(peer: ReplicaId): number | null;
+  probe(peer: ReplicaId, address: string | null, then: (result: ProbeResult) => void): void;
   close(): Promise<void>;
+}
+
+/** With flow control (links/paced-links.ts). */
+export interface Links extends BareLinks {
+  /** Allows this many more bytes of large batches to be sent to the peer. Null removes the limit. */
+  throttle(peer: ReplicaId, bytes: number | null): void;
+  traffic(peer: ReplicaId): Traffic;
+}
+
+export interface TimedLinks extends Links {
+  /** The shortest recent round trip, if one was measured. A faulty peer can lengthen its own. */
+  roundTripMs(peer: ReplicaId): number | null;
 }
 
 /** An authenticated connection. `id` is unique for the life of the gateway. */
@@ -94,15 +101,15 @@ export interface ClientConnection {
   readonly session: number;
   readonly encrypted: boolean;
   /** True if the client has proved that it holds an administrator's or a member's signing key. */
-  readonly administers?: boolean;
+  readonly administers: boolean;
   /** True if each request arrives in new memory, which the receiver may keep. */
-  readonly ownsFrames?: boolean;
-  readonly acceptsLargeAnswers?: boolean;
-  readonly readsLargeValues?: boolean;
+  readonly ownsFrames: boolean;
+  readonly acceptsLargeAnswers: boolean;
+  readonly readsLargeValues: boolean;
   /** True if the flood guard has closed the connection. */
-  readonly flooded?: boolean;
+  readonly flooded: boolean;
   /** The bytes received of a frame that arrives in PARTs. */
-  readonly uploadedBytes?: number;
+  readonly uploadedBytes: number;
   /** Estimated bytes that the client has not read yet. */
   readonly queuedBytes: number;
   /**
@@ -119,38 +126,38 @@ export interface ClientConnection {
 
 export interface GatewayEvents {
   admit(client: Digest): boolean;
-  hasExpired?(client: Digest): boolean;
-  accountOf?(client: Digest): Digest;
-  /** Whether the holder of this key may connect without being a client. False by default. */
-  administers?(signKey: Uint8Array): boolean;
-  /** Whether an authenticated client may stay connected without encryption. True by default. */
-  admitPlain?(client: Digest): boolean;
+  hasExpired(client: Digest): boolean;
+  accountOf(client: Digest): Digest;
+  /** Whether the holder of this key may connect without being a client. */
+  administers(signKey: Uint8Array): boolean;
+  /** Whether an authenticated client may stay connected without encryption. */
+  admitPlain(client: Digest): boolean;
   /** `keys` are the client's proven public keys (64 bytes). */
-  onAuthenticated?(connection: ClientConnection, keys: Uint8Array): void;
+  onAuthenticated(connection: ClientConnection, keys: Uint8Array): void;
   onRequest(connection: ClientConnection, envelope: Uint8Array, request: Uint8Array): void;
-  /** Must answer with a REQUEST_STATE or PROGRESS. If omitted, the gateway lacks the capability `largeRequests`. */
-  onRepeat?(connection: ClientConnection, repeat: Repeat): void;
-  /** If omitted, the gateway lacks the capability `uploadGrants`. */
-  onUpload?(connection: ClientConnection, upload: Upload): void;
-  /** The cluster's time, for clients whose clock is wrong. If omitted, no time is sent. */
-  timeMs?(): number;
-  /** The encoded view links from this view on; none by default. Served even before AUTH. */
-  links?(fromView: number): readonly Uint8Array[];
+  /** Must answer with a REQUEST_STATE or PROGRESS. If null, the gateway lacks the capability `largeRequests`. */
+  readonly onRepeat: ((connection: ClientConnection, repeat: Repeat) => void) | null;
+  /** If null, the gateway lacks the capability `uploadGrants`. */
+  readonly onUpload: ((connection: ClientConnection, upload: Upload) => void) | null;
+  /** The cluster's time, for clients whose clock is wrong. With null, no time is sent. */
+  timeMs(): number | null;
+  /** The encoded view links from this view on. Served even before AUTH. */
+  links(fromView: number): readonly Uint8Array[];
   /** The encoded list of addresses, or null if the replica has none. */
-  addresses?(): Uint8Array | null;
-  /** If omitted, clients send every request to all replicas. */
-  collector?(): CollectorHint;
-  /** The value reported in PONG. True by default. */
-  serves?(): boolean;
+  addresses(): Uint8Array | null;
+  /** With null, clients send every request to all replicas. */
+  collector(): CollectorHint | null;
+  /** The value reported in PONG. */
+  serves(): boolean;
   /**
    * Answers a sealed request; null if it was not encrypted for this replica. May keep `message`, and never rejects.
-   * If omitted, the gateway lacks the capability.
+   * If null, the gateway lacks the capability.
    */
-  sealed?(message: Uint8Array): Promise<Uint8Array | null>;
+  readonly sealed: ((message: Uint8Array) => Promise<Uint8Array | null>) | null;
   onClosed(connection: ClientConnection): void;
   /** `client` is set after AUTH. */
   onFault(fault: { code: string; remote: string; client?: Digest }): void;
-  onFull?(): void;
+  onFull(): void;
 }
 
 export interface Gateway {
@@ -159,7 +166,7 @@ export interface Gateway {
   connectionOf(client: Digest, session: number): ClientConnection | undefined;
   readonly connections: number;
   /** Sends the new result of `GatewayEvents.collector` to the clients that asked for it. */
-  collectorChanged?(): void;
+  collectorChanged(): void;
   /** Closes the plain connections, when `GatewayEvents.admitPlain` begins to refuse them. */
   requireEncryption(): void;
   readonly queuedBytes: number;

@@ -22,7 +22,7 @@ export function authenticator(options: {
   replica: number;
   identity: Identity;
   admit(client: Digest): boolean;
-  hasExpired?(client: Digest): boolean;
+  hasExpired(client: Digest): boolean;
   administers(signKey: Uint8Array): boolean;
 }): Authenticate {
   const { crypto, cluster, replica, identity, admit, administers } = options;
@@ -36,7 +36,7 @@ export function authenticator(options: {
     const signer = signature && administers(theirs.signKey) ? latin1(theirs.signKey) : null;
     const claims = signature !== null && signer !== null && (clientOf.get(signer) ?? client) === client;
     if (!admitted && !claims)
-      return { refused: "NOT_A_CLIENT", ...(options.hasExpired?.(client) && { reason: EXPIRED_REASON }) };
+      return { refused: "NOT_A_CLIENT", ...(options.hasExpired(client) && { reason: EXPIRED_REASON }) };
     try {
       const key = sharedMacKey(crypto, { cluster, mine: identity, theirs, purpose: "connect" });
       const statement = authStatement({ cluster, replica, nonce, client, session: auth.session, encrypted });

@@ -138,9 +138,9 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
    */
   open(carrier: Carrier): ClientSession {
     const { crypto, cluster, replica, view, identity } = this.#options;
-    const timeMs = this.events.timeMs?.();
+    const timeMs = this.events.timeMs();
     const encrypts = identity !== undefined;
-    const nonce = timeMs === undefined ? crypto.random(NONCE_BYTES) : nonceAt(crypto, cluster, { timeMs, encrypts });
+    const nonce = timeMs === null ? crypto.random(NONCE_BYTES) : nonceAt(crypto, cluster, { timeMs, encrypts });
     const openedMs = this.#time.nowMs();
     const session = new ClientSession({ id: ++this.#lastId, owner: this, carrier, nonce, openedMs });
     if (this.#open.size >= this.limits.connectionsMax || this.#strangers.size >= this.limits.strangersMax) {
@@ -203,17 +203,17 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
     }
     const { crypto, authenticate } = this.#options;
     const claimed = clientIdOf(crypto, publicKeysFrom(auth.keys));
-    session.account = this.events.accountOf?.(claimed) ?? claimed;
+    session.account = this.events.accountOf(claimed);
     // Check for a ban first, because deriving the shared key is expensive.
     session.held = this.floods.barred(session.account, this.#time.nowMs(), claimed !== session.account);
     if (session.held) return;
     const outcome = authenticate(auth, session.nonce, session.encrypted);
     if ("refused" in outcome) session.fail(outcome.refused, outcome.refused, outcome.reason);
-    else if (!session.encrypted && this.events.admitPlain?.(outcome.client) === false) session.refusePlain();
+    else if (!session.encrypted && !this.events.admitPlain(outcome.client)) session.refusePlain();
     else {
       session.administers = outcome.administers ?? false;
       this.#welcome(session, outcome.client, auth.session);
-      if (session.authenticated) this.events.onAuthenticated?.(session, auth.keys);
+      if (session.authenticated) this.events.onAuthenticated(session, auth.keys);
     }
   }
 
@@ -228,17 +228,17 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
     session.answersPaidMs = paidMs;
     switch (question.type) {
       case "FETCH_LINKS":
-        session.send(encodeLinks(question.fromView, this.events.links?.(question.fromView) ?? []));
+        session.send(encodeLinks(question.fromView, this.events.links(question.fromView)));
         return;
       case "ASK_ADDRESSES":
-        session.send(encodeAddresses(this.events.addresses?.() ?? null));
+        session.send(encodeAddresses(this.events.addresses()));
         return;
       case "ASK_CAPABILITIES":
         session.send(
           encodeCapabilities({
             sealedRequests: this.#sealed !== null,
-            largeRequests: this.events.onRepeat !== undefined,
-            uploadGrants: this.events.onUpload !== undefined,
+            largeRequests: this.events.onRepeat !== null,
+            uploadGrants: this.events.onUpload !== null,
           }),
         );
         return;
@@ -249,7 +249,7 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
       case "PING":
       case "BLIND_PING":
         session.ping = question.type;
-        session.send(encodePong(question.type, this.events.serves?.() ?? true));
+        session.send(encodePong(question.type, this.events.serves()));
         return;
       default:
         assertNever(question);
@@ -257,7 +257,7 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
   }
 
   #tellLeader(session: ClientSession): void {
-    session.send(encodeLeader(this.events.collector?.() ?? null));
+    session.send(encodeLeader(this.events.collector()));
   }
 
   collectorChanged(): void {
@@ -310,7 +310,7 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
   }
 
   full(): void {
-    this.events.onFull?.();
+    this.events.onFull();
   }
 
   fault(code: string, remote: string, session?: ClientSession): void {

@@ -43,8 +43,8 @@ export interface GatewayOptions {
 export async function openGateway(options: GatewayOptions): Promise<Gateway> {
   const { crypto, cluster, replica, identity, view, events, listen, socketsMax = socketBudget().clients } = options;
   const admit = (client: Digest): boolean => events.admit(client);
-  const administers = (signKey: Uint8Array): boolean => events.administers?.(signKey) ?? false;
-  const hasExpired = (client: Digest): boolean => events.hasExpired?.(client) ?? false;
+  const administers = (signKey: Uint8Array): boolean => events.administers(signKey);
+  const hasExpired = (client: Digest): boolean => events.hasExpired(client);
   const authenticate = authenticator({ crypto, cluster, replica, identity, admit, hasExpired, administers });
   // A client must get a socket before it can displace a connection of the account that has the most.
   const connectionsMax = Math.min(GATEWAY_LIMITS.connectionsMax, socketsMax);

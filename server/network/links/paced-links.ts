@@ -6,7 +6,7 @@
 import { LINK_QUEUE_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { LinkEvents, LinkFeature, Links, ProbeResult, Traffic } from "../base/contract.ts";
+import type { BareLinks, LinkEvents, LinkFeature, Links, ProbeResult, Traffic } from "../base/contract.ts";
 import { BulkQueue } from "./bulk-queue.ts";
 import type { LinkFaultCode } from "./frames.ts";
 import { Assembly, bulkTypeOf, decodeRecord, encodeRecord, isRecord, LANES, type PieceHeader } from "./pieces.ts";
@@ -30,7 +30,7 @@ export class PacedLinks implements Links {
   readonly #clock: Timing;
   readonly #flows = new Map<ReplicaId, Flow>();
   readonly #traffic = new Map<ReplicaId, { sentBytes: number; receivedBytes: number }>();
-  #inner!: Links;
+  #inner!: BareLinks;
   #flushDue = false;
 
   constructor(events: LinkEvents, clock: Timing) {
@@ -40,7 +40,7 @@ export class PacedLinks implements Links {
       onMessage: (from, payload) => this.#receive(from, payload),
       onProgress: (from, { bytes }) => {
         const flow = this.#flows.get(from);
-        if (!flow || flow.header) events.onProgress?.(from, { type: flow?.header?.type ?? null, bytes });
+        if (!flow || flow.header) events.onProgress(from, { type: flow?.header?.type ?? null, bytes });
       },
       onConnected: (peer) => {
         if (this.#inner.knows(peer, "PIECES")) this.#flows.set(peer, new Flow());
@@ -50,16 +50,16 @@ export class PacedLinks implements Links {
         this.#flows.delete(peer);
         events.onDisconnected(peer);
       },
-      onUnreachable: (peer, last) => events.onUnreachable?.(peer, last),
-      onAbsent: (peer) => events.onAbsent?.(peer),
-      onReplaced: (peer, host) => events.onReplaced?.(peer, host),
-      onListening: (address) => events.onListening?.(address),
+      onUnreachable: (peer, last) => events.onUnreachable(peer, last),
+      onAbsent: (peer) => events.onAbsent(peer),
+      onReplaced: (peer, host) => events.onReplaced(peer, host),
+      onListening: (address) => events.onListening(address),
       onFault: (fault) => events.onFault(fault),
     };
   }
 
   /** Sets the underlying links, which must have been opened with `events` and have no connection yet. */
-  over(inner: Links): this {
+  over(inner: BareLinks): this {
     this.#inner = inner;
     return this;
   }
@@ -145,7 +145,7 @@ export class PacedLinks implements Links {
     flow.unacknowledged++;
     this.#flushSoon();
     if (result === null) this.#fail(from, "LINK_LENGTH");
-    else if ("type" in result) this.#outer.onProgress?.(from, result);
+    else if ("type" in result) this.#outer.onProgress(from, result);
     else this.#outer.onMessage(from, result);
   }
 
@@ -187,15 +187,15 @@ export class PacedLinks implements Links {
   }
 
   probe(peer: ReplicaId, address: string | null, then: (result: ProbeResult) => void): void {
-    this.#inner.probe?.(peer, address, then);
+    this.#inner.probe(peer, address, then);
   }
 
   admit(member: Member): void {
-    this.#inner.admit?.(member);
+    this.#inner.admit(member);
   }
 
   dismiss(replica: ReplicaId): void {
-    this.#inner.dismiss?.(replica);
+    this.#inner.dismiss(replica);
   }
 
   connected(): readonly ReplicaId[] {

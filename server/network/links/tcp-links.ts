@@ -12,7 +12,7 @@ import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Identity } from "../../../protocol/crypto/identity.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
 import { realClock } from "../../ports/clock.ts";
-import type { LinkEvents, LinkFeature, Links, ProbeResult } from "../base/contract.ts";
+import type { BareLinks, LinkEvents, LinkFeature, Links, ProbeResult } from "../base/contract.ts";
 import { withoutPort } from "../base/fault-log.ts";
 import { type ListenAddress, listening } from "../base/listening.ts";
 import { Strangers } from "../base/strangers.ts";
@@ -90,7 +90,7 @@ interface Slot {
   probing: Socket | null;
 }
 
-class TcpLinks implements Links {
+class TcpLinks implements BareLinks {
   port = 0;
   readonly #options: TcpLinksOptions;
   readonly #self: ReplicaId;
@@ -128,7 +128,7 @@ class TcpLinks implements Links {
 
   async open(listen: ListenAddress): Promise<void> {
     this.port = await listening(this.#server, { listen, setting: `peerPort of replica ${this.#self}` });
-    this.#events.onListening?.((this.#server.address() as AddressInfo).address);
+    this.#events.onListening((this.#server.address() as AddressInfo).address);
     this.#watch = setInterval(() => this.#look(), this.#limits.silenceMs / SILENCE_LOOKS);
     for (const slot of this.#slots.values()) if (slot.dials) this.#dial(slot);
   }
@@ -283,7 +283,7 @@ class TcpLinks implements Links {
     const slot = this.#slots.get(peer) as Slot;
     this.#strangers.delete(link);
     if (slot.dialling === link) slot.dialling = null;
-    if (slot.link) this.#events.onReplaced?.(peer, withoutPort(link.remote));
+    if (slot.link) this.#events.onReplaced(peer, withoutPort(link.remote));
     slot.link?.close(null);
     slot.link = link;
     slot.attempts = 0;
@@ -298,7 +298,7 @@ class TcpLinks implements Links {
   }
 
   onPartial(peer: ReplicaId, bytes: number): void {
-    this.#events.onProgress?.(peer, { type: null, bytes });
+    this.#events.onProgress(peer, { type: null, bytes });
   }
 
   onClosed(link: TcpLink, fault: LinkFaultCode | null): void {
@@ -344,8 +344,8 @@ class TcpLinks implements Links {
   }
 
   #reportUnreachable({ member: { id, host, peerPort }, dials, problem }: Slot): void {
-    if (dials) this.#events.onUnreachable?.(id, { address: hostPort(host, peerPort), reason: problem });
-    else this.#events.onAbsent?.(id);
+    if (dials) this.#events.onUnreachable(id, { address: hostPort(host, peerPort), reason: problem });
+    else this.#events.onAbsent(id);
   }
 
   /** Sends the view chain to an unconnected member, which may be refusing connections because it does not know the current members. */

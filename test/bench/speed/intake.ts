@@ -25,6 +25,7 @@ import type { Intake } from "../../../server/requests/intake.ts";
 import { inThreadStage } from "../../../server/requests/intake-stage/in-thread.ts";
 import { workerStage } from "../../../server/requests/intake-stage/worker-stage.ts";
 import { buildIntake } from "../../support/intake.ts";
+import { NewConnection } from "../../support/network-stubs.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
 
 const MINUTES_MAX = 10;
@@ -114,6 +115,7 @@ class Setting {
 
 function connectionOf(id: number, client: Digest): ClientConnection {
   return {
+    ...new NewConnection(),
     id,
     client,
     account: client,

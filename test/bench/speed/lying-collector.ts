@@ -48,7 +48,7 @@ function openLyingGateway(options: GatewayOptions): Promise<Gateway> {
   const { events } = options;
   const onAuthenticated = (connection: ClientConnection, keys: Uint8Array): void => {
     spoil(connection);
-    events.onAuthenticated?.(connection, keys);
+    events.onAuthenticated(connection, keys);
   };
   return openGateway({ ...options, events: { ...events, onAuthenticated } });
 }

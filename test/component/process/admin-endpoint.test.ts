@@ -32,7 +32,7 @@ test("when its new port is busy, the admin HTTP endpoint retries, logs that once
   const lines: string[] = [];
   const say = (_detail: object, message: string) => lines.push(message);
   const logger = { info: say, warn: say, error: say };
-  const endpoint = await AdminEndpoint.open({ routes, logger }, { host, port: 0 });
+  const endpoint = await AdminEndpoint.open({ access: null, routes, logger }, { host, port: 0 });
   try {
     const before = Number(new URL(endpoint.url).port);
     await endpoint.move({ host, port });
@@ -54,7 +54,7 @@ test("when its new port is busy, the admin HTTP endpoint retries, logs that once
 
 test("the admin endpoint stops retrying a busy port when it is given another port", async () => {
   const { taken, port } = await takenPort();
-  const endpoint = await AdminEndpoint.open({ routes, logger: SILENT }, { host, port: 0 });
+  const endpoint = await AdminEndpoint.open({ access: null, routes, logger: SILENT }, { host, port: 0 });
   try {
     const { url } = endpoint;
     await Promise.all([endpoint.move({ host, port }), endpoint.move({ host, port: 0 })]);
@@ -69,7 +69,7 @@ test("the admin endpoint stops retrying a busy port when it is given another por
 
 test("the admin endpoint stops retrying a busy port when it is closed", async () => {
   const { taken, port } = await takenPort();
-  const endpoint = await AdminEndpoint.open({ routes, logger: SILENT }, { host, port: 0 });
+  const endpoint = await AdminEndpoint.open({ access: null, routes, logger: SILENT }, { host, port: 0 });
   await endpoint.move({ host, port });
   await endpoint.close();
   await new Promise((resolve) => taken.close(resolve));
@@ -82,7 +82,7 @@ test("the admin endpoint does not block startup on an address that is not availa
   const say = (_detail: object, message: string) => lines.push(message);
   const logger = { info: say, warn: say, error: say };
   // Reserved for documentation: no machine has it.
-  const endpoint = await AdminEndpoint.open({ routes, logger }, { host: "192.0.2.9", port: 7002 });
+  const endpoint = await AdminEndpoint.open({ access: null, routes, logger }, { host: "192.0.2.9", port: 7002 });
   try {
     expect([endpoint.url, lines]).toEqual([
       "http://192.0.2.9:7002/",

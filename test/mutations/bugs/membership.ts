@@ -479,7 +479,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "7: the link to an invited replica ends with the invitation",
     foundBy: "test/unit/process/host.test.ts",
     file: "server/process/host.ts",
-    find: "stage.links.dismiss?.(guest);",
+    find: "stage.links.dismiss(guest);",
     replace: "continue;",
   },
   {

@@ -80,7 +80,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "8: only clients and administrators send statements",
     foundBy: "test/unit/requests/intake.test.ts",
     file: "server/requests/intake.ts",
-    find: " && connection.administers === true",
+    find: " && connection.administers",
     replace: "",
   },
   {

@@ -2,6 +2,7 @@
  * Hostile connections to every port of a running cluster (protocol sections 2 and 8): each is closed and counted, the
  * log gets one line per kind, and the load that goes on meanwhile sees no error.
  */
+
 import { connect, type Socket } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { newIdentity } from "../../../client/index.ts";
@@ -15,6 +16,7 @@ import { openTcpLinks } from "../../../server/network/links/tcp-links.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { Load } from "../../support/load.ts";
+import { IGNORED_LINK_EVENTS } from "../../support/network-stubs.ts";
 import { randomBytes } from "../../support/random.ts";
 import { Stranger, WireClient } from "../../support/wire.ts";
 
@@ -134,6 +136,7 @@ async function poseAsReplica(
     members: view.members,
     listen: { host: "127.0.0.1", port: 0 },
     events: {
+      ...IGNORED_LINK_EVENTS,
       onMessage: failOnAdmission,
       onConnected: failOnAdmission,
       onDisconnected: failOnAdmission,

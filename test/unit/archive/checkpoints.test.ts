@@ -4,6 +4,7 @@ import { LOG_BYTES_MAX, ROOTS_KEPT } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { rootStatement } from "../../../protocol/ordering/image.ts";
 import type { SignedRoot } from "../../../protocol/ordering/messages.ts";
+import { BANDWIDTH_MBIT_MIN } from "../../../protocol/ordering/progress.ts";
 import {
   decodeRoots,
   encodeRoots,
@@ -35,6 +36,7 @@ class World {
     this.state = before?.state ?? new MemoryState();
     this.journal = before?.journal ?? new MemoryJournal();
     this.checkpoints = new Checkpoints({
+      bandwidthMbitMin: BANDWIDTH_MBIT_MIN,
       crypto: nodeCrypto,
       view: viewOfSize(4),
       genesis: viewOfSize(4),

@@ -4,6 +4,7 @@ import { LINK_QUEUE_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { decodeChunk, decodeManifest } from "../../../protocol/ordering/image.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
+import { BANDWIDTH_MBIT_MIN } from "../../../protocol/ordering/progress.ts";
 import { HeldImage, HeldImages } from "../../../server/archive/checkpoint-images.ts";
 import { ImageBuilder } from "../../../server/archive/image-builder.ts";
 import { ImageServer } from "../../../server/archive/image-server.ts";
@@ -16,7 +17,7 @@ const SECOND_US = 1_000_000;
 
 class World {
   readonly clock = new FakeClock();
-  readonly images = new HeldImages(this.clock, () => undefined);
+  readonly images = new HeldImages(this.clock, () => undefined, BANDWIDTH_MBIT_MIN);
   readonly sent: { to: number; us: number; message: Message }[] = [];
   readonly errors: unknown[] = [];
   readonly queued = new Map<number, number>();

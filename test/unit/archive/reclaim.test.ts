@@ -1,5 +1,7 @@
 /** When a replica gives disk space back (protocol section 6, "Reclaiming space"). */
+
 import { expect, test } from "vitest";
+import { BANDWIDTH_MBIT_MIN } from "../../../protocol/ordering/progress.ts";
 import { Reclaim, type ReclaimParts } from "../../../server/archive/reclaim.ts";
 
 const MIB = 1024 * 1024;
@@ -21,6 +23,7 @@ class World {
   readonly passes: number[] = [];
   #us = 0;
   readonly reclaim = new Reclaim({
+    bandwidthMbitMin: BANDWIDTH_MBIT_MIN,
     executor: this,
     clock: { nowUs: () => this.#us },
     checkpoints: {

@@ -1,17 +1,21 @@
 /** How a host handles disk problems, as one replica of four whose peers are silent (protocol sections 6 and 8). */
+
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import type { Cluster } from "../../../protocol/membership/cluster.ts";
 import { encodeInvitation } from "../../../protocol/membership/reconfiguration.ts";
 import { encodeSignedStatement, signStatement } from "../../../protocol/ordering/administration.ts";
+import { BANDWIDTH_MBIT_MIN } from "../../../protocol/ordering/progress.ts";
 import { type Member, viewOf } from "../../../protocol/ordering/view.ts";
-import type { Gateway, Links } from "../../../server/network/base/contract.ts";
+import type { Gateway, TimedLinks } from "../../../server/network/base/contract.ts";
 import { Host } from "../../../server/process/host.ts";
 import type { Driver } from "../../../server/replica/driver.ts";
+import { RequestHooks } from "../../../server/requests/request-hooks.ts";
 import { kvService } from "../../../server/service/kv-service.ts";
 import type { Storage } from "../../../storage/base/contract.ts";
 import { SimulatedDisk } from "../../simulation/disk.ts";
+import { NO_LINKS } from "../../support/network-stubs.ts";
 import { CLUSTER, FakeClock, GENESIS, identityOf, viewOfSize } from "../archive/fixture.ts";
 
 const ADMINISTRATOR = identityOf(9);
@@ -25,6 +29,7 @@ const cluster: Cluster = {
   origin: null,
 };
 const options = {
+  bandwidthMbitMin: BANDWIDTH_MBIT_MIN,
   batchRequestsMax: 100,
   batchBytesMax: 100_000,
   batchWaitUs: 20_000,
@@ -38,17 +43,15 @@ const options = {
 const unexpectedCall = (): never => {
   throw new Error("nobody is there");
 };
-const noLinks: Links = {
-  send: () => undefined,
-  flush: () => undefined,
+const noLinks: TimedLinks = {
+  ...NO_LINKS,
   punish: unexpectedCall,
-  connected: () => [],
-  knows: () => false,
-  requireEncryption: () => undefined,
-  queuedBytes: () => 0,
-  close: async () => undefined,
+  throttle: () => undefined,
+  traffic: () => ({ sentBytes: 0, receivedBytes: 0, windowBytes: null }),
+  roundTripMs: () => null,
 };
 const noGateway: Gateway = {
+  collectorChanged: () => undefined,
   port: 0,
   connectionOf: unexpectedCall,
   connections: 0,
@@ -86,6 +89,7 @@ class World {
     const log = (level: string) => (detail: Record<string, unknown>, message: string) =>
       void this.logged.push({ level, detail, message });
     const ignored = (): void => undefined;
+    const logger = { info: log("info"), warn: log("warn"), error: log("error") };
     return new Host({
       cluster,
       self: 3,
@@ -109,7 +113,9 @@ class World {
       checkpointPeriod: 128,
       clock: this.clock,
       verifier: unexpectedCall,
-      logger: { info: log("info"), warn: log("warn"), error: log("error") },
+      logger,
+      hooks: new RequestHooks({ logger }),
+      foundingUpgrades: [],
       hasSpace: async () => !this.full(),
       found: async () => this.founding,
       retired: unexpectedCall,

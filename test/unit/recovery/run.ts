@@ -1,8 +1,10 @@
 /** Drives a pure `StateTransfer` against peers, in virtual time, with a staging area that is a map. */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { levelUnknown } from "../../../protocol/base/levels.ts";
 import { decodeChunk } from "../../../protocol/ordering/image.ts";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
+import { BANDWIDTH_MBIT_MIN } from "../../../protocol/ordering/progress.ts";
 import { StateTransfer } from "../../../server/recovery/state-transfer.ts";
 import type { TransferEffect, TransferInput } from "../../../server/recovery/transfer-contract.ts";
 import { apply, crypto, type Entries, type History, imageOf } from "./history.ts";
@@ -45,6 +47,7 @@ export class Run {
     this.chunks = options.held ?? new Map();
     const bound = logBufferBytesMax === undefined ? {} : { logBufferBytesMax };
     this.transfer = new StateTransfer({
+      bandwidthMbitMin: BANDWIDTH_MBIT_MIN,
       view: history.view,
       viewAt: () => history.view,
       genesis: history.view,

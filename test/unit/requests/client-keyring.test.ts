@@ -15,7 +15,12 @@ test("a replica's key cache keeps a connected client's keys, and evicts a discon
   const connect = (id: number) => {
     const keys = new Uint8Array(64);
     new DataView(keys.buffer).setUint32(0, ++count);
-    const connection = { id, client: clientIdOf(crypto, publicKeysFrom(keys)), close: () => undefined };
+    const connection = {
+      id,
+      client: clientIdOf(crypto, publicKeysFrom(keys)),
+      administers: false,
+      close: () => undefined,
+    };
     keyring.connected(connection, keys);
     return { connection, keys };
   };

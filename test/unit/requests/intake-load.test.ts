@@ -29,6 +29,7 @@ import type { ClientConnection } from "../../../server/network/base/contract.ts"
 import { Authenticity } from "../../../server/requests/authenticity.ts";
 import type { Intake } from "../../../server/requests/intake.ts";
 import { buildIntake, EMPTY_QUEUE, IDLE_EXECUTOR } from "../../support/intake.ts";
+import { NewConnection } from "../../support/network-stubs.ts";
 import { CLUSTER, GENESIS, identityOf, viewOfSize } from "../archive/fixture.ts";
 import { EVERYBODY_KNOWN } from "./intake-requests.ts";
 
@@ -59,7 +60,7 @@ class CountingCrypto {
   };
 }
 
-class Client implements ClientConnection {
+class Client extends NewConnection implements ClientConnection {
   readonly credentials = new Credentials(nodeCrypto, cluster, newIdentity(nodeCrypto));
   readonly client = this.credentials.client;
   account = this.client;
@@ -72,6 +73,7 @@ class Client implements ClientConnection {
   readonly id: number;
 
   constructor(id: number) {
+    super();
     this.id = id;
   }
 

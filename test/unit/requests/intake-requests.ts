@@ -1,4 +1,5 @@
 /** Test requests for the intake stages, and connections that record what they receive. */
+
 import { Credentials } from "../../../client/connections/credentials.ts";
 import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
 import { type Identity, identityFrom } from "../../../protocol/crypto/identity.ts";
@@ -13,6 +14,7 @@ import {
 } from "../../../protocol/ordering/request.ts";
 import type { ClientConnection } from "../../../server/network/base/contract.ts";
 import type { KnownClients } from "../../../server/requests/authenticity.ts";
+import { NewConnection } from "../../support/network-stubs.ts";
 import { CLUSTER, viewOfSize } from "../archive/fixture.ts";
 import { neutralSignature } from "../protocol/crypto/signature-vectors.ts";
 
@@ -104,13 +106,12 @@ export class TestClient {
 
 let lastId = 0;
 
-export class TestConnection implements ClientConnection {
+export class TestConnection extends NewConnection implements ClientConnection {
   readonly id = ++lastId;
   readonly client: Digest;
   readonly account: Digest;
   readonly session = 1;
   readonly encrypted = true;
-  acceptsLargeAnswers = false;
   queuedBytes = 0;
   readonly together = null;
   readonly frames: Uint8Array[] = [];
@@ -119,6 +120,7 @@ export class TestConnection implements ClientConnection {
   away = 0;
 
   constructor(client: Digest, account = client) {
+    super();
     this.account = account;
     this.client = client;
   }

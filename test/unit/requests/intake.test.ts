@@ -15,6 +15,7 @@ import type { IntakeParts } from "../../../server/requests/intake-contract.ts";
 import type { Proof, StageOptions } from "../../../server/requests/intake-stage/contract.ts";
 import type { OrderedReply } from "../../../server/service/screening.ts";
 import { buildIntake, EMPTY_QUEUE, IDLE_EXECUTOR } from "../../support/intake.ts";
+import { NewConnection } from "../../support/network-stubs.ts";
 import { identityOf } from "../archive/fixture.ts";
 import { cluster, EVERYBODY_KNOWN, SELF, type Sent, TestClient, TestConnection } from "./intake-requests.ts";
 
@@ -215,7 +216,7 @@ describe("a replica's request intake", () => {
     const { intake, authenticity } = intakeOf();
     const closed: string[] = [];
     authenticity.keyring.connected(
-      { id: 1, client: client.id, close: (_, reason) => closed.push(reason) },
+      { administers: false, id: 1, client: client.id, close: (_, reason) => closed.push(reason) },
       client.keys,
     );
     permitted = granted;
@@ -351,6 +352,7 @@ describe("a replica's request intake", () => {
     const apart = new TestConnection(other.id);
     const groups: string[][] = [];
     const corked: ClientConnection = {
+      ...new NewConnection(),
       id: 0,
       client: client.id,
       account: client.id,

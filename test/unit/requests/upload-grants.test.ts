@@ -6,10 +6,6 @@ import { TestConnection } from "./intake-requests.ts";
 const STEP_US = 100_000;
 const LARGE_BYTES = 2_000_000;
 
-class Uploader extends TestConnection {
-  uploadedBytes = 0;
-}
-
 /** A gateway at which nothing is ever executed. */
 function gateway(leads: boolean) {
   const clock = { nowUs: 0 };
@@ -20,9 +16,9 @@ function gateway(leads: boolean) {
     capacity: () => 1e9,
     isPending: () => true,
   });
-  const uploaders: Uploader[] = [];
-  const ask = (account: string, frameBytes: number): Uploader => {
-    const uploader = new Uploader(account);
+  const uploaders: TestConnection[] = [];
+  const ask = (account: string, frameBytes: number): TestConnection => {
+    const uploader = new TestConnection(account);
     uploaders.push(uploader);
     grants.ask(uploader, { type: "UPLOAD", sequence: 1, frameBytes });
     return uploader;

@@ -1,8 +1,10 @@
 /** The shell of a state transfer: real execution over a staged state, fake peers that serve real images (section 6). */
+
 import { describe, expect, it } from "vitest";
 import type { Cluster } from "../../../protocol/membership/cluster.ts";
 import { decodeBatch } from "../../../protocol/ordering/batch.ts";
 import { decodeChunk } from "../../../protocol/ordering/image.ts";
+import { BANDWIDTH_MBIT_MIN } from "../../../protocol/ordering/progress.ts";
 import { Views } from "../../../server/membership/views.ts";
 import type { Clock } from "../../../server/ports/clock.ts";
 import type { DriverLogger } from "../../../server/ports/logger.ts";
@@ -112,6 +114,7 @@ function setUp(setups: readonly Partial<PeerOptions>[], storage = new FakeStorag
   };
   const views = new Views({ crypto, genesis: view, nowUs: () => clock.nowUs(), misbehaved: () => undefined });
   const transfer: Transfer = new Transfer({
+    bandwidthMbitMin: BANDWIDTH_MBIT_MIN,
     cluster,
     views,
     self: 3,

@@ -449,6 +449,7 @@ describe("kv snapshot save", () => {
     for (const replica of [0, 1, 2, 3]) {
       // Addresses are part of the cluster's genesis, so the real ports go into a separate cluster file.
       const admin = await openAdmin({
+        access: null,
         listen: { host: "127.0.0.1", port: 0 },
         routes: {
           livez: () => ({ ok: true, checks: [] }),

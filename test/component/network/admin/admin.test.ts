@@ -40,7 +40,7 @@ describe("a replica's admin HTTP port", () => {
       status: async () => ({ replica: 1, decided: 5 }),
     };
     const listen = { host: "127.0.0.1", port: 0 };
-    admin = await openAdmin({ listen, routes, onError: (error) => errors.push(error) });
+    admin = await openAdmin({ access: null, listen, routes, onError: (error) => errors.push(error) });
   });
   afterEach(() => admin.close());
 
@@ -113,7 +113,7 @@ describe("a replica's admin HTTP port", () => {
         return { status, body };
       },
     };
-    admin = await openAdmin({ listen: { host: "127.0.0.1", port: 0 }, routes });
+    admin = await openAdmin({ access: null, listen: { host: "127.0.0.1", port: 0 }, routes });
     const url = `http://127.0.0.1:${admin.port}/snapshot/chunk`;
     const response = await fetch(`${url}?instance=1&root=00&index=2`, { headers: { authorization: "Quorate x" } });
     expect(response.headers.get("content-type")).toBe("application/octet-stream");
@@ -140,6 +140,7 @@ describe("a replica's admin HTTP port", () => {
     async function openWith(rules: Partial<AdminAccessOptions>, remote?: string): Promise<void> {
       await admin.close();
       const access = new AdminAccess({
+        mustEncrypt: () => false,
         crypto: nodeCrypto,
         cluster,
         replica: 1,
@@ -223,7 +224,7 @@ describe("a replica's admin HTTP port", () => {
         return { status: authorization === "" ? 401 : 200, body: new Uint8Array(1) };
       };
       const routes = { livez: () => GOOD, readyz: () => GOOD, metrics, status: async () => ({}), snapshot };
-      admin = await openAdmin({ listen: { host: "127.0.0.1", port: 0 }, routes });
+      admin = await openAdmin({ access: null, listen: { host: "127.0.0.1", port: 0 }, routes });
       expect(await asked("/snapshot/chunk?index=1", client, true)).toMatchObject({ problem: null });
       expect(await asked("/snapshot/offer", client, true)).toMatchObject({ problem: null });
       expect(seen).toEqual(["index=1&unsealed", "unsealed"]);
@@ -282,6 +283,7 @@ describe("a replica's admin HTTP port", () => {
     const routes: AdminRoutes = { livez: () => GOOD, readyz: () => GOOD, metrics, status: async () => ({}) };
     let rejected = 0;
     admin = await openAdmin({
+      access: null,
       listen: { host: "127.0.0.1", port: 0 },
       routes,
       socketsMax: 3,
@@ -310,13 +312,13 @@ describe("a replica's admin HTTP port", () => {
     const listen = { host: "127.0.0.1", port };
     const routes = { livez: () => GOOD, readyz: () => GOOD, metrics, status: async () => ({}) };
     await admin.close();
-    admin = await openAdmin({ listen, routes });
-    await expect(openAdmin({ listen, routes })).rejects.toMatchObject({
+    admin = await openAdmin({ access: null, listen, routes });
+    await expect(openAdmin({ access: null, listen, routes })).rejects.toMatchObject({
       code: "PORT_IN_USE",
       message: expect.stringContaining(`port ${port} is in use`),
     });
     await admin.close();
-    admin = await openAdmin({ listen, routes });
+    admin = await openAdmin({ access: null, listen, routes });
     expect(admin.port).toBe(port);
   });
 });

@@ -33,6 +33,7 @@ import type { ClientConnection, Gateway, GatewayEvents } from "../../../../serve
 import { PLAIN_REASON } from "../../../../server/network/gateway/client-session.ts";
 import type { GatewayLimits } from "../../../../server/network/gateway/client-sessions.ts";
 import { openGateway } from "../../../../server/network/gateway/gateway.ts";
+import { OPEN_GATEWAY_EVENTS } from "../../../support/network-stubs.ts";
 import { freeBasePort } from "../../../support/ports.ts";
 import { fakeTimers } from "../../../support/virtual-time.ts";
 import type { MadeCertificate } from "../certificates.ts";
@@ -55,6 +56,14 @@ class Server implements GatewayEvents {
   chain: readonly Uint8Array[] = [];
   hint: CollectorHint = { view: VIEW, regency: 0, collects: false, direct: false, full: false };
   rejected = 0;
+  readonly hasExpired = OPEN_GATEWAY_EVENTS.hasExpired;
+  readonly accountOf = OPEN_GATEWAY_EVENTS.accountOf;
+  readonly addresses = OPEN_GATEWAY_EVENTS.addresses;
+  readonly serves = OPEN_GATEWAY_EVENTS.serves;
+  readonly sealed = OPEN_GATEWAY_EVENTS.sealed;
+  readonly onRepeat = OPEN_GATEWAY_EVENTS.onRepeat;
+  readonly onUpload = OPEN_GATEWAY_EVENTS.onUpload;
+  readonly onAuthenticated = OPEN_GATEWAY_EVENTS.onAuthenticated;
 
   onFull(): void {
     this.rejected++;
@@ -587,7 +596,7 @@ export function gatewayContract(
       await until(() => asks.frames.length === 3, "the first hint");
       const before = server.hint;
       server.hint = { ...before, regency: 1, collects: true };
-      gateway.collectorChanged?.();
+      gateway.collectorChanged();
       await until(() => asks.frames.length === 4, "the second hint");
       expect(hints(asks)).toEqual([before, server.hint]);
       asksNot.socket.send(encodeSignal("ASK_LEADER"));

@@ -36,6 +36,7 @@ import {
   sharedNumber,
 } from "../../../../server/network/gateway/thread/records.ts";
 import { Relay } from "../../../../server/network/gateway/thread/relay.ts";
+import { OPEN_GATEWAY_EVENTS } from "../../../support/network-stubs.ts";
 import { madeCertificate } from "../certificates.ts";
 import { until } from "../links/tcp-harness.ts";
 
@@ -185,6 +186,7 @@ describe("a client gateway on a worker thread", () => {
       replica: 0,
       listen: { host: "127.0.0.1", port: 0 },
       events: {
+        ...OPEN_GATEWAY_EVENTS,
         admit: () => true,
         onRequest: (connection, _envelope, request) => onRequest(connection, request),
         onClosed: () => undefined,

@@ -12,6 +12,7 @@ import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import type { Pem } from "../../../../server/network/gateway/certificate.ts";
 import { openGateway } from "../../../../server/network/gateway/gateway.ts";
+import { OPEN_GATEWAY_EVENTS } from "../../../support/network-stubs.ts";
 import { SOAK } from "../../../support/soak.ts";
 import { madeCertificate } from "../certificates.ts";
 import { until } from "../links/tcp-harness.ts";
@@ -33,6 +34,7 @@ async function opened(pemOf: () => Pem | null, handshakeMs = 10_000): Promise<nu
     identity: newIdentity(nodeCrypto),
     listen: { host: "127.0.0.1", port: 0 },
     events: {
+      ...OPEN_GATEWAY_EVENTS,
       admit: () => true,
       onRequest: () => undefined,
       onClosed: () => undefined,

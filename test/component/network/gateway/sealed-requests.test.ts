@@ -1,4 +1,5 @@
 /** Sealed requests at the client port (protocol section 2), from `MemberRequests` through a real gateway to the routes. */
+
 import { describe, expect, onTestFinished, test } from "vitest";
 import { MemberRequests } from "../../../../client/admin/member-requests.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
@@ -15,6 +16,7 @@ import { type Answering, answerAtClientPort } from "../../../../server/network/a
 import { AdminAccess } from "../../../../server/network/admin/admin-access.ts";
 import { type GatewayOptions, openGateway } from "../../../../server/network/gateway/gateway.ts";
 import { whyNoUws } from "../../../../server/network/gateway/uws.ts";
+import { OPEN_GATEWAY_EVENTS } from "../../../support/network-stubs.ts";
 import { freeBasePort } from "../../../support/ports.ts";
 
 const cluster = latin1(new Uint8Array(32).fill(9)) as Digest;
@@ -32,6 +34,7 @@ function answering(toldMs = () => Date.now()) {
   const seen = { signers: [] as string[], invitations: [] as string[], known: [client, administrator] };
   const options: Answering = {
     access: new AdminAccess({
+      mustEncrypt: () => false,
       crypto,
       cluster,
       replica: 3,
@@ -70,6 +73,7 @@ async function started(more: Partial<GatewayOptions> & { released?: boolean; ahe
     replica: 3,
     listen: { host: "127.0.0.1", port: await freeBasePort() },
     events: {
+      ...OPEN_GATEWAY_EVENTS,
       admit: (id) => id === clientIdOf(crypto, client),
       administers: (signKey) => sameBytes(signKey, administrator.signKey),
       timeMs,

@@ -2,6 +2,7 @@
  * Downgrade attacks: a man in the middle tries to make two ends that can encrypt use plaintext (protocol section 2,
  * "Encryption", rules 4 and 5). Real links, gateways and clients, with a proxy between them on loopback.
  */
+
 import { connect, createServer, type Socket } from "node:net";
 import { describe, expect, onTestFinished, test } from "vitest";
 import WebSocket, { WebSocketServer } from "ws";
@@ -24,6 +25,7 @@ import {
 } from "../../../../protocol/gateway/client-frames.ts";
 import { decodeRequest } from "../../../../protocol/ordering/request.ts";
 import { openGateway } from "../../../../server/network/gateway/gateway.ts";
+import { OPEN_GATEWAY_EVENTS } from "../../../support/network-stubs.ts";
 import { FakeClock, FakeCluster } from "../../../unit/client/fake-replicas.ts";
 import { Recorder } from "../../../unit/network/links/links-contract.ts";
 import { TcpHarness, until } from "./tcp-harness.ts";
@@ -217,6 +219,7 @@ describe("a man in the middle on a client's first connection to a replica", () =
       identity: replica.identity,
       listen: { host: "127.0.0.1", port: 0 },
       events: {
+        ...OPEN_GATEWAY_EVENTS,
         admit: () => true,
         timeMs: () => Date.now(),
         onRequest: (_connection, _envelope, request) => requests.push(Buffer.from(request).toString()),

@@ -460,17 +460,14 @@ describe.each<[string, () => Uint8Array]>([
     const port = harness.member(VICTIM).peerPort;
     await victim.close();
     const reports: unknown[] = [];
-    class Reporting extends Recorder {
-      onUnreachable(peer: ReplicaId, last: object): void {
-        reports.push({ peer, ...last });
-      }
-    }
+    const reporting = new Recorder();
+    reporting.onUnreachable = (peer, last) => reports.push({ peer, ...last });
     await honest.close();
     fakeTimers("Interval");
     const dials = vi.spyOn(Socket.prototype, "connect");
     onTestFinished(() => dials.mockRestore());
     const members = [harness.member(LIAR), harness.member(VICTIM)];
-    await harness.start(LIAR, new Reporting(), { members, limits: { silenceMs: 40 } });
+    await harness.start(LIAR, reporting, { members, limits: { silenceMs: 40 } });
     await until(() => dials.mock.calls.length > 1, "a redial");
     vi.advanceTimersByTime(1_000);
     expect(reports).toEqual([{ peer: VICTIM, address: `127.0.0.1:${port}`, reason: "ECONNREFUSED" }]);
@@ -503,15 +500,15 @@ describe.each<[string, () => Uint8Array]>([
     const hostSeen = new Recorder();
     const host = await meeting.start(VICTIM, hostSeen, { members: [meeting.member(HONEST), meeting.member(VICTIM)] });
     try {
-      host.admit?.(impostor);
+      host.admit(impostor);
       const guest = await meeting.start(LIAR, new Recorder());
       await until(() => hostSeen.codes().includes("LINK_MAC"), "its keys to be refused");
       expect(host.connected()).toEqual([]);
-      host.admit?.(meeting.member(LIAR));
+      host.admit(meeting.member(LIAR));
       await until(() => host.connected().includes(LIAR) && guest.connected().includes(VICTIM), "linked");
-      host.admit?.({ ...meeting.member(LIAR) });
+      host.admit({ ...meeting.member(LIAR) });
       expect(host.connected()).toEqual([LIAR]);
-      host.admit?.(impostor);
+      host.admit(impostor);
       expect(host.connected()).toEqual([]);
       expect(hostSeen.events.filter((event) => event.endsWith(`${LIAR}`))).toEqual([`+${LIAR}`, `-${LIAR}`]);
     } finally {
@@ -524,11 +521,11 @@ describe.each<[string, () => Uint8Array]>([
     const hostSeen = new Recorder();
     const host = await meeting.start(VICTIM, hostSeen, { members: [meeting.member(HONEST), meeting.member(VICTIM)] });
     try {
-      host.admit?.(meeting.member(LIAR));
+      host.admit(meeting.member(LIAR));
       await meeting.start(LIAR, new Recorder());
       await until(() => host.connected().includes(LIAR), "linked");
       const faults = hostSeen.codes().length;
-      host.dismiss?.(LIAR);
+      host.dismiss(LIAR);
       await until(() => hostSeen.codes().length > faults, "its next attempt to be refused");
       expect(host.connected()).toEqual([]);
     } finally {

@@ -9,6 +9,7 @@ import { encodeLinks, encodeSignal } from "../../../../protocol/gateway/capabili
 import { decodeClientFrame } from "../../../../protocol/gateway/client-frames.ts";
 import type { ClientSession } from "../../../../server/network/gateway/client-session.ts";
 import { ClientSessions, GATEWAY_LIMITS } from "../../../../server/network/gateway/client-sessions.ts";
+import { OPEN_GATEWAY_EVENTS } from "../../../support/network-stubs.ts";
 import { crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
 import { awaitResult, connectedToStore, opened } from "../fixture.ts";
 
@@ -63,6 +64,7 @@ class Line implements Transport {
       time: { nowMs: () => clock.now, every },
       authenticate: () => ({ client: cluster.id }),
       events: {
+        ...OPEN_GATEWAY_EVENTS,
         onAuthenticated: () => void this.logins++,
         onRequest: (_, __, request) => void this.requestBytes.push(request.length),
         onClosed: () => undefined,

@@ -1,4 +1,5 @@
 /** Rollback detection in the first instance of a view (protocol sections 4 and 7). */
+
 import { expect, it } from "vitest";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { writeStatement } from "../../../../protocol/ordering/messages.ts";
@@ -8,6 +9,7 @@ import { startInView } from "../../../../server/consensus/state/restart.ts";
 import { CLUSTER, coreView, GENESIS, signerOf } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
 import { RELEASE_CONSENSUS } from "../../../simulation/release.ts";
+import { IDLE_DRIVER } from "../../../support/core-options.ts";
 
 const SELF = 3;
 const END = 9;
@@ -18,6 +20,7 @@ function detectsRollback(returning: Parameters<typeof startInView>[0]["returning
   const context = new CoreContext({
     view,
     self: SELF,
+    ...IDLE_DRIVER,
     crypto: fastCrypto,
     signer: signerOf(SELF),
     authenticate: () => "authentic",

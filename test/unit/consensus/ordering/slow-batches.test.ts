@@ -1,4 +1,5 @@
 /** A follower whose batches arrive over long and lossy links (protocol section 5, "Slow links and disks"). */
+
 import { describe, expect, it } from "vitest";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { transferOf } from "../../../../server/consensus/state/allowance.ts";
@@ -10,6 +11,7 @@ import { Core } from "../../../../server/replica/core.ts";
 import { coreView, GENESIS, signerOf } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
 import { RELEASE_CONSENSUS } from "../../../simulation/release.ts";
+import { IDLE_DRIVER, UNMEASURED_LINKS } from "../../../support/core-options.ts";
 
 const [LEADER, SELF] = [0, 3];
 const START_US = 1_000_000;
@@ -19,6 +21,7 @@ function optionsAt(roundTripMs: number): ContextOptions {
   return {
     view,
     self: SELF,
+    ...IDLE_DRIVER,
     crypto: fastCrypto,
     signer: signerOf(SELF),
     authenticate: () => "authentic",
@@ -27,7 +30,7 @@ function optionsAt(roundTripMs: number): ContextOptions {
     level: () => LEVEL_NEWEST,
     firstInstance: 1,
     viewAt: () => view,
-    links: () => ({ knows: () => true, queuedBytes: () => 0, roundTripMs: () => roundTripMs }),
+    links: () => ({ ...UNMEASURED_LINKS, roundTripMs: () => roundTripMs }),
     options: RELEASE_CONSENSUS,
   };
 }

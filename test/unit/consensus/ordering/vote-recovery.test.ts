@@ -7,6 +7,7 @@
 import { describe, expect, it } from "vitest";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { type Message, type MessageOf, writeStatement } from "../../../../protocol/ordering/messages.ts";
+import { BANDWIDTH_MBIT_MIN } from "../../../../protocol/ordering/progress.ts";
 import type { Mode } from "../../../../protocol/ordering/view.ts";
 import { VoteRecovery } from "../../../../server/consensus/ordering/vote-recovery.ts";
 import { type ContextOptions, CoreContext } from "../../../../server/consensus/state/context.ts";
@@ -16,6 +17,7 @@ import { Core } from "../../../../server/replica/core.ts";
 import { CoreCluster, copyOfDisk, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { CLUSTER, GENESIS, signerOf } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
+import { IDLE_DRIVER } from "../../../support/core-options.ts";
 import { sampled, searched, variants } from "../../../support/soak.ts";
 
 function replica(cluster: CoreCluster, id: number): SimulatedReplica {
@@ -598,6 +600,7 @@ function optionsOf(self = 3): ContextOptions {
   return {
     view,
     self,
+    ...IDLE_DRIVER,
     crypto: fastCrypto,
     signer: signerOf(self),
     authenticate: () => "authentic",
@@ -607,6 +610,7 @@ function optionsOf(self = 3): ContextOptions {
     firstInstance: 1,
     viewAt: () => view,
     options: {
+      bandwidthMbitMin: BANDWIDTH_MBIT_MIN,
       batchRequestsMax: 8,
       batchBytesMax: 1_000_000,
       batchWaitUs: 1_000,

@@ -7,6 +7,7 @@
 import type { Digest } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { RESULTS_PACE } from "../../../../protocol/base/limits.ts";
+import { BANDWIDTH_MBIT_MIN } from "../../../../protocol/ordering/progress.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
 import { hashName } from "../../../../protocol/ordering/request.ts";
 import { Batching } from "../../../../server/consensus/ordering/batching.ts";
@@ -26,6 +27,7 @@ const MESSAGE_US = 1_000;
 const SPREAD_US = 2_000;
 const TIMERS_US = 50_000;
 const OPTIONS: ConsensusOptions = {
+  bandwidthMbitMin: BANDWIDTH_MBIT_MIN,
   batchRequestsMax: 4_000,
   batchBytesMax: 4 * 1024 * 1024 - 1_024,
   batchWaitUs: 20_000,

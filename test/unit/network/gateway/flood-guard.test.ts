@@ -1,4 +1,5 @@
 /** Which clients are banned for flooding, and which never are (server/network/gateway/flood-guard.ts). */
+
 import { beforeEach, describe, expect, test } from "vitest";
 import {
   clientIdOf,
@@ -12,6 +13,7 @@ import { CLOSE_CODES, encodeAuth, encodeRequestFrame } from "../../../../protoco
 import type { ClientSession } from "../../../../server/network/gateway/client-session.ts";
 import { ClientSessions, GATEWAY_LIMITS } from "../../../../server/network/gateway/client-sessions.ts";
 import { FloodGuard } from "../../../../server/network/gateway/flood-guard.ts";
+import { OPEN_GATEWAY_EVENTS } from "../../../support/network-stubs.ts";
 
 const STEP_MS = 10;
 
@@ -159,6 +161,7 @@ describe("the client gateway", () => {
         return { client: clientIdOf(nodeCrypto, publicKeysFrom(keys)) };
       },
       events: {
+        ...OPEN_GATEWAY_EVENTS,
         onRequest(connection, _envelope, request) {
           requests.push(connection.client);
           if (connection.account === clientIdOf(nodeCrypto, alice)) connection.turnedAway(request.length);

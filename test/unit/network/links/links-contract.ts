@@ -1,9 +1,11 @@
 /** The suite that every implementation of `Links` must pass (server/network/base/contract.ts). */
+
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import type { ReplicaId } from "../../../../protocol/ordering/view.ts";
 import type { LinkEvents, LinkFault, Links } from "../../../../server/network/base/contract.ts";
 import { nonceOf, VOCABULARY } from "../../../../server/network/links/vocabulary.ts";
+import { IGNORED_LINK_EVENTS } from "../../../support/network-stubs.ts";
 
 export interface LinksHarness {
   /** Opens or reopens a replica's links. `nonce` imitates the handshake of another release. */
@@ -19,6 +21,11 @@ export class Recorder implements LinkEvents {
   readonly sizes: number[] = [];
   readonly events: string[] = [];
   readonly faults: LinkFault[] = [];
+  onProgress = IGNORED_LINK_EVENTS.onProgress;
+  onUnreachable = IGNORED_LINK_EVENTS.onUnreachable;
+  onAbsent = IGNORED_LINK_EVENTS.onAbsent;
+  onReplaced = IGNORED_LINK_EVENTS.onReplaced;
+  onListening = IGNORED_LINK_EVENTS.onListening;
 
   onMessage(from: ReplicaId, payload: Uint8Array): void {
     this.sizes.push(payload.length);

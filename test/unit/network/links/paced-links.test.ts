@@ -1,4 +1,5 @@
 /** Flow control (protocol section 2), between two ends whose wire the test moves by hand. */
+
 import { describe, expect, it } from "vitest";
 import { sameBytes } from "../../../../protocol/base/bytes.ts";
 import { LINK_QUEUE_BYTES_MAX } from "../../../../protocol/base/limits.ts";
@@ -7,6 +8,7 @@ import { MESSAGE_BYTES_MAX } from "../../../../server/network/links/frames.ts";
 import { PacedLinks } from "../../../../server/network/links/paced-links.ts";
 import { encodeRecord } from "../../../../server/network/links/pieces.ts";
 import { SendWindow } from "../../../../server/network/links/send-window.ts";
+import { IGNORED_LINK_EVENTS, NO_LINKS } from "../../../support/network-stubs.ts";
 import { randomBytes } from "../../../support/random.ts";
 
 const PLACE = { view: 0, regency: 0 };
@@ -37,6 +39,7 @@ function pair({ pieces } = { pieces: true }) {
     const nothing = () => undefined;
     const links = new PacedLinks(
       {
+        ...IGNORED_LINK_EVENTS,
         onMessage: (_, payload) => seen.messages.push(payload),
         onProgress: (_, { type }) => seen.progress.push(type),
         onConnected: nothing,
@@ -45,6 +48,7 @@ function pair({ pieces } = { pieces: true }) {
       },
       clock,
     ).over({
+      ...NO_LINKS,
       send: (_, payload) => seen.wire.push(payload),
       flush: nothing,
       punish: (_, code) => seen.faults.push(code),
@@ -102,7 +106,7 @@ describe("flow-controlled links between replicas", () => {
     expect(a.wire.map(({ length }) => length)).toEqual([6, CHUNK.length]);
     b.progress.length = 0;
     for (const payload of a.wire) {
-      b.links.events.onProgress?.(0, { type: null, bytes: 1 });
+      b.links.events.onProgress(0, { type: null, bytes: 1 });
       b.links.events.onMessage(0, payload);
     }
     expect(b.progress).toEqual(["CHUNK"]);
