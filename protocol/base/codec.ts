@@ -6,7 +6,7 @@
 
 import { Encoder } from "cbor-x/index-no-eval";
 import { allocate, inThisRealm, isBytes } from "./bytes.ts";
-import { Malformed } from "./errors.ts";
+import { assert, Malformed } from "./errors.ts";
 
 const DEPTH_MAX = 8;
 /**
@@ -141,6 +141,7 @@ export function union<V extends Record<string, readonly [tag: number, fields: Fi
   const byTag: (readonly [string, string[], Schema<unknown>[]] | undefined)[] = [];
   const byName = new Map<string, readonly [number, string[], Schema<unknown>[]]>();
   for (const [name, [tag, fields]] of Object.entries(variants)) {
+    assert(byTag[tag] === undefined, `the variant ${name} repeats the tag ${tag}`);
     const names = Object.keys(fields);
     const schemas = Object.values(fields);
     byTag[tag] = [name, names, schemas];

@@ -1,7 +1,17 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { bytesOf, latin1 } from "../../../../protocol/base/bytes.ts";
-import { bool, bytes as byteString, decode, encode, list, record, u32, u53 } from "../../../../protocol/base/codec.ts";
+import {
+  bool,
+  bytes as byteString,
+  decode,
+  encode,
+  list,
+  record,
+  u32,
+  u53,
+  union,
+} from "../../../../protocol/base/codec.ts";
 import { isRejection, Malformed } from "../../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../../protocol/base/layout.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
@@ -381,4 +391,8 @@ describe("store commands and results", () => {
     };
     expect(plain(decodeResult(encodeResult(result)))).toEqual(plain(result));
   });
+});
+
+it("a union schema refuses two variants with the same tag", () => {
+  expect(() => union({ put: [1, {}], get: [2, {}], set: [1, {}] })).toThrow("the variant set repeats the tag 1");
 });
