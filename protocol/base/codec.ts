@@ -36,7 +36,16 @@ export interface Schema<T> {
   /** @throws Malformed */
   parse(value: unknown): T;
   wire(value: T): Wire;
+  /** Read only by the generator of the protocol reference. */
+  readonly form?: Form;
 }
+
+export type Form =
+  | { readonly type: "u32" | "u53" | "bool" | "text" }
+  | { readonly type: "bytes"; readonly min: number; readonly max: number }
+  | { readonly type: "nullable" | "list"; readonly inner: Schema<unknown> }
+  | { readonly type: "record"; readonly fields: Fields }
+  | { readonly type: "union"; readonly variants: Record<string, readonly [tag: number, fields: Fields]> };
 
 export type Infer<S> = S extends Schema<infer T> ? T : never;
 
@@ -51,6 +60,7 @@ function toWhole(value: number): Wire {
 }
 
 export const u32: Schema<number> = {
+  form: { type: "u32" },
   parse: (value) =>
     typeof value === "number" && Number.isInteger(value) && value >= 0 && value <= 0xffff_ffff
       ? value
@@ -60,6 +70,7 @@ export const u32: Schema<number> = {
 
 /** Above 2^32 - 1, CBOR uses eight bytes, which cbor-x reads and writes as bigint. */
 export const u53: Schema<number> = {
+  form: { type: "u53" },
   parse(value) {
     if (typeof value === "number" && Number.isInteger(value) && value >= 0) return value;
     if (typeof value === "bigint" && value > 0xffff_ffffn && value <= 9_007_199_254_740_991n) return Number(value);
@@ -69,6 +80,7 @@ export const u53: Schema<number> = {
 };
 
 export const bool: Schema<boolean> = {
+  form: { type: "bool" },
   parse: (value) => (typeof value === "boolean" ? value : fail("SHAPE_BOOL")),
   wire: Boolean,
 };
@@ -76,6 +88,7 @@ export const bool: Schema<boolean> = {
 export function bytes(limits: { max: number; min?: number }): Schema<Uint8Array> {
   const { max, min = 0 } = limits;
   return {
+    form: { type: "bytes", min, max },
     parse: (value) => (isBytes(value) && value.length <= max && value.length >= min ? value : fail("SHAPE_BYTES")),
     wire: inThisRealm,
   };
@@ -83,6 +96,7 @@ export function bytes(limits: { max: number; min?: number }): Schema<Uint8Array>
 
 export function text(limits: { max: number }): Schema<string> {
   return {
+    form: { type: "text" },
     parse: (value) => (typeof value === "string" && value.length <= limits.max ? value : fail("SHAPE_TEXT")),
     wire: (value) => value,
   };
@@ -90,6 +104,7 @@ export function text(limits: { max: number }): Schema<string> {
 
 export function nullable<T>(inner: Schema<T>): Schema<T | null> {
   return {
+    form: { type: "nullable", inner },
     parse: (value) => (value === null ? null : inner.parse(value)),
     wire: (value) => (value === null ? null : inner.wire(value)),
   };
@@ -97,6 +112,7 @@ export function nullable<T>(inner: Schema<T>): Schema<T | null> {
 
 export function list<T>(inner: Schema<T>, limits: { max: number }): Schema<T[]> {
   return {
+    form: { type: "list", inner },
     parse(value) {
       if (!Array.isArray(value) || value.length > limits.max) return fail("SHAPE_LIST");
       for (let index = 0; index < value.length; index++) value[index] = inner.parse(value[index]);
@@ -119,6 +135,7 @@ export function record<F extends Fields>(fields: F): Schema<Shape<F>> {
   const names = Object.keys(fields);
   const schemas = Object.values(fields);
   return {
+    form: { type: "record", fields },
     parse(value) {
       if (!Array.isArray(value) || value.length !== names.length) return fail("SHAPE_RECORD");
       const parsed: Record<string, unknown> = {};
@@ -149,6 +166,7 @@ export function union<V extends Record<string, readonly [tag: number, fields: Fi
   }
   const tags = Object.fromEntries(Object.entries(variants).map(([name, [tag]]) => [name, tag]));
   const schema: UnionSchema<Value, keyof V> = {
+    form: { type: "union", variants },
     tags: tags as { [K in keyof V]: number },
     parse(value) {
       if (!Array.isArray(value)) return fail("SHAPE_UNION");
