@@ -1,6 +1,6 @@
-/** The generated blocks of docs/reference/client-protocol.md. Creating them throws if the page's description differs from the code. */
+/** The blocks on handshake, requests, replies and views. Creating them throws if the page's description differs from the code. */
 import { createCipheriv } from "node:crypto";
-import { bytesOf, concat, EMPTY, hex, utf8 } from "../../protocol/base/bytes.ts";
+import { bytesOf, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
 import * as limits from "../../protocol/base/limits.ts";
 import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
 import { encodeFetchLinks, encodeLinks, encodeSignal } from "../../protocol/gateway/capabilities.ts";
@@ -15,13 +15,16 @@ import { type Change, encodeReconfiguration } from "../../protocol/membership/re
 import { followLinks, ViewChain } from "../../protocol/membership/view-chain.ts";
 import { EVERYBODY, REQUEST_KINDS } from "../../protocol/ordering/request.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
-import { COMMANDS, encodeCommand, RESULTS } from "../../protocol/store/commands.ts";
+import { commandSchema, encodeCommand, resultSchema } from "../../protocol/store/commands.ts";
+import { tabulateVariants } from "./cbor-notation.ts";
 import * as example from "./example.ts";
 import {
   ascii,
   counted,
+  describeAddress,
   type Field,
   fixed,
+  formatVectors,
   joined,
   layout,
   requireEqual,
@@ -32,7 +35,6 @@ import {
   u32,
   u53,
   variable,
-  variants,
 } from "./layouts.ts";
 
 const { cluster, client, clientId, session, view } = example;
@@ -259,17 +261,16 @@ function replies(): Record<string, string> {
       [counted("u32", [[sized(example.written, "")]], "one result for each command, in order")],
       example.result,
     ),
-    commands: variants(COMMANDS, ["put", "get", "delete"]),
-    results: variants(RESULTS, ["written", "found", "absent", "deleted", "conflict", "refused"]),
+    commands: tabulateVariants(commandSchema, ["put", "get", "delete"]),
+    results: tabulateVariants(resultSchema, ["written", "found", "absent", "deleted", "conflict", "refused"]),
   };
 }
 
 function changes(): string {
   const member = view.members[0] as Member;
-  const { id, signKey, boxKey, host } = member;
+  const { id, signKey, boxKey } = member;
   const keys = [fixed(signKey, "`signKey`"), fixed(boxKey, "`boxKey`")];
-  const ports = [member.clientPort, member.peerPort, member.adminPort].map((port) => u32(port));
-  const address = variable("address", concat([Uint8Array.of(host.length), utf8(host), joined(ports)]), "");
+  const address = describeAddress(member);
   const ready = { instance: 1, root: cluster, signature: example.signature };
   const proof = fixed(joined([u53(1), fixed(cluster, ""), fixed(ready.signature, "")]), "READY");
   const [old, added] = [u32(id, "id"), [u32(id, "new id"), ...keys, address, proof]];
@@ -481,11 +482,7 @@ function vectors(): string {
     "second view link": example.secondLink,
     "digest of view 2": example.grownView.digest,
   };
-  const lines = Object.entries(values).flatMap(([name, value]) => [
-    `# ${name}`,
-    ...(hex(value).match(/.{1,128}/g) ?? []),
-  ]);
-  return ["```text", ...lines, "```"].join("\n");
+  return formatVectors(values);
 }
 
 export function blocks(): Readonly<Record<string, string>> {

@@ -1,5 +1,5 @@
 /** One client's session with fixed keys, produced by the product's encoders: the examples of the tables, and the test vectors. */
-import { latin1, utf8 } from "../../protocol/base/bytes.ts";
+import { hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
 import type { MacKey } from "../../protocol/crypto/contract.ts";
 import { FrameCipher } from "../../protocol/crypto/frame-cipher.ts";
 import {
@@ -27,6 +27,7 @@ import {
   handshakePrologue,
   nonceAt,
 } from "../../protocol/gateway/client-handshake.ts";
+import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { encodeReconfiguration, readyStatement, withReady } from "../../protocol/membership/reconfiguration.ts";
 import { decidedBy, encodeLink, type LinkVote } from "../../protocol/membership/view-chain.ts";
 import { encodeSignedStatement, signStatement, statementBytes } from "../../protocol/ordering/administration.ts";
@@ -43,7 +44,7 @@ import { type Member, viewOf } from "../../protocol/ordering/view.ts";
 import { encodeCommand, encodeResult, encodeResults } from "../../protocol/store/commands.ts";
 
 const filled = (byte: number, length = 32): Uint8Array => new Uint8Array(length).fill(byte);
-const identityOf = (byte: number): Identity => identityFrom(filled(byte), filled(byte + 0x10));
+export const identityOf = (byte: number): Identity => identityFrom(filled(byte), filled(byte + 0x10));
 
 function memberFor({ signKey, boxKey }: Identity, id: number): Member {
   const clientPort = 7_000 + 10 * id;
@@ -68,6 +69,17 @@ export const view = viewOf(crypto, {
   members,
   administrators: [administrator.signKey],
 });
+export const clusterFile: ClusterFile = {
+  format: 1,
+  clusterId: hex(cluster),
+  mode: view.mode,
+  f: view.f,
+  members: members.map((member) => ({ ...member, signKey: hex(member.signKey), boxKey: hex(member.boxKey) })),
+  administrators: [hex(administrator.signKey)],
+  clients: [hex(clientId)],
+  signedRequests: false,
+  maxClients: 10_000,
+};
 
 export function keyFor(purpose: Purpose, theirs: Identity = gateway): MacKey {
   return sharedMacKey(crypto, { cluster, mine: client, theirs, purpose });
@@ -145,7 +157,7 @@ export const body = encodeReconfiguration({
   resulting: nextView.digest,
   change: { type: "setAddress", id: 3, address },
 });
-const signers = [{ signKey: administrator.signKey, sign: crypto.signer(administrator.signSeed) }];
+export const signers = [{ signKey: administrator.signKey, sign: crypto.signer(administrator.signSeed) }];
 export const signed = signStatement(
   cluster,
   { type: "reconfigure", number: session, notAfterMs: timeMs + 60_000, body },

@@ -3,9 +3,8 @@
  * product's encoder returns, so a table cannot differ from the code.
  */
 import { bytesOf, concat, hex, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
-import type { Schema } from "../../protocol/base/codec.ts";
-import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { Writer } from "../../protocol/base/layout.ts";
+import type { Address } from "../../protocol/membership/reconfiguration.ts";
 
 export interface Field {
   readonly type: string;
@@ -52,6 +51,14 @@ export function variable(type: string, value: Bytes, meaning: string): Field {
   return { type, meaning, bytes: binary(value) };
 }
 
+export function describeAddress({ host, clientPort, peerPort, adminPort }: Address): Field {
+  return variable(
+    "address",
+    joined([u8(host.length), ascii(host), u32(clientPort), u32(peerPort), u32(adminPort)]),
+    "",
+  );
+}
+
 /** A u8 or u32 count, then that many items. */
 export function counted(count: "u8" | "u32", items: readonly (readonly Field[])[], meaning: string): Field {
   const types = items[0]?.map((field) => field.type).join(", ");
@@ -86,27 +93,10 @@ export function layout(fields: readonly Field[], encoded: Uint8Array): string {
   );
 }
 
-/** A schema does not name its type, so it is asked which of these values it accepts. */
-const PROBES: readonly (readonly [type: string, value: unknown])[] = [
-  ["uint", 1],
-  ["bytes", Uint8Array.of(1)],
-  ["text", "a"],
-  ["null", null],
-];
-
-export function variants(
-  union: Readonly<Record<string, readonly [number, Readonly<Record<string, Schema<unknown>>>]>>,
-  names: readonly string[],
-): string {
-  const typeOf = (schema: Schema<unknown>): string =>
-    PROBES.filter(([, value]) => !isRejection(decoded(() => ({ parsed: schema.parse(value) }))))
-      .map(([type]) => type)
-      .join(" or ");
-  const rows = Object.entries(union)
-    .filter(([name]) => names.includes(name))
-    .map(([name, [number, fields]]) => {
-      const items = Object.entries(fields).map(([field, schema]) => `${field}: ${typeOf(schema)}`);
-      return [name, `\`[${[number, ...items].join(", ")}]\``];
-    });
-  return table(["name", "CBOR array"], rows);
+export function formatVectors(values: Readonly<Record<string, Bytes>>): string {
+  const lines = Object.entries(values).flatMap(([name, value]) => [
+    `# ${name}`,
+    ...(hex(value).match(/.{1,128}/g) ?? []),
+  ]);
+  return ["```text", ...lines, "```"].join("\n");
 }

@@ -1,14 +1,22 @@
-/** `npm run docs` fills in the blocks between the markers of the page, and leaves its prose alone. */
+/** `npm run docs` fills in the blocks between the markers of the pages, and leaves their prose alone. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { blocks } from "./blocks.ts";
+import { describeFiles } from "./file-blocks.ts";
+import { describeSessions } from "./session-blocks.ts";
+import { describeStore } from "./store-blocks.ts";
 
-export const PAGE: string = join(import.meta.dirname, "../../docs/reference/client-protocol.md");
+type Blocks = Readonly<Record<string, string>>;
+
+export const PROTOCOL_PAGES: Readonly<Record<string, () => Blocks>> = {
+  "docs/reference/client-protocol.md": () => ({ ...blocks(), ...describeSessions(), ...describeFiles() }),
+  "docs/reference/store-protocol.md": describeStore,
+};
 
 /** @throws Error unless the page has a marker for each block, and no other */
-export function withBlocks(page: string): string {
-  const left = new Map(Object.entries(blocks()));
+export function fillBlocks(page: string, generated: Blocks): string {
+  const left = new Map(Object.entries(generated));
   const filled = page.replace(/<!-- generated: (.+?) -->\n.*?<!-- end -->/gs, (_, name: string) => {
     const block = left.get(name);
     if (!left.delete(name)) throw new Error(`there is no block "${name}"`);
@@ -18,5 +26,9 @@ export function withBlocks(page: string): string {
   return filled;
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href)
-  writeFileSync(PAGE, withBlocks(readFileSync(PAGE, "utf8")));
+if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
+  for (const [page, generate] of Object.entries(PROTOCOL_PAGES)) {
+    const path = join(import.meta.dirname, "../..", page);
+    writeFileSync(path, fillBlocks(readFileSync(path, "utf8"), generate()));
+  }
+}

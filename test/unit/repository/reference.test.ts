@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { layout, u8, u32, u53 } from "../../../build/client-protocol/layouts.ts";
-import { PAGE, withBlocks } from "../../../build/client-protocol/page.ts";
+import { fillBlocks, PROTOCOL_PAGES } from "../../../build/client-protocol/page.ts";
 import { PAGES, reference } from "../../../build/reference.ts";
 import { encodeFetchLinks } from "../../../protocol/gateway/capabilities.ts";
 
@@ -16,9 +16,9 @@ it.each(Object.entries(PAGES))("%s matches the output of `npm run docs`", (page,
   );
 });
 
-it("the tables and test vectors of the client protocol match the encoders", () => {
-  const page = readFileSync(PAGE, "utf8");
-  expect(page, "run `npm run docs`, and commit what it writes").toBe(withBlocks(page));
+it.each(Object.entries(PROTOCOL_PAGES))("the tables and test vectors of %s match the encoders", (path, generate) => {
+  const page = readFileSync(join(root, path), "utf8");
+  expect(page, "run `npm run docs`, and commit what it writes").toBe(fillBlocks(page, generate()));
 });
 
 it("the docs generator fails if a documented message layout differs from the encoded bytes", () => {
