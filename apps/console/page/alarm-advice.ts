@@ -19,7 +19,7 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
     "if it is fetching a large checkpoint, wait, and follow its progress in `recovery`; otherwise check its log, links and clock",
   OTHER_HISTORY: "see docs/operating/recovery.md",
   QUOTAS_TOO_LARGE: "give the replica more disk or memory, or lower the quotas with `kv rule quota`",
-  REPAIRED: "check the disk; delete the old store when you know the cause",
+  REPAIRED: "check the disk, unless you ran `kv recover`; delete the old store when you know the cause",
   ROLLED_BACK: "find out whether an old copy was restored, or the disk lost writes",
   ROOT_MISMATCH:
     "check the disk of the replica that differs from the others. A replica that differs from a quorum repairs itself",
