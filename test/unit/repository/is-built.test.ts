@@ -1,9 +1,9 @@
 /** `npm start` builds only if the build is missing or outdated. */
 import { spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { expect, test } from "vitest";
-import { temporaryFolder } from "../../support/cluster.ts";
+import { expect, onTestFinished, test } from "vitest";
 
 const SCRIPT = "build/is-built.mjs";
 const BUILT = "dist/LICENSES.txt";
@@ -20,7 +20,8 @@ test.each([
   ["builds after a source was deleted", SOURCE, rmSync, 1],
   ["builds if the last build is incomplete", BUILT, rmSync, 1],
 ])("npm start %s", (_, path, change: (path: string) => void, code) => {
-  const root = temporaryFolder();
+  const root = mkdtempSync(join(tmpdir(), "quorate-built-"));
+  onTestFinished(() => rmSync(root, { recursive: true }));
   cpSync(join(import.meta.dirname, "../../..", SCRIPT), join(root, SCRIPT));
   for (const file of [SOURCE, BUILT]) write(join(root, file));
   for (const entry of readdirSync(root, { recursive: true, encoding: "utf8" })) utimesSync(join(root, entry), 1, 1);
