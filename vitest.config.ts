@@ -1,6 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
-import { GROUPS, SOAK_GROUPS } from "./test/runner/groups.ts";
+import { GROUPS } from "./test/runner/groups.ts";
 import { plainExports } from "./test/runner/plain-exports.ts";
 import { progressReporter } from "./test/runner/progress.ts";
 
@@ -25,7 +25,7 @@ export default defineConfig({
     },
   },
   test: {
-    projects: [...GROUPS, ...SOAK_GROUPS].map(({ order, ...group }) => ({
+    projects: GROUPS.map(({ order, ...group }) => ({
       extends: true,
       test: { ...group, sequence: { groupOrder: order } },
     })),

@@ -1,3 +1,4 @@
+// Tier: deploy
 /** The image, and the services of the compose file, as their user with a read-only root. */
 import { execFileSync } from "node:child_process";
 import { chmodSync, readdirSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: deploy
 /** The commands of docs/operating/kubernetes.md, with the real helm, kubectl, API server and controllers. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

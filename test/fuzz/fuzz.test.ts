@@ -1,3 +1,4 @@
+// Tier: simulation
 /** No input halts a replica or crashes a client. `npm run fuzz -- 0 SEED` replays a seed. */
 import { expect, test } from "vitest";
 import { searched } from "../support/soak.ts";

@@ -1,3 +1,4 @@
+// Tier: model
 /**
  * Checks the models exhaustively with all rules, and that each search reaches the states that make it worthwhile. The gate has small
  * bounds; `npm run soak -- model` has the large ones, and prints each result.

@@ -1,3 +1,4 @@
+// Tier: model
 /** Removes one rule at a time from the models, and expects a counterexample. `npm run soak -- model` checks all, and prints them. */
 import { describe, expect, test } from "vitest";
 import { SEARCH_MS_MAX, SOAK, variants } from "../support/soak.ts";

@@ -1,87 +1,70 @@
-/** The groups of tests, which are vitest's projects (docs/internals/testing.md). Every test file is in exactly one. */
-import { readFileSync } from "node:fs";
+/**
+ * The groups of tests, which are vitest's projects (docs/internals/testing.md). A test file states its tier in its first line, as in
+ * `// Tier: system` or `// Tier: system, soak only`. A file without that line is a unit test.
+ */
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { SOAK } from "../support/soak.ts";
+
+/**
+ * Groups run in this `order`, so that no search competes with a real cluster; those with the same number run together. Tests that often
+ * wait get a third worker. The model's large bounds take several GB, and each call that times out slows etcd's validators down.
+ */
+const TIERS = {
+  smoke: { order: 1, maxWorkers: 2 },
+  unit: { order: 1, maxWorkers: 2 },
+  "slow-unit": { order: 1, maxWorkers: 2 },
+  simulation: { order: 1, maxWorkers: 2 },
+  component: { order: 2, maxWorkers: 3 },
+  system: { order: 2, maxWorkers: 3 },
+  external: { order: 2, maxWorkers: 3 },
+  deploy: { order: 3, maxWorkers: 3 },
+  model: { order: 4, maxWorkers: 1 },
+  etcd: { order: 5, maxWorkers: 1 },
+  node: { order: 6, maxWorkers: 1 },
+};
+type Tier = keyof typeof TIERS;
+
+export interface TestFile {
+  readonly path: string;
+  readonly tier: Tier;
+  readonly soakOnly: boolean;
+}
 
 export interface Group {
   readonly name: string;
   readonly include: string[];
-  readonly exclude: string[];
-  /** Groups run in this order, so that no search competes with a real cluster. Those with the same number run together. */
   readonly order: number;
   readonly maxWorkers: number;
 }
 
-const testsIn = (...folders: string[]): string[] => folders.map((folder) => `test/${folder}/**/*.test.ts`);
-const files = (...names: string[]): string[] => names.map((name) => `test/${name}.test.ts`);
+/** @throws Error if the tier is unknown, or is not in the first line */
+export function parseTier(path: string, text: string): TestFile {
+  const stated = /^\/\/ *tier: *(.*?)(, soak only)? *$/im.exec(text);
+  const tier = stated?.[1] ?? "unit";
+  if (stated && stated.index > 0) throw new Error(`${path}: the tier must be in the first line`);
+  if (!Object.hasOwn(TIERS, tier))
+    throw new Error(`${path}: there is no tier "${tier}"; choose from ${Object.keys(TIERS).join(", ")}`);
+  return { path, tier: tier as Tier, soakOnly: stated?.[2] !== undefined };
+}
 
-/** Unit tests that take more than about 0.8 s on a 2 GHz core. `QUORATE_TEST_SLOWEST=20 npm test` shows candidates. */
-export const SLOW_UNITS: string[] = readFileSync(new URL("slow-units.txt", import.meta.url), "utf8")
-  .split(/\s+/)
-  .flatMap((name) => (name === "" ? [] : files(`unit/${name}`)));
+const ROOT = join(import.meta.dirname, "../..");
 
-/** Tests that need other programs: old releases, etcd, Go, Helm, a browser, nginx, promtool or Spin. */
-export const EXTERNAL: string[] = [
-  ...testsIn("model", "system/releases", "system/console", "system/etcd", "system/proofs"),
-  ...files(
-    "component/repository/alerts",
-    "system/clients/browser",
-    "system/clients/exactly-once",
-    "system/governance/founding",
-    "system/governance/several-parties",
-    "system/operations/from-afar",
-    "system/operations/two-ports",
-    "system/packaging/deploy",
-    "system/packaging/key-directory",
-  ),
-];
+export const TEST_FILES: readonly TestFile[] = readdirSync(join(ROOT, "test"), { recursive: true, encoding: "utf8" })
+  .filter((path) => path.endsWith(".test.ts"))
+  .map((path) => `test/${path.replaceAll("\\", "/")}`)
+  .map((path) => parseTier(path, readFileSync(join(ROOT, path), "utf8")));
 
-/** Real clusters that only the soak runs, like those in `test/soak/`. For most, the gate tests the same logic in process or with another release. */
-const SOAK_ONLY: string[] = files(
-  "system/byzantine/leaders-in-turn",
-  "system/capacity/heap-full",
-  "system/clients/counter",
-  "system/governance/several-parties",
-  "system/membership/addresses",
-  "system/membership/sizes",
-  "system/packaging/key-directory",
-  "system/recovery/bad-sectors",
-  "system/recovery/import-demo",
-  "system/recovery/restart",
-  "system/releases/removed-release",
-  "system/releases/upgrade-by-proposal",
-  "system/releases/upgrade-from-level-0",
-  "system/releases/upgrade-from-level-5",
-  "system/releases/upgrade-from-level-6",
-);
-export const LEFT_OUT: string[] = SOAK ? [] : SOAK_ONLY;
+export function listGroups({ soak }: { readonly soak: boolean }): Group[] {
+  const chooseGroup = ({ tier, soakOnly }: TestFile): Tier | null => {
+    // `npm run test:deploy` builds the image for these, and gives them a network.
+    if ((soakOnly && !soak) || (tier === "deploy" && !process.env.QUORATE_TEST_IMAGE)) return null;
+    return tier === "model" && !soak ? "external" : tier;
+  };
+  return Object.entries(TIERS).flatMap(([name, settings]) => {
+    const include = TEST_FILES.filter((file) => chooseGroup(file) === name).map(({ path }) => path);
+    return include.length > 0 ? [{ name, include, ...settings }] : [];
+  });
+}
 
-/** The soak runs these alone: the model's large bounds take several GB, and each call that times out slows etcd's validators down. `node` needs npm's registry. */
-export const SOAK_GROUPS: readonly Group[] = SOAK
-  ? [
-      { name: "model", include: testsIn("model"), exclude: [], order: 4, maxWorkers: 1 },
-      { name: "etcd", include: files("soak/etcd-robustness"), exclude: [], order: 5, maxWorkers: 1 },
-      { name: "node", include: files("soak/node-versions"), exclude: [], order: 6, maxWorkers: 1 },
-    ]
-  : [];
-const ELSEWHERE = [...LEFT_OUT, ...SOAK_GROUPS.flatMap(({ include }) => include)];
-
-/** Tests that often wait get a third worker. */
-export const GROUPS: readonly Group[] = [
-  { name: "smoke", include: testsIn("smoke"), exclude: [], order: 1, maxWorkers: 2 },
-  { name: "unit", include: testsIn("unit", "scenario"), exclude: SLOW_UNITS, order: 1, maxWorkers: 2 },
-  { name: "slow-unit", include: SLOW_UNITS, exclude: [], order: 1, maxWorkers: 2 },
-  { name: "simulation", include: testsIn("simulation", "fuzz"), exclude: [], order: 1, maxWorkers: 2 },
-  { name: "component", include: testsIn("component"), exclude: EXTERNAL, order: 2, maxWorkers: 3 },
-  {
-    name: "system",
-    include: testsIn("system", ...(SOAK ? ["soak"] : [])),
-    exclude: [...EXTERNAL, ...ELSEWHERE],
-    order: 2,
-    maxWorkers: 3,
-  },
-  { name: "external", include: EXTERNAL, exclude: ELSEWHERE, order: 2, maxWorkers: 3 },
-  // `npm run test:deploy` builds the image for these, and gives them a network.
-  ...(process.env.QUORATE_TEST_IMAGE
-    ? [{ name: "deploy", include: testsIn("deploy"), exclude: [], order: 3, maxWorkers: 3 }]
-    : []),
-];
+export const GROUPS: readonly Group[] = listGroups({ soak: SOAK });

@@ -1,3 +1,4 @@
+// Tier: smoke
 /** The built programs work together. The system tests have the variations. */
 import { expect, test } from "vitest";
 import { FAILOVER, TestCluster } from "../support/cluster.ts";

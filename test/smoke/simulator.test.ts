@@ -1,3 +1,4 @@
+// Tier: smoke
 import { expect, test } from "vitest";
 import { runSeed } from "../simulation/run.ts";
 import { replayOf } from "../simulation/totals.ts";

@@ -1,3 +1,4 @@
+// Tier: system, soak only
 /** A cluster in crash mode (protocol section 4, "Crash mode"), with real processes: three replicas tolerate one crash. */
 import { join } from "node:path";
 import { expect, test } from "vitest";

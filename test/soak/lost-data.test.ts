@@ -1,3 +1,4 @@
+// Tier: system, soak only
 /** A replica that lost its data comes back by itself (protocol section 4, "Lost journal"; section 6): real processes. */
 import { cpSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: node, soak only
 /** The programs work on the oldest Node.js of each line that `engines` allows. npm's package `node` provides them. */
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";

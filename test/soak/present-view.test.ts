@@ -1,3 +1,4 @@
+// Tier: system, soak only
 /** Recovery depends on the current membership, not on the initial one (protocol section 7). */
 import { copyFileSync, rmSync } from "node:fs";
 import { join } from "node:path";

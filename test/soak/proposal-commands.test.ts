@@ -1,3 +1,4 @@
+// Tier: system, soak only
 /** A cluster of `kv init` with a threshold gets to the newest level and to named parties, through `kv` alone. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

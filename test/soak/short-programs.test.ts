@@ -1,3 +1,4 @@
+// Tier: system, soak only
 /** Short-lived programs that share a key with a long-running service (protocol section 3, "The end of a session"). */
 import { expect, test } from "vitest";
 import { connect, newIdentity } from "../../client/index.ts";

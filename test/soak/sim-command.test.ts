@@ -1,3 +1,4 @@
+// Tier: system, soak only
 /** `npm run sim`: its exit codes and the one command that replays a failure. */
 import { fork, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";

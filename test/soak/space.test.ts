@@ -1,3 +1,4 @@
+// Tier: system, soak only
 /** Disk space is reclaimed (protocol section 6, "Reclaiming space"). */
 
 import { expect, test } from "vitest";

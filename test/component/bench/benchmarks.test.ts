@@ -1,3 +1,4 @@
+// Tier: component
 /** The output of `npm run bench` that needs no measurement. */
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";

@@ -1,3 +1,4 @@
+// Tier: component
 /** Round-trip time tables, and the proxy that applies their delays. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";

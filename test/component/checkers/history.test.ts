@@ -1,3 +1,4 @@
+// Tier: component
 /** Recording, saving and checking a history. */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: component
 /** `connect()` on Node: real WebSockets, files, faults while connecting. */
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import net, { type AddressInfo } from "node:net";

@@ -1,3 +1,4 @@
+// Tier: component
 /** What the Helm chart's init container does to a replica's volume. */
 import { spawnSync } from "node:child_process";
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";

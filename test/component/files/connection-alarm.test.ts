@@ -1,3 +1,4 @@
+// Tier: component
 /** A replica that refuses connections reports it, with the cause (docs/operating/sizing.md). */
 import { createServer } from "node:net";
 import { expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: component
 /** Permissions of key files as users, containers and secret stores set them (docs/operating/security.md). */
 import { execFileSync, spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";

@@ -1,3 +1,4 @@
+// Tier: component
 /** DNS lookups that hang do not block other names. No test queries a name server. */
 import type { ChildProcess } from "node:child_process";
 import type { LookupAddress } from "node:dns";

@@ -1,3 +1,4 @@
+// Tier: component
 /** Idle timeouts of the ws gateway (docs/reference/limits.md, "Timeouts"). uWebSockets.js implements its own. */
 import { once } from "node:events";
 import type { Socket } from "node:net";

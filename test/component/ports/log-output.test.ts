@@ -1,3 +1,4 @@
+// Tier: component
 /** Log output when its reader stalls (docs/operating/monitoring.md). */
 import { execFileSync } from "node:child_process";
 import { closeSync, constants, openSync, readSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: component
 /** The admin port of a replica that moves (docs/operating/members.md, `kv view set-address`). */
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { beforeEach, expect, test, vi } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: external
 /** docs/monitoring/alerts.yml under promtool: which alerts fire in each situation, and that no others do. */
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";

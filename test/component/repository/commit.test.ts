@@ -1,3 +1,4 @@
+// Tier: component
 /** The commit id that a build reports. */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";

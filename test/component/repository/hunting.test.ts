@@ -1,3 +1,4 @@
+// Tier: component
 /** The mutation test runner: which planted bugs it selects, and how it classifies failures. */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

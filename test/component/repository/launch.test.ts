@@ -1,3 +1,4 @@
+// Tier: component
 /** The shell preamble of kv-server (server/launch.sh), which sizes node's heap from the available memory. */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";

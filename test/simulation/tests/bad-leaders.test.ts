@@ -1,3 +1,4 @@
+// Tier: simulation
 /**
  * Misbehaving leaders are replaced within a bound, checked in virtual time (protocol section 5). The bound is in request timeouts,
  * counted from the first request that the leader delays. Afterwards every client finishes.

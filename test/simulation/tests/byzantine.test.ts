@@ -1,3 +1,4 @@
+// Tier: simulation
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { encodeLeader } from "../../../protocol/gateway/capabilities.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** `Kv.cache` in whole clusters, compared with the store after every revision. */
 import { expect, test } from "vitest";
 import { bytes, json } from "../../../client/base/codecs.ts";

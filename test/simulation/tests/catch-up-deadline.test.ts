@@ -1,3 +1,4 @@
+// Tier: simulation
 /** A leader cannot keep a follower behind (protocol section 5, "Deadlines"). */
 import { expect, test } from "vitest";
 import type { Message } from "../../../protocol/ordering/messages.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 import { describe, expect, it } from "vitest";
 import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { SEARCH_MS_MAX, SOAK, searched, variants } from "../../support/soak.ts";

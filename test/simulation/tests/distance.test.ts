@@ -1,3 +1,4 @@
+// Tier: simulation
 /** The message delays of puts and gets over distance, in virtual time (protocol section 4, "Distance"). */
 
 import { expect, it } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** More than f full disks (protocol section 8): nothing is written, and everything can be read. */
 import { expect, test } from "vitest";
 import { decodeCommand } from "../../unit/service/fixtures.ts";

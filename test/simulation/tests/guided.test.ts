@@ -1,3 +1,4 @@
+// Tier: simulation
 import { expect, it } from "vitest";
 import { searched } from "../../support/soak.ts";
 import { scoreOf } from "../danger.ts";

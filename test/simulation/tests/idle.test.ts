@@ -1,3 +1,4 @@
+// Tier: simulation
 /** The heartbeat of an idle cluster (protocol section 4), with whole replicas. */
 import { expect, test, vi } from "vitest";
 import { Administrator, addressAt } from "../administration.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** A replica that lost its disk before it joined has never voted. Its joining must not stop a cluster that grows from one member. */
 import { it } from "vitest";
 import { Administrator } from "../administration.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** Administrators move the leader of whole replicas, with the SDK and in virtual time (protocol section 5). */
 import { expect, test } from "vitest";
 import type { Administration } from "../../../client/admin/administration.ts";

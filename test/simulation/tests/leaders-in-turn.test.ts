@@ -1,3 +1,4 @@
+// Tier: simulation
 /**
  * In the malicious fault model, leaders that misbehave in their turn are replaced within a bound, checked in virtual time (protocol
  * section 5, "Rotating leaders"). The bound is in request timeouts, counted from the first proposal of that turn, or from when it

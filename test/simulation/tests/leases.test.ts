@@ -1,3 +1,4 @@
+// Tier: simulation
 /** Leases in whole clusters with the settings of a release, through the SDK (docs/internals/store.md, "Leases"). */
 import { expect, test } from "vitest";
 import { fromHex, textOf } from "../../../protocol/base/bytes.ts";

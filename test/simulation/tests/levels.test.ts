@@ -1,3 +1,4 @@
+// Tier: simulation
 /** The level rises while clients write (protocol section 9): whole replicas of two releases, on a virtual clock. */
 
 import { describe, expect, it, onTestFinished, vi } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** Recovery uses a slow link fully, and fetches each byte once (protocol section 6, "Slow links"). */
 
 import { expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: simulation
 import { describe, expect, it } from "vitest";
 import { Flow } from "../bandwidth.ts";
 import { Network, type Profile, RELIABLE, type Side, Stream } from "../network.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** The search for progress (test/simulation/progress/): a few seeds, and the plans with which it has found bugs. */
 import { describe, expect, it } from "vitest";
 import { SEARCH_MS_MAX, SEED, searched, variants } from "../../support/soak.ts";

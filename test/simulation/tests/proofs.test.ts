@@ -1,3 +1,4 @@
+// Tier: simulation
 /** Receipts, heads and evidence in whole simulated worlds (protocol section 12). */
 import { expect, test } from "vitest";
 import { SOAK } from "../../support/soak.ts";

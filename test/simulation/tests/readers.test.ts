@@ -1,3 +1,4 @@
+// Tier: simulation
 /** Invalid entries, whole revisions and traces, through the SDK in whole clusters. */
 import { expect, test } from "vitest";
 import { bytes, json } from "../../../client/base/codecs.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** A replica that restarts may be behind what it has told clients, because its disk may be an older copy (protocol section 3). */
 import { expect, test } from "vitest";
 import type { Machine } from "../machine.ts";

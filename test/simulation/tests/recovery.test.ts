@@ -1,3 +1,4 @@
+// Tier: simulation
 /** A few seeds of `npm run sim -- --recovery`. */
 import { expect, it } from "vitest";
 import { searched } from "../../support/soak.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** A removed member learns nothing new, and retires (protocol section 7, "Removed members"). */
 import { describe, expect, it } from "vitest";
 import { isRejection } from "../../../protocol/base/errors.ts";

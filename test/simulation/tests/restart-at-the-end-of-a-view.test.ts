@@ -1,3 +1,4 @@
+// Tier: simulation
 /** A member stays in its view until it has the view link, because the others may need its vote to complete it (protocol section 7). */
 import { expect, it } from "vitest";
 import type { Message } from "../../../protocol/ordering/messages.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** A view of one member tolerates no restored disk. The replica must still find its way back (protocol section 6, "Damage and divergence"). */
 import { expect, it } from "vitest";
 import { Administrator } from "../administration.ts";

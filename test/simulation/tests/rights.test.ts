@@ -1,3 +1,4 @@
+// Tier: simulation
 /** A malicious client whose rights an administrator keeps changing, in simulations with faults (protocol section 2, "Rights"). */
 import { expect, test } from "vitest";
 import { searched } from "../../support/soak.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** Parties with rules, quotas and added clients, in whole simulated worlds with faults (docs/internals/rules.md). */
 import { expect, test } from "vitest";
 import { searched } from "../../support/soak.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** The simulator end to end: fixed seeds pass, the same seed is the same run, and every kind of fault happens. */
 import { describe, expect, it } from "vitest";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 import { describe, expect, it } from "vitest";
 import { Scheduler } from "../scheduler.ts";
 

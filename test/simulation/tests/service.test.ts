@@ -1,3 +1,4 @@
+// Tier: simulation
 /** The throughput shares that docs/concepts/guarantees.md promises, with each kind of faulty member and disruptive client. */
 
 import { expect, it } from "vitest";

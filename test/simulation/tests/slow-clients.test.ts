@@ -1,3 +1,4 @@
+// Tier: simulation
 /** A payload crosses a client's connection once, however slow the links are (protocol section 3, "Slow links"). */
 import { expect, it } from "vitest";
 import type { Kv } from "../../../client/kv/kv.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** With rotating leaders, a member that sends just above the minimum bandwidth loses its turns (protocol section 5, "Rotating leaders"). */
 import { expect, it } from "vitest";
 import { variants } from "../../support/soak.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** Replicas that are low on heap (protocol section 8, "Memory"): up to f of them block nothing, and a quorum of them rejects new keys. */
 import { expect, test } from "vitest";
 import { decodeCommand } from "../../unit/service/fixtures.ts";

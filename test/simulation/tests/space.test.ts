@@ -1,3 +1,4 @@
+// Tier: simulation
 /** Space reports in whole clusters (protocol section 8, "Space"). */
 import { expect, test } from "vitest";
 import { decodeClientFrame } from "../../../protocol/gateway/client-frames.ts";

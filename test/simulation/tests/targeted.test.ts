@@ -1,3 +1,4 @@
+// Tier: simulation
 /** Each attack targets one protocol rule, and must fail. `npm run planted-bugs` shows which planted bugs they find. */
 import { describe, expect, it } from "vitest";
 import { SEARCH_MS_MAX, searched } from "../../support/soak.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** A faulty member that serves its log one batch at a time cannot prevent a state transfer (protocol section 6, "Large gap"). */
 import { expect, test } from "vitest";
 import { searched } from "../../support/soak.ts";

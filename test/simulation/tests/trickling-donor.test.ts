@@ -1,3 +1,4 @@
+// Tier: simulation
 /** A donor cannot choose how long a recovery takes by the size of its checkpoint and its rate (protocol section 6, "Trickling"). */
 import { expect, it } from "vitest";
 import { ChunkBuilder, encodeManifest, imageHeader } from "../../../protocol/ordering/image.ts";

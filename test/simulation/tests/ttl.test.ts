@@ -1,3 +1,4 @@
+// Tier: simulation
 /** The option `ttl` of a put, in whole clusters (docs/internals/store.md, "Keys with a TTL"). */
 import { expect, test } from "vitest";
 import type { Kv } from "../../../client/kv/kv.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 import { expect, it } from "vitest";
 import { FOUNDING_LEVEL } from "../../../protocol/base/levels.ts";
 import { searched } from "../../support/soak.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** Uploads cause backpressure, not collapse (protocol section 3, "Uploads" and "Progress"; section 8, "Floods"). */
 import { describe, expect, it } from "vitest";
 import type { Channel, Transport } from "../../../client/base/ports.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** The backstop may replace correct leaders, but must not keep a slow network from deciding (protocol section 5, "The backstop"). */
 import { expect, it } from "vitest";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** Views change while clients write (protocol section 7): whole replicas, SDK included, on a virtual clock. */
 import { describe, expect, it } from "vitest";
 import { EMPTY } from "../../../protocol/base/bytes.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /** Batches that the service requests by timer (protocol section 4), with whole replicas and no writing client. */
 import { expect, test } from "vitest";
 import { faultsTolerated, type Mode } from "../../../protocol/ordering/view.ts";

@@ -1,3 +1,4 @@
+// Tier: simulation
 /**
  * Counts the work for one request of clients on their own connections. The limits are today's counts, rounded up: raise one only for work
  * that cannot be done once per batch or connection.

@@ -1,3 +1,4 @@
+// Tier: system
 /** A lying replica changes no client's answer (protocol section 1): f = 1 of four, real processes, real keys. */
 import { expect, test } from "vitest";
 import type { Kv } from "../../../client/index.ts";

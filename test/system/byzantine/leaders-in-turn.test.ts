@@ -1,3 +1,4 @@
+// Tier: system, soak only
 /**
  * The malicious fault model with real processes (protocol section 5, "Rotating leaders"): leaders change without a change of
  * regency, a member that is killed costs little once it is known, and nothing acknowledged is lost.

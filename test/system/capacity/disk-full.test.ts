@@ -1,3 +1,4 @@
+// Tier: system
 /** A full disk (protocol section 8): a real one, a small tmpfs, where mounting is permitted. */
 import { execFileSync } from "node:child_process";
 import { readFileSync, rmSync, statfsSync, writeFileSync } from "node:fs";

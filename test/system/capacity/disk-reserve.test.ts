@@ -1,3 +1,4 @@
+// Tier: system
 /** Below the disk reserve, writes get STORAGE_FULL while deletes and reads go on (protocol section 8). */
 
 import { appendFileSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: external
 /** docs/guides/browser.md in a real browser: its programs run as they are printed, over http and over https, with and without proxies. */
 import { createHash, X509Certificate } from "node:crypto";
 import { copyFileSync, existsSync, readFileSync } from "node:fs";

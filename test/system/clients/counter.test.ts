@@ -1,3 +1,4 @@
+// Tier: system, soak only
 /** The counter of examples/, as docs/guides/own-service.md starts it: four processes, of which one is killed and one loses its disk. */
 import { expect, onTestFinished, test } from "vitest";
 import { connectService, newIdentity, type ServiceProxy } from "../../../client/index.ts";

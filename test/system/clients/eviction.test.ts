@@ -1,3 +1,4 @@
+// Tier: system
 /** More clients than a cluster remembers, on real processes (protocol section 3, "Client eviction"). */
 
 import { expect, test } from "vitest";

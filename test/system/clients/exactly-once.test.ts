@@ -1,3 +1,4 @@
+// Tier: external
 /**
  * A lying leader has a put executed and keeps every answer from its client, and the session expires meanwhile (protocol section 3,
  * "Expired sessions"). No SDK may send that put again.

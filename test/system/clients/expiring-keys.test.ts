@@ -1,3 +1,4 @@
+// Tier: system
 /** `--ttl`, `--keep-ttl` and `--time-left` on the command line. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

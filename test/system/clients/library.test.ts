@@ -1,3 +1,4 @@
+// Tier: system
 /** `quorate/server` in one process: four replicas of the example's counter, request verifiers and repliers (docs/guides/own-service.md). */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

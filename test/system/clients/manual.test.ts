@@ -1,3 +1,4 @@
+// Tier: system
 /** The commands and programs of the README, the tour and the SDK guide run as printed, and print what the pages show. */
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";

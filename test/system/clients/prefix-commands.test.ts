@@ -1,3 +1,4 @@
+// Tier: system
 /** `kv list`, `kv put --ttl`, `kv export`, `kv import` and `kv restore` on one prefix. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: system
 /** The tracing and the signed values of examples/recipes/ with real replicas. The other recipes are in recipes-under-faults.test.ts. */
 
 import { AsyncLocalStorage } from "node:async_hooks";

@@ -1,3 +1,4 @@
+// Tier: system
 /** Sessions and identities with real processes (protocol sections 2 and 3). */
 import { join } from "node:path";
 import { expect, test } from "vitest";

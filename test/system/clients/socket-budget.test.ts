@@ -1,3 +1,4 @@
+// Tier: system
 /** Every server that `kv` starts refuses connections beyond the socket budget, and says so once (docs/operating/sizing.md). */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";

@@ -1,3 +1,4 @@
+// Tier: external
 /**
  * Four parties whose admin ports are closed to each other: their names in `kv` and in the logs, and the console's pages
  * about governance in a real browser.

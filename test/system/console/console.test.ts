@@ -1,3 +1,4 @@
+// Tier: external
 /** `kv ui` in a real browser, with a `kv dev` cluster: what the page shows, what its buttons do, and that data is never rendered as HTML. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: external
 /** Real clients of etcd use `kv etcd` (docs/reference/etcd.md): npm's etcd3, and etcd's own command line. */
 import { EtcdLockFailedError, type IKeyValue } from "etcd3";
 import { expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: external
 /** `kv etcd` over HTTP/1.1, HTTP/2, WebSocket and TLS (docs/reference/etcd.md). */
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: external
 /**
  * `kv etcd` gives the same answers as etcd itself: random requests go to both, as JSON. Requests that docs/reference/etcd.md names as different
  * are left out. The test needs the program `etcd`.

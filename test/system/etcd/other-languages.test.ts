@@ -1,3 +1,4 @@
+// Tier: external
 /** The examples of docs/guides/other-languages.md install their packages and run as printed, and also with a password. */
 
 import { writeFileSync } from "node:fs";

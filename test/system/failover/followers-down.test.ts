@@ -1,3 +1,4 @@
+// Tier: system
 /** What a cluster does with one and with two of four replicas down (protocol section 1), with real processes. */
 
 import { expect, test } from "vitest";

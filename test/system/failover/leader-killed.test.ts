@@ -1,3 +1,4 @@
+// Tier: system
 /** The leader exits or freezes under load, alone or with others, and service resumes without help (protocol sections 4 and 5). */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";

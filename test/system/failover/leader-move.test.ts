@@ -1,3 +1,4 @@
+// Tier: system
 /** `kv status`, `kv leader move` and etcd's MoveLeader on real processes (docs/operating/leader.md). */
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";

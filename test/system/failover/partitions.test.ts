@@ -1,3 +1,4 @@
+// Tier: system
 /**
  * Failing links between real replicas (protocol sections 2 and 4): cut, one-way, flapping or delayed. Service continues or resumes
  * by itself, no acknowledged write is lost, and the clients' history is linearizable.

@@ -1,3 +1,4 @@
+// Tier: system
 /** The fault-injecting proxy applies each fault only to the requested pair and direction. */
 import { createServer, connect as dialTcp, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -1,3 +1,4 @@
+// Tier: system
 /** `kv client` on real replicas: expiry, and parties with several main clients. */
 import { join } from "node:path";
 import { expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: external
 /** Clusters that parties have founded, with real processes (protocol section 11, "Founding"). */
 import { copyFileSync, rmSync } from "node:fs";
 import { join } from "node:path";

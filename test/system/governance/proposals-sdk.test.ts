@@ -1,3 +1,4 @@
+// Tier: system
 /** `connectGovernance` against real replicas: from one administrator at level 0 to several, each with its own connection. */
 
 import { readdirSync, readFileSync, rmSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: external, soak only
 /**
  * The guide "Run a cluster with several parties", command by command and under load. Parties share nothing but the public files that the
  * guide tells them to send.

@@ -1,3 +1,4 @@
+// Tier: system
 /** The guide "Share data between parties", command by command, and then what the guide only describes. */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

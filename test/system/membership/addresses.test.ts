@@ -1,3 +1,4 @@
+// Tier: system, soak only
 /** All addresses change at once, and the cluster comes back by what docs/operating/members.md says, command by command (protocol section 7). */
 import { existsSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: system, soak only
 /** Clusters of other sizes (protocol section 1): quorums by formula, f followers killed. */
 import { expect, test } from "vitest";
 import { TestCluster } from "../../support/cluster.ts";

@@ -1,3 +1,4 @@
+// Tier: system
 /** Membership changes through the command line, while real processes serve clients (protocol section 7). */
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";

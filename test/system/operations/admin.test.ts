@@ -1,3 +1,4 @@
+// Tier: system
 /** The admin HTTP endpoints of a running replica (docs/operating/monitoring.md). */
 import { expect, test } from "vitest";
 import { TestCluster } from "../../support/cluster.ts";

@@ -1,3 +1,4 @@
+// Tier: system
 /** Clocks that jump by minutes, hours and years while replicas run (protocol section 4, "Agreed time"). */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: system
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { TestCluster } from "../../support/cluster.ts";

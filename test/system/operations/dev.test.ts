@@ -1,3 +1,4 @@
+// Tier: system
 /** `kv dev`: a whole cluster from one command, stopped by Ctrl-C, with its data kept. */
 import { renameSync } from "node:fs";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: system
 /** Routine events on a server (docs/operating/deploy.md). */
 import { execFileSync } from "node:child_process";
 import { closeSync, constants, openSync, rmSync, writeSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: system
 /** /readyz, the metrics and `kv status` show whether the cluster serves, and a lone surviving replica still serves local reads. */
 
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";

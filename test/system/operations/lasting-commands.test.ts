@@ -1,3 +1,4 @@
+// Tier: system
 /** `kv lock`, `watch`, `etcd`, `ui` and `lease keep` as real processes: signals, terminals, and a cluster that starts later. */
 import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: system
 /** `kv` in unusual environments: behind TLS-only proxies, on Windows, and with an edited cluster file. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";

@@ -1,3 +1,4 @@
+// Tier: external
 /** `kv` and real replicas whose admin ports it cannot reach (protocol section 2, "Sealed requests"). */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

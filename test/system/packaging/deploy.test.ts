@@ -1,3 +1,4 @@
+// Tier: external
 /** Validates the files in deploy/ with their own tools and a real API server. `npm run test:deploy` runs them. */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";

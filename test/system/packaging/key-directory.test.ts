@@ -1,3 +1,4 @@
+// Tier: external, soak only
 /** examples/key-directory/ from an installed package, with its page in a real browser. */
 import { cpSync, mkdirSync, readdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: system
 /** `kv-server` as package managers install it: as a symlink or a wrapper script, in a path with spaces. */
 import { chmodSync, cpSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";

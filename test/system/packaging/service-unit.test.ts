@@ -1,3 +1,4 @@
+// Tier: system
 /**
  * Emulates docs/quorate.service without systemd: the same user, limits, mounts and system call filters. A replica must still be able
  * to rotate and erase its keys, which are outside its data directory.

@@ -1,3 +1,4 @@
+// Tier: system
 /** The SDK as Jest loads it: as CommonJS, in a realm whose arrays differ from those of Node.js. */
 import { execFileSync } from "node:child_process";
 import { readFileSync, symlinkSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: external
 /** `kv audit` with real processes: what the unit tests cannot show, in few clusters. */
 import { spawnSync } from "node:child_process";
 import { copyFileSync, cpSync, mkdirSync, readdirSync, rmSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: external
 /** A real replica that signs two WRITEs is named in a file, which `kv verify` checks (protocol section 12). */
 import { readdirSync, renameSync } from "node:fs";
 import { join } from "node:path";

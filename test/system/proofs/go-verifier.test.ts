@@ -1,3 +1,4 @@
+// Tier: external
 /** Go's sumdb/note and cosmos/ics23 verify the receipts and proofs of a real cluster and its mirror. */
 import { execFile, spawnSync } from "node:child_process";
 import { join } from "node:path";

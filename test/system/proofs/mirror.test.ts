@@ -1,3 +1,4 @@
+// Tier: external
 /** `kv mirror` as a real process with a real cluster (docs/operating/mirrors.md). */
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

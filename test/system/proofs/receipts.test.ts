@@ -1,3 +1,4 @@
+// Tier: external
 /** Receipts from real replicas, checked by `kv verify` from the first cluster.json alone (protocol section 12, "Signing notes"). */
 import { copyFileSync, cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";

@@ -1,3 +1,4 @@
+// Tier: system, soak only
 /**
  * Unreadable sectors (EIO, SIGBUS): the replica repairs itself from its peers, with at most one restart by its supervisor
  * (docs/internals/formats.md, "Damage, a full disk, or the system").

@@ -1,3 +1,4 @@
+// Tier: system
 /** Data deleted under a running replica is detected and repaired like other damage (protocol section 6). */
 import { join } from "node:path";
 import { expect, test } from "vitest";

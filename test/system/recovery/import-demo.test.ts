@@ -1,3 +1,4 @@
+// Tier: system, soak only
 /** Import of many records with a replica killed half-way, exported and compared: as `npm run bench -- debian`, with generated records. */
 import { expect, test } from "vitest";
 import { utf8 } from "../../../protocol/base/bytes.ts";

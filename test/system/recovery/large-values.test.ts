@@ -1,3 +1,4 @@
+// Tier: system
 /** Large values are stored in files outside LevelDB (docs/internals/formats.md, "Value files"). Real processes crash or lose these files. */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: system
 /** The log below a checkpoint is deleted (protocol section 6, "Checkpoints"). */
 import { expect, test } from "vitest";
 import { eventually } from "../../support/eventually.ts";

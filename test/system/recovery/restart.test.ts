@@ -1,3 +1,4 @@
+// Tier: system, soak only
 /** Restarts of real processes under load (protocol section 4, restart rules; section 6). */
 
 import { setTimeout as sleep } from "node:timers/promises";

@@ -1,3 +1,4 @@
+// Tier: system
 /** Disaster recovery from one replica's data, with real processes. */
 
 import { spawnSync } from "node:child_process";

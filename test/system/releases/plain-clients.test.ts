@@ -1,3 +1,4 @@
+// Tier: external
 /** Clients of the released package, which cannot encrypt, until administrators forbid them (docs/operating/upgrading.md). */
 
 import { readFileSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: external
 /** Released programs read an export with marks as they read one without (decision 107). */
 import { expect, test } from "vitest";
 import { TestCluster } from "../../support/cluster.ts";

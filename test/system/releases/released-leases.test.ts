@@ -1,3 +1,4 @@
+// Tier: external
 /** Level 6 protects the leases of the SDK of ec15e44a (docs/internals/store.md, "Lease ids"). */
 
 import { expect, onTestFinished, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: external
 /** Today's SDK shares keys by rules, and the package of b39d6f0e is bound by them (docs/internals/rules.md). */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: external
 /** Values that level 6 allows and released clients cannot decode (docs/internals/store.md, "Large values"). */
 
 import { expect, onTestFinished, test } from "vitest";

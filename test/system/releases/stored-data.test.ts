@@ -1,3 +1,4 @@
+// Tier: external
 /** The samples that were stored when each release was made. They are optional, and not in the repository. */
 
 import { test } from "vitest";

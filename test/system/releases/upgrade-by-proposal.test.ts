@@ -1,3 +1,4 @@
+// Tier: external, soak only
 /** A released cluster whose administrators are several parties reaches the newest level by a proposal. */
 
 import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: external, soak only
 import { variants } from "../../support/soak.ts";
 import { testRollingUpgrade } from "./rolling-upgrade.ts";
 

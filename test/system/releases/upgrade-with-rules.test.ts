@@ -1,3 +1,4 @@
+// Tier: external
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { connect, connectGovernance, op } from "../../../client/index.ts";

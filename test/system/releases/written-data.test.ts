@@ -1,3 +1,4 @@
+// Tier: external
 import { test } from "vitest";
 import { SAMPLES } from "../../support/released-cache.ts";
 import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";

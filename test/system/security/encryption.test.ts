@@ -1,3 +1,4 @@
+// Tier: system
 /**
  * An eavesdropper records everything that replicas and clients send each other while a cluster is founded, serves clients, transfers its state,
  * changes its members and saves a snapshot. The recording shows no key and no value, and all static keys together do not decrypt it later

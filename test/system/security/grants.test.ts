@@ -1,3 +1,4 @@
+// Tier: system
 /** Clients' rights on real processes, from the command line to the disk (protocol section 2, "Rights"). */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: system
 /**
  * Hostile connections to every port of a running cluster (protocol sections 2 and 8): each is closed and counted, the
  * log gets one line per kind, and the load that goes on meanwhile sees no error.

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 import { describe, expect, it } from "vitest";
 import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
 import { LINK_QUEUE_BYTES_MAX } from "../../../protocol/base/limits.ts";

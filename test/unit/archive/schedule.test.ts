@@ -1,3 +1,4 @@
+// Tier: slow-unit
 import { describe, expect, it } from "vitest";
 import { COMMON_ROOT_PERIODS } from "../../../protocol/base/limits.ts";
 import { checkpointDue, commonRootDue, leastPeriod } from "../../../server/archive/checkpoints.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The timeline load generator: its pacing, and that its checks detect a faulty store. */
 import { expect, test } from "vitest";
 import type { Kv } from "../../../client/index.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The key-value model: hand-written anomalies, then generated histories, both legal and mutated. */
 import { describe, expect, test } from "vitest";
 import type { HistoryRecord, KvAnswer, KvOperation } from "../../simulation/checkers/history.ts";

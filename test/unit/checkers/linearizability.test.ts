@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The linearizability search: comparison with brute force, boundary times, step budgets and violation reports. */
 import { describe, expect, test } from "vitest";
 import {

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The linearizability checker must give the same verdicts as Porcupine on its public test histories. */
 
 import { readdirSync, readFileSync } from "node:fs";

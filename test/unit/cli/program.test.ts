@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Usage, exit codes and help of the whole program, without a cluster. */
 import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { CommanderError } from "commander";

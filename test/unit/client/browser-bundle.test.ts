@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** client/browser.ts bundles for a browser without a single Node builtin (ARCHITECTURE.md, layering), and the bundle works. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** A replica's configuration: what loads, and that every error is one line that says what to do. */
 
 import {

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Posting and reading ballots while f replicas lie (protocol section 11, "Proposals and ballots"). */
 import { describe, expect, it } from "vitest";
 import { Survey } from "../../../client/governance/survey.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The states of a proposal, and how it is finished (protocol section 11, "Proposals and ballots"). */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** What a replica signs, and what it refuses (protocol section 12, "Signing notes"). The store and the executor are the real ones. */
 
 import fc from "fast-check";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The trees of simulated replicas: all have the same heads, however they got their state. */
 import { expect, test } from "vitest";
 import type { Executor } from "../../../server/service/executor.ts";

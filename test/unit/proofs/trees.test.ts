@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The trees of a replica on a real executor (protocol section 12, "Trees and heads"). The test decides when slices run. */
 import { describe, expect, it } from "vitest";
 import { bytesOf, utf8 } from "../../../protocol/base/bytes.ts";

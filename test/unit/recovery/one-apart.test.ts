@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /**
  * The cluster is stalled, and the running members are one instance apart, so nothing proves the newer instance
  * (decision 021). Its batch is executed on trial.

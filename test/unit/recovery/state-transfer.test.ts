@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Collaborative state transfer against honest, lying, slow and missing members (protocol section 6). */
 import { describe, expect, it } from "vitest";
 import { CHUNK_BYTES_MIN } from "../../../protocol/base/limits.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /**
  * Restarts from a saved index on a simulated disk, compared with a replica that never stops (docs/internals/store.md,
  * "The saved index").

@@ -1,39 +1,41 @@
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import type { TestModule, TestSpecification } from "vitest/node";
-import { EXTERNAL, GROUPS, LEFT_OUT, SLOW_UNITS, SOAK_GROUPS } from "../../runner/groups.ts";
+import { listGroups, parseTier, TEST_FILES } from "../../runner/groups.ts";
 import { progressReporter } from "../../runner/progress.ts";
 
 const root = join(import.meta.dirname, "../../..");
-const FILES = readdirSync(join(root, "test"), { recursive: true, encoding: "utf8" })
-  .map((path) => `test/${path.replaceAll("\\", "/")}`)
-  .filter((path) => path.endsWith(".test.ts") && !/^test\/(?:soak|deploy)\//.test(path));
 
-const matches = (file: string) => (pattern: string) => file.startsWith(pattern.split("**")[0] ?? "");
-const groupsOf = (file: string) =>
-  [...GROUPS, ...SOAK_GROUPS].filter(
-    ({ include, exclude }) => include.some(matches(file)) && !exclude.some(matches(file)),
+test("a test file states its tier in its first line, and is otherwise a unit test", () => {
+  expect(parseTier("a", "import x;")).toMatchObject({ tier: "unit", soakOnly: false });
+  expect(parseTier("a", "// Tier: slow-unit\nimport x;")).toMatchObject({ tier: "slow-unit", soakOnly: false });
+  expect(parseTier("a", "// Tier: system, soak only\r\n")).toMatchObject({ tier: "system", soakOnly: true });
+  expect(() => parseTier("a", "// Tier: slow\n")).toThrow('a: there is no tier "slow"');
+  expect(() => parseTier("a", "import x;\n// Tier: system\n")).toThrow("first line");
+});
+
+test("no test file outside test/unit and test/scenario lacks its tier", () => {
+  expect(TEST_FILES.filter(({ path, tier }) => tier === "unit" && !/^test\/(?:unit|scenario)\//.test(path))).toEqual(
+    [],
   );
-
-test("every test file that is not left to the soak is in exactly one of the test runner's groups, and every listed file exists", () => {
-  expect(FILES.filter((file) => groupsOf(file).length !== (LEFT_OUT.includes(file) ? 0 : 1))).toEqual([]);
-  expect(
-    [...SLOW_UNITS, ...EXTERNAL, ...LEFT_OUT].filter((pattern) => !FILES.some((file) => matches(file)(pattern))),
-  ).toEqual([]);
 });
 
 test("every test that imports the support for old releases or a browser is in the external group", () => {
-  const needing = FILES.filter((file) =>
-    /from ".*\/support\/(?:released-package|chromium|control-plane)\.ts"/.test(readFileSync(join(root, file), "utf8")),
+  const needing = TEST_FILES.filter(({ path }) =>
+    /from ".*\/support\/(?:released-package|chromium|control-plane)\.ts"/.test(readFileSync(join(root, path), "utf8")),
   );
   expect(needing.length).toBeGreaterThan(10);
-  expect(needing.filter((file) => !EXTERNAL.some(matches(file)))).toEqual([]);
+  expect(needing.filter(({ tier, soakOnly }) => tier !== "external" && tier !== "deploy" && !soakOnly)).toEqual([]);
 });
 
 test("the CI workflow runs every test group", () => {
   const listed = /group: \[(.*)\]/.exec(readFileSync(join(root, ".github/workflows/ci.yml"), "utf8"))?.[1];
-  expect(listed?.split(/,? /).sort()).toEqual(GROUPS.map(({ name }) => name).sort());
+  expect(listed?.split(/,? /).sort()).toEqual(
+    listGroups({ soak: false })
+      .map(({ name }) => name)
+      .sort(),
+  );
 });
 
 test("the test reporter prints progress at most every 5 s, and then the slowest files", () => {

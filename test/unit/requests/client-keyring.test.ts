@@ -1,3 +1,4 @@
+// Tier: slow-unit
 import { expect, test } from "vitest";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../../protocol/crypto/identity.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Both intake stages against the contract suite, and the crash of a worker thread. */
 import { expect, test } from "vitest";
 import type { Digest } from "../../../protocol/base/bytes.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /**
  * Random request streams compared with the reference model, with restarts and state writes at random points (protocol
  * section 3; section 6, "The state root"). Limits are small, so evictions, full windows and dropped replies are

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** A loaded state must need no more heap than a written one, or a nearly full replica could not restart. */
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The shell of a state transfer: real execution over a staged state, fake peers that serve real images (section 6). */
 
 import { describe, expect, it } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: component
 /** What `kv ui` exposes, and to whom: the page, its Content Security Policy, the client key and the token files. */
 import { readFileSync, statSync } from "node:fs";
 import { expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: component
 /** Access control of the local `kv ui` and `kv dev` servers: a token is required; other sites and hosts are refused. */
 import { request } from "node:http";
 import { afterEach, beforeEach, expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: component
 /** An administrator's key never reaches the browser, whatever its file's name and declared role. */
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";

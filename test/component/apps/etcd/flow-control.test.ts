@@ -1,3 +1,4 @@
+// Tier: component
 /** HTTP/2's default window of 64 KiB would limit both directions to that much per round trip. */
 import { once } from "node:events";
 import { connect, createServer as createHttp2Server, type Http2Session } from "node:http2";

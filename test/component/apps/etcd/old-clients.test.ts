@@ -1,3 +1,4 @@
+// Tier: component
 /** The `:authority` of etcd's Go client 3.5.0 on real connections (decision 108). */
 import { once } from "node:events";
 import { createServer as createHttp2Server, type ServerHttp2Stream } from "node:http2";

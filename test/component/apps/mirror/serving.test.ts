@@ -1,3 +1,4 @@
+// Tier: component
 /** The routes of a mirror, its HTTP server, and the commands that read from it. */
 import { once } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: component
 /** Shell completion, tested in real shells. Shells that are not installed are skipped. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";

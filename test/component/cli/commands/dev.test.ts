@@ -1,3 +1,4 @@
+// Tier: component
 /** `kv dev` before it starts anything. */
 import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { createServer } from "node:net";

@@ -1,3 +1,4 @@
+// Tier: component
 /** `kv lock`: its command runs only while the lock is held, in real processes. */
 import { existsSync, readFileSync } from "node:fs";
 import { afterEach, describe, expect, test, vi } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: component
 /** `kv recover` deletes nothing, moves nothing while the server runs, and asks for confirmation. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,3 +1,4 @@
+// Tier: component
 /** Stamps (writer and time) on the command line, over fake replicas with the real service. */
 import { writeFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: component
 /** `kv status`: displays the replicas' reports, and withstands malformed or malicious ones. */
 
 import { writeFileSync } from "node:fs";

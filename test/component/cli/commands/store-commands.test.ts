@@ -1,3 +1,4 @@
+// Tier: component
 /** The commands that need level 2, run end to end against fake replicas with the real service. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { describe, expect, test, vi } from "vitest";

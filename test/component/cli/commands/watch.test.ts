@@ -1,3 +1,4 @@
+// Tier: component
 /** `kv watch`: what it prints of each change, and the commands that it runs, which are real processes. */
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";

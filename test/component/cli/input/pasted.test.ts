@@ -1,3 +1,4 @@
+// Tier: component
 /** Commands printed for copy and paste: a shell must read every argument literally, whatever it contains. */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: component
 /** Whether a process shares its standard input, and the exact bytes of its arguments. Tested in real shells. */
 import { execFileSync } from "node:child_process";
 import { chmodSync, writeFileSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: component
 /** Detecting from its stdout that a kv-server child process has retired. */
 import { writeFileSync } from "node:fs";
 import { pathToFileURL } from "node:url";

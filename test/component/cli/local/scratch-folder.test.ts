@@ -1,3 +1,4 @@
+// Tier: component
 /** A scratch folder does not outlive its process, however that ends. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";

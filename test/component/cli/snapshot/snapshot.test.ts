@@ -1,3 +1,4 @@
+// Tier: component
 /** Snapshot files: a saved one verifies, a modified one does not, and a cluster can be founded from one. */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";

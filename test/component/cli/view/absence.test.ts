@@ -1,3 +1,4 @@
+// Tier: component
 /** Warnings and confirmation prompts before a change that would stop the cluster, on fake replicas. */
 import { writeFileSync } from "node:fs";
 import { beforeEach, expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: component
 /** `kv view`, and the files that `kv init` prepares for it, on fake replicas and fake admin ports. */
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: component
 /** Background work inherits no store of an `AsyncLocalStorage`, in the builds for Node.js and for browsers. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, onTestFinished, test, vi } from "vitest";

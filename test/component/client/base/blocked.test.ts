@@ -1,3 +1,4 @@
+// Tier: component
 /** A program whose event loop was blocked does not blame the cluster. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";

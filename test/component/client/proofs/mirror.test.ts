@@ -1,3 +1,4 @@
+// Tier: component
 /** The reader of mirrors, against honest and lying HTTP servers (protocol section 12, "Mirrors"). */
 import { gzipSync } from "node:zlib";
 import { describe, expect, onTestFinished, test, vi } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: component
 /** The admin port (server/network/admin/admin.ts). */
 import { request as httpRequest } from "node:http";
 import { connect } from "node:net";

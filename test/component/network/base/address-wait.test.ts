@@ -1,3 +1,4 @@
+// Tier: component
 /** Listen addresses that are not yet available at boot (docs/operating/deploy.md). */
 import { createServer } from "node:net";
 import { expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: component
 /** The TLS certificate for wss: errors in its files, and reloading while the replica runs. */
 import { chmodSync, mkdtempSync, rmSync, unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

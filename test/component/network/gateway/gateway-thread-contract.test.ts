@@ -1,3 +1,4 @@
+// Tier: component
 import { whyNoUws } from "../../../../server/network/gateway/uws.ts";
 import { SOAK } from "../../../support/soak.ts";
 import { gatewayContract } from "./gateway-contract.ts";

@@ -1,3 +1,4 @@
+// Tier: component
 /**
  * Behaviour specific to the gateway on a worker thread (server/network/gateway/thread/). gateway-thread-contract.test.ts
  * runs the common gateway contract against it.

@@ -1,3 +1,4 @@
+// Tier: component
 /** The client port with a certificate: the gateway contract over TLS, and ws: and wss: on one port. */
 
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,3 +1,4 @@
+// Tier: component
 import { describe, test } from "vitest";
 import { whyNoUws } from "../../../../server/network/gateway/uws.ts";
 import { SOAK } from "../../../support/soak.ts";

@@ -1,3 +1,4 @@
+// Tier: component
 /** Sealed requests at the client port (protocol section 2), from `MemberRequests` through a real gateway to the routes. */
 
 import { describe, expect, onTestFinished, test } from "vitest";

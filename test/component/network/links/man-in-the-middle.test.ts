@@ -1,3 +1,4 @@
+// Tier: component
 /**
  * Downgrade attacks: a man in the middle tries to make two ends that can encrypt use plaintext (protocol section 2,
  * "Encryption", rules 4 and 5). Real links, gateways and clients, with a proxy between them on loopback.

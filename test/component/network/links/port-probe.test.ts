@@ -1,3 +1,4 @@
+// Tier: component
 /** Probes of real ports. */
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";

@@ -1,3 +1,4 @@
+// Tier: component
 /** Presenting view links to a replica whose view is outdated (protocol section 7), and invalid presentations. */
 import { type AddressInfo, connect, createServer, Socket } from "node:net";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";

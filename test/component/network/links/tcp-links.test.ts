@@ -1,3 +1,4 @@
+// Tier: component
 import { connect, createServer, type Server, Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";

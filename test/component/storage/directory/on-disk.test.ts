@@ -1,3 +1,4 @@
+// Tier: component
 /** Storage on LevelDB: the contract, and tests that need real directories (docs/internals/formats.md). */
 import { execFileSync, spawn } from "node:child_process";
 import { chmod, cp, mkdir, readdir, rename, rm, stat, symlink, writeFile } from "node:fs/promises";

@@ -1,3 +1,4 @@
+// Tier: component
 /** Which errors at startup count as corruption, and which as system errors (docs/internals/formats.md, "At open"). */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";

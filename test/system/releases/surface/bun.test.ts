@@ -1,3 +1,4 @@
+// Tier: external
 /** The built SDK uses the `ws` of Bun 1.3, as that of 3b6550c did. Node.js emulates Bun, with a `ws` that has no event "upgrade". */
 import { createRequire } from "node:module";
 import { expect, onTestFinished, test } from "vitest";

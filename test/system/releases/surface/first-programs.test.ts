@@ -1,3 +1,4 @@
+// Tier: external
 /** Programs as they were written for the first release (3b6550c) compile and run. */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

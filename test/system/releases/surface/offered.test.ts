@@ -1,3 +1,4 @@
+// Tier: external
 /**
  * Today's package offers everything that the released ones did. `COMMIT.txt` lists what that was; with `QUORATE_RECORD=1` and the released
  * packages at hand, this file writes the lists.

@@ -1,3 +1,4 @@
+// Tier: external
 /** Programs that were written against the declarations of a released package compile with today's. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** What the console shows when it compares two versions of a key. */
 import fc from "fast-check";
 import { expect, test } from "vitest";

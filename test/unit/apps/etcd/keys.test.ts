@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The etcd KV service (docs/reference/etcd.md), over the real key-value service. */
 import { describe, expect, test } from "vitest";
 import { type Answer, type ApiServer, base64, startApiServer } from "./fixture.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Health reporting of the API server: `hasleader` and the probe endpoints. */
 import { expect, test } from "vitest";
 import { CLOSE_CODES, REVOKED_REASON } from "../../../../protocol/gateway/client-frames.ts";

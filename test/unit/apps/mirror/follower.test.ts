@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** A mirror follows its cluster (protocol section 12, "Mirrors"), on simulated time. */
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { follow, type Source } from "../../../../apps/mirror/follower.ts";

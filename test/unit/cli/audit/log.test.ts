@@ -1,3 +1,4 @@
+// Tier: slow-unit
 import { describe, expect, it } from "vitest";
 import { bytesOf, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";

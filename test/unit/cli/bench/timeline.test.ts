@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The benchmark timeline: per-interval counts, the longest gap between responses, and replica events. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Output formats for key history, numbers and leases, and lease keep-alive. */
 import { describe, expect, test, vi } from "vitest";
 import { numberText, writeVersions } from "../../../../cli/commands/history.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** `kv init`: the layout, the modes, and that a failure leaves nothing behind. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** What `kv` does about proposals without a connection: the options, and `kv sign` for an exported file. */
 import { readFileSync, truncateSync, writeFileSync } from "node:fs";
 import type { Command } from "commander";

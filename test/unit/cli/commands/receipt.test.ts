@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** `kv receipt` and `--receipt`, against fake replicas with the real store and real notaries. */
 import {
   existsSync,

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** What `kv import` and `kv restore` make of whole, damaged and foreign files. */
 import { describe, expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Offline signing by several administrators with `--sign-only` and `kv sign`, on fake replicas. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { beforeEach, expect, test } from "vitest";

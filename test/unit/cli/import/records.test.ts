@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The import stops at an invalid line, and resolves an unknown outcome before it retries. */
 import { describe, expect, test } from "vitest";
 import { readerOf } from "../../../../cli/import/files.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Records as JSON lines: any bytes round-trip, and an invalid line is rejected with its reason. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** `kv party init` and `kv party found`, and the first state of a replica (protocol section 11, "Founding"). */
 import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Founding with a default quota, and from a snapshot with rules, owners and added clients. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";

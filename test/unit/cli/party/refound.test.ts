@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Founding from a snapshot, by several parties and by one owner (docs/internals/snapshot-format.md, "Founding"). */
 import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";

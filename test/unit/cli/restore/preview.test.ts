@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The plan, the preview and the order of `kv restore`, compared with what the real executor does. */
 import fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** `kv txn`: the text and JSON input are equivalent, errors name their location, and results print in every format. */
 import { readFileSync } from "node:fs";
 import fc from "fast-check";

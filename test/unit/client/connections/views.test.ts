@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Following the chain of views (protocol section 7): adoption, pending requests, lying replicas and the view store. */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

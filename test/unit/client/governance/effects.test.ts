@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** A review shows the difference that the signed steps make, and warns of a rule whose keys can still change. */
 import { describe, expect, test } from "vitest";
 import { type Present, readPresent } from "../../../../client/governance/present.ts";

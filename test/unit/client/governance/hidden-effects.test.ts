@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /**
  * Random proposals run on the real executor: any of their steps, in any order. Whatever a client can do at some stage, and could not do
  * before, the review must have shown. The facts come from the executor and from trial writes, not from the client's own prediction.

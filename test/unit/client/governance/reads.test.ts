@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Reads of names, clients, the record and the standing (protocol section 11): the client against real handlers. */
 import { describe, expect, test } from "vitest";
 import type { MemberAnswer, MemberRequest } from "../../../../client/admin/member-requests.ts";

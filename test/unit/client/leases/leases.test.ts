@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Leases that a client keeps: renewals, and when their signals abort (docs/internals/store.md, "Leases"). */
 import { describe, expect, test } from "vitest";
 import type { Lease } from "../../../../client/base/lease.ts";

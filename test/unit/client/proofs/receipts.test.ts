@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** `kv.receipt` against replicas with real notaries, of which some lie (protocol section 12, "Signing notes"). */
 import { describe, expect, test } from "vitest";
 import { utf8 as textCodec } from "../../../../client/base/codecs.ts";

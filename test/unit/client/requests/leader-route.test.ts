@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /**
  * Requests that go only to the leader, which replies for a quorum (protocol section 3, "Collected replies"), against fake
  * replicas in fake time. Whatever the leader does, the result is correct and its delay is bounded.

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Unordered reads that go only to a quorum (protocol section 3, "Unordered requests"), against fake replicas in fake time. */
 import { describe, expect, test } from "vitest";
 import { Commands } from "../../../../client/commands/commands.ts";

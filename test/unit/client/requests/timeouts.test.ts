@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Bursts of more calls than the cluster serves within the timeout (client/requests/timeouts.ts). */
 import { describe, expect, test } from "vitest";
 import type { Kv } from "../../../../client/kv/kv.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Giving up, unknown outcomes, RESOLVE, sessions (protocol section 3), against fake replicas in fake time. */
 import { describe, expect, test } from "vitest";
 import { QuorateError, type RequestId, UnknownOutcomeError } from "../../../../client/base/errors.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Unordered reads and their ordered fallback (protocol section 3), against fake replicas in fake time. */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /**
  * Watches deliver only proven changes (docs/internals/store.md, "Watches"). Members split random histories into reports at
  * arbitrary revisions, and f members collude. Each delivery must be true, complete and in order, and no quorum may

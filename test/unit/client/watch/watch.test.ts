@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** `Kv.watch` against fake replicas in fake time (docs/internals/store.md, "Watches"). */
 import { describe, expect, expectTypeOf, test } from "vitest";
 import type { Deletion, KeyPut, Progress, Put } from "../../../../client/commands/watch-types.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /**
  * A client cannot block others, whichever replicas can authenticate it (protocol section 4, "Vouching" and "Cautious
  * mode"). The request timeout is 1 s; a message, a disk write and a signature check take 2 ms each.

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The elapsed time by which leases expire (protocol section 4, "Elapsed time"). */
 import { describe, expect, it } from "vitest";
 import {

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Voting on an UPGRADE (protocol section 9). */
 
 import { describe, expect, test } from "vitest";

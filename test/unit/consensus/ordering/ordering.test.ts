@@ -1,3 +1,4 @@
+// Tier: slow-unit
 import { describe, expect, it } from "vitest";
 import { decodeBatch, encodeBatch, historyDigest } from "../../../../protocol/ordering/batch.ts";
 import { type Message, writeStatement } from "../../../../protocol/ordering/messages.ts";

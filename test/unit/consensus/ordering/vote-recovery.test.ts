@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /**
  * Recovery of votes that a replica may have sent but no longer knows (protocol section 4, "Lost journal"): lost disks,
  * disks rolled back to an older copy, and peers that lie about either. Every step checks agreement, and that no replica

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Added clients share their parent's place in the request queue (protocol section 8, "Accounts"). */
 import { expect, it } from "vitest";
 import type { Digest } from "../../../../protocol/base/bytes.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** What a cluster's request queues promise under load (protocol section 8), in the virtual time of `queue-model.ts`. */
 import { beforeAll, describe, expect, it } from "vitest";
 import { variants } from "../../../support/soak.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The inclusion rule, and that a correct leader meets it (protocol section 5, "Inclusion"). */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

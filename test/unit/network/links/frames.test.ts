@@ -1,3 +1,4 @@
+// Tier: slow-unit
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { bytesOf, latin1 } from "../../../../protocol/base/bytes.ts";

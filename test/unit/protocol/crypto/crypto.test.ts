@@ -1,3 +1,4 @@
+// Tier: slow-unit
 import type { JsonWebKeyInput, KeyObject } from "node:crypto";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";

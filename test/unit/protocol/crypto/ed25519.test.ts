@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Signature verification gives the same result on every version of Node.js (decision 045). */
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";

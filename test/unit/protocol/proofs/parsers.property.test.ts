@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Each proof parser rejects its input, or accepts exactly what the matching serializer writes. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Compares the tree with its reference definition, and runs the checker on every possible proof of small trees. */
 import { describe, expect, it } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The replicas' side of watches (docs/internals/store.md, "At the replicas"). */
 import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Each release executes old levels exactly like the release that introduced them (protocol section 9). */
 
 import { readdirSync, readFileSync } from "node:fs";

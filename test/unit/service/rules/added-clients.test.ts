@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** docs/internals/rules.md, "Parties" and "A party's own clients". */
 import { expect, test } from "vitest";
 import { bytesOf, EMPTY } from "../../../../protocol/base/bytes.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Bounds on what one party can make a replica store (docs/internals/rules.md, "Bounds per party"). */
 import { describe, expect, test } from "vitest";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";

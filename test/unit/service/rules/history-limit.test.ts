@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The size of the history under a default quota (docs/internals/rules.md, "Quotas", rule 5). */
 import { expect, test } from "vitest";
 import { type Random, seeded } from "../../../simulation/random.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** One party's leaving costs the others neither history nor quota (docs/internals/rules.md, "Successors" and "Bounds per party"). */
 import { describe, expect, test } from "vitest";
 import { latin1 } from "../../../../protocol/base/bytes.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** docs/internals/rules.md, "Quotas", and the texts of refusals. */
 import { describe, expect, test } from "vitest";
 import { bytesOf, EMPTY, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";

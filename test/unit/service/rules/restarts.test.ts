@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** All that a replica derives in memory for rules, quotas, successors and the history is the same after a restart, at levels 8 and 9. */
 import { expect, test } from "vitest";
 import { bytesOf, latin1 } from "../../../../protocol/base/bytes.ts";

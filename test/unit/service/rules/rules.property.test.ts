@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /**
  * Random commands of four parties give the outcomes, keys and usage that model.ts predicts. A second replica, which
  * restarts and takes state transfers, gives the same bytes.

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Attempts to get around a rule or a quota (docs/internals/rules.md). */
 import { describe, expect, test } from "vitest";
 import { bytesOf, EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Random batches with leases, compared with a simple reference model (docs/internals/store.md, "Leases"). */
 
 import { expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Leases at one replica (docs/internals/store.md, "Leases"). */
 
 import { describe, expect, test } from "vitest";

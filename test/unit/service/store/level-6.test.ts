@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** What level 6 changes in the store: its limits, raiseRevision, and history that expires without further writes. */
 import { describe, expect, test } from "vitest";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** How old versions are removed, and what is read meanwhile (docs/internals/store.md, "History"). */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Who made each change, and when (protocol section 12, "Stamps"). */
 import { describe, expect, test } from "vitest";
 import { bytesOf, type Digest, EMPTY, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /**
  * Random transactions, nested and with ranges, compared with a reference interpreter (interpreter.ts). There are few
  * keys, so that operations often overlap.

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /**
  * Real LevelDB directories after crashes and disk corruption (docs/internals/formats.md, "At open"). Each either opens
  * at an exact instance with the right contents, or the damage is reported and quarantined.

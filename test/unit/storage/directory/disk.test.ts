@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** Storage on the simulated disk: the contract, and injected faults. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

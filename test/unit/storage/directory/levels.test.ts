@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** On-disk format numbers keep an earlier release from opening data that it cannot read (protocol section 9). */
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The journal and the state with value files and CRCs, from level 5 on (docs/internals/formats.md, "Value files"). */
 import { readdir, readFile, rm, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** LevelDB must never return an older version of a key instead of the newest (decision 050). */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /** The contract of storage holds if every value is in a value file, however small it is (docs/internals/formats.md, "Value files"). */
 import { vi } from "vitest";
 import { type Change, isFileValue } from "../../../../storage/base/byte-store.ts";

@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /**
  * Large values in files next to LevelDB: the invariants of storage/leveldb/split-store.ts (docs/internals/formats.md,
  * "Value files").

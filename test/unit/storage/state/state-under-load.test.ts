@@ -1,3 +1,4 @@
+// Tier: slow-unit
 /**
  * LevelDB must return the last written value of each entry, including the client table, while entries are overwritten
  * and deleted and checkpoints are read (decision 050). Set `GROUPS=2000` for a longer run.
