@@ -95,7 +95,7 @@ groups:
               increase(quorate_rejected_total{source="message", from!="unknown"}[10m]) > 0
               or quorate_rejected_total{source="message", from!="unknown"} > 0 unless quorate_rejected_total offset 10m
             )
-            unless quorate_rejected_total{code=~".*_OVERDUE|HELD_.*|NO_SYNC|SLOW_LEADER|CLIENT_NEGLECTED|REQUEST_UNPROVEN|BALLOT_DIVIDED|NOT_A_MEMBER"}
+            unless quorate_rejected_total{code=~".*_OVERDUE|HELD_.*|NO_SYNC|LEADER_DOWN|LEADER_SILENT|SLOW_LEADER|CLIENT_NEGLECTED|REQUEST_UNPROVEN|BALLOT_DIVIDED|NOT_A_MEMBER"}
           )
           or sum by (job, from, code) (increase(quorate_rejected_total{source="message", from!="unknown"}[10m])) > 20
         labels: { severity: warning }
