@@ -17,7 +17,7 @@ export function startExecutor(): Executor {
   const founded = clusterOf(crypto, clusterFile);
   const applied = { instance: 0, digest: founded.genesis, timestampMs: timeMs };
   const executor = new Executor({ crypto, stored, applied, service: kvService, ...foundingOf(founded) });
-  for (const [key, value] of stored) executor.load(key, value);
+  for (const [key, value] of stored) executor.loader.load(key, value);
   return executor;
 }
 

@@ -1,4 +1,5 @@
 /** The generated blocks of docs/reference/store-protocol.md. */
+
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -6,11 +7,11 @@ import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
 import { encodeGrant } from "../../protocol/ordering/grants.ts";
 import { decodeRequest } from "../../protocol/ordering/request.ts";
 import { decodeResults, encodeResults } from "../../protocol/store/commands.ts";
+import { isOperation } from "../../protocol/store/operations.ts";
 import {
   decodeStoreResult,
   encodeStoreCommand,
   encodeStoreResult,
-  isOperation,
   KEY_COUNT_TARGET,
   levelOfCommand,
   RELATIONS,
@@ -77,7 +78,7 @@ function tabulateCommands(exchanges: readonly Exchange[]): string {
       array,
       levelOfCommand(command),
       request,
-      isOperation(command) ? "yes" : "",
+      command.type === "txn" || isOperation(command) ? "yes" : "",
       [...results].join(", "),
       meaning,
     ];

@@ -66,7 +66,7 @@ export class Space {
 
   /**
    * The error code if this replica is too low on space for the request. Once the shortage is in the replicated state,
-   * `Executor.screening.refusal` applies instead.
+   * `Screening.refusal` applies instead.
    */
   refusesGrowth(request: Request): SpaceRefusal | null {
     const shortage = this.#unreported;

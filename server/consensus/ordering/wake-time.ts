@@ -62,7 +62,7 @@ export class WakeTime {
     return 1 + this.#heights.countUpTo(instance, aliveUs) >= view.quorum;
   }
 
-  /** Runs before `Ordering.propose`. */
+  /** Runs before `Proposer.propose`. */
   tick(): void {
     this.#ordering.chain.elapsedTime.look(this.#quorumAt(Number.POSITIVE_INFINITY));
     const leftMs = this.#leftMs;

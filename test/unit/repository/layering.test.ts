@@ -250,8 +250,10 @@ describe("runtime independence", () => {
 });
 
 describe("style", () => {
-  it("no source file outside test/ is longer than 600 lines", () => {
-    const long = [...files].filter(([file, text]) => !file.startsWith("test/") && text.split("\n").length > 600);
+  it("no source file outside test/ has more than 500 lines of code", () => {
+    const countCode = (text: string) =>
+      text.split("\n").filter((line) => !/^\s*(?:\/\/|\/\*|\*[ /]|\*?$)/.test(line)).length;
+    const long = [...files].filter(([file, text]) => !file.startsWith("test/") && countCode(text) > 500);
     expect(long.map(([file]) => file)).toEqual([]);
   });
 
