@@ -1,7 +1,7 @@
 /** Queues the commands of one lane, and bundles them in order into requests (protocol section 3). */
 import { assert } from "../../protocol/base/errors.ts";
 import { CACHED_REPLY_BYTES_MAX, REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX } from "../../protocol/base/limits.ts";
-import type { Call, Lane } from "./call.ts";
+import { type Call, createList, type Lane } from "./call.ts";
 import type { Timeouts } from "./timeouts.ts";
 
 const HEADER_BYTES = 256;
@@ -70,7 +70,7 @@ export class LaneQueue {
    * calls are done.
    */
   take(bytesMax: number): Call[] {
-    const bundle = Array.of<Call>(); // not a literal; see call.ts
+    const bundle = createList<Call>();
     let bytes = 0;
     const countMax = this.#countMax;
     if (this.#alone > 0) this.#alone--;
@@ -115,7 +115,7 @@ export class LaneQueue {
 
   drain(): Call[] {
     const calls = this.#calls.slice(this.#head).filter((call) => !call.done);
-    this.#calls = Array.of();
+    this.#calls = createList();
     this.#head = 0;
     this.#bytes = 0;
     return calls;
@@ -130,7 +130,7 @@ export class LaneQueue {
 
   #shrink(): void {
     if (this.#head === this.#calls.length) {
-      this.#calls = Array.of();
+      this.#calls = createList();
       this.#head = 0;
       this.#timeoutAt = Number.POSITIVE_INFINITY;
     } else if (this.#head > 4_096) {

@@ -2,13 +2,15 @@
  * Counts the members' verified replies to a request as votes (protocol section 3). Only the latest reply of each member
  * counts.
  */
+
 import { type Digest, EMPTY } from "../../protocol/base/bytes.ts";
 import type { Reply, ReplyStatus } from "../../protocol/gateway/client-frames.ts";
 import type { View } from "../../protocol/ordering/view.ts";
+import { createList } from "./call.ts";
 
 /** The votes, indexed by the members' positions in the view. */
 export class Votes {
-  readonly #replies = Array.of<Reply | undefined>(); // not a literal; see call.ts
+  readonly #replies = createList<Reply | undefined>();
   #voters = 0;
 
   constructor(n: number) {
