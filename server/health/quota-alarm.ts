@@ -4,10 +4,7 @@ import type { Alarm } from "../../protocol/status.ts";
 import type { Executor } from "../service/executor.ts";
 
 export function quotaAlarm(
-  {
-    governed: { rules },
-    history,
-  }: Pick<Executor, "history"> & { readonly governed: Pick<Executor["governed"], "rules"> },
+  { governed: { rules }, history }: Pick<Executor, "governed" | "history">,
   { diskBytes, heapBytes, sinceMs }: Readonly<Record<"diskBytes" | "heapBytes" | "sinceMs", number>>,
 ): Alarm | null {
   const quotas = rules?.usage.reduce((sum, { quota }) => sum + (quota ?? 0), 0) ?? 0;

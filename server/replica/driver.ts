@@ -52,13 +52,13 @@ export class Driver {
   readonly intake: Intake;
   readonly notary: Notary;
   readonly archive: Archive;
-  readonly #audience: Audience;
   readonly space: Space;
-  readonly #wakeUp: WakeUp;
   readonly steps: StepRecorder;
   readonly trees: Trees;
   readonly readiness: Readiness;
   readonly leaderHint: LeaderHint;
+  readonly #audience: Audience;
+  readonly #wakeUp: WakeUp;
   readonly #effects: Effects;
   readonly #parts: ReplicaParts;
   readonly #execution: Execution;

@@ -1,3 +1,5 @@
+/** Performs the effects of the core. The result of an asynchronous one returns as an input with the same ticket. */
+
 import { assertNever } from "../../protocol/base/errors.ts";
 import type { Archive } from "../archive/archive.ts";
 import type { CoreRecord, Effect, Input, Ticket } from "../consensus/state/contract.ts";

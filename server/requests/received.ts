@@ -1,3 +1,5 @@
+/** A request in the intake, with the connection that gets its answer. */
+
 import type { Envelope, Request } from "../../protocol/ordering/request.ts";
 import { costOf } from "../consensus/queue/client-queue.ts";
 import type { ClientConnection } from "../network/base/contract.ts";

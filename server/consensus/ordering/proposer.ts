@@ -1,3 +1,5 @@
+/** The leader's side of the normal case (protocol section 4): proposes a batch when batching.ts wants one and permission.ts allows it. */
+
 import { assert, isRejection } from "../../../protocol/base/errors.ts";
 import { type Batch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";

@@ -5,7 +5,7 @@ const MIB = 2 ** 20;
 
 function detailOf(quotas: readonly (number | null)[], diskMib: number, heapMib: number): string | undefined {
   const executor = {
-    rules: { usage: quotas.map((quota) => ({ quota: quota && quota * MIB })) },
+    governed: { rules: { usage: quotas.map((quota) => ({ quota: quota && quota * MIB })) } },
     history: { kept: { most: { bytes: 100 * MIB } } },
   } as unknown as Parameters<typeof quotaAlarm>[0];
   return quotaAlarm(executor, { diskBytes: diskMib * MIB, heapBytes: heapMib * MIB, sinceMs: 1 })?.detail;
