@@ -23,8 +23,7 @@ import type { Key } from "../base/kv-types.ts";
 import { Scope } from "../commands/scope.ts";
 import type { Condition, Operation } from "../commands/txn-types.ts";
 import { comparisonOf } from "../kv/transaction.ts";
-import { rangeOf } from "./after-steps.ts";
-import { guardedBy, idOf, type Present } from "./present.ts";
+import { guardedBy, idOf, type Present, rangesAtStake } from "./present.ts";
 import { keysIn } from "./settling.ts";
 
 type Value = string | Uint8Array;
@@ -59,7 +58,7 @@ export function jointStep(change: JointChange, present?: Present | null, level: 
   if (change.type === "compact") return encodeStep("apply", { type: "compact", revision: numberOf(change.revision) });
   const operations = operationsOf(change);
   const conditions = change.type === "write" ? (change.if ?? []).map((each) => comparisonOf(scope, each)) : [];
-  const pinned = operations.map(rangeOf);
+  const pinned = rangesAtStake(operations);
   // Under an `owned` rule the last writer owns a key, so the keys under a new rule must not change after approval.
   if (
     change.type === "rule" &&
@@ -67,7 +66,7 @@ export function jointStep(change: JointChange, present?: Present | null, level: 
     !present?.rulePrefixes.includes(latin1(boundOf(change.prefix)))
   )
     pinned.push(rangeOfPrefix(latin1(boundOf(change.prefix))));
-  const guarded = guardedBy(conditions);
+  const guarded = guardedBy(conditions, present);
   for (const range of change.compare === false ? [] : pinned) {
     const found = present?.of(range);
     if (!found || found.more || guarded.has(idOf(range))) continue;

@@ -21,7 +21,7 @@ import { rangeOf } from "./after-steps.ts";
 import type { DescriptionContext, Field, Words } from "./description.ts";
 import { quotedKey } from "./effects/phrases.ts";
 import { reachesPolicy } from "./effects/writes.ts";
-import { guardedBy, idOf } from "./present.ts";
+import { guardedBy, idOf, rangesAtStake } from "./present.ts";
 import { leaseWarnings, ruleWarnings } from "./rule-warnings.ts";
 
 const TITLE_KEY_BYTES_MAX = 64;
@@ -37,7 +37,9 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
   const meanings = operations.map((operation) => meaningOf(context, operation));
   const ranges = operations.map(rangeOf);
   const guarded = guardedBy(conditions, context.present);
-  const unguarded = ranges.filter((range) => !guarded.has(idOf(range))).map(keysText);
+  const unguarded = rangesAtStake(operations)
+    .filter((range) => !guarded.has(idOf(range)))
+    .map(keysText);
   const others =
     operations.length < 2 ? "" : `, and ${operations.length - 1} more change${operations.length > 2 ? "s" : ""}`;
   const isHidden = operations.length > 1 || operations[0]?.type === "deleteRange";

@@ -6,7 +6,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { decodeJointWrite, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { OFFER_PREFIX, QUOTA_PREFIX, RULE_PREFIX, SUCCESSOR_PREFIX } from "../../protocol/governance/rules.ts";
-import { type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { isOneKey, type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { namedClientsIn } from "./access.ts";
@@ -16,6 +16,7 @@ import { type ClusterUsage, readUsage, type UsageSources } from "./consequences.
 import { type Contents, rangesOfOwners } from "./effects/owners.ts";
 import { PossibleStates } from "./effects/possible-states.ts";
 import type { GovernanceReads } from "./reads.ts";
+import type { PresentRange } from "./settling.ts";
 
 /** `of` knows each range that a step writes or offers, the prefix of each rule that it sets, and the ranges whose owners can change. */
 export interface Present extends Access, Contents {
@@ -97,7 +98,7 @@ function rangesIn(step: Step): KeyRange[] {
     const range = rangeOf(operation);
     const key = operation.type === "put" ? range.from : "";
     if (key.startsWith(RULE_PREFIX)) return [range, rangeOfPrefix(key.slice(RULE_PREFIX.length))];
-    return key.startsWith(OFFER_PREFIX) ? [range, rangeOfKey(key.slice(OFFER_PREFIX.length))] : [range];
+    return rangesAtStake([operation]);
   });
 }
 
@@ -105,15 +106,30 @@ export function idOf({ from, to }: KeyRange): string {
   return JSON.stringify([from, to]);
 }
 
-/** The ids of the ranges that these conditions protect from being overwritten. A bound above the `present` revision protects nothing. */
-export function guardedBy(conditions: readonly Comparison[], present?: Present | null): Set<string> {
-  const pinning = conditions.filter((condition) => {
-    const [target, relation] = [TARGETS[condition.target], RELATIONS[condition.relation]];
-    if (target === undefined || target === "lease") return false;
-    const found = target === "modRevision" ? present?.of(rangeOf(condition)) : undefined;
-    return (
-      relation === "=" || (relation === "<" && (!found || found.more || condition.number <= found.modRevision + 1))
-    );
+/** The ranges that these operations write, or let a party write by an offer; each once. */
+export function rangesAtStake(operations: readonly JointOperation[]): KeyRange[] {
+  const ranges = operations.flatMap((operation) => {
+    const range = rangeOf(operation);
+    const isOffer = operation.type === "put" && range.from.startsWith(OFFER_PREFIX);
+    return isOffer ? [range, rangeOfKey(range.from.slice(OFFER_PREFIX.length))] : [range];
   });
-  return new Set(pinning.map(rangeOf).map(idOf));
+  return [...new Map(ranges.map((range) => [idOf(range), range])).values()];
+}
+
+/** The ids of the ranges in which these conditions protect later writes from being overwritten. */
+export function guardedBy(conditions: readonly Comparison[], present: Present | null | undefined): Set<string> {
+  const guards = conditions.filter((condition) => isGuard(condition, present?.of(rangeOf(condition))));
+  return new Set(guards.map(rangeOf).map(idOf));
+}
+
+function isGuard(condition: Comparison, found: PresentRange | undefined): boolean {
+  const [target, relation] = [TARGETS[condition.target], RELATIONS[condition.relation]];
+  const pinsOneKey = relation === "=" && isOneKey(rangeOf(condition));
+  if (target === "value") return pinsOneKey;
+  if (target === undefined || target === "lease" || (relation !== "=" && relation !== "<")) return false;
+  const highest = relation === "=" ? condition.number : condition.number - 1;
+  // A write keeps `createRevision`, and `version` starts again after a deletion. So these guard only absence.
+  if (target !== "modRevision") return highest <= 0;
+  // A key that was deleted since the proposal has no revision to judge by.
+  return !found || highest <= found.modRevision || (pinsOneKey && found.modRevision === 0);
 }

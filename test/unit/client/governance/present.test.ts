@@ -1,0 +1,76 @@
+/** Which comparisons protect the keys that a review has shown, on the real executor. */
+import { expect, it } from "vitest";
+import { type JointChange, jointStep } from "../../../../client/governance/joint-steps.ts";
+import { readPresent } from "../../../../client/governance/present.ts";
+import { reviewLines } from "../../../../client/governance/review.ts";
+import { compare, op } from "../../../../client/kv/operations.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { offer, outcome, rule, Shared } from "../../service/rules/fixture.ts";
+import { put, remove } from "../../service/store/fixture.ts";
+import { reviewed } from "./named-parties.ts";
+import { readsOf } from "./party-reads.ts";
+
+async function proposed(cluster: Shared, change: JointChange) {
+  const sources = readsOf(cluster);
+  const names = await sources.reads.names({});
+  const present = await readPresent(sources, { steps: [jointStep(change)], level: LEVEL_NEWEST, names }, {});
+  const step = jointStep(change, present, LEVEL_NEWEST);
+  return {
+    text: reviewLines(reviewed([step], { chain: sources.chain, names, present })).join("\n"),
+    execute: () => outcome(cluster.submit(cluster.signed("apply", step.body))),
+  };
+}
+
+function withKeys(...keys: string[]): Shared {
+  const cluster = new Shared();
+  cluster.tries("bob", ...keys.map((key) => put(key, "old")));
+  return cluster;
+}
+
+it.each([
+  ["createRevision =", compare("k").createRevision("=", 1n)],
+  ["createRevision <", compare("k").createRevision("<", 9n)],
+  ["version <", compare("k").version("<", 9n)],
+  ["value <", compare("k").value("<", "z")],
+  ["modRevision < a later one", compare("k").modRevision("<", 9n)],
+  ["modRevision = a later one", compare("k").modRevision("=", 2n)],
+])("the comparison %s does not count as a guard", async (_, condition) => {
+  const cluster = withKeys("k");
+  const change = { type: "write", if: [condition], do: [op.put("k", "joint")] } as const;
+  expect.soft((await proposed(cluster, { ...change, compare: false })).text).toContain('no comparison guards "k"');
+  const { execute } = await proposed(cluster, change);
+  cluster.run("bob", put("k", "new"));
+  expect([execute(), cluster.value("k")]).toEqual(["CONFLICT", "new"]);
+});
+
+it("comparisons with the present revision, an exact value or absence are guards", async () => {
+  const conditions = [compare("a").modRevision("=", 1n), compare("b").value("=", "old"), compare("c").missing()];
+  const change = { type: "write", if: conditions, do: ["a", "b", "c"].map((key) => op.put(key, "1")) } as const;
+  const { text, execute } = await proposed(withKeys("a", "b"), change);
+  expect(text.match(/only if|warning/g)).toEqual(["only if", "only if", "only if"]);
+  expect(execute()).toBe("executed");
+});
+
+it("a review warns of an owned rule that takes effect only after its keys are rewritten", async () => {
+  const cluster = withKeys("n/a");
+  const { text, execute } = await proposed(cluster, {
+    type: "write",
+    if: [compare({ prefix: "n/" }).modRevision("=", 2n)],
+    do: [op.put(".quorate/rule/n/", "owned")],
+  });
+  cluster.run("dave", put("n/a", "taken"));
+  expect([execute(), ...cluster.tries("bob", put("n/a", "back"))]).toEqual(["executed", "NOT_PERMITTED"]);
+  expect(text).toContain("a party that overwrites one before the last approval will own it");
+});
+
+it("a proposed offer is void once its key has another owner", async () => {
+  const cluster = Shared.with(rule("n/", "owned"));
+  cluster.run("bob", put("n/a", "1"));
+  const change = { type: "write", if: [compare(offer("n/a")).missing()], do: [op.put(offer("n/a"), "dave")] } as const;
+  expect.soft((await proposed(cluster, { ...change, compare: false })).text).toContain('no comparison guards "n/a"');
+  const { text, execute } = await proposed(cluster, change);
+  expect(text).toContain('dave may take "n/a" from bob');
+  cluster.run("bob", remove("n/a"));
+  cluster.run("carol", put("n/a", "2"));
+  expect([execute(), ...cluster.tries("dave", put("n/a", "3"))]).toEqual(["CONFLICT", "NOT_PERMITTED"]);
+});
