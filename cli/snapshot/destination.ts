@@ -1,9 +1,10 @@
 /** Where a snapshot goes. Every destination gets only a complete snapshot, and a pipe or device is never replaced. */
-import { createReadStream, createWriteStream, realpathSync, type Stats, statSync } from "node:fs";
+import { createReadStream, createWriteStream, readFileSync, realpathSync, type Stats, statSync } from "node:fs";
 import { rename } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
+import { fileText } from "../../protocol/config/file-text.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
@@ -16,6 +17,7 @@ export type Destination =
 
 /** Paths under /dev and /proc are written in place, not replaced. */
 const SYSTEM_FOLDERS = /^\/(?:dev|proc)\//;
+const KEY_FILE_BYTES_MAX = 4_096;
 
 /** Checked before the snapshot is fetched, which may take long. @throws CommandExit (usage) */
 export function destinationAt(path: string, { stdout }: Pick<Io, "stdout">): Destination {
@@ -34,8 +36,19 @@ export function destinationAt(path: string, { stdout }: Pick<Io, "stdout">): Des
     throw usageError(`${path} is a directory; specify a file in it, like ${join(path, "backup.qsnap")}`);
   }
   if (stat.isSocket()) throw usageError(`${path} is a socket; specify a file or a pipe, or - for stdout`);
+  if (isKeyFile(path, stat))
+    throw usageError(`${path} holds a private key, so it will not be overwritten; choose another file`);
   if (!stat.isFile() || SYSTEM_FOLDERS.test(resolve(path))) return { type: "pipe", path };
   return { type: "file", path: realpathSync(path) };
+}
+
+function isKeyFile(path: string, stat: Stats): boolean {
+  if (!stat.isFile() || stat.size === 0 || stat.size > KEY_FILE_BYTES_MAX) return false;
+  try {
+    return "signSeed" in JSON.parse(fileText(readFileSync(path)));
+  } catch {
+    return false;
+  }
 }
 
 function statOf(path: string): Stats | undefined {
