@@ -50,7 +50,7 @@ test.each([
       const transport = altered(world.transport(0), (frame, { id }) => (withheld(frame, id) ? [] : [frame]));
       const [writer, reader] = await Promise.all([world.connect("writer", 0, transport), world.connect("reader", 1)]);
       await setLow(world, [1, 2]);
-      Object.assign(world.machines[liar]?.executor as object, { refusal: () => null });
+      Object.assign(world.machines[liar]?.executor?.screening as object, { refusal: () => null });
       await expect(writer.put("new", "v", { timeoutMs: 5_000 })).rejects.toThrow();
       expect(await reader.count({ prefix: "" })).toBe(0);
     });
@@ -62,7 +62,7 @@ test("a leader that ignores low-disk reports is replaced", async () => {
   const world = new FaultFreeWorld({});
   await world.play(30, async () => {
     const kv = await world.connect("writer", 0);
-    Object.assign(world.machines[0]?.executor as object, { proven: () => false, settled: () => true });
+    Object.assign(world.machines[0]?.executor?.screening as object, { proven: () => false, settled: () => true });
     await setLow(world, [1, 2]);
     await world.scheduler.sleep(5 * SECOND_US);
     expect(world.highestRegency).toBe(1);

@@ -101,7 +101,7 @@ describe("kv party found --from-snapshot", () => {
     expect(out).not.toContain(hex(expired.id));
     expect(err).toMatch(/clients of erin keep their rights.*threshold of 1, each party can change the cluster alone/s);
     const { executor, entries } = await parties.start("alice");
-    expect(executor).toMatchObject({ maxClients: 500, retention: HISTORY, clientsMustEncrypt: true });
+    expect(executor.governed).toMatchObject({ maxClients: 500, retention: HISTORY, clientsMustEncrypt: true });
     expect([...executor.governed.names.all.values()].filter((name) => /erin|owner/.test(name))).toEqual(["erin/app"]);
     expect(executor.governed.grants.rightsOf(expiring.id, 0)).toMatchObject({ expiresMs: expiring.expiresMs });
     expect(await writesOf(app.id, founder, expired.id)).toEqual([app.write, [""], null]);

@@ -1,3 +1,4 @@
+// Tier: component
 /** `npm start` builds only if the build is missing or outdated. */
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
