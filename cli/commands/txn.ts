@@ -42,6 +42,7 @@ JSON\\n". Lines that begin with # are ignored. Input that begins with { is read 
 {"if":[{"key":"a","target":"value","relation":"=","operand":"1"},{"key":"b","missing":true}],
  "do":[{"type":"put","key":"b","value":"1"}],"else":[{"type":"txn","if":[],"do":[]}]}
 Fields that end in Base64, such as keyBase64, are for bytes that are not UTF-8.
+Text has no end mark: input that is cut short runs as far as it goes, perhaps with a shorter prefix. Programs should send JSON.
 
 With --propose, a transaction can contain only conditions, puts and deletes, and is limited to 64 KiB.
 A receipt shows the changes. If there are none, it shows the keys that the transaction names.
