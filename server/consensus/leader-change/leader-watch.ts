@@ -19,6 +19,7 @@ import { diskAllowanceUs, distanceAllowanceUs, transferOf } from "../state/allow
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
+import { synchronizerOf } from "../state/selection.ts";
 import { Inclusion } from "../suspicion/inclusion.ts";
 import type { Suspicion, Waiting } from "../suspicion/suspicion.ts";
 import type { PreVote } from "./pre-vote.ts";
@@ -54,7 +55,8 @@ export class LeaderWatch implements Listener {
     this.#suspicion = suspicion;
     this.#parts = parts;
     const { requestTimeoutUs, arrivals, view } = context;
-    this.#backstop = new Backstop({ requestTimeoutUs, usPerByte: arrivals.usPerByte }, view.f);
+    const leader = synchronizerOf(view, parts.regency.number);
+    this.#backstop = new Backstop({ requestTimeoutUs, usPerByte: arrivals.usPerByte }, { f: view.f, leader });
     this.#inclusion = new Inclusion({
       graceUs: requestTimeoutUs * TIMES_T.grace[view.faultModel],
       priorityBatch: { requestsMax: context.options.batchRequestsMax, bytesMax: context.priorityBytesMax },
@@ -179,7 +181,7 @@ export class LeaderWatch implements Listener {
   onRegency(failed: ReplicaId): void {
     const { catchUp, caution, regency, ordering } = this.#parts;
     this.#regencySinceUs = this.#context.nowUs;
-    this.#backstop.regencyInstalled(this.#context.nowUs);
+    this.#backstop.regencyInstalled(this.#context.nowUs, synchronizerOf(this.#context.view, regency.number));
     this.#inclusion.leaderChanged(this.#context.nowUs);
     const blamed = catchUp.behind || caution.begins ? null : failed;
     this.#suspicion.regencyInstalled(this.#context.nowUs, blamed);

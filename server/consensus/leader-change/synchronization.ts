@@ -176,7 +176,7 @@ export class Synchronization implements Listener {
     const idle = this.#ordering.proposedSinceUs === null;
     if ((news || idle) && this.#ordering.acts(from)) this.leaveRegency();
     // The sender may still need a STOP that this replica sent before a restart. A lower STOP is joined only to help a member reach its
-    // regency floor. Otherwise any one member and a recovered replica could replace the leader.
+    // regency floor. A faulty member can claim to need that, and so replace the leader up to n times after a recovery (decision 015).
     if (regency >= this.#askedFor || this.#history.abstains(from)) this.#want(Math.min(regency, this.#askedFor));
     if (news) this.#countStops();
   }

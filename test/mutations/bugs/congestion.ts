@@ -30,6 +30,24 @@ export const BUGS: readonly Mutation[] = [
     replace: "0",
   },
   {
+    name: "returning-leader-gets-new-time",
+    breaks: "availability",
+    rule: "5: a leader that returns gets only the rest of its backstop",
+    foundBy: "test/unit/consensus/deadlines/returning-leader.test.ts",
+    file: "server/consensus/deadlines/backstop.ts",
+    find: "keptUs ??",
+    replace: "",
+  },
+  {
+    name: "idle-regencies-double-the-backstop",
+    breaks: "availability",
+    rule: "5: only stalled regencies double a backstop",
+    foundBy: "test/unit/consensus/deadlines/backstop.test.ts",
+    file: "server/consensus/deadlines/backstop.ts",
+    find: "if (this.#isStalled)",
+    replace: "",
+  },
+  {
     name: "backstop-moves",
     breaks: "availability",
     rule: "5: a backstop is computed once in a regency",
@@ -53,7 +71,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: only its own expiry doubles a backstop",
     foundBy: "test/unit/consensus/deadlines/backstop.test.ts",
     file: "server/consensus/deadlines/backstop.ts",
-    find: "(known.provable === null ? 0 : 1)",
+    find: "(hasExpired && !isRepeated ? 1 : 0)",
     replace: "1",
   },
   {

@@ -15,7 +15,7 @@ function confirmedAt(confirmedUs: number) {
 }
 
 function started(): Backstop {
-  const backstop = new Backstop(SETTINGS, 1);
+  const backstop = new Backstop(SETTINGS, { f: 1, leader: 0 });
   backstop.hasExpired([], 0, CURRENT);
   return backstop;
 }
@@ -58,20 +58,44 @@ describe("a request's backstop", () => {
   it("starts again in a new regency, and doubles only if it has expired", () => {
     const [backstop, waiting] = [started(), confirmedAt(0)];
     backstop.hasExpired([waiting], 0, CURRENT);
-    backstop.regencyInstalled(5);
+    backstop.regencyInstalled(5, 1);
     expectExpiryAt(backstop, waiting, 5 + B_US);
-    backstop.regencyInstalled(2 * B_US);
+    backstop.regencyInstalled(2 * B_US, 2);
     expectExpiryAt(backstop, confirmedAt(0), 3 * B_US);
     expectExpiryAt(backstop, waiting, 4 * B_US);
   });
 
-  it("doubles for new requests too after more regencies without a decision than one faulty member can cause", () => {
+  it("gives a returning leader only the time that it had left, until it has expired under more than f leaders", () => {
+    const [backstop, waiting] = [started(), confirmedAt(0)];
+    backstop.hasExpired([waiting], 0, CURRENT);
+    backstop.regencyInstalled(1_000, 1);
+    backstop.hasExpired([waiting], 1_000, CURRENT);
+    backstop.regencyInstalled(1_005, 0);
+    expectExpiryAt(backstop, waiting, B_US + 5);
+    for (const atUs of [B_US + 10, B_US + 20]) {
+      backstop.regencyInstalled(atUs, 0);
+      expectExpiryAt(backstop, waiting, atUs);
+    }
+    backstop.regencyInstalled(2 * B_US, 1);
+    expectExpiryAt(backstop, waiting, 3 * B_US - 5);
+    backstop.regencyInstalled(3 * B_US, 0);
+    expectExpiryAt(backstop, waiting, 7 * B_US);
+  });
+
+  it("doubles for new requests too after more stalled regencies than one faulty member can cause", () => {
     const backstop = started();
-    for (let count = 0; count < 3; count++) backstop.regencyInstalled(0);
-    expectExpiryAt(backstop, confirmedAt(0), B_US);
-    backstop.regencyInstalled(0);
-    expectExpiryAt(backstop, confirmedAt(0), 2 * B_US);
+    for (let regency = 1; regency <= 4; regency++) {
+      expectExpiryAt(backstop, confirmedAt(0), regency * B_US);
+      backstop.regencyInstalled(regency * B_US, regency % 4);
+    }
+    expectExpiryAt(backstop, confirmedAt(0), 6 * B_US);
     backstop.decided();
+    expectExpiryAt(backstop, confirmedAt(0), 5 * B_US);
+  });
+
+  it("does not double after regencies in which no request waited", () => {
+    const backstop = started();
+    for (let regency = 1; regency <= 8; regency++) backstop.regencyInstalled(0, regency % 4);
     expectExpiryAt(backstop, confirmedAt(0), B_US);
   });
 
