@@ -1,4 +1,5 @@
 /** Encodes a write, rule or quota that administrators approve jointly as an APPLY statement (docs/internals/rules.md, "Joint writes"). */
+
 import { bytesOf, EMPTY, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -23,7 +24,8 @@ import type { Key } from "../base/kv-types.ts";
 import { Scope } from "../commands/scope.ts";
 import type { Condition, Operation } from "../commands/txn-types.ts";
 import { comparisonOf } from "../kv/transaction.ts";
-import { guardedBy, idOf, type Present, rangesAtStake } from "./present.ts";
+import { rangeOf } from "./after-steps.ts";
+import { idOf, type Present, rangesAtStake } from "./present.ts";
 import { keysIn } from "./settling.ts";
 
 type Value = string | Uint8Array;
@@ -58,7 +60,7 @@ export function jointStep(change: JointChange, present?: Present | null, level: 
   if (change.type === "compact") return encodeStep("apply", { type: "compact", revision: numberOf(change.revision) });
   const operations = operationsOf(change);
   const conditions = change.type === "write" ? (change.if ?? []).map((each) => comparisonOf(scope, each)) : [];
-  const pinned = rangesAtStake(operations);
+  const pinned = operations.map(rangeOf);
   // Under an `owned` rule the last writer owns a key, so the keys under a new rule must not change after approval.
   if (
     change.type === "rule" &&
@@ -66,23 +68,36 @@ export function jointStep(change: JointChange, present?: Present | null, level: 
     !present?.rulePrefixes.includes(latin1(boundOf(change.prefix)))
   )
     pinned.push(rangeOfPrefix(latin1(boundOf(change.prefix))));
-  const guarded = guardedBy(conditions, present);
-  for (const range of change.compare === false ? [] : pinned) {
+  const written = new Set(pinned.map(idOf));
+  const guarded = new Set(conditions.filter(replacesDefault).map(rangeOf).map(idOf));
+  const offered = rangesAtStake(operations).filter((range) => !written.has(idOf(range)));
+  const pin = (range: KeyRange): Comparison[] => {
     const found = present?.of(range);
-    if (!found || found.more || guarded.has(idOf(range))) continue;
+    if (change.compare === false || !found || found.more || guarded.has(idOf(range))) return [];
     // What a client wrote under a prefix of the policy counts as absent, so that it cannot void the proposal.
     const isOfPolicy = level >= SINCE.unvetoedRules && isOneKey(range) && isPolicyOrSuccessorKey(range.from);
     const isAbsent = isOfPolicy && !found.writers.some(({ id }) => latin1(id) === JOINT_WRITER);
     const comparison = unchanged(range, isAbsent ? 0 : found.modRevision);
-    conditions.push(comparison);
-    if (level >= SINCE.keyCounts && !isOneKey(range))
-      conditions.push({
-        ...comparison,
-        target: KEY_COUNT_TARGET,
-        relation: RELATIONS.indexOf("="),
-        number: keysIn(found),
-      });
-  }
+    if (level < SINCE.keyCounts || isOneKey(range)) return [comparison];
+    return [
+      comparison,
+      { ...comparison, target: KEY_COUNT_TARGET, relation: RELATIONS.indexOf("="), number: keysIn(found) },
+    ];
+  };
+  const needed = [...conditions, ...pinned.flatMap(pin)];
+  // Offered keys are compared only if that fits. Otherwise the review warns.
+  const complete = encodeWithinLimits([...needed, ...offered.flatMap(pin)], operations);
+  const step = complete instanceof QuorateError ? encodeWithinLimits(needed, operations) : complete;
+  if (step instanceof QuorateError) throw step;
+  return step;
+}
+
+/** The caller's own condition may be weaker on purpose. The review warns if it is. */
+function replacesDefault({ target, relation }: Comparison): boolean {
+  return TARGETS[target] !== "lease" && (RELATIONS[relation] === "=" || RELATIONS[relation] === "<");
+}
+
+function encodeWithinLimits(conditions: Comparison[], operations: JointOperation[]): Step | QuorateError {
   const step = encodeStep("apply", { type: "txn", conditions, operations } satisfies JointWrite);
   if (step.body.length <= JOINT_WRITE_BYTES_MAX && Math.max(conditions.length, operations.length) <= TXN_LIST_MAX)
     return step;
@@ -92,7 +107,7 @@ export function jointStep(change: JointChange, present?: Present | null, level: 
       : operations.length > TXN_LIST_MAX
         ? `${TXN_LIST_MAX} operations; this one has ${operations.length}`
         : `${TXN_LIST_MAX} comparisons; this one needs ${conditions.length}`;
-  throw new QuorateError("TXN_TOO_LARGE", `a joint write is limited to ${excess}`);
+  return new QuorateError("TXN_TOO_LARGE", `a joint write is limited to ${excess}`);
 }
 
 function operationsOf(change: Exclude<JointChange, { type: "compact" }>): JointOperation[] {

@@ -6,7 +6,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { decodeJointWrite, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { OFFER_PREFIX, QUOTA_PREFIX, RULE_PREFIX, SUCCESSOR_PREFIX } from "../../protocol/governance/rules.ts";
-import { isOneKey, type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { namedClientsIn } from "./access.ts";
@@ -124,12 +124,11 @@ export function guardedBy(conditions: readonly Comparison[], present: Present | 
 
 function isGuard(condition: Comparison, found: PresentRange | undefined): boolean {
   const [target, relation] = [TARGETS[condition.target], RELATIONS[condition.relation]];
-  const pinsOneKey = relation === "=" && isOneKey(rangeOf(condition));
-  if (target === "value") return pinsOneKey;
-  if (target === undefined || target === "lease" || (relation !== "=" && relation !== "<")) return false;
+  // Another party can write the same value, or attach the same lease.
+  if (target === undefined || target === "value" || target === "lease") return false;
+  if (relation !== "=" && relation !== "<") return false;
   const highest = relation === "=" ? condition.number : condition.number - 1;
   // A write keeps `createRevision`, and `version` starts again after a deletion. So these guard only absence.
   if (target !== "modRevision") return highest <= 0;
-  // A key that was deleted since the proposal has no revision to judge by.
-  return !found || highest <= found.modRevision || (pinsOneKey && found.modRevision === 0);
+  return !found || highest <= found.modRevision;
 }

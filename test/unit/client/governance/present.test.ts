@@ -34,20 +34,32 @@ it.each([
   ["value <", compare("k").value("<", "z")],
   ["modRevision < a later one", compare("k").modRevision("<", 9n)],
   ["modRevision = a later one", compare("k").modRevision("=", 2n)],
-])("the comparison %s does not count as a guard", async (_, condition) => {
+  ["value =", compare("k").value("=", "new")],
+])("a review warns that the comparison %s lets a later write be overwritten", async (_, condition) => {
   const cluster = withKeys("k");
-  const change = { type: "write", if: [condition], do: [op.put("k", "joint")] } as const;
-  expect.soft((await proposed(cluster, { ...change, compare: false })).text).toContain('no comparison guards "k"');
-  const { execute } = await proposed(cluster, change);
+  const { text, execute } = await proposed(cluster, { type: "write", if: [condition], do: [op.put("k", "joint")] });
   cluster.run("bob", put("k", "new"));
-  expect([execute(), cluster.value("k")]).toEqual(["CONFLICT", "new"]);
+  expect([execute(), cluster.value("k")]).toEqual(["executed", "joint"]);
+  expect(text).toContain('no comparison guards "k"');
 });
 
-it("comparisons with the present revision, an exact value or absence are guards", async () => {
-  const conditions = [compare("a").modRevision("=", 1n), compare("b").value("=", "old"), compare("c").missing()];
-  const change = { type: "write", if: conditions, do: ["a", "b", "c"].map((key) => op.put(key, "1")) } as const;
-  const { text, execute } = await proposed(withKeys("a", "b"), change);
-  expect(text.match(/only if|warning/g)).toEqual(["only if", "only if", "only if"]);
+it("a review warns of a future revision of an absent key", async () => {
+  const change = { type: "write", if: [compare("k").modRevision("=", 2n)], do: [op.put("k", "joint")] } as const;
+  expect((await proposed(withKeys("other"), change)).text).toContain('no comparison guards "k"');
+});
+
+it("more offers than leave room for comparisons of their keys are proposed with a warning", async () => {
+  const offers = Array.from({ length: 600 }, (_, at) => op.put(offer(`n/${at}`), "dave"));
+  const { text, execute } = await proposed(Shared.with(rule("n/", "owned")), { type: "write", do: offers });
+  expect(text).toContain('no comparison guards "n/0"');
+  expect(execute()).toBe("executed");
+});
+
+it("comparisons with the present revision or absence are guards", async () => {
+  const conditions = [compare("a").modRevision("=", 1n), compare("c").missing()];
+  const change = { type: "write", if: conditions, do: ["a", "c"].map((key) => op.put(key, "1")) } as const;
+  const { text, execute } = await proposed(withKeys("a"), change);
+  expect(text.match(/only if|warning/g)).toEqual(["only if", "only if"]);
   expect(execute()).toBe("executed");
 });
 
