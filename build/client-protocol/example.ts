@@ -118,7 +118,7 @@ export const command = encodeCommand({ type: "put", key: utf8("sky"), value: utf
 const numbers = { cluster, client: clientId, session, sequence: 1, ackedBelow: 1, deadlineMs: 0 };
 export const request = encodeRequest({ ...numbers, kind: "ordered", commands: [command] });
 export const requestDigest = crypto.sha256(request);
-export const requestInput = requestStatement(cluster, view.id, requestDigest).slice();
+export const requestInput = Uint8Array.from(requestStatement(cluster, view.id, requestDigest));
 export const macs = replicas.map((theirs) =>
   crypto.mac(keyFor("client-to-replica", theirs), requestInput).slice(0, AUTHENTICATOR_BYTES),
 );
