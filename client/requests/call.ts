@@ -26,13 +26,6 @@ import type { Votes } from "./quorum.ts";
  */
 export type Lane = "write" | "read" | "query" | "local" | "resolve" | "administer";
 
-const NO_ITEMS: readonly never[] = [];
-
-/** An empty list that is not a literal. */
-export function createList<T>(): T[] {
-  return NO_ITEMS.slice();
-}
-
 export function isUnordered(lane: Lane): boolean {
   return lane === "query" || lane === "local";
 }

@@ -1,7 +1,8 @@
 /** Queues the commands of one lane, and bundles them in order into requests (protocol section 3). */
 import { assert } from "../../protocol/base/errors.ts";
 import { CACHED_REPLY_BYTES_MAX, REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX } from "../../protocol/base/limits.ts";
-import { type Call, createList, type Lane } from "./call.ts";
+import { createList } from "../base/short-lived-list.ts";
+import type { Call, Lane } from "./call.ts";
 import type { Timeouts } from "./timeouts.ts";
 
 const HEADER_BYTES = 256;

@@ -6,7 +6,7 @@
 import { type Digest, EMPTY } from "../../protocol/base/bytes.ts";
 import type { Reply, ReplyStatus } from "../../protocol/gateway/client-frames.ts";
 import type { View } from "../../protocol/ordering/view.ts";
-import { createList } from "./call.ts";
+import { createList } from "../base/short-lived-list.ts";
 
 /** The votes, indexed by the members' positions in the view. */
 export class Votes {

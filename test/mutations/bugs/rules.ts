@@ -209,8 +209,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "joint writes 5: a range's comparison counts its keys",
     foundBy: "test/unit/client/governance/effects.test.ts",
     file: "client/governance/joint-steps.ts",
-    find: "level >= SINCE.keyCounts &&",
-    replace: "level < 0 &&",
+    find: "level < SINCE.keyCounts ||",
+    replace: "level >= 0 ||",
   },
   {
     name: "leftovers-shorten-the-history",
