@@ -117,7 +117,7 @@ export class UploadGrants {
   arrived(connection: ClientConnection, key: string): void {
     // A request that was sent in one frame may overtake an upload.
     const upload = this.#uploading.get(connection)?.bytes ?? this.#waitingOf(connection)?.frameBytes;
-    if (upload === undefined || (connection.uploadedBytes ?? 0) < upload) return;
+    if (upload === undefined || connection.uploadedBytes < upload) return;
     const granted = this.#uploading.get(connection);
     this.#end(connection);
     if (!granted) return;
@@ -148,7 +148,7 @@ export class UploadGrants {
     this.#expireActive(nowUs);
     const silent = new Set<Uploading>();
     for (const upload of this.#uploading.values()) {
-      const seenBytes = Math.min(upload.bytes, upload.connection.uploadedBytes ?? 0);
+      const seenBytes = Math.min(upload.bytes, upload.connection.uploadedBytes);
       if (seenBytes === upload.seenBytes) silent.add(upload);
       bytes += seenBytes - upload.seenBytes;
       upload.seenBytes = seenBytes;
@@ -204,7 +204,7 @@ export class UploadGrants {
     uploads.delete(connection);
     this.#waiting.delete(connection.account);
     if (uploads.size > 0) this.#enqueue(connection.account, uploads);
-    const seenBytes = Math.min(frameBytes, connection.uploadedBytes ?? 0);
+    const seenBytes = Math.min(frameBytes, connection.uploadedBytes);
     const granted = { connection, bytes: frameBytes, sinceUs: nowUs, seenBytes, lapsed: false };
     this.#uploading.set(connection, granted);
     this.#count(granted, 1);

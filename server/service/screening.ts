@@ -76,6 +76,7 @@ export class Screening {
     return rights === null ? "NOT_PERMITTED" : this.refusalWith(rights, request);
   }
 
+  /** Execution calls this too, so a change needs a new level. */
   refusalWith(rights: Rights, request: Request): Refusal | null {
     if (this.#parts.level.inForce < SINCE.requestRefusals || request.kind !== "ordered") return null;
     return this.#parts.commands.isForbidden(request, rights) ? "NOT_PERMITTED" : this.#parts.space.refusal(request);
