@@ -21,7 +21,7 @@ import { rangeOf } from "./after-steps.ts";
 import type { DescriptionContext, Field, Words } from "./description.ts";
 import { quotedKey } from "./effects/phrases.ts";
 import { reachesPolicy } from "./effects/writes.ts";
-import { guardedBy, idOf, rangesAtStake } from "./present.ts";
+import { guardedBy, idOf, listUnchecked, rangesAtStake } from "./present.ts";
 import { leaseWarnings, ruleWarnings } from "./rule-warnings.ts";
 
 const TITLE_KEY_BYTES_MAX = 64;
@@ -40,6 +40,7 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
   const unguarded = rangesAtStake(operations)
     .filter((range) => !guarded.has(idOf(range)))
     .map(keysText);
+  const unchecked = context.reviews ? listUnchecked(write, context.present).map(keysText) : [];
   const others =
     operations.length < 2 ? "" : `, and ${operations.length - 1} more change${operations.length > 2 ? "s" : ""}`;
   const isHidden = operations.length > 1 || operations[0]?.type === "deleteRange";
@@ -53,6 +54,11 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
       ...(unguarded.length === 0
         ? []
         : [`no comparison guards ${listed(unguarded)}, so changes made in the meantime would be overwritten`]),
+      ...(unchecked.length === 0
+        ? []
+        : [
+            `this review has not read ${listed(unchecked)}; a comparison with a future revision would not guard against overwriting`,
+          ]),
       ...(context.reviews
         ? operations.flatMap((operation) => ruleWarnings(operation, conditions, context.present))
         : []),

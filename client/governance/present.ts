@@ -6,7 +6,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { decodeJointWrite, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { OFFER_PREFIX, QUOTA_PREFIX, RULE_PREFIX, SUCCESSOR_PREFIX } from "../../protocol/governance/rules.ts";
-import { type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { isOneKey, type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { namedClientsIn } from "./access.ts";
@@ -16,7 +16,6 @@ import { type ClusterUsage, readUsage, type UsageSources } from "./consequences.
 import { type Contents, rangesOfOwners } from "./effects/owners.ts";
 import { PossibleStates } from "./effects/possible-states.ts";
 import type { GovernanceReads } from "./reads.ts";
-import type { PresentRange } from "./settling.ts";
 
 /** `of` knows each range that a step writes or offers, the prefix of each rule that it sets, and the ranges whose owners can change. */
 export interface Present extends Access, Contents {
@@ -63,8 +62,9 @@ export async function readPresent(
   const access = await reads.access(wait, names);
   const { state } = access;
   const moving = state ? rangesOfOwners(new PossibleStates(crypto, state, steps)) : [];
+  const written = rangesIn(steps.flatMap(operationsIn));
   // The ranges share one limit, so those that a comparison needs come first, and none is read twice.
-  const ranges = [...new Map([...steps.flatMap(rangesIn), ...moving].map((range) => [idOf(range), range])).values()];
+  const ranges = [...new Map([...written, ...moving].map((range) => [idOf(range), range])).values()];
   const named = namedClientsIn(crypto, steps);
   const asked = ranges.map(({ from, to }) => ({ from: bytesOf(from), to: to === null ? null : bytesOf(to) }));
   const isNeeded = level >= SINCE.rules && ranges.length + named.length > 0;
@@ -93,8 +93,8 @@ export function operationsIn(step: Step): readonly JointOperation[] {
   return write?.type === "txn" ? write.operations : [];
 }
 
-function rangesIn(step: Step): KeyRange[] {
-  return operationsIn(step).flatMap((operation) => {
+function rangesIn(operations: readonly JointOperation[]): KeyRange[] {
+  return operations.flatMap((operation) => {
     const range = rangeOf(operation);
     const key = operation.type === "put" ? range.from : "";
     if (key.startsWith(RULE_PREFIX)) return [range, rangeOfPrefix(key.slice(RULE_PREFIX.length))];
@@ -116,19 +116,34 @@ export function rangesAtStake(operations: readonly JointOperation[]): KeyRange[]
   return [...new Map(ranges.map((range) => [idOf(range), range])).values()];
 }
 
-/** The ids of the ranges in which these conditions protect later writes from being overwritten. */
+/** The ids of the ranges in which these conditions protect later changes from being overwritten. Includes those of `listUnchecked`. */
 export function guardedBy(conditions: readonly Comparison[], present: Present | null | undefined): Set<string> {
-  const guards = conditions.filter((condition) => isGuard(condition, present?.of(rangeOf(condition))));
+  const guards = conditions.filter((condition) => judgeGuard(condition, present) !== "weak");
   return new Set(guards.map(rangeOf).map(idOf));
 }
 
-function isGuard(condition: Comparison, found: PresentRange | undefined): boolean {
-  const [target, relation] = [TARGETS[condition.target], RELATIONS[condition.relation]];
+/** The ranges that are guarded only if a compared revision is not in the future, which `present` cannot tell. */
+export function listUnchecked(
+  { conditions, operations }: Extract<JointWrite, { type: "txn" }>,
+  present: Present | null | undefined,
+): KeyRange[] {
+  const unchecked = conditions.filter((condition) => judgeGuard(condition, present) === "unchecked");
+  const ids = new Set(unchecked.map(rangeOf).map(idOf));
+  return rangesIn(operations).filter((range) => ids.delete(idOf(range)));
+}
+
+function judgeGuard(condition: Comparison, present: Present | null | undefined): "sound" | "weak" | "unchecked" {
+  const [target, relation, range] = [TARGETS[condition.target], RELATIONS[condition.relation], rangeOf(condition)];
   // Another party can write the same value, or attach the same lease.
-  if (target === undefined || target === "value" || target === "lease") return false;
-  if (relation !== "=" && relation !== "<") return false;
+  if (target === undefined || target === "value" || target === "lease") return "weak";
+  if (relation !== "=" && relation !== "<") return "weak";
   const highest = relation === "=" ? condition.number : condition.number - 1;
-  // A write keeps `createRevision`, and `version` starts again after a deletion. So these guard only absence.
-  if (target !== "modRevision") return highest <= 0;
-  return !found || highest <= found.modRevision;
+  if (highest <= 0) return "sound";
+  // A write keeps `createRevision`, and `version` starts again after a deletion.
+  if (target !== "modRevision") return "weak";
+  // A deleted key has revision 0, so a put would undo the deletion. No operation creates keys by a range.
+  if (relation === "<" && isOneKey(range)) return "weak";
+  const found = present?.of(range);
+  if (!found) return "unchecked";
+  return highest <= found.modRevision ? "sound" : "weak";
 }

@@ -48,6 +48,24 @@ it("a review warns of a future revision of an absent key", async () => {
   expect((await proposed(withKeys("other"), change)).text).toContain('no comparison guards "k"');
 });
 
+it("a review warns that an upper bound on the revision lets a put undo a later deletion", async () => {
+  const cluster = withKeys("k");
+  const change = { type: "write", if: [compare("k").modRevision("<", 2n)], do: [op.put("k", "joint")] } as const;
+  const { text, execute } = await proposed(cluster, change);
+  cluster.run("bob", remove("k"));
+  expect([execute(), cluster.value("k")]).toEqual(["executed", "joint"]);
+  expect(text).toContain('no comparison guards "k"');
+});
+
+it.each([
+  ["a key", compare("k").modRevision("=", 99n), op.put("k", "joint"), true],
+  ["a rule's prefix", compare({ prefix: "n/" }).modRevision("<", 99n), op.put(".quorate/rule/n/", "owned"), true],
+  ["an absent key", compare("k").missing(), op.put("k", "joint"), false],
+])("an offline review says whether it can judge the comparison of %s", (_, condition, operation, warns) => {
+  const lines = reviewLines(reviewed([jointStep({ type: "write", if: [condition], do: [operation] })]));
+  expect(lines.join("\n").includes("has not read")).toBe(warns);
+});
+
 it("more offers than leave room for comparisons of their keys are proposed with a warning", async () => {
   const offers = Array.from({ length: 600 }, (_, at) => op.put(offer(`n/${at}`), "dave"));
   const { text, execute } = await proposed(Shared.with(rule("n/", "owned")), { type: "write", do: offers });
