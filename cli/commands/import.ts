@@ -77,7 +77,8 @@ export function importCommand(io: Io): Command {
           "to repeat an import. --timeout limits each put (default: 15s).\n" +
           "To migrate from etcd, stop its writers and run: kv import --from-etcd 127.0.0.1:2379\n" +
           "Before writing etcd data, the import raises the cluster's revision above etcd's and deletes the cluster's history. A watch\n" +
-          "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights and level 6.",
+          "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights and level 6. A regular file is\n" +
+          "checked to its end first, so a damaged one changes nothing.",
         json:
           '{"imported":60000,"repeated":0,"seconds":12.3,"recordsPerSecond":4878,"leftOut":0}; --from-etcd adds ' +
           '"etcdRevision":"70211","leases":2,"equal":60000; "incomplete":true if the source has keys that the import could not see',
@@ -125,8 +126,9 @@ async function fileCopy(
     throw usageError("--leased-keys permanent cannot be used together with --ttl or --keep-ttl");
   // A file is opened first, so that a wrong one is diagnosed even without a cluster. Stdin is read last, so that a
   // wrong cluster file is reported at once.
-  const { openSource } = await import("../import/sources.ts");
+  const { checkEtcdFile, openSource } = await import("../import/sources.ts");
   const source = await openSource(io, globals, file);
+  if (!options.keepRevision) await checkEtcdFile(file);
   return (kv, arrival) => {
     const { expectRevision: onEtcdRevision, checkExtent: onExtent, note, omit } = arrival;
     const target: ImportTarget = {

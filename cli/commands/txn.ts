@@ -17,6 +17,9 @@ import { type Committed, committedText } from "../txn/results.ts";
 import { txnFromText } from "../txn/text.ts";
 import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "./receipt.ts";
 
+const OPEN_DELETION =
+  "the last line is a delete without a line end; if the input was cut short, it deletes other keys, which kv restore --revision brings back";
+
 export function txnCommand(io: Io, end: (code: ExitCode) => void): Command {
   return withJointOptions(new Command("txn"))
     .description("execute a transaction read from standard input")
@@ -60,7 +63,7 @@ ${RECEIPT_NOTE}`,
       if (io.stdin.isTTY) writeErr(io, "kv: reading the transaction from the terminal; end it with Ctrl-D\n");
       const input = await readAll(io.stdin, LINE_BYTES_MAX);
       if (!input) throw usageError(`the transaction is longer than ${LINE_BYTES_MAX} bytes; split it`);
-      const txn = readTxn(input);
+      const txn = readTxn(input, (text) => writeErr(io, `kv: warning: ${text}\n`));
       if (proposes(options)) {
         if (txn.failure.length > 0)
           throw usageError(
@@ -85,7 +88,7 @@ ${RECEIPT_NOTE}`,
 }
 
 /** @throws CommandExit (usage), with the location of the error */
-export function readTxn(input: Uint8Array): NestedTxn<Uint8Array> {
+export function readTxn(input: Uint8Array, warn: (text: string) => void = () => {}): NestedTxn<Uint8Array> {
   const compressed = compressedText(input);
   if (compressed !== null) throw usageError(`the transaction ${compressed}`);
   const text = exactFileText(input);
@@ -94,6 +97,8 @@ export function readTxn(input: Uint8Array): NestedTxn<Uint8Array> {
   const lines = new Map<unknown, number>();
   try {
     const txn = txnFrom(text.trimStart().startsWith("{") ? jsonIn(text) : txnFromText(text, lines), lines);
+    // Released versions accept text without a final line end, so this cannot be an error.
+    if (/^\s*delete\s/.test(text.slice(text.lastIndexOf("\n") + 1))) warn(OPEN_DELETION);
     if (txn.conditions.length + txn.success.length + txn.failure.length > 0) return txn;
   } catch (error) {
     if (error instanceof LineError) throw usageError(error.message);

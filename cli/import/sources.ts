@@ -1,15 +1,15 @@
 /** Opens what `kv import` and `kv restore` read: a snapshot of this cluster, a file with records, or stdin. */
-import { closeSync, openSync, readSync } from "node:fs";
+import { closeSync, openSync, readSync, statSync } from "node:fs";
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
 import type { VerifiedSnapshot } from "../../server/snapshot/verify.ts";
 import { chooseCluster, type Globals } from "../input/globals.ts";
-import type { KeyValue } from "../input/jsonl.ts";
+import { type KeyValue, LineError } from "../input/jsonl.ts";
 import { isPipe, isStdin } from "../input/piped-files.ts";
 import { doubtAbout, warningsText } from "../snapshot/text.ts";
 import { knownViews, withVerified } from "../snapshot/verified.ts";
-import { CommandExit, EXIT } from "../terminal/exit.ts";
+import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import { type FileEvents, FROM_SNAPSHOT, openFile, readerOf } from "./files.ts";
 import type { RecordGroup } from "./records.ts";
@@ -37,6 +37,28 @@ export async function openSource(io: Io, globals: Globals, file: string, prefix 
       return await use(reader(events));
     },
   };
+}
+
+/**
+ * Reads a file of etcdctl to its end, because importing its first record deletes the cluster's history. Skips other formats, and input
+ * that can be read only once.
+ * @throws CommandExit (usage)
+ */
+export async function checkEtcdFile(file: string): Promise<void> {
+  if (isStdin(file) || !statSync(file).isFile() || isSnapshot(file)) return;
+  const reader = await readerOf(openFile(file));
+  let raisesRevision = false;
+  const onEtcdRevision = (revision: number): void => {
+    raisesRevision ||= revision > 0;
+  };
+  try {
+    for await (const { records } of reader({ onEtcdRevision, note() {}, omit() {} }))
+      if (records.length > 0 && !raisesRevision) return;
+  } catch (error) {
+    if (!(error instanceof LineError)) throw error;
+    if (raisesRevision)
+      throw usageError(`${error.message} (nothing was imported; kv import - < FILE imports the records before it)`);
+  }
 }
 
 async function openSnapshot(io: Io, globals: Globals, file: string, prefix: string): Promise<Source> {

@@ -104,6 +104,17 @@ describe("kv import of files from etcdctl and Consul", () => {
     expect(JSON.parse((await kv("get a -o json")).out).modRevision).toBe(revision);
   });
 
+  test("keeps the history if an etcdctl file is truncated, and imports the whole file", async () => {
+    const { kv, folder, listed } = newCluster();
+    const file = folder.in("etcd.json");
+    for (const value of ["old", "new"]) await kv(`put own ${value}`);
+    writeFileSync(file, JSON.stringify(etcdctl).slice(0, -20));
+    expect(await kv(`import ${file}`)).toMatchObject({ code: 2, err: expect.stringContaining("nothing was imported") });
+    expect([await listed(), (await kv("get own --revision 1")).out.trim()]).toEqual(["own\tnew\n", "old"]);
+    writeFileSync(file, JSON.stringify(etcdctl));
+    expect(JSON.parse((await kv(`import ${file} -o json`)).out).imported).toBe(2);
+  });
+
   test("reads the keys of an etcdctl file that arrives one byte at a time", async () => {
     async function* stream() {
       for (const byte of utf8(JSON.stringify(etcdctl))) yield Uint8Array.of(byte);

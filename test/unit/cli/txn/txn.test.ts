@@ -13,6 +13,16 @@ const read = (text: string) => readTxn(utf8(text));
 const LEASE = "00000000075bcd15";
 
 describe("kv txn text input", () => {
+  test.for([
+    ["put a 1\ndelete --prefix te", 1],
+    ["put a 1\r\ndelete --prefix temp/\r\n", 0],
+    ["delete a\nput b 1", 0],
+  ] as const)("warns only of a deletion that may be cut short: %j", ([text, count]) => {
+    const warnings: string[] = [];
+    readTxn(utf8(text), (warning) => warnings.push(warning));
+    expect(warnings).toHaveLength(count);
+  });
+
   test("parses conditions, operations and an else branch", () => {
     const txn = read(`# books a seat
       if seat/12 missing
