@@ -1,4 +1,4 @@
-/** Random requests for rules, quotas, added clients and space reports (level 7), and for what level 8 adds. The rule of commands.ts applies, too. */
+/** Random requests for rules, quotas, added clients and space reports (level 7), and for what levels 8 and 9 add. The rule of commands.ts applies, too. */
 
 import { bytesOf, type Digest, EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
@@ -13,7 +13,7 @@ import { decodeRequest, type Request } from "../../../../protocol/ordering/reque
 import { encodeSpaceReport } from "../../../../protocol/ordering/space-report.ts";
 import { KEY_COUNT_TARGET, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import type { Random } from "../../../simulation/random.ts";
-import { LEVEL_8 } from "../../../support/levels.ts";
+import { LEVEL_8, LEVEL_9 } from "../../../support/levels.ts";
 import { ALICE, BOB, CAROL, CLUSTER } from "../fixtures.ts";
 import { jointWrite, successor, type Writes } from "../rules/fixture.ts";
 import type { Known } from "./commands.ts";
@@ -103,8 +103,22 @@ export class Parties {
     ]);
   }
 
+  #commandOfLevel9({ revision, leases }: Known): StoreCommand {
+    const random = this.#random;
+    const key = utf8(random.pick([...KEYS, "n/1", "n/2"]));
+    const page = { from: utf8("a"), to: null, revision, limit: random.pick([1, 100]), keysOnly: random.chance(0.5) };
+    return random.pick<StoreCommand>([
+      { type: "shareLease", seconds: random.pick([0, 5, 60, 3_600]) },
+      { type: "set", key, value: utf8("expiring"), lease: leases.at(-1) ?? EMPTY, ifRevision: null },
+      { type: "timeLeft", key, revision },
+      { type: "childrenAt", ...page, prefixBytes: random.below(3), delimiter: utf8("/") },
+      { type: "inheritance" },
+    ]);
+  }
+
   command(client: Digest, level: number, known: Known): StoreCommand {
     const random = this.#random;
+    if (level >= LEVEL_9 && random.chance(0.35)) return this.#commandOfLevel9(known);
     if (level >= LEVEL_8 && random.chance(0.4)) return this.#commandOfLevel8(client, known);
     const [key, app] = [random.pick(KEYS), random.pick(APPS)];
     const put = (name: string, value: string) =>

@@ -216,7 +216,7 @@ export class Run implements Known {
     for (const { request: sent, status, result } of replies) {
       if (sent.kind !== "ordered") continue;
       for (const each of result && status === "OK" ? resultsIn(result) : []) {
-        if (each.type === "leaseGranted") this.leases.push(each.id);
+        if (each.type === "leaseGranted" || each.type === "leaseShared") this.leases.push(each.id);
       }
       // A client whose session has ended usually begins a new one.
       const sender = this.#senders.find(({ client }) => client === sent.client);
