@@ -78,7 +78,7 @@ export function importCommand(io: Io): Command {
           "To migrate from etcd, stop its writers and run: kv import --from-etcd 127.0.0.1:2379\n" +
           "Before writing etcd data, the import raises the cluster's revision above etcd's and deletes the cluster's history. A watch\n" +
           "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights and level 6. A regular file is\n" +
-          "checked to its end first, so a damaged one changes nothing.",
+          "checked to its end first, so that a truncated one does not cost the history.",
         json:
           '{"imported":60000,"repeated":0,"seconds":12.3,"recordsPerSecond":4878,"leftOut":0}; --from-etcd adds ' +
           '"etcdRevision":"70211","leases":2,"equal":60000; "incomplete":true if the source has keys that the import could not see',

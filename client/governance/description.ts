@@ -48,6 +48,8 @@ export interface DescriptionContext {
   readonly reviews?: boolean;
   /** The current state that the steps affect. Null if it could not be read. */
   readonly present?: Present | null | undefined;
+  /** True if the state was left unread on purpose, as in a list of proposals. */
+  readonly isOverview?: boolean;
 }
 
 export type Words = Pick<Description, "title"> & Partial<Description>;

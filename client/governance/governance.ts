@@ -154,7 +154,7 @@ export class Governance implements AsyncDisposable {
     });
   }
 
-  /** Lists all proposals that the replicas keep, oldest first. Unlike `get`, it does not warn about how they affect each other. */
+  /** Lists all proposals that the replicas keep, oldest first. Unlike `get`, it does not check them against each other or the present keys. */
   list(options: CallOptions = {}): Promise<ProposalInfo[]> {
     return this.#call(options, async (wait) => {
       const survey = await Survey.take(this.#parts, wait);

@@ -7,7 +7,6 @@ import { TXN_LIST_MAX } from "../../protocol/base/limits.ts";
 import { JOINT_WRITE_BYTES_MAX, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import {
-  isPolicyOrSuccessorKey,
   QUOTA_PREFIX,
   RULE_PREFIX,
   type RuleKind,
@@ -16,7 +15,6 @@ import {
 } from "../../protocol/governance/rules.ts";
 import { encodeStep } from "../../protocol/governance/statements.ts";
 import { isOneKey, type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
-import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import { boundOf, isPermanent, numberOf } from "../base/arguments.ts";
 import { bytes, type Codec, utf8 } from "../base/codecs.ts";
@@ -25,7 +23,7 @@ import { Scope } from "../commands/scope.ts";
 import type { Condition, Operation } from "../commands/txn-types.ts";
 import { comparisonOf } from "../kv/transaction.ts";
 import { rangeOf } from "./after-steps.ts";
-import { idOf, type Present, rangesAtStake } from "./present.ts";
+import { idOf, isInertPolicyKey, type Present, rangesAtStake } from "./present.ts";
 import { keysIn } from "./settling.ts";
 
 type Value = string | Uint8Array;
@@ -75,8 +73,7 @@ export function jointStep(change: JointChange, present?: Present | null, level: 
     const found = present?.of(range);
     if (change.compare === false || !found || found.more || guarded.has(idOf(range))) return [];
     // What a client wrote under a prefix of the policy counts as absent, so that it cannot void the proposal.
-    const isOfPolicy = level >= SINCE.unvetoedRules && isOneKey(range) && isPolicyOrSuccessorKey(range.from);
-    const isAbsent = isOfPolicy && !found.writers.some(({ id }) => latin1(id) === JOINT_WRITER);
+    const isAbsent = level >= SINCE.unvetoedRules && isInertPolicyKey(range, found);
     const comparison = unchanged(range, isAbsent ? 0 : found.modRevision);
     if (level < SINCE.keyCounts || isOneKey(range)) return [comparison];
     return [

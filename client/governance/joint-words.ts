@@ -40,7 +40,7 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
   const unguarded = rangesAtStake(operations)
     .filter((range) => !guarded.has(idOf(range)))
     .map(keysText);
-  const unchecked = context.reviews ? listUnchecked(write, context.present).map(keysText) : [];
+  const unchecked = context.reviews && !context.isOverview ? listUnchecked(write, context.present).map(keysText) : [];
   const others =
     operations.length < 2 ? "" : `, and ${operations.length - 1} more change${operations.length > 2 ? "s" : ""}`;
   const isHidden = operations.length > 1 || operations[0]?.type === "deleteRange";

@@ -5,8 +5,15 @@ import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { decodeJointWrite, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
-import { OFFER_PREFIX, QUOTA_PREFIX, RULE_PREFIX, SUCCESSOR_PREFIX } from "../../protocol/governance/rules.ts";
+import {
+  isPolicyOrSuccessorKey,
+  OFFER_PREFIX,
+  QUOTA_PREFIX,
+  RULE_PREFIX,
+  SUCCESSOR_PREFIX,
+} from "../../protocol/governance/rules.ts";
 import { isOneKey, type KeyRange, overlaps, rangeOfKey, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { namedClientsIn } from "./access.ts";
@@ -16,6 +23,7 @@ import { type ClusterUsage, readUsage, type UsageSources } from "./consequences.
 import { type Contents, rangesOfOwners } from "./effects/owners.ts";
 import { PossibleStates } from "./effects/possible-states.ts";
 import type { GovernanceReads } from "./reads.ts";
+import type { PresentRange } from "./settling.ts";
 
 /** `of` knows each range that a step writes or offers, the prefix of each rule that it sets, and the ranges whose owners can change. */
 export interface Present extends Access, Contents {
@@ -132,18 +140,26 @@ export function listUnchecked(
   return rangesIn(operations).filter((range) => ids.delete(idOf(range)));
 }
 
+/** Whether this is the key of a rule, quota or successor that the parties have not written. From level 9 on it counts as absent. */
+export function isInertPolicyKey(range: KeyRange, { writers }: PresentRange): boolean {
+  return (
+    isOneKey(range) && isPolicyOrSuccessorKey(range.from) && !writers.some(({ id }) => latin1(id) === JOINT_WRITER)
+  );
+}
+
 function judgeGuard(condition: Comparison, present: Present | null | undefined): "sound" | "weak" | "unchecked" {
   const [target, relation, range] = [TARGETS[condition.target], RELATIONS[condition.relation], rangeOf(condition)];
   // Another party can write the same value, or attach the same lease.
   if (target === undefined || target === "value" || target === "lease") return "weak";
   if (relation !== "=" && relation !== "<") return "weak";
   const highest = relation === "=" ? condition.number : condition.number - 1;
-  if (highest <= 0) return "sound";
+  const found = present?.of(range);
+  // If the key exists, the proposal can wait for its deletion and undo it.
+  if (highest <= 0) return found?.modRevision && isOneKey(range) && !isInertPolicyKey(range, found) ? "weak" : "sound";
   // A write keeps `createRevision`, and `version` starts again after a deletion.
   if (target !== "modRevision") return "weak";
   // A deleted key has revision 0, so a put would undo the deletion. No operation creates keys by a range.
   if (relation === "<" && isOneKey(range)) return "weak";
-  const found = present?.of(range);
   if (!found) return "unchecked";
   return highest <= found.modRevision ? "sound" : "weak";
 }

@@ -138,7 +138,8 @@ export class Survey {
 
   infoOf(tally: Tally, { steps = this.stepsOf(tally), rivals = true } = {}): ProposalInfo {
     const state = this.stateOf(tally, steps);
-    const review = reviewOf(tally.proposal, this.reviewContext({ rivals: rivals && isOpen(state) }));
+    const context = this.reviewContext({ rivals: rivals && isOpen(state) });
+    const review = reviewOf(tally.proposal, { ...context, isOverview: this.present === undefined });
     return {
       id: hex(tally.id),
       ...state,

@@ -48,9 +48,12 @@ it("a review warns of a future revision of an absent key", async () => {
   expect((await proposed(withKeys("other"), change)).text).toContain('no comparison guards "k"');
 });
 
-it("a review warns that an upper bound on the revision lets a put undo a later deletion", async () => {
+it.each([
+  ["an upper bound on the revision", compare("k").modRevision("<", 2n)],
+  ["requiring the absence of an existing key", compare("k").missing()],
+])("a review warns that %s lets a put undo a later deletion", async (_, condition) => {
   const cluster = withKeys("k");
-  const change = { type: "write", if: [compare("k").modRevision("<", 2n)], do: [op.put("k", "joint")] } as const;
+  const change = { type: "write", if: [condition], do: [op.put("k", "joint")] } as const;
   const { text, execute } = await proposed(cluster, change);
   cluster.run("bob", remove("k"));
   expect([execute(), cluster.value("k")]).toEqual(["executed", "joint"]);
