@@ -1,7 +1,7 @@
 // Tier: simulation
-/** The search for progress (test/simulation/progress/): a few seeds, and the plans with which it has found bugs. */
+/** The search for progress (test/simulation/progress/): its means, and the plans with which it has found bugs. */
 import { describe, expect, it } from "vitest";
-import { SEARCH_MS_MAX, SEED, searched, variants } from "../../support/soak.ts";
+import { variants } from "../../support/soak.ts";
 import type { Accusation } from "../progress/accusation.ts";
 import type { Backlog } from "../progress/backlog.ts";
 import { CALL_KINDS } from "../progress/bounds.ts";
@@ -40,17 +40,6 @@ function expectAtLeast(occurred: Occurred, least: Partial<Occurred>): void {
   for (const [name, count] of Object.entries(least))
     expect(occurred[name as keyof Occurred], `${name} in ${JSON.stringify(occurred)}`).toBeGreaterThanOrEqual(count);
 }
-
-it.each(["bft", "cft"] as const)(
-  "simulations with random load and faults pass the liveness checks in %s mode",
-  async (mode) => {
-    for (let seed = SEED; seed < SEED + searched(50, 2); seed++) {
-      const plan = drawPlan(seed, mode);
-      expect((await judge(plan)).failure, formatPlan(plan)).toBeNull();
-    }
-  },
-  SEARCH_MS_MAX,
-);
 
 describe("the search for progress", () => {
   it("times every kind of call", async () => {

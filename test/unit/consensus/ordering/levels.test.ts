@@ -211,6 +211,22 @@ describe.each(MODES)("protocol levels in $mode mode", ({ mode, n }) => {
   }
 });
 
+test("a new leader does not repeat an accepted UPGRADE that it does not support, and its successor does", () => {
+  const synchronizers = new Set<number>();
+  const cluster = clusterOf({
+    levelNewest: (id) => (id === 1 ? 0 : 1),
+    liar: (from, _, message) => {
+      if (message.type === "SYNC") synchronizers.add(from);
+      return message.type === "ACCEPT" && message.regency === 0 ? [] : [message];
+    },
+  });
+  order(cluster, upgradeTo(1));
+  cluster.request();
+  cluster.settle(400);
+  expect([...synchronizers]).toEqual([2]);
+  expect(journaled(replica(cluster, 2))).toMatch(/^U/);
+});
+
 describe.each(MODES)("a new cluster in $mode mode", ({ mode, n }) => {
   test("orders the UPGRADEs to its initial protocol level before any other request", () => {
     const cluster = clusterOf({
