@@ -49,6 +49,15 @@ test("a party may write at any rate while the history is full of old changes", (
   expect(cluster.kept.bytes).toBeLessThanOrEqual(MIB);
 });
 
+test("changes of the day before do not count as recent after the first of them is removed", () => {
+  const cluster = Shared.with(quota("*", 2 ** 30), { history: { ...LIMITS, seconds: 30 * 86_400 } });
+  cluster.nowMs += 600_000;
+  cluster.tries("alice", ...several(17, large("alice")));
+  cluster.nowMs += 86_400_000;
+  cluster.tries("bob", ...several(3, large("bob")));
+  expect(cluster.tries("alice", put("alice/small", ""))).toEqual(["written"]);
+});
+
 function randomPuts(random: Random, party: string) {
   return random.pick([
     () => [put(`${party}/small`, "")],
@@ -84,12 +93,3 @@ test(
   },
   SEARCH_MS_MAX,
 );
-
-test("changes of the day before do not count as recent after the first of them is removed", () => {
-  const cluster = Shared.with(quota("*", 2 ** 30), { history: { ...LIMITS, seconds: 30 * 86_400 } });
-  cluster.nowMs += 600_000;
-  cluster.tries("alice", ...several(17, large("alice")));
-  cluster.nowMs += 86_400_000;
-  cluster.tries("bob", ...several(3, large("bob")));
-  expect(cluster.tries("alice", put("alice/small", ""))).toEqual(["written"]);
-});
