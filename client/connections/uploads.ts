@@ -47,6 +47,8 @@ export class Uploads {
   slow = false;
   /** The time of the last acknowledgement or grant. */
   acknowledgedAt = Number.NEGATIVE_INFINITY;
+  /** The same, but not for a request that the gateway has received whole before, and has refused or dropped. */
+  advancedAt = Number.NEGATIVE_INFINITY;
   readonly #channel: Channel;
   readonly #clock: Clock;
   readonly #roundTripMs: number;
@@ -58,6 +60,7 @@ export class Uploads {
   #openUntil = 0;
   readonly #unsent: Upload[] = [];
   readonly #unacknowledged: Upload[] = [];
+  readonly #received = new WeakSet<Uploaded>();
 
   constructor(
     channel: Channel,
@@ -104,8 +107,13 @@ export class Uploads {
     const upload = newest ?? this.#unacknowledged.find(({ request }) => request.sequence === sequence);
     if (!upload || upload.granted) return;
     upload.granted = true;
-    this.acknowledgedAt = this.#clock.monotonicMs();
+    this.#acknowledge(upload);
     this.#advance();
+  }
+
+  #acknowledge({ request }: Upload): void {
+    this.acknowledgedAt = this.#clock.monotonicMs();
+    if (!this.#received.has(request)) this.advancedAt = this.acknowledgedAt;
   }
 
   #advance(unwanted?: Uploaded): void {
@@ -141,7 +149,7 @@ export class Uploads {
   onAcknowledged(): boolean {
     const [upload] = this.#unacknowledged;
     if (!upload) return false;
-    this.acknowledgedAt = this.#clock.monotonicMs();
+    this.#acknowledge(upload);
     // A gateway with room sends the grant before the first acknowledgement.
     if (!upload.granted) {
       upload.held = true;
@@ -149,7 +157,9 @@ export class Uploads {
     }
     if (--upload.unacknowledged > 0) return true;
     this.#unacknowledged.shift();
-    if (!upload.held && upload.parts.length === 0) this.#measure(upload, this.acknowledgedAt);
+    if (upload.parts.length > 0) return true;
+    this.#received.add(upload.request);
+    if (!upload.held) this.#measure(upload, this.acknowledgedAt);
     return true;
   }
 

@@ -4,7 +4,7 @@
  * Invariants:
  * 1. A small request never waits for the leader's word.
  * 2. The leader's word counts only for the request's transfer time at minimum bandwidth, from when the cluster last moved.
- * 3. Without a decision, no evidence counts for longer than `PATIENCE_MS`.
+ * 3. Without a decision, only a first upload or a download counts for longer than `PATIENCE_MS`.
  * 4. A call with its own timeout reserves part of it for another route.
  */
 import { LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
@@ -85,7 +85,8 @@ export class SlowLinks {
     const { connections, view } = this.#replicas;
     if (isUnordered(entry.lane) || now - entry.sentAt >= view.n * this.#allowedMs(entry)) return false;
     const since = now - this.#silenceMs;
-    return connections.filter(({ uploads }) => uploads && uploads.acknowledgedAt > since).length >= view.weakQuorum;
+    const evidence = now - entry.sentAt < PATIENCE_MS ? "acknowledgedAt" : "advancedAt";
+    return connections.filter(({ uploads }) => uploads && uploads[evidence] > since).length >= view.weakQuorum;
   }
 
   /** The time from which the request's default timeout counts, according to the replicas that have it. */

@@ -18,6 +18,7 @@ import { altered } from "../altered-transport.ts";
 import { identityOf } from "../crypto.ts";
 import { type Crowd, connectPlainly, crowded } from "../service/crowd.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+import { limitedWorld } from "../service/limited-writes.ts";
 
 type Row = [string, Crowd];
 
@@ -146,6 +147,19 @@ describe("uploads of large values", () => {
       // To the leader, PROPOSE, WRITE, ACCEPT, REPLY_MACS and the answer.
       expect(Math.round((await took(100_000)) / 50_000)).toBe(6);
     });
+  });
+});
+
+it("large puts time out within 30 s although replicas with full disks keep taking their uploads", () => {
+  const world = limitedWorld({ mbit: 20, rttMs: 100 });
+  return world.play(900, async () => {
+    const kv = await connectPlainly(world, "waiting");
+    await kv.put("first", "v");
+    for (const { replica } of world.machines.slice(2)) if (replica) replica.space.diskFull = true;
+    const sinceUs = world.nowUs;
+    const outcomes = await Promise.allSettled(Array.from({ length: 6 }, () => kv.put("a", "v".repeat(180_000))));
+    expect(new Set(outcomes.map(({ status }) => status))).toEqual(new Set(["rejected"]));
+    expect((world.nowUs - sinceUs) / SECOND_US).toBeLessThanOrEqual(30);
   });
 });
 
