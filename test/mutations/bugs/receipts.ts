@@ -294,7 +294,7 @@ export const BUGS: readonly Mutation[] = [
     name: "a-revision-gets-an-early-time",
     breaks: "verification",
     rule: "12: a note's time is not before its revision",
-    foundBy: { suite: "world", seed: 2 },
+    foundBy: { suite: "world", seed: 3 },
     file: "server/proofs/facts.ts",
     find: "if (timeMs < sinceMs)",
     replace: "if (false)",
