@@ -451,7 +451,10 @@ export class Ordering implements Listener {
     if (this.#future.isEmpty) return;
     const { instance } = this.#running;
     for (const at of [instance - 1, instance]) {
-      for (const { from, message } of this.#future.take(at)) this.receive(from, message);
+      for (const { from, message } of this.#future.take(at)) {
+        const rejection = this.receive(from, message);
+        if (rejection) this.#context.emit({ type: "misbehaved", replica: from, code: rejection.code });
+      }
     }
   }
 

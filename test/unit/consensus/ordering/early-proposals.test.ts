@@ -251,3 +251,14 @@ for (const arrived of [false, true]) {
     restarted(world, (message) => !(message.type === "ACCEPT" && message.instance === 3));
   });
 }
+
+test("a follower names the fault of an invalid proposal that arrived before the previous decision", () => {
+  const cluster = new CoreCluster({ n: 4, seed: 1 });
+  const batch = new Uint8Array(100);
+  for (const follower of cluster.replicas.slice(1, 2))
+    cluster.receive(follower, 0, { type: "PROPOSE", view: 0, regency: 0, instance: 2, batch, envelopes: [] });
+  expect(cluster.misbehaviour).toEqual([]);
+  cluster.request();
+  cluster.settle();
+  expect(cluster.misbehaviour).toEqual([{ at: 1, replica: 0, code: "BATCH_MAGIC" }]);
+});
