@@ -89,8 +89,12 @@ const specOf = fc.record({
 });
 type Spec = typeof specOf extends fc.Arbitrary<infer T> ? T : never;
 
-/** A new request, or a repeat of the nth most recent one. */
-const step = fc.oneof({ weight: 6, arbitrary: specOf }, { weight: 2, arbitrary: fc.integer({ min: 1, max: 12 }) });
+/** A new request, a repeat of the nth most recent one, or a RESOLVE of that one. */
+const step = fc.oneof(
+  { weight: 6, arbitrary: specOf },
+  { weight: 2, arbitrary: fc.integer({ min: 1, max: 12 }) },
+  { weight: 1, arbitrary: fc.record({ resolvesRecent: fc.integer({ min: 1, max: 4 }) }) },
+);
 const batchOf = fc.record({
   elapsedMs: fc.constantFrom(0, 0, 0, 0, 1, 1, 1, 1, 2, 2, 2, 3, 30, 31),
   steps: fc.array(step, { maxLength: 6, size: "max" }),
@@ -113,6 +117,12 @@ function built(spec: Spec, now: number, level: number): Request {
   return resolve({ session: numberOf(spec.resolves.slot), sequence: spec.resolves.sequence }, fields);
 }
 
+function buildResolve(earlier: Request | undefined): Request | undefined {
+  if (!earlier) return undefined;
+  const { client, session, sequence } = earlier;
+  return resolve({ session, sequence }, { client, session, sequence: sequence + 1, ackedBelow: 0 });
+}
+
 /** Time and requests per batch: repeats filled in, and no (client, session, sequence) twice in a batch. */
 function batchesOf(script: Script, level: number): { now: number; requests: Request[]; afterwards: string }[] {
   const sent: Request[] = [];
@@ -122,7 +132,12 @@ function batchesOf(script: Script, level: number): { now: number; requests: Requ
     const keys = new Set<string>();
     const requests: Request[] = [];
     for (const one of steps) {
-      const value = typeof one === "number" ? sent.at(-one) : built(one, now, level);
+      const value =
+        typeof one === "number"
+          ? sent.at(-one)
+          : "resolvesRecent" in one
+            ? buildResolve(sent.at(-one.resolvesRecent))
+            : built(one, now, level);
       if (!value || keys.has(value.key)) continue;
       keys.add(value.key);
       requests.push(value);
