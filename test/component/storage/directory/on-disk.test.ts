@@ -398,7 +398,7 @@ describe("replica storage on LevelDB", () => {
 
 describe("the journal's LevelDB memtables", () => {
   it("fill up at different times on replicas that write the same data, so that flushes are staggered", async () => {
-    const mebibytes = historyOf({ count: 17, bytes: 1024 * 1024 });
+    const records = historyOf({ count: 17, bytes: 512 * 1024 });
     const writtenUntilFull = async (replica: number): Promise<number> => {
       const path = join(root, `replica ${replica}`);
       await prepareDirectory({ directory: path, clusterId: CLUSTER_ID });
@@ -406,7 +406,7 @@ describe("the journal's LevelDB memtables", () => {
       const logs = async () => (await names(join(path, "journal"))).filter((name) => name.endsWith(".log")).join();
       try {
         const first = await logs();
-        for (const record of mebibytes) {
+        for (const record of records) {
           await storage.journal.append([asAppend(record)]);
           if ((await logs()) !== first) return record.instance;
         }
