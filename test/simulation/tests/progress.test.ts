@@ -1,7 +1,7 @@
 // Tier: simulation
 /** The search for progress (test/simulation/progress/): its means, and the plans with which it has found bugs. */
 import { describe, expect, it } from "vitest";
-import { variants } from "../../support/soak.ts";
+import { SOAK, variants } from "../../support/soak.ts";
 import type { Accusation } from "../progress/accusation.ts";
 import type { Backlog } from "../progress/backlog.ts";
 import { CALL_KINDS } from "../progress/bounds.ts";
@@ -305,22 +305,6 @@ describe("a correct leader", () => {
             load: { ...SMALL_PUTS, callers: 4, valueBytes: 167_200, pauseMs: 0 },
           },
         ],
-        [
-          "with 2% packet loss at 400 ms round-trip time and 10 concurrent large puts",
-          {
-            seed: 1021,
-            links: { rttMs: 400, lossRate: 0.02, mbit: 5 },
-            load: { ...SMALL_PUTS, clients: 10, valueBytes: 125_400 },
-          },
-        ],
-        [
-          "with 2% packet loss at 400 ms round-trip time and 30 concurrent large puts",
-          {
-            seed: 2_141_959_654,
-            links: { rttMs: 400, lossRate: 0.02, mbit: 5 },
-            load: { ...SMALL_PUTS, clients: 30, valueBytes: 125_400, pauseMs: 0 },
-          },
-        ],
       ],
     ),
   )("is not replaced %s", async (_, changes) => {
@@ -333,4 +317,20 @@ describe("a correct leader", () => {
     expectAtLeast(occurred, { loadPuts: load.clients * load.callers, batchBytesMax: load.valueBytes });
     if (links.lossRate > 0) expectAtLeast(occurred, { lossPauses: 5 });
   });
+
+  // These links stay below the minimum rate (docs/concepts/guarantees.md, "The longest wait").
+  if (SOAK)
+    it.each([
+      { seed: 1021, clients: 10, pauseMs: SMALL_PUTS.pauseMs },
+      { seed: 2_141_959_654, clients: 30, pauseMs: 0 },
+    ])(
+      "is replaced only by a backstop with $clients concurrent large puts on the longest lossy links",
+      async ({ seed, clients, pauseMs }) => {
+        const links = { rttMs: 400, lossRate: 0.02, mbit: 5 };
+        const load = { ...SMALL_PUTS, clients, pauseMs, valueBytes: 125_400 };
+        const { failure, occurred } = await judge({ type: "healthy", ...FOUR, seed, links, load });
+        expect(failure).toBeNull();
+        expectAtLeast(occurred, { loadPuts: clients, batchBytesMax: load.valueBytes, lossPauses: 5 });
+      },
+    );
 });
