@@ -1,5 +1,5 @@
 /** From level 6 on, each change bears the time of its batch and the client of its command (protocol section 12, "Stamps"). */
-import { hex } from "../../../protocol/base/bytes.ts";
+import { type Digest, hex } from "../../../protocol/base/bytes.ts";
 import type { Stamp } from "../../../protocol/store/stamp.ts";
 import { LEVEL_6 } from "../../support/levels.ts";
 import { Violation } from "../contract.ts";
@@ -11,6 +11,7 @@ export function stampText(stamp: Stamp | null | undefined): string {
 
 export class StampsChecker implements ReplayListener {
   #changes: { readonly change: ExecutedChange; readonly stamp: string }[] = [];
+  readonly #writers = new Map<string, Digest | null>();
 
   changed(change: ExecutedChange): void {
     this.#changes.push({ change, stamp: stampText(change.stamp?.()) });
@@ -22,7 +23,10 @@ export class StampsChecker implements ReplayListener {
     const changes = this.#changes;
     this.#changes = [];
     for (const { change, stamp } of changes) {
-      const expected = stampText(stamps ? { timeMs, writer: change.by?.client ?? null } : null);
+      // A key that outlives its lease keeps its writer. rules.ts judges whether it may stay.
+      const writer = change.by?.client ?? (change.version && this.#writers.get(change.key)) ?? null;
+      if (stamps) this.#writers.set(change.key, writer);
+      const expected = stampText(stamps ? { timeMs, writer } : null);
       if (stamp === expected) continue;
       throw new Violation(
         "replay",
