@@ -154,8 +154,13 @@ function judgeGuard(condition: Comparison, present: Present | null | undefined):
   if (relation !== "=" && relation !== "<") return "weak";
   const highest = relation === "=" ? condition.number : condition.number - 1;
   const found = present?.of(range);
-  // If the key exists, the proposal can wait for its deletion and undo it.
-  if (highest <= 0) return found?.modRevision && isOneKey(range) && !isInertPolicyKey(range, found) ? "weak" : "sound";
+  if (highest <= 0) {
+    if (!found?.modRevision || !isOneKey(range)) return "sound";
+    // The proposal can wait for the key's deletion and undo it, unless the replicas count the key as absent.
+    const isExempt =
+      target === "modRevision" && relation === "=" && (present?.state?.level ?? 0) >= SINCE.unvetoedRules;
+    return isExempt && found.changingKeys === undefined && isInertPolicyKey(range, found) ? "sound" : "weak";
+  }
   // A write keeps `createRevision`, and `version` starts again after a deletion.
   if (target !== "modRevision") return "weak";
   // A deleted key has revision 0, so a put would undo the deletion. No operation creates keys by a range.

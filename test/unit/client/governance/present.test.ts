@@ -60,6 +60,24 @@ it.each([
   expect(text).toContain('no comparison guards "k"');
 });
 
+const RULE_KEY = ".quorate/rule/n/";
+
+it.each([
+  ["modRevision = 0", compare(RULE_KEY).modRevision("=", 0n), true],
+  ["modRevision < 1", compare(RULE_KEY).modRevision("<", 1n), false],
+  ["version = 0", compare(RULE_KEY).version("=", 0n), false],
+  ["createRevision = 0", compare(RULE_KEY).createRevision("=", 0n), false],
+])(
+  "a review and the replicas agree whether %s ignores a rule's key that a client wrote",
+  async (_, condition, ignores) => {
+    const change = { type: "write", if: [condition], do: [op.put(RULE_KEY, "joint")] } as const;
+    const { text, execute } = await proposed(withKeys(RULE_KEY), change);
+    expect([text.includes("would be overwritten"), execute()]).toEqual(
+      ignores ? [false, "executed"] : [true, "CONFLICT"],
+    );
+  },
+);
+
 it.each([
   ["a key", compare("k").modRevision("=", 99n), op.put("k", "joint"), true],
   ["a rule's prefix", compare({ prefix: "n/" }).modRevision("<", 99n), op.put(".quorate/rule/n/", "owned"), true],
