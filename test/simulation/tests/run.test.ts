@@ -41,8 +41,9 @@ describe("seeded simulator runs", () => {
         for (const name of Object.keys(report.counts)) happened.add(name);
       }
       expect(digests.size).toBe(FIXED_SEEDS);
-      // A crash during a state transfer needs two faults in a row, so it has its own test below.
-      const missing = RECURRING.filter((kind) => kind !== "transfer-ambush" && !happened.has(`fault: ${kind}`));
+      // These need two faults in a row, so they have their own tests below.
+      const rare = ["transfer-ambush", "rollback"];
+      const missing = RECURRING.filter((kind) => !rare.includes(kind) && !happened.has(`fault: ${kind}`));
       expect(missing).toEqual([]);
       expect(happened).toContain(`seeds by level: ${LEVEL_NEWEST} from the start`);
       expect(totals.lines(1).join("\n")).toMatch(/[1-9]\d* instances decided, [1-9]\d* regency changes/);
@@ -70,6 +71,17 @@ describe("seeded simulator runs", () => {
       crashes += report.counts["fault: transfer-ambush"] ?? 0;
     }
     expect(crashes).toBeGreaterThan(SOAK ? 20 : 0);
+  });
+
+  it("pass all checks when disks are rolled back", { timeout: SEARCH_MS_MAX }, async () => {
+    const everyUs = new Map([["rollback", 500_000]] as const);
+    let rollbacks = 0;
+    for (const seed of variants([2], [1, 3, 4, 5, 7, 8, 9])) {
+      const report = await runSeed({ seed, plan: { ...drawPlan(seed), byzantine: 0, deadAtLast: 0, everyUs } });
+      expect(explained(report), `seed ${seed}`).toBe("clean");
+      rollbacks += report.counts["fault: rollback"] ?? 0;
+    }
+    expect(rollbacks).toBeGreaterThan(SOAK ? 40 : 0);
   });
 
   it("are deterministic: the same seed gives the same trace", async () => {
