@@ -6,6 +6,7 @@ import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { runCoreSchedules } from "./core-schedules-main.ts";
 import { runGuided } from "./guided.ts";
+import { runOverload } from "./overload/command.ts";
 import { drawOddPlan } from "./plan.ts";
 import { planted } from "./planted.ts";
 import { runPool } from "./pool.ts";
@@ -29,7 +30,8 @@ const USAGE = `npm run sim -- [options]
   --twins ...    every scenario in which one replica runs twice
   --guided ...   the search for schedules close to trouble
   --progress ... the search for calls that wait too long, and for needless leader changes
-Each of the last four has options of its own: add --help.`;
+  --overload ... the grid of slow disks, thin links and bursts, compared with its records
+Each of the last five has options of its own: add --help.`;
 
 /** Ways of running that have a command line of their own. */
 const WAYS: Readonly<Record<string, (args: readonly string[]) => Promise<number>>> = {
@@ -37,6 +39,7 @@ const WAYS: Readonly<Record<string, (args: readonly string[]) => Promise<number>
   "--twins": runTwins,
   "--guided": runGuided,
   "--progress": runProgress,
+  "--overload": runOverload,
 };
 
 const SEEDS = 1_000;

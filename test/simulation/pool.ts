@@ -12,6 +12,7 @@ export interface PoolOptions<Task, Result> {
   /** Options of Node. Default: those of this process. */
   readonly execArgv?: readonly string[];
   readonly processes: number;
+  readonly silenceMs?: number;
   /** The next task, or null when there is none (any more). */
   readonly take: () => Task | null;
   readonly done: (task: Task, result: Result) => void;
@@ -24,12 +25,12 @@ export async function runPool<Task, Result>(options: PoolOptions<Task, Result>):
 }
 
 async function workOff<Task, Result>(options: PoolOptions<Task, Result>): Promise<void> {
-  const { script, execArgv = process.execArgv, take, done, died } = options;
+  const { script, execArgv = process.execArgv, silenceMs = SILENCE_MS, take, done, died } = options;
   let child: ChildProcess | null = null;
   try {
     for (let task = take(); task !== null; task = take()) {
       child ??= fork(script, { execArgv: [...execArgv], stdio: ["ignore", "inherit", "inherit", "ipc"] });
-      const answer = await answerOf<Result>(child, task);
+      const answer = await answerOf<Result>(child, task, silenceMs);
       if (typeof answer === "string") {
         child.kill("SIGKILL");
         child = null;
@@ -41,7 +42,7 @@ async function workOff<Task, Result>(options: PoolOptions<Task, Result>): Promis
   }
 }
 
-function answerOf<Result>(child: ChildProcess, task: unknown): Promise<{ readonly result: Result } | string> {
+function answerOf<Result>(child: ChildProcess, task: unknown, silenceMs: number): Promise<{ readonly result: Result } | string> {
   return new Promise((resolve) => {
     const end = (answer: { readonly result: Result } | string): void => {
       clearTimeout(silence);
@@ -51,7 +52,7 @@ function answerOf<Result>(child: ChildProcess, task: unknown): Promise<{ readonl
     };
     const onMessage = (result: unknown): void => end({ result: result as Result });
     const onExit = (code: number | null, signal: string | null): void => end(`the process ended (${signal ?? code})`);
-    const silence = setTimeout(() => end(`no answer within ${SILENCE_MS / 1000} s`), SILENCE_MS);
+    const silence = setTimeout(() => end(`no answer within ${silenceMs / 1000} s`), silenceMs);
     child.on("message", onMessage);
     child.on("exit", onExit);
     child.send({ task });
