@@ -150,6 +150,9 @@ export class InFlight {
   readonly everybody: boolean;
   route: Route;
   attempts = 1;
+  /** The replies that it had when it was last sent, and the newest later request that was finished by then (retry-timer.ts). */
+  knownVoters = 0;
+  knownOvertaker = 0;
   resendAt: number;
   /** Bytes queued ahead of this request, which delay its resend. */
   otherBytes = 0;

@@ -13,6 +13,8 @@ import { type InFlight, isUnordered, LANE_KINDS } from "./call.ts";
 export class RequestTable {
   readonly ordered = new Map<number, InFlight>();
   readonly unordered = new Map<number, InFlight>();
+  /** The highest sequence number that is finished. */
+  newestFinished = 0;
   #nextOrdered = 1;
   #nextUnordered = 1;
   /** The lowest unfinished sequence number, or the next one if all are finished. */
@@ -74,6 +76,7 @@ export class RequestTable {
     const table = isUnordered(entry.lane) ? this.unordered : this.ordered;
     if (table.get(entry.sequence) !== entry) return false;
     table.delete(entry.sequence);
+    if (table === this.ordered) this.newestFinished = Math.max(this.newestFinished, entry.sequence);
     while (this.#lowest < this.#nextOrdered && !this.ordered.has(this.#lowest)) this.#lowest++;
     if (!entry.abandoned) this.#count(entry, -1);
     return true;
@@ -98,6 +101,7 @@ export class RequestTable {
     this.#nextOrdered = 1;
     this.#nextUnordered = 1;
     this.#lowest = 1;
+    this.newestFinished = 0;
     this.#live = 0;
     this.#liveBytes = 0;
     return entries;

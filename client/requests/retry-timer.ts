@@ -120,6 +120,7 @@ export class RetryTimer {
     for (const entry of this.#table.ordered.values()) {
       this.#expire(entry, now);
       if (entry.abandoned || entry.open === 0 || now < entry.resendAt || this.#waitsLonger(entry, now)) continue;
+      if (!this.#mayBeLost(entry)) continue;
       if (repeats-- > 0) this.#repeat(entry, now);
       else entry.resendAt = now + this.#router.waitMs(entry, 1);
     }
@@ -139,6 +140,18 @@ export class RetryTimer {
     if (waiting || this.#resolutions.windowNarrows) this.#requests.scheduleFlush();
     this.arm(now);
   };
+
+  /**
+   * Connections are reliable, so silence usually means a backlog, to which copies would add. Only the oldest and the newest request probe
+   * for a loss, as in TCP. The others wait for a sign of one, unless they are repeated by digest or have not been sent to all.
+   */
+  #mayBeLost(entry: InFlight): boolean {
+    const { sequence, route, deliveries, votes } = entry;
+    const { nextSequence, newestFinished } = this.#table;
+    if (entry === this.#timeouts.oldest || sequence === nextSequence - 1) return true;
+    if (route.type === "leader" || deliveries !== null) return true;
+    return votes.voters > entry.knownVoters || newestFinished > Math.max(sequence, entry.knownOvertaker);
+  }
 
   onProgress(position: number, progress: RequestProgress): void {
     const uploads = this.#replicas.connections[position]?.uploads;
@@ -187,6 +200,7 @@ export class RetryTimer {
     if (entry.attempts === 1 && !entry.everybody && entry.votes.voters >= this.#replicas.view.quorum) {
       if (entry.votes.at(entry.replier)?.body !== "full") this.#replicas.suspect(entry.replier);
     }
+    entry.knownOvertaker = this.#table.newestFinished;
     this.#sender.resend(entry, now);
   }
 

@@ -229,6 +229,7 @@ export class Sender {
     if (entry.votes.countStatus("OK") > 0) this.#router.hasten(entry, now);
     if (entry.heldSince === Number.POSITIVE_INFINITY) entry.heldSince = now;
     entry.votes.forget(ADVICE);
+    entry.knownVoters = entry.votes.voters;
     if (this.signed && entry.proof.signature === null) entry.proof = this.#credentials.prove(entry.digest, true);
     this.transmit(entry);
   }

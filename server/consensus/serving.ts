@@ -59,16 +59,18 @@ export class Serving {
     const batch = this.#ordering.chain.candidate(instance, digest)?.bytes;
     const regency = this.#regency.number;
     if (batch) {
-      if (this.#mayServe(to, digest)) this.#context.send(to, { type: "BATCH", view, regency, instance, digest, batch });
+      if (this.#mayServe(to, digest, batch.length))
+        this.#context.send(to, { type: "BATCH", view, regency, instance, digest, batch });
     } else if (instance <= this.#ordering.chain.lastDecided.instance) {
       this.#context.emit({ type: "serveBatch", to, instance, digest });
     }
   }
 
-  #mayServe(to: ReplicaId, digest: Digest): boolean {
-    const { nowUs } = this.#context;
+  #mayServe(to: ReplicaId, digest: Digest, bytes: number): boolean {
+    const { nowUs, repeats } = this.#context;
     const last = this.#served.get(to);
     if (last?.digest === digest && nowUs - last.atUs < BATCH_FETCH_RETRY_US / 2) return false;
+    if (last?.digest === digest && !repeats.tryAnswer(to, bytes, last.atUs)) return false;
     this.#served.set(to, { digest, atUs: nowUs });
     return true;
   }

@@ -11,8 +11,10 @@ import { lowerMedian } from "../consensus/state/median.ts";
 const PROBE_MS = 4_000;
 const RECENT_SAMPLES = 5;
 const SAMPLES_MAX = 16;
-/** After this time a probe counts as lost, and a link without an echo has no measurement. */
-const LOST_MS = 10_000;
+/** After this time a probe counts as lost. */
+const LOST_MS = 120_000;
+/** A link has no measurement once its echoes have paused for this time and two round trips. */
+const STALE_MS = 10_000;
 /** The minimum interval between echoes to one peer. A correct peer sends at most two probes a second. */
 const ECHO_MS_MIN = 100;
 
@@ -45,7 +47,7 @@ export class RoundTrips {
     const nowMs = this.#nowMs();
     if (peer.samplesMs.length >= RECENT_SAMPLES && nowMs - peer.probedMs < PROBE_MS) return null;
     for (const [nonce, sentMs] of peer.probes) if (nowMs - sentMs > LOST_MS) peer.probes.delete(nonce);
-    if (nowMs - peer.sampledMs > LOST_MS) peer.samplesMs = [];
+    if (nowMs - peer.sampledMs > STALE_MS + 2 * (this.leastMs(replica) ?? 0)) peer.samplesMs = [];
     const nonce = randomInt(2 ** 47);
     peer.probes.set(nonce, nowMs);
     peer.probedMs = nowMs;

@@ -137,7 +137,7 @@ export class Core {
       catchUp,
     });
     this.#leaderMove = new LeaderMove(context, { regency, chain: ordering.chain, synchronization, catchUp });
-    this.#relay = new Relay(context, queue, regency, ordering, this.#forwarding.announcer);
+    this.#relay = new Relay(context, queue, regency, ordering, this.#forwarding);
     this.#serving = new Serving(context, regency, ordering, voteRecovery, synchronization);
     this.#provenEnd = new ProvenEnd(context, ordering, catchUp);
     this.#context = context;
@@ -153,6 +153,7 @@ export class Core {
 
     // The order in which the parts receive events. Those that can make progress come before those that judge the leader.
     context.listeners = [
+      context.repeats,
       voteRecovery,
       catchUp,
       ordering,
@@ -317,6 +318,7 @@ export class Core {
         this.#catchUp.compared(input.member, { instance: input.instance, digest: input.theirs }, input.ours);
         return;
       case "connected":
+        this.#context.repeats.connected(input.peer);
         this.#vouching.connected(input.peer);
         this.#context.send(input.peer, this.#status());
         this.#context.tellClock(this.#regency.durable, input.peer);

@@ -12,7 +12,15 @@ const ROUNDING_BYTES = 1e-3;
 
 /** One direction of a site's access link. */
 interface Link {
-  bytesPerUs: number;
+  readonly bytesPerUs: number;
+  /** While rates are assigned: the rate and the number of flows that are left. */
+  left: number;
+  open: number;
+  readonly flows: Flow[];
+}
+
+function linkOf(bytesPerUs: number): Link {
+  return { bytesPerUs, left: 0, open: 0, flows: [] };
 }
 
 /** One direction of a connection. */
@@ -24,6 +32,9 @@ export class Flow {
   written = 0;
   sent = 0;
   bytesPerUs = 0;
+  /** The limited links that it crosses, as of when it became busy or last completed a packet. */
+  links: readonly Link[] = [];
+  pathRate = 0;
 
   constructor(from: number, to: number) {
     this.from = from;
@@ -46,9 +57,10 @@ export class Bandwidth {
 
   /** Also applies to what is being sent. */
   limit(endpoint: number, upMbit: number, downMbit: number = upMbit): void {
-    const link = (mbit: number): Link => ({ bytesPerUs: (mbit * BYTES_PER_MBIT) / 1e6 });
+    const link = (mbit: number): Link => linkOf((mbit * BYTES_PER_MBIT) / 1e6);
     this.#advance();
     this.#sites.set(endpoint, { up: link(upMbit), down: link(downMbit) });
+    for (const flow of this.#busy) this.#route(flow);
     this.#share();
   }
 
@@ -68,6 +80,7 @@ export class Bandwidth {
     if (this.#busy.has(flow)) return;
     this.#advance();
     this.#busy.add(flow);
+    this.#route(flow);
     this.#share();
   }
 
@@ -99,34 +112,52 @@ export class Bandwidth {
     this.#advancedUs = this.#scheduler.nowUs;
   }
 
+  #route(flow: Flow): void {
+    flow.pathRate = this.pathRate(flow.from, flow.to);
+    const links = [this.#sites.get(flow.from)?.up, this.#sites.get(flow.to)?.down, linkOf(flow.pathRate)];
+    flow.links = links.filter((link): link is Link => link !== undefined && Number.isFinite(link.bytesPerUs));
+  }
+
   #complete(): void {
     this.#advance();
+    let changed = false;
     for (const flow of this.#busy) {
       const { packets } = flow;
+      const { length } = packets;
       while (packets[0] && packets[0].end <= flow.sent + ROUNDING_BYTES) packets.shift()?.through();
       if (packets.length === 0) this.#busy.delete(flow);
+      else if (packets.length < length && flow.pathRate !== this.pathRate(flow.from, flow.to)) this.#route(flow);
+      else continue;
+      changed = true;
     }
-    this.#share();
+    if (changed) this.#share();
+    else this.#schedule();
   }
 
   /** Progressive filling: the link with the smallest fair share fixes the rate of its flows, and so on with what is left. */
   #share(): void {
-    const links = new Map<Link, { left: number; readonly flows: Set<Flow> }>();
+    let open: Link[] = [];
     for (const flow of this.#busy) {
-      flow.bytesPerUs = Number.POSITIVE_INFINITY;
-      const path: Link = { bytesPerUs: this.pathRate(flow.from, flow.to) };
-      for (const link of [this.#sites.get(flow.from)?.up, this.#sites.get(flow.to)?.down, path]) {
-        if (!link || !Number.isFinite(link.bytesPerUs)) continue;
-        if (!links.has(link)) links.set(link, { left: link.bytesPerUs, flows: new Set() });
-        links.get(link)?.flows.add(flow);
+      const isAlone = flow.links.length === 1 && Number.isFinite(flow.pathRate);
+      flow.bytesPerUs = isAlone ? flow.pathRate : Number.POSITIVE_INFINITY;
+      if (isAlone) continue;
+      for (const link of flow.links) {
+        if (link.open === 0) open.push(link);
+        link.left = link.bytesPerUs;
+        link.flows[link.open++] = flow;
       }
     }
-    for (let open = [...links.values()]; open.length > 0; open = open.filter(({ flows }) => flows.size > 0)) {
-      const bottleneck = open.reduce((a, b) => (b.left / b.flows.size < a.left / a.flows.size ? b : a));
-      const share = bottleneck.left / bottleneck.flows.size;
-      for (const flow of [...bottleneck.flows]) {
+    for (const link of open) link.flows.length = link.open;
+    for (; open.length > 0; open = open.filter((link) => link.open > 0)) {
+      const bottleneck = open.reduce((a, b) => (b.left / b.open < a.left / a.open ? b : a));
+      const share = bottleneck.left / bottleneck.open;
+      for (const flow of bottleneck.flows) {
+        if (Number.isFinite(flow.bytesPerUs)) continue;
         flow.bytesPerUs = share;
-        for (const link of open) if (link.flows.delete(flow)) link.left -= share;
+        for (const link of flow.links) {
+          link.left -= share;
+          link.open--;
+        }
       }
     }
     this.#schedule();

@@ -10,6 +10,7 @@ import type { LinkFeature, ProbeResult, Traffic } from "../../server/network/bas
 import type { PacedLinks } from "../../server/network/links/paced-links.ts";
 import { bulkTypeOf } from "../../server/network/links/pieces.ts";
 import type { Vocabulary } from "../../server/network/links/vocabulary.ts";
+import type { Sent } from "./checkers/repetitions.ts";
 import { type Network, type Side, Stream } from "./network.ts";
 import { OTHER_END, pacedEnd } from "./paced-end.ts";
 
@@ -24,6 +25,7 @@ export interface LinkPort {
   mustEncrypt: boolean;
   onMessages(from: ReplicaId, payloads: readonly Uint8Array[]): void;
   onProgress?(from: ReplicaId, progress: Progress): void;
+  onTiming?(answer: () => void): void;
   onConnected(peer: ReplicaId): void;
   onDisconnected(peer: ReplicaId): void;
 }
@@ -37,6 +39,7 @@ interface Pair {
   stream: Stream<Payloads> | null;
   /** By side. Empty if one of them runs an earlier release. */
   paced: readonly PacedLinks[];
+  watchers: readonly ((sent: Sent) => void)[];
   /** Who on each side was told that the link stands. */
   readonly told: [LinkPort | null, LinkPort | null];
   dialling: boolean;
@@ -51,6 +54,8 @@ const DYING_US_MAX = 5_000;
 
 export class LinkHub {
   onSent: (machine: number, peer: ReplicaId, payload: Uint8Array) => void = () => undefined;
+  /** Makes the observer of one direction of a new connection. */
+  watch: (from: number, to: number) => (sent: Sent) => void = () => () => undefined;
   /** Whether a gateway listens on this machine. */
   listens: (machine: number) => boolean = () => false;
   /** Whether a firewall refuses connections from one machine to the client port of another. */
@@ -77,6 +82,7 @@ export class LinkHub {
           identities: [low, high],
           stream: null,
           paced: [],
+          watchers: [],
           told: [null, null],
           dialling: false,
         };
@@ -142,7 +148,7 @@ export class LinkHub {
         for (const payload of payloads) this.#sendOne(pair, side, payload);
         continue;
       }
-      for (const payload of payloads) this.onSent(machine, peer, payload);
+      for (const payload of payloads) this.#report(pair, side, { payload, stream: null });
       pair.stream?.send(side, payloads);
     }
   }
@@ -154,9 +160,17 @@ export class LinkHub {
       const before = paced.queuedBytes(OTHER_END);
       paced.send(OTHER_END, payload);
       paced.flush();
-      if (paced.queuedBytes(OTHER_END) === before) return;
-    } else pair.stream?.send(side, [payload]);
-    this.onSent(pair.machines[side], pair.identities[1 - side] as ReplicaId, payload);
+      if (paced.queuedBytes(OTHER_END) !== before) this.#report(pair, side, { payload, stream: null });
+    } else if (pair.stream) {
+      pair.stream.send(side, [payload]);
+      const written = pair.stream.writtenBytes(side);
+      this.#report(pair, side, { payload, stream: { written, left: written - pair.stream.queuedBytes(side) } });
+    }
+  }
+
+  #report(pair: Pair, side: Side, sent: Sent): void {
+    pair.watchers[side]?.(sent);
+    this.onSent(pair.machines[side], pair.identities[1 - side] as ReplicaId, sent.payload);
   }
 
   #pacedTo(machine: number, peer: ReplicaId): PacedLinks | undefined {
@@ -164,9 +178,15 @@ export class LinkHub {
     return pair?.paced[sideOf(pair, machine)];
   }
 
-  /** What the health checks, which are not simulated, would measure. */
-  roundTripMs(machine: number, peer: ReplicaId): number {
-    return this.#network.roundTripUs(machine, peer) / 1_000;
+  /** Carries a TIMING to the peer and back, through the link's queues and the peer's event loop. */
+  echo(machine: number, peer: ReplicaId, then: () => void): void {
+    for (const pair of this.#pairsOf(machine)) {
+      const { stream, identities, told } = pair;
+      const side = sideOf(pair, machine);
+      const other = (1 - side) as Side;
+      if (identities[other] === peer)
+        stream?.trail(side, () => told[other]?.onTiming?.(() => stream.trail(other, then)));
+    }
   }
 
   /** Counts only what travels in pieces. */
@@ -271,6 +291,7 @@ export class LinkHub {
       });
     });
     pair.paced = paced;
+    pair.watchers = [this.watch(a, b), this.watch(b, a)];
     const endOf = (side: Side) => ({
       receive: (payloads: Payloads) => {
         if (!pair.told[side]) tell(side);

@@ -17,6 +17,7 @@ import { spaceReportIn } from "../../protocol/ordering/space-report.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { ConsensusOptions, Effect, SignatureCheck } from "../../server/consensus/state/contract.ts";
 import type { Start } from "../../server/consensus/state/restart.ts";
+import { RoundTrips } from "../../server/health/round-trips.ts";
 import type { Gateway, TimedLinks } from "../../server/network/base/contract.ts";
 import { VOCABULARY } from "../../server/network/links/vocabulary.ts";
 import type { Clock } from "../../server/ports/clock.ts";
@@ -90,6 +91,8 @@ const VERIFY_US = { min: 50, max: 1_500 };
 const DEFER_US = { min: 5, max: 150 };
 const TIMER_SLACK_US = 1_000;
 const REFUSED_ONE_IN = 4;
+/** The interval of the health checks, of which only the round trips are simulated. */
+const HEALTH_US = 500_000;
 const ATTACKER_IDLE_US = 50_000;
 
 type State = "down" | "starting" | "up" | "stopping";
@@ -524,6 +527,16 @@ export class Machine {
       reported = payload;
       if (this.trusted) this.#report(payload, peer);
     };
+    const clock = this.#clock(process);
+    const roundTrips = new RoundTrips(() => clock.nowUs() / 1_000);
+    const stopProbing = this.#every(process, HEALTH_US, () => {
+      const peers = links.connected(this.number);
+      roundTrips.keepOnly(peers);
+      for (const peer of peers) {
+        const nonce = roundTrips.probe(peer);
+        if (nonce !== null) links.echo(this.number, peer, () => enter(() => roundTrips.echoed(peer, nonce)));
+      }
+    });
     links.attach({
       machine: this.number,
       vocabulary: this.levelNewest < LEVEL_NEWEST ? RELEASED_VOCABULARY : VOCABULARY,
@@ -531,6 +544,7 @@ export class Machine {
       mustEncrypt: false,
       onMessages: (from, payloads) => enter(() => this.#deliver(listener, from, payloads)),
       onProgress: (from, progress) => enter(() => listener.onProgress(from, progress)),
+      onTiming: enter,
       onConnected: (peer) => enter(() => listener.onConnected(peer)),
       onDisconnected: (peer) => enter(() => listener.onDisconnected(peer)),
     });
@@ -550,10 +564,11 @@ export class Machine {
       throttle: (peer, bytes) => alive() && links.throttle(this.number, peer, bytes),
       queuedBytes: (peer) => links.queuedBytes(this.number, peer),
       probe: (peer, address, then) => links.probe(this.number, peer, address, (result) => enter(() => then(result))),
-      roundTripMs: (peer) => links.roundTripMs(this.number, peer),
+      roundTripMs: (peer) => roundTrips.leastMs(peer),
       close: async () => {
         if (alive()) links.detach(this.number, { linger: true });
         open = false;
+        stopProbing();
       },
     };
   }

@@ -216,6 +216,10 @@ export class Stream<P> implements AnyStream {
     return this.#alive && !this.#ended[0] && !this.#ended[1];
   }
 
+  writtenBytes(side: Side): number {
+    return this.#flows[side].written;
+  }
+
   queuedBytes(side: Side): number {
     return this.#network.bandwidth.queuedBytes(this.#flows[side]);
   }
@@ -245,6 +249,18 @@ export class Stream<P> implements AnyStream {
       trace.count("fault: duplicated packet");
       this.#post(side, { packet }, true);
     }
+  }
+
+  /** Calls `arrive` when a tiny packet would, behind all that was sent. It draws no random number, and a blocked path loses it. */
+  trail(side: Side, arrive: () => void): void {
+    const { scheduler, bandwidth } = this.#network;
+    const flow = this.#flows[side];
+    const propagate = (): void => {
+      const atUs = Math.max(this.#lastUs[side], scheduler.nowUs + this.#network.roundTripUs(...this.ends) / 2);
+      scheduler.at(atUs, () => this.whole && !this.#blockedFrom(side) && arrive());
+    };
+    if (flow.packets.length > 0) bandwidth.send(flow, 0, propagate);
+    else propagate();
   }
 
   /**

@@ -11,12 +11,14 @@ import type { Identity } from "../../protocol/crypto/identity.ts";
 import { decodeClientFrame } from "../../protocol/gateway/client-frames.ts";
 import { type Cluster, type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
 import { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { linkBytesPerSMin } from "../../protocol/ordering/progress.ts";
 import { decodeRequest, type Request } from "../../protocol/ordering/request.ts";
 import type { Mode, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { NOTE_FIRST_LINE } from "../../protocol/proofs/note.ts";
 import type { ConsensusOptions, Effect } from "../../server/consensus/state/contract.ts";
 import type { StoreName } from "../../storage/base/byte-store.ts";
 import type { RunObserver } from "./checkers/events.ts";
+import { LinkRepetitions, type Sent, withRepetitionsChecked } from "./checkers/repetitions.ts";
 import { VotesChecker } from "./checkers/votes.ts";
 import { type CallRecord, SimulatedClient, simulatedClientId, type Workload } from "./client.ts";
 import { type Attacker, Stall, Violation } from "./contract.ts";
@@ -168,6 +170,7 @@ export class World {
     });
     const watcher = this.#watcher();
     const { links, gateways } = this;
+    links.watch = (from, to) => this.#checkRepetitions(this.machines[from] as Machine, this.machines[to] as Machine);
     links.listens = (machine) => gateways.listens(machine);
     const { consensus, checkpointPeriod, mirrored } = options;
     const parts = { cluster, crypto, scheduler, trace, links, gateways, watcher };
@@ -189,7 +192,7 @@ export class World {
         crypto,
         scheduler,
         trace,
-        transport: this.transport(number),
+        transport: this.checked(this.transport(number)),
         observer: this.observer,
         workload: options.workload,
         calls: this.calls,
@@ -200,6 +203,12 @@ export class World {
     this.storeUsers = (options.store ? this.clients : []).map((client, number) => {
       return new StoreUser({ number, seed, client, scheduler, trace, observer: this.observer, thinkUs });
     });
+  }
+
+  #checkRepetitions(from: Machine, to: Machine): (sent: Sent) => void {
+    const bytesPerSMin = linkBytesPerSMin(this.options.consensus, this.view);
+    const repetitions = new LinkRepetitions(this.scheduler, `${from.name} > ${to.name}`, bytesPerSMin);
+    return (sent) => from.trusted && to.trusted && repetitions.sent(sent, from.replica?.core.leader === to.self);
   }
 
   #found(): void {
@@ -246,6 +255,11 @@ export class World {
   /** The way to the replicas for a client, or for an extra one; what is sent on it counts as issued. */
   transport(client: number): Transport {
     return this.gateways.transport(this.endpointOf(client), (frame) => this.#sent(this.endpointOf(client), frame));
+  }
+
+  /** For one correct SDK. */
+  checked(transport: Transport): Transport {
+    return withRepetitionsChecked(transport, this.scheduler, this.options.n);
   }
 
   get nowUs(): number {

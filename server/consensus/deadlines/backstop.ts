@@ -3,18 +3,15 @@
  * suspect the acting leader, whatever else has happened. The longest wait of the guarantees follows from it alone.
  *
  * Invariants
- * 1. A request's time is computed once in each regency, and never moves. No proposal, decision, allowance, debt or change of turn is an
- *    input.
- * 2. It doubles after this request's own backstop has expired. Otherwise it doubles only after more stalled regencies than f
- *    members can cause, because on such a network each new request would end the next regency too.
+ * 1. A request gives each leader one budget of time, for all its regencies and turns together. No proposal, decision or debt renews it.
+ * 2. Only this replica's own disk, the distance to a correct member, and the overruns of f other leaders extend it. If the acting leader is
+ *    faulty, one of those is correct.
  * 3. A replica that lags first decides what was provable at the expiry, and no more.
- * 4. A leader that returns gets only the time that it had left, until the request has expired under more than f leaders. With the STOP of a
- *    recovered replica, a faulty member can choose the next regency (decision 015).
  */
 
 import { REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import { DOUBLINGS_MAX, SMALL_ENTRY_BYTES, TIMES_T } from "./timing.ts";
+import { SMALL_ENTRY_BYTES, TIMES_T } from "./timing.ts";
 
 export interface BackstopSettings {
   readonly requestTimeoutUs: number;
@@ -44,101 +41,77 @@ export interface Backstopped {
   readonly place: Place;
 }
 
-export interface Heights {
+export interface Situation {
+  readonly nowUs: number;
+  readonly acting: ReplicaId;
+  /** What disks and distance may add to an instance. */
+  readonly allowanceUs: number;
   readonly decided: number;
   /** The highest instance whose decision correct members can prove. */
   readonly provable: number;
 }
 
 interface Timer {
-  readonly regency: number;
-  readonly leader: ReplicaId;
-  /** The time that each earlier leader had left; 0 if the request expired under it. */
-  readonly leftUs: ReadonlyMap<ReplicaId, number>;
-  readonly expiries: number;
-  readonly expiresUs: number;
-  /** `Heights.provable` at the expiry; null before. */
+  waitedUs: number;
+  /** `Situation.provable` at the expiry; null before. */
   provable: number | null;
 }
 
-const NO_LEADERS: Timer["leftUs"] = new Map();
+/** An overrun counts for this many times the wait, so that a faulty leader does not profit from a slow period for ever. */
+const OVERRUN_KEPT_TIMES = 16;
 
 /** The running batch may be the largest, and each account may be ahead with `rank` requests of the same size. */
-export function backstopUs({ requestTimeoutUs, usPerByte }: BackstopSettings, place: Place): number {
+export function backstopUs({ requestTimeoutUs, usPerByte }: BackstopSettings, place: Place, allowanceUs = 0): number {
   const { small, bytes, accounts, rank } = place;
   const eachUs = small
     ? SMALL_ENTRY_BYTES * usPerByte
     : Math.max(bytes * usPerByte, TIMES_T.largeTurn * requestTimeoutUs);
-  return TIMES_T.backstop * requestTimeoutUs + REQUEST_BYTES_MAX * usPerByte + accounts * rank * eachUs;
+  const turnsUs = accounts * rank * (eachUs + allowanceUs * Math.min(1, eachUs / requestTimeoutUs));
+  return TIMES_T.backstop * requestTimeoutUs + REQUEST_BYTES_MAX * usPerByte + 2 * allowanceUs + turnsUs;
 }
 
 export class Backstop {
   readonly #settings: BackstopSettings;
   readonly #f: number;
-  readonly #timers = new WeakMap<object, Timer>();
-  /** Counts the installed regencies, not their numbers. */
-  #regency = 0;
-  #regencySinceUs: number | null = null;
-  #leader: ReplicaId;
-  /** A confirmed request has waited for T in this regency. */
-  #isStalled = false;
-  /** The stalled regencies that have ended since the last decision. */
-  #undecided = 0;
+  readonly #timers = new WeakMap<object, Map<ReplicaId, Timer>>();
+  /** The longest recent wait under each leader that has exceeded the plain backstop, as a multiple of it. */
+  readonly #overruns = new Map<ReplicaId, { readonly times: number; readonly untilUs: number }>();
+  #lookedUs = 0;
 
-  constructor(settings: BackstopSettings, { f, leader }: { readonly f: number; readonly leader: ReplicaId }) {
-    this.#leader = leader;
+  constructor(settings: BackstopSettings, f: number) {
     this.#settings = settings;
     this.#f = f;
   }
 
-  regencyInstalled(nowUs: number, leader: ReplicaId): void {
-    this.#regency++;
-    this.#leader = leader;
-    if (this.#isStalled) this.#undecided++;
-    this.#isStalled = false;
-    this.#regencySinceUs = nowUs;
-  }
-
-  decided(): void {
-    this.#undecided = 0;
-  }
-
-  /** Starts the timers of new requests, so call it regularly with all confirmed ones. */
-  hasExpired(confirmed: Iterable<Backstopped>, nowUs: number, { decided, provable }: Heights): boolean {
-    this.#regencySinceUs ??= nowUs;
+  /** Charges the time since the last call to the acting leader, so call it regularly with all confirmed requests. */
+  hasExpired(confirmed: Iterable<Backstopped>, { nowUs, acting, allowanceUs, decided, provable }: Situation): boolean {
+    for (const [leader, { untilUs }] of this.#overruns) if (untilUs <= nowUs) this.#overruns.delete(leader);
+    const granted = this.#grantedTimes(acting);
     let expired = false;
-    for (const each of confirmed) {
-      const timer = this.#timerOf(each, this.#regencySinceUs);
-      this.#isStalled ||= nowUs - Math.max(each.confirmedUs, this.#regencySinceUs) >= this.#settings.requestTimeoutUs;
-      if (nowUs < timer.expiresUs) continue;
-      timer.provable ??= provable;
-      expired ||= decided >= timer.provable;
+    for (const { request, confirmedUs, place } of confirmed) {
+      const timer = this.#timerOf(request, acting);
+      const plainUs = backstopUs(this.#settings, place, allowanceUs);
+      // The cap keeps an outage from counting as a slow cluster.
+      timer.waitedUs = Math.min(2 * granted * plainUs, timer.waitedUs + nowUs - Math.max(confirmedUs, this.#lookedUs));
+      const times = timer.waitedUs / plainUs;
+      if (times >= (this.#overruns.get(acting)?.times ?? 1))
+        this.#overruns.set(acting, { times, untilUs: nowUs + OVERRUN_KEPT_TIMES * timer.waitedUs });
+      timer.provable = times < granted ? null : (timer.provable ?? provable);
+      expired ||= timer.provable !== null && decided >= timer.provable;
     }
+    this.#lookedUs = nowUs;
     return expired;
   }
 
-  #timerOf({ request, confirmedUs, place }: Backstopped, regencySinceUs: number): Timer {
-    const known = this.#timers.get(request);
-    if (known?.regency === this.#regency) return known;
-    const { expiries, leftUs } = known ? this.#carryOver(known, regencySinceUs) : { expiries: 0, leftUs: NO_LEADERS };
-    const leader = this.#leader;
-    const keptUs = expiries <= this.#f ? leftUs.get(leader) : undefined;
-    // A faulty member can spoil two regencies under rotating leaders, and a client with wrong MACs one more.
-    const stalls = this.#undecided - (2 * this.#f + 1);
-    const times = 2 ** Math.min(DOUBLINGS_MAX, Math.max(expiries, stalls));
-    const expiresUs = Math.max(confirmedUs, regencySinceUs) + (keptUs ?? times * backstopUs(this.#settings, place));
-    const timer = { regency: this.#regency, leader, leftUs, expiries, expiresUs, provable: null };
-    this.#timers.set(request, timer);
-    return timer;
+  #grantedTimes(leader: ReplicaId): number {
+    const others = [...this.#overruns].filter(([id]) => id !== leader).map(([, { times }]) => 2 * times);
+    return others.sort((a, b) => b - a)[Math.max(0, this.#f - 1)] ?? 1;
   }
 
-  #carryOver(ended: Timer, endUs: number): Pick<Timer, "expiries" | "leftUs"> {
-    const { leader, leftUs, expiries } = ended;
-    const hasExpired = ended.provable !== null;
-    const isRepeated = expiries <= this.#f && leftUs.get(leader) === 0;
-    return {
-      expiries: expiries + (hasExpired && !isRepeated ? 1 : 0),
-      leftUs: new Map(leftUs).set(leader, hasExpired || isRepeated ? 0 : Math.max(1, ended.expiresUs - endUs)),
-    };
+  #timerOf(request: object, leader: ReplicaId): Timer {
+    const timers = this.#timers.get(request) ?? new Map<ReplicaId, Timer>();
+    const timer = timers.get(leader) ?? { waitedUs: 0, provable: null };
+    this.#timers.set(request, timers.set(leader, timer));
+    return timer;
   }
 }

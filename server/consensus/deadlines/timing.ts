@@ -27,9 +27,9 @@ export const TIMES_T = {
   forward: FORWARD,
   /** Every other small request, and the oldest large one, is forwarded at this multiple of `forward` at the latest. */
   forwardAll: 3,
-  /** A FORWARD is repeated, in case a broken link has lost it. */
+  /** A FORWARD is repeated, in case a broken link has lost it, or its receiver has dropped it. */
   forwardAgain: FORWARD_AGAIN,
-  /** A FORWARD stops counting, and a request with too few is dropped. */
+  /** A forwarded request that is still unconfirmed is dropped. */
   forwardExpiry: 2 * FORWARD_AGAIN,
   /** The leader gives an urgent request priority. */
   priority: { plain: FORWARD.plain / 2, malicious: FORWARD.malicious / 2 },
@@ -93,7 +93,7 @@ export const TIMES_T = {
 export const SMALL_BYTES = 1_400;
 /** A small request with its envelope and header. */
 export const SMALL_ENTRY_BYTES = 2_048;
-/** T and the backstop grow to at most 32 times their initial values. */
+/** T grows to at most 32 times its initial value. */
 export const DOUBLINGS_MAX = 5;
 
 /**

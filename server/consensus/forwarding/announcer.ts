@@ -40,30 +40,32 @@ export class Announcer {
 
   toAll(entries: readonly PendingRequest[]): void {
     const { view, self } = this.#context;
-    const large: PendingRequest[] = [];
+    const others: PendingRequest[] = [];
     for (const entry of entries) {
-      if (isAnnounced(entry.request)) large.push(entry);
+      if (isAnnounced(entry.request) || entry.announcedUs !== null) others.push(entry);
       else this.#context.broadcast(this.#forward(entry));
     }
-    if (large.length > 0) for (const { id } of view.members) if (id !== self) this.to(id, large);
+    if (others.length > 0) for (const { id } of view.members) if (id !== self) this.to(id, others);
   }
 
   to(member: ReplicaId, entries: readonly PendingRequest[]): void {
     const digests: Digest[] = [];
     for (const entry of entries) {
-      const { request, had } = entry;
+      const { request, had, forwardedUs } = entry;
+      if (!this.#context.repeats.hasLeft(member, forwardedUs)) continue;
       const sentUs = this.#sentUs.get(entry) ?? new Map<ReplicaId, number>();
       this.#sentUs.set(entry, sentUs);
       const leaderMayLack = member === this.#chain.leader && !sentUs.has(member) && !had.has(member);
       const pushes = leaderMayLack && request.bytes.length <= PUSHED_BYTES_MAX;
-      if (pushes || !this.takesDigest(member, request)) this.#sendBody(member, entry);
+      if (!isAnnounced(request)) this.#context.send(member, this.#forward(entry));
+      else if (pushes || !this.takesDigests(member)) this.#sendBody(member, entry);
       else digests.push(request.digest);
     }
     this.#announce(member, digests, { echo: false });
   }
 
-  takesDigest(member: ReplicaId, request: Request): boolean {
-    return isAnnounced(request) && this.#context.links()?.knows(member, "ANNOUNCE") === true;
+  takesDigests(member: ReplicaId): boolean {
+    return this.#context.links()?.knows(member, "ANNOUNCE") === true;
   }
 
   /** Notifies a member that these requests, which it is still waiting for, are already decided or settled here. */
@@ -91,7 +93,9 @@ export class Announcer {
   }
 
   #sendBody(member: ReplicaId, entry: PendingRequest): void {
-    this.#sentUs.get(entry)?.set(member, this.#context.nowUs);
+    const sentUs = this.#sentUs.get(entry);
+    if (!this.#context.repeats.tryAnswer(member, entry.request.bytes.length, sentUs?.get(member))) return;
+    sentUs?.set(member, this.#context.nowUs);
     this.#context.send(member, this.#forward(entry));
   }
 

@@ -19,17 +19,21 @@ import { decodeEnvelope, decodeRequest, type Request } from "../../../protocol/o
 import { spaceReportIn } from "../../../protocol/ordering/space-report.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
+import { type Capacity, capacityOf } from "../ordering/capacity.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { PendingRequest } from "../queue/client-queue.ts";
 import type { Holders } from "../queue/holders.ts";
 import type { Source } from "../queue/quotas.ts";
 import { isSigned, type RequestQueue } from "../queue/request-queue.ts";
+import { distanceAllowanceUs, roundTripUs } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
+import { LinkBudget } from "../state/link-budget.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
 import { Announcer, isAnnounced } from "./announcer.ts";
 import { MissingRequests } from "./missing-requests.ts";
+import { Turns } from "./turns.ts";
 import type { Vouching } from "./vouching.ts";
 
 /** Digests kept per member; the oldest is evicted. */
@@ -39,6 +43,8 @@ const VERIFYING_MAX = 256;
 /** How many times a member is notified that a request it forwards has already been executed. */
 const ANSWERS_MAX = 3;
 const SETTLED_CHECKS_MAX = 256;
+/** A client that waits for a RESOLVE or a statement resends it more often. */
+const RESENT_WITHIN_US = 8_000_000;
 
 /** Whether the request could be ordered again, because executing it may not consume a sequence number. */
 function mayRepeat(request: Request, nowMs: number): boolean {
@@ -63,14 +69,14 @@ class Correspondent {
   }
 }
 
-/** The instances of recently decided large requests, kept in two generations. */
+/** The instances of recently decided requests that are large or may repeat, kept in two generations. */
 class RecentlyDecided {
   #newer = new Map<Digest, number>();
   #older = new Map<Digest, number>();
 
-  add({ instance, requests }: Batch): void {
+  add(digest: Digest, instance: number): void {
     if (this.#newer.size >= DIGESTS_KEPT_MAX) [this.#older, this.#newer] = [this.#newer, new Map()];
-    for (const request of requests) if (isAnnounced(request)) this.#newer.set(request.digest, instance);
+    this.#newer.set(digest, instance);
   }
 
   instanceOf(digest: Digest): number {
@@ -81,6 +87,9 @@ class RecentlyDecided {
 export class Forwarding implements Listener {
   readonly announcer: Announcer;
   readonly missing: MissingRequests;
+  readonly #capacity: Capacity;
+  readonly firstTurns: Turns;
+  readonly #laterTurns: Turns;
   readonly #decided = new RecentlyDecided();
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
@@ -108,6 +117,9 @@ export class Forwarding implements Listener {
     this.#ordering = ordering;
     this.#vouching = vouching;
     this.#suspicion = suspicion;
+    this.#capacity = capacityOf(context);
+    this.firstTurns = new Turns(new LinkBudget(context, "forward"));
+    this.#laterTurns = new Turns(new LinkBudget(context, "forwardAgain"));
     this.announcer = new Announcer(context, queue, regency, ordering.chain);
     this.missing = new MissingRequests(context, regency, ordering, vouching, catchUp);
     this.#members = new Map(context.view.members.map(({ id }) => [id, new Correspondent()]));
@@ -118,7 +130,7 @@ export class Forwarding implements Listener {
     if (this.#isOverdueUpgrade(request)) return;
     if (!this.#queue.add(request, envelope, replier, this.#context.nowUs, source, forwarder)) return;
     const { digest } = request;
-    this.#holders.take(digest, (replica, kind) => this.#queue.addHolder(digest, replica, kind, this.#context.nowUs));
+    this.#holders.take(digest, (replica, kind) => this.#queue.addHolder(digest, replica, kind));
     const entry = this.#queue.authentic(digest);
     if (this.missing.size > 0) this.missing.forget(digest);
     if (entry) this.#countForwards(entry);
@@ -151,15 +163,16 @@ export class Forwarding implements Listener {
 
   #heldBy(member: ReplicaId, pending: PendingRequest): void {
     const { digest } = pending.request;
-    this.#queue.addHolder(digest, member, "forwarded", this.#context.nowUs);
+    this.#queue.addHolder(digest, member, "forwarded");
     this.#countForwards(pending);
     this.#vouching.proven(digest);
   }
 
   onDecided(_: LedInstance | null, batch: Batch): void {
-    this.#decided.add(batch);
     for (const request of batch.requests) {
-      if (!mayRepeat(request, this.#context.wallMs)) continue;
+      const repeats = mayRepeat(request, this.#context.wallMs);
+      if (repeats || isAnnounced(request)) this.#decided.add(request.digest, batch.instance);
+      if (!repeats) continue;
       // FORWARDs from before the decision must not add up with late ones.
       this.#holders.take(request.digest, () => undefined);
       this.#queue.markSpent(request.digest);
@@ -186,9 +199,9 @@ export class Forwarding implements Listener {
     }
     if (this.#isSettled(request)) {
       // The request is already executed. Confirm it anyway, so that members that missed the decision can collect enough confirmations to
-      // suspect the leader. These echoes are limited to prevent an endless exchange.
+      // suspect the leader. A FORWARD would be answered in turn, so those are limited.
       for (const other of this.missing.forget(digest)) if (other !== from) this.announcer.echo(other, [digest]);
-      if (this.announcer.takesDigest(from, request)) this.announcer.echo(from, [digest]);
+      if (this.announcer.takesDigests(from)) this.announcer.echo(from, [digest]);
       else if (member.mayAnswer(digest)) this.#context.send(from, { ...message, regency: this.#regency.number });
       return null;
     }
@@ -214,7 +227,7 @@ export class Forwarding implements Listener {
   #forgetTwinOf({ key, digest }: Request): void {
     const twin = this.#queue.find(key);
     if (!twin || twin.request.digest === digest) return;
-    for (const replica of twin.holders.keys()) this.#holders.add({ replica, kind: "forwarded" }, twin.request.digest);
+    for (const replica of twin.holders) this.#holders.add({ replica, kind: "forwarded" }, twin.request.digest);
     this.#queue.forget(key);
   }
 
@@ -245,6 +258,11 @@ export class Forwarding implements Listener {
     return expired || this.#isOverdueUpgrade(request) || this.#context.settled(request);
   }
 
+  /** Late FORWARDs can confirm a resent copy of a decided request here alone. The state may never show it as settled. */
+  #isLeftOver({ request, wantedUs }: PendingRequest): boolean {
+    return this.#context.nowUs - wantedUs > RESENT_WITHIN_US && this.#decided.instanceOf(request.digest) > 0;
+  }
+
   #isOverdueUpgrade(request: Request): boolean {
     const { nowUs, wallMs: nowMs } = this.#context;
     return this.#queue.overdueUpgrades.has(request, { nowUs, nowMs });
@@ -257,19 +275,35 @@ export class Forwarding implements Listener {
     // These come before the backstop, so they do not grow with leader changes.
     const times = {
       forwardAfterUs: requestTimeoutUs * TIMES_T.forward[view.faultModel],
-      forwardAgainUs: requestTimeoutUs * TIMES_T.forwardAgain,
+      forwardAgainUs: requestTimeoutUs * TIMES_T.forwardAgain + roundTripUs(this.#context),
+      unseenAfterUs: leaderTimeoutUs * TIMES_T.unseen,
       crowdedUs: requestTimeoutUs * TIMES_T.crowded[view.faultModel],
     };
-    const late = this.#queue.overdue(nowUs, times, leads);
-    for (const entry of late) this.#countForwards(entry);
-    const unseen = this.#queue.unseenToForward(nowUs, nowUs - leaderTimeoutUs * TIMES_T.unseen);
-    this.announcer.toAll([...late, ...unseen]);
+    const [joined, first, later]: [PendingRequest[], PendingRequest[], PendingRequest[]] = [[], [], []];
+    for (const entry of this.#queue.overdue(nowUs, times, leads)) {
+      // An urgent request needs no turn, because a correct member has paid for it.
+      const isJoined = !leads && entry.urgentUs !== null;
+      (entry.announcedUs !== null ? later : isJoined ? joined : first).push(entry);
+    }
+    this.#forward(joined);
+    if (first.length + later.length === 0 || !this.#capacity.congested())
+      this.#forward([...this.firstTurns.take(first), ...this.#laterTurns.take(later)]);
     this.missing.fetch();
     this.#queue.dropSettled(
       nowUs - TIMES_T.settledCheck * requestTimeoutUs,
-      (request) => this.#isSettled(request),
+      (entry) => this.#isLeftOver(entry) || this.#isSettled(entry.request),
       SETTLED_CHECKS_MAX,
     );
-    this.#queue.dropHopeless(nowUs - TIMES_T.forwardExpiry * leaderTimeoutUs, view.witnesses, leads);
+    const expiryUs = TIMES_T.forwardExpiry * leaderTimeoutUs + distanceAllowanceUs(this.#context);
+    this.#queue.dropHopeless(nowUs - expiryUs, view.witnesses, leads);
+  }
+
+  #forward(entries: readonly PendingRequest[]): void {
+    this.announcer.toAll(entries);
+    for (const entry of entries) {
+      entry.forwardedUs = this.#context.nowUs;
+      entry.announcedUs ??= entry.forwardedUs;
+      this.#countForwards(entry);
+    }
   }
 }

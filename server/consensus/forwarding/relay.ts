@@ -13,28 +13,28 @@ import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
-import type { Announcer } from "./announcer.ts";
+import type { Forwarding } from "./forwarding.ts";
+import { forwardedBytes } from "./turns.ts";
 
 /** The leader is assumed to have missed a request after `TIMES_T.relay` plus this many instance durations. */
 const MISSED_INSTANCES = 2;
 const RELAYED_US = 2_000_000;
 const SESSIONS_MAX = 256;
-/** Limits per tick on broadcast requests (one per client). The last request may exceed the byte limit. */
-const TICK_CLIENTS_MAX = 16;
+/** The last request of a tick may exceed it. */
 const TICK_BYTES_MAX = 256 * 1024;
 
 export class Relay implements Listener {
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #regency: Regency;
-  readonly #announcer: Announcer;
+  readonly #forwarding: Forwarding;
   readonly #ordering: Ordering;
   /** When relaying ends for each session. Two clients rarely share a session number, and a collision is harmless. */
   readonly #untilUs = new Map<number, number>();
   #instanceUs = 0;
 
-  constructor(context: CoreContext, queue: RequestQueue, regency: Regency, ordering: Ordering, announcer: Announcer) {
-    this.#announcer = announcer;
+  constructor(context: CoreContext, queue: RequestQueue, regency: Regency, ordering: Ordering, forwarding: Forwarding) {
+    this.#forwarding = forwarding;
     this.#context = context;
     this.#queue = queue;
     this.#regency = regency;
@@ -43,6 +43,12 @@ export class Relay implements Listener {
 
   get #follows(): boolean {
     return this.#regency.isSynced && this.#ordering.chain.leader !== this.#context.self;
+  }
+
+  get #isCongested(): boolean {
+    const links = this.#context.links();
+    const { leader } = this.#ordering.chain;
+    return links !== null && links.queuedBytes(leader) >= (links.traffic(leader).windowBytes ?? Infinity);
   }
 
   onDecided(): void {
@@ -62,7 +68,9 @@ export class Relay implements Listener {
     const { arrival, proposal } = this.#ordering.chain.running.round;
     // A batch that is still arriving may contain any of the requests.
     if (!this.#follows || (arrival && !proposal)) return;
-    const missedUs = requestTimeoutUs * TIMES_T.relay + MISSED_INSTANCES * this.#instanceUs;
+    const instanceUs = Math.max(this.#instanceUs, nowUs - (proposal?.sinceUs ?? nowUs));
+    const missedUs = requestTimeoutUs * TIMES_T.relay + MISSED_INSTANCES * instanceUs;
+    const { budget } = this.#forwarding.firstTurns;
     const clients = new Set<Digest>();
     let proposed: ReadonlySet<Digest> | null = null;
     let bytes = 0;
@@ -72,11 +80,12 @@ export class Relay implements Listener {
       if (proposed.has(digest)) continue;
       if (this.#untilUs.size < SESSIONS_MAX) this.#untilUs.set(session, nowUs + RELAYED_US);
       if (entry.announcedUs !== null || bytes >= TICK_BYTES_MAX) continue;
-      const announces = !clients.has(entry.queue.account) && clients.size < TICK_CLIENTS_MAX;
+      const announces = !clients.has(entry.queue.account) && budget.hasRoom && !this.#isCongested;
       if (announces) {
         clients.add(entry.queue.account);
+        budget.spend(forwardedBytes(entry));
+        this.#forwarding.announcer.toAll([entry]);
         entry.announcedUs = nowUs;
-        this.#announcer.toAll([entry]);
       }
       if (announces || this.#toLeader(entry)) bytes += entry.request.bytes.length;
     }
@@ -84,9 +93,9 @@ export class Relay implements Listener {
 
   /** Returns false if nothing was sent. Skips relaying under overload, because the leader probably refused the request. */
   #toLeader(entry: PendingRequest): boolean {
-    if (entry.relayedUs !== null || this.#queue.crowded) return false;
+    if (entry.relayedUs !== null || this.#queue.crowded || this.#isCongested) return false;
     entry.relayedUs = this.#context.nowUs;
-    this.#announcer.to(this.#ordering.chain.leader, [entry]);
+    this.#forwarding.announcer.to(this.#ordering.chain.leader, [entry]);
     return true;
   }
 }

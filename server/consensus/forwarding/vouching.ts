@@ -92,7 +92,7 @@ export class Vouching implements Listener {
     const holder = { replica: from, kind: "named" } as const;
     for (const digest of digests) {
       if (this.#queue.authentic(digest)) {
-        this.#queue.addHolder(digest, from, "named", nowUs);
+        this.#queue.addHolder(digest, from, "named");
         continue;
       }
       this.#holders.add(holder, digest);

@@ -19,7 +19,6 @@ import { diskAllowanceUs, distanceAllowanceUs, transferOf } from "../state/allow
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
-import { synchronizerOf } from "../state/selection.ts";
 import { Inclusion } from "../suspicion/inclusion.ts";
 import type { Suspicion, Waiting } from "../suspicion/suspicion.ts";
 import type { PreVote } from "./pre-vote.ts";
@@ -47,6 +46,7 @@ export class LeaderWatch implements Listener {
   readonly #backstop: Backstop;
   readonly #inclusion: Inclusion;
   #regencySinceUs = 0;
+  #leavingSinceUs: number | null = null;
   #draining = false;
   #handovers = 0;
 
@@ -55,8 +55,7 @@ export class LeaderWatch implements Listener {
     this.#suspicion = suspicion;
     this.#parts = parts;
     const { requestTimeoutUs, arrivals, view } = context;
-    const leader = synchronizerOf(view, parts.regency.number);
-    this.#backstop = new Backstop({ requestTimeoutUs, usPerByte: arrivals.usPerByte }, { f: view.f, leader });
+    this.#backstop = new Backstop({ requestTimeoutUs, usPerByte: arrivals.usPerByte }, view.f);
     this.#inclusion = new Inclusion({
       graceUs: requestTimeoutUs * TIMES_T.grace[view.faultModel],
       priorityBatch: { requestsMax: context.options.batchRequestsMax, bytesMax: context.priorityBytesMax },
@@ -75,7 +74,10 @@ export class LeaderWatch implements Listener {
     const { acting } = ordering;
     if (this.#context.observes) return;
     if (ordering.obstructs) synchronization.leaveRegency();
-    const { requestSinceUs, requestsFromUs, passedOver, backstopExpired } = this.#judgeRequests();
+    const diskUs = diskAllowanceUs(this.#context);
+    const distanceUs = distanceAllowanceUs(this.#context);
+    const { requestSinceUs, requestsFromUs, passedOver, backstopExpired } = this.#judgeRequests(diskUs + distanceUs);
+    this.#leavingSinceUs = this.#leaving ? (this.#leavingSinceUs ?? nowUs) : null;
     if (this.#leaving) return;
     const unproven = ordering.unprovenClients.length > 0;
     const reason = this.#suspicion.verdict({
@@ -95,20 +97,25 @@ export class LeaderWatch implements Listener {
       allowance: {
         // A proposal that is held for its requests has arrived, and needs no more time.
         transfer: unproven ? cutOff(this.#transfer, ordering.proposedSinceUs ?? nowUs) : this.#transfer,
-        diskUs: diskAllowanceUs(this.#context),
-        distanceUs: distanceAllowanceUs(this.#context),
+        diskUs,
+        distanceUs,
         requestsFromUs,
       },
     });
     if (reason) this.onLeaderFailed(reason);
   }
 
-  #judgeRequests(): RequestWaits {
+  #judgeRequests(allowanceUs: number): RequestWaits {
     const { nowUs, requestTimeoutUs, fetchUs } = this.#context;
     const { queue, ordering, catchUp } = this.#parts;
     const confirmed = queue.confirmed();
     const heights = { decided: ordering.chain.lastDecided.instance, provable: catchUp.provable };
-    const backstopExpired = this.#backstop.hasExpired(confirmed, nowUs, heights);
+    const backstopExpired = this.#backstop.hasExpired(confirmed, {
+      nowUs,
+      acting: ordering.acting,
+      allowanceUs,
+      ...heights,
+    });
     // The leader may have to fetch the other large requests first.
     const largestUs = confirmed.reduce((us, each) => Math.max(us, fetchTimeUs(each, fetchUs)), 0);
     const missed = this.#inclusion.isMissed(confirmed, { accounts: queue.urgentAccounts, fetchUs: largestUs });
@@ -165,7 +172,6 @@ export class LeaderWatch implements Listener {
   /** Delays measured while catching up say nothing about the leader. */
   onDecided(led: LedInstance | null): void {
     const { nowUs } = this.#context;
-    this.#backstop.decided();
     this.#inclusion.decided(nowUs);
     this.#suspicion.decided(nowUs, this.#parts.catchUp.behind ? null : led);
   }
@@ -181,10 +187,10 @@ export class LeaderWatch implements Listener {
   onRegency(failed: ReplicaId): void {
     const { catchUp, caution, regency, ordering } = this.#parts;
     this.#regencySinceUs = this.#context.nowUs;
-    this.#backstop.regencyInstalled(this.#context.nowUs, synchronizerOf(this.#context.view, regency.number));
     this.#inclusion.leaderChanged(this.#context.nowUs);
     const blamed = catchUp.behind || caution.begins ? null : failed;
-    this.#suspicion.regencyInstalled(this.#context.nowUs, blamed);
+    this.#suspicion.regencyInstalled(this.#context.nowUs, blamed, this.#leavingSinceUs);
+    this.#leavingSinceUs = null;
     this.#context.emit({ type: "regency", regency: regency.number, leader: ordering.chain.leader });
   }
 }

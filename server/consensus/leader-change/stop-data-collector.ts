@@ -11,12 +11,14 @@ import { assert, type Rejection, reject } from "../../../protocol/base/errors.ts
 import { isSmallOrder } from "../../../protocol/crypto/ed25519.ts";
 import {
   type Certificate,
+  encodeMessage,
   type MessageOf,
   type StopData,
   stopDataStatement,
 } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Ordering } from "../ordering/ordering.ts";
+import { roundTripUs } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Regency } from "../state/regency.ts";
 import { checkable, keepersOf, selected, synchronizerOf } from "../state/selection.ts";
@@ -70,6 +72,7 @@ export class StopDataCollector {
   /** Each member's newest STOPDATA for a regency that is not installed yet. */
   readonly #early = new Map<ReplicaId, MessageOf<"STOPDATA">>();
   #ownSync: MessageOf<"SYNC"> | null = null;
+  #syncBytes = 0;
   readonly #syncSentUs = new Map<ReplicaId, number>();
 
   constructor(
@@ -143,8 +146,10 @@ export class StopDataCollector {
 
   /** Resends the SYNC to a member that installed the regency late. */
   #repeatSync(to: ReplicaId, sync: MessageOf<"SYNC">): void {
-    const { nowUs } = this.#context;
-    if (nowUs - (this.#syncSentUs.get(to) ?? Number.NEGATIVE_INFINITY) < SYNC_INTERVAL_US) return;
+    const { nowUs, repeats } = this.#context;
+    const sentUs = this.#syncSentUs.get(to) ?? 0;
+    if (nowUs - sentUs < SYNC_INTERVAL_US + roundTripUs(this.#context)) return;
+    if (!repeats.tryAnswer(to, this.#syncBytes, sentUs)) return;
     this.#syncSentUs.set(to, nowUs);
     this.#context.send(to, sync);
   }
@@ -168,6 +173,8 @@ export class StopDataCollector {
     const { batch, envelopes } = offered;
     this.#ownSync = { type: "SYNC", view: view.id, regency, stopData: chosen, batch, envelopes };
     this.#gathered = null;
+    this.#syncBytes = encodeMessage(this.#ownSync).length;
+    for (const { id } of view.members) this.#syncSentUs.set(id, nowUs);
     this.#context.broadcast(this.#ownSync);
     assert(synchronizerOf(view, regency) === self, "only the synchronizer sends SYNC");
     return { regency, selection, batch, envelopes };

@@ -220,7 +220,7 @@ export class Synchronization implements Listener {
   #onDisk(): void {
     this.#ordering.regencyOpened();
     if (this.#synchronizer === this.#context.self) this.#collector.begin();
-    else this.#sendStopData();
+    else if (!this.#hasSync) this.#sendStopData();
     this.#collector.takeEarly();
     this.progress();
   }
@@ -382,13 +382,18 @@ export class Synchronization implements Listener {
   onTimers(): void {
     const { leaderTimeoutUs } = this.#suspicion;
     const againUs = leaderTimeoutUs * TIMES_T.stopAgain;
-    const { nowUs } = this.#context;
-    if (this.#wanted > this.#regency.number && nowUs - this.#stopSentUs >= againUs) this.#sendStop();
+    const { nowUs, view, self, repeats } = this.#context;
+    if (this.#wanted > this.#regency.number && nowUs - this.#stopSentUs >= againUs) {
+      for (const { id } of view.members) if (id !== self && repeats.hasLeft(id, this.#stopSentUs)) this.#sendStop(id);
+      this.#stopSentUs = nowUs;
+    }
     if (!this.#regency.journaled || this.#regency.isSynced) return;
     if (this.#synchronizer === this.#context.self) {
       this.#collector.giveUpSelection(leaderTimeoutUs * TIMES_T.selection);
       this.progress();
-    } else if (nowUs - this.#stopDataSentUs >= againUs && !this.#hasSync) this.#sendStopData();
+    } else if (nowUs - this.#stopDataSentUs >= againUs && !this.#hasSync) {
+      if (repeats.hasLeft(this.#synchronizer, this.#stopDataSentUs)) this.#sendStopData();
+    }
   }
 
   get #hasSync(): boolean {

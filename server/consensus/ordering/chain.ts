@@ -244,8 +244,11 @@ export class Chain {
     return this.#awaitsProposal() || (fetch !== null && this.#isArriving(fetch));
   }
 
+  /** Everybody waits for the acting leader, so its source gets only the time in which a whole site sends the largest request. */
   #isArriving({ source, atUs }: BatchFetch): boolean {
-    return this.#context.arrivals.delivers(source, "BATCH", atUs);
+    const { arrivals, nowUs, self, view } = this.#context;
+    if (this.acting === self && nowUs - atUs >= arrivals.transferUsMax / (view.n - 1)) return false;
+    return arrivals.delivers(source, "BATCH", atUs);
   }
 
   #awaitsProposal(): boolean {

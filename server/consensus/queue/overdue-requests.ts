@@ -12,22 +12,20 @@ import { PUSHED_BYTES_MAX } from "./confirmation.ts";
 import type { FairTime } from "./fair-time.ts";
 import { isForwarded } from "./quotas.ts";
 
-/** Limits on the requests forwarded at one time. */
-const FORWARDED_MAX = 256;
-const FORWARDED_PER_CLIENT_MAX = 64;
 /** A request that no other member has after this long, while others were served, probably has valid MACs for only some replicas. */
 const UNSEEN_AFTER_US = 1_000_000;
 
 export interface ForwardingTimes {
   readonly forwardAfterUs: number;
   readonly forwardAgainUs: number;
+  readonly unseenAfterUs: number;
   /** How long the queue counts as crowded after a refusal. */
   readonly crowdedUs: number;
 }
 
 interface Parts {
   readonly arrivals: () => Iterable<PendingRequest>;
-  readonly clients: ReadonlyMap<Digest, ClientQueue>;
+  readonly urgent: ReadonlySet<ClientQueue>;
   readonly fairTime: FairTime;
   readonly drop: (entry: PendingRequest) => void;
 }
@@ -51,59 +49,44 @@ export class OverdueRequests {
   }
 
   /**
-   * Returns the requests to forward, and marks them: the oldest of each account, and others, of which each account gets an equal number.
-   * Under overload, drops those others that are not assured, and that no member has forwarded and no client has resent, because the leader
-   * has refused them too. The leader keeps those that it can propose.
+   * The requests whose FORWARD is due. Under overload, drops those that are not assured, and that no member has forwarded and no client has
+   * resent, because the leader has refused them too. It keeps each account's oldest, and the leader keeps those that it can propose.
    */
-  take(
-    nowUs: number,
-    { forwardAfterUs, forwardAgainUs, crowdedUs }: ForwardingTimes,
-    leads: boolean,
-  ): PendingRequest[] {
+  list(nowUs: number, times: ForwardingTimes, leads: boolean): PendingRequest[] {
+    const { forwardAfterUs, forwardAgainUs, unseenAfterUs, crowdedUs } = times;
     if (this.#turnedAway) this.#turnedAwayUs = nowUs;
     this.#turnedAway = false;
     this.#crowded = nowUs - this.#turnedAwayUs < crowdedUs;
-    const { arrivals, clients, fairTime, drop } = this.#parts;
-    const late: PendingRequest[] = [];
-    const ofClient = new Map<Digest, number>();
-    const eachMax = Math.min(FORWARDED_PER_CLIENT_MAX, Math.ceil(FORWARDED_MAX / clients.size));
-    const beforeUs = nowUs - forwardAfterUs;
-    const isDue = ({ state, forwardedUs }: PendingRequest): boolean =>
-      state !== "barred" && forwardedUs <= nowUs - forwardAgainUs;
-    const forward = (entry: PendingRequest, most: number): void => {
-      const forwarded = ofClient.get(entry.queue.account) ?? 0;
-      if (late.length >= most || forwarded >= eachMax) return;
-      ofClient.set(entry.queue.account, forwarded + 1);
-      entry.forwardedUs = nowUs;
-      entry.announcedUs ??= nowUs;
-      late.push(entry);
-    };
-    for (const { oldest } of clients.values()) {
-      if (oldest && oldest.state !== "unseen" && oldest.arrivedUs <= beforeUs && isDue(oldest))
-        forward(oldest, FORWARDED_MAX);
-    }
-    const most = late.length + 2 * FORWARDED_MAX;
+    const { arrivals, urgent, fairTime, drop } = this.#parts;
+    const due = new Set<PendingRequest>();
     // A follower joins W forwarders at once, so that a client need not have reached it.
-    for (const { urgent } of leads ? [] : clients.values()) {
-      for (const entry of urgent ?? []) if (entry.announcedUs === null && isDue(entry)) forward(entry, most);
+    for (const queue of leads ? [] : urgent) {
+      for (const entry of queue.urgent ?? [])
+        if (entry.announcedUs === null && entry.state !== "barred") due.add(entry);
     }
+    const beforeUs = nowUs - forwardAfterUs;
     const withFetched = new Set<ClientQueue>();
     for (const entry of arrivals()) {
-      if (late.length >= most || entry.arrivedUs > beforeUs) break;
+      const { arrivedUs, announcedUs, forwardedUs, state, queue } = entry;
+      if (arrivedUs > Math.max(beforeUs, nowUs - unseenAfterUs)) break;
       // Of those that the leader must fetch, only an account's oldest is forwarded, so that it cannot fill the leader's link.
       const isFetched = entry.request.bytes.length > PUSHED_BYTES_MAX;
-      const hasTurn = !isFetched || !withFetched.has(entry.queue);
-      if (isFetched && !isForwarded(entry)) withFetched.add(entry.queue);
-      if (!isDue(entry)) continue;
+      const hasTurn = !isFetched || !withFetched.has(queue);
+      if (isFetched && !isForwarded(entry)) withFetched.add(queue);
+      if (state === "unseen" && announcedUs === null && (!this.#crowded || entry.asked)) due.add(entry);
+      const isOldest = entry === queue.oldest && state !== "unseen";
+      // The oldest does not back off, because releases up to 0.5.0 drop a request whose FORWARDs stop.
+      const againUs = Math.max(forwardAgainUs, isOldest ? 0 : forwardedUs - (announcedUs ?? 0));
+      if (state === "barred" || arrivedUs > beforeUs || nowUs - forwardedUs < againUs) continue;
       const isWanted = entry.asked || (entry.assured && !isForwarded(entry));
-      const joins = entry.holders.size > 0 || entry.urgentUs !== null;
-      const latestUs = entry.arrivedUs + (TIMES_T.forwardAll - 1) * forwardAfterUs;
-      if (!joins && Math.min(fairTime.missedSinceUs(entry), latestUs) > beforeUs) continue;
-      const refused = this.#crowded && !joins && isIdle(entry) && entry.source === "client" && !isWanted;
-      if (refused && (entry.state === "unseen" || (!leads && entry !== entry.queue.oldest))) drop(entry);
-      else if (!refused && (joins || hasTurn) && (isWanted || entry.state !== "unseen")) forward(entry, most);
+      const isNeeded = isOldest || entry.holders.size > 0 || entry.urgentUs !== null;
+      const latestUs = arrivedUs + (TIMES_T.forwardAll - 1) * forwardAfterUs;
+      if (!isNeeded && Math.min(fairTime.missedSinceUs(entry), latestUs) > beforeUs) continue;
+      const refused = this.#crowded && !isNeeded && isIdle(entry) && entry.source === "client" && !isWanted;
+      if (refused && (state === "unseen" || !leads)) drop(entry);
+      else if (!refused && (isNeeded || hasTurn) && (isWanted || state !== "unseen")) due.add(entry);
     }
-    return late;
+    return [...due];
   }
 
   /** True if some clients are served and some refused, and most pending requests are old ones that no other member has. */

@@ -16,6 +16,7 @@
  * 5. An urgent request (client-queue.ts) never waits behind a backlog that other members may not see.
  * 6. For fairness, a client is an account (section 8, "Accounts"). After each executed batch, every entry is in the queue
  *    of its current account, or of its last if it has lost its parent, so replicas agree on whose debts delay it.
+ * 7. A confirmed request stays until it is decided, settled or barred, or its client has equivocated.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -43,7 +44,6 @@ export type { PendingRequest };
 export type Accounts = Readonly<{ of: (client: Digest) => Digest; version: () => number }>;
 
 const NOBODY: ReadonlySet<ReplicaId> = new Set();
-const NO_HOLDERS: ReadonlyMap<ReplicaId, number> = new Map();
 
 const SPENT_MAX = 8_192;
 const MISSED_SCAN_MAX = 1_024;
@@ -61,6 +61,7 @@ export class RequestQueue {
   readonly #mustSign = new Set<Digest>();
   readonly #unseen = new Unseen();
   #waiting = 0;
+  #lookedUs = 0;
   /** Pending requests that are not `unseen`. `#commands` and `#clientsSeen` count the same ones. */
   #seen = 0;
   #commands = 0;
@@ -82,7 +83,7 @@ export class RequestQueue {
   readonly #choice = new BatchChoice(this.#clients, this.#admission, this.#shares);
   readonly #overdue = new OverdueRequests({
     arrivals: () => this.#arrivals,
-    clients: this.#clients,
+    urgent: this.#urgent.queues,
     fairTime: this.#fairTime,
     drop: (entry) => this.#drop(entry),
   });
@@ -215,8 +216,9 @@ export class RequestQueue {
       urgentUs: null,
       place: null,
       asked: false,
+      wantedUs: arrivedUs,
       vouched: false,
-      holders: NO_HOLDERS,
+      holders: NOBODY,
       had: NOBODY,
     };
     this.#byKey.set(request.key, entry);
@@ -287,7 +289,9 @@ export class RequestQueue {
   /** Records that the client resent the request. False if it is neither pending nor about to be executed. */
   askedAgain({ key, digest }: Request): boolean {
     if (this.#spent.size > 0) this.#spent.delete(digest);
-    const entry = this.#byKey.get(key) ?? this.#decidedUnseen.get(digest);
+    const pending = this.#byKey.get(key);
+    if (pending) pending.wantedUs = Math.max(pending.wantedUs, this.#lookedUs);
+    const entry = pending ?? this.#decidedUnseen.get(digest);
     if (entry) entry.asked = true;
     return entry !== undefined;
   }
@@ -341,7 +345,7 @@ export class RequestQueue {
       }
       if (this.#mustSign.has(entry.request.client) && !isSigned(entry.envelope)) {
         // Followers relay requests to the leader alone, so the next one may not know of these FORWARDs.
-        if (led) [entry.vouched, entry.holders] = [false, NO_HOLDERS];
+        if (led) [entry.vouched, entry.holders] = [false, NOBODY];
         this.#bar(entry);
       }
       this.#hide(entry);
@@ -463,10 +467,10 @@ export class RequestQueue {
     return this.#spent.has(digest);
   }
 
-  addHolder(digest: Digest, replica: ReplicaId, kind: Holding, nowUs: number): void {
+  addHolder(digest: Digest, replica: ReplicaId, kind: Holding): void {
     const entry = this.#byDigest.get(digest);
     if (!entry) return;
-    if (kind === "forwarded") entry.holders = new Map(entry.holders).set(replica, nowUs);
+    if (kind === "forwarded") entry.holders = new Set(entry.holders).add(replica);
     if (entry.had.has(replica)) return;
     entry.had = new Set([...entry.had, replica]);
     this.#show(entry);
@@ -484,7 +488,8 @@ export class RequestQueue {
   }
 
   overdue(nowUs: number, times: ForwardingTimes, leads = false): PendingRequest[] {
-    return this.#overdue.take(nowUs, times, leads);
+    this.#lookedUs = nowUs;
+    return this.#overdue.list(nowUs, times, leads);
   }
 
   confirmed(): Confirmed[] {
@@ -510,10 +515,6 @@ export class RequestQueue {
     }
   }
 
-  unseenToForward(nowUs: number, beforeUs: number): PendingRequest[] {
-    return this.#unseen.toForward(nowUs, { beforeUs, crowded: this.#overdue.crowded });
-  }
-
   /** True if clients are refused because the queue is full of requests that no other member has: a reason for cautious mode. */
   keptOutByUnseen(nowUs: number): boolean {
     return !this.cautious && this.#overdue.mostlyUnseen(nowUs, this.pending) && !this.#isPlainOverload(nowUs);
@@ -534,34 +535,29 @@ export class RequestQueue {
     if (entry) this.#drop(entry);
   }
 
-  /**
-   * Drops old requests that no leader could order: too few members have them, or have stopped forwarding them. A correct
-   * client sends them again.
-   */
+  /** Drops old requests that no leader could order, because too few members have them. A correct client sends them again. */
   dropHopeless(beforeUs: number, witnesses: number, leads = false): void {
     const willPropose = leads && this.#fairTime.decidedSince(beforeUs);
     for (const entry of this.#arrivals) {
       if (entry.arrivedUs > beforeUs) break;
       if (entry.state === "waiting" && (willPropose || (entry.announcedUs ?? Number.POSITIVE_INFINITY) > beforeUs))
         continue;
-      const others =
-        entry.witnessedUs === null ? entry.had.size : [...entry.holders.values()].filter((us) => us > beforeUs).length;
-      const alone = isIdle(entry) && others + 1 < witnesses;
+      const alone = isIdle(entry) && entry.had.size + 1 < witnesses;
       if (alone || entry.state === "barred") this.#drop(entry);
     }
   }
 
-  dropSettled(beforeUs: number, settled: (request: Request) => boolean, max: number): void {
+  dropSettled(beforeUs: number, settled: (entry: PendingRequest) => boolean, max: number): void {
     let left = max;
     for (const entry of this.#arrivals) {
       if (entry.state === "unseen") continue;
       if (left-- <= 0) break;
       if (entry.arrivedUs > beforeUs) break;
-      if (isIdle(entry) && settled(entry.request)) this.#drop(entry);
+      if (isIdle(entry) && settled(entry)) this.#drop(entry);
     }
     // The scan above is limited, but none may remain that would get the leader blamed.
     for (const { urgent } of this.#urgent.queues) {
-      for (const entry of urgent ?? []) if (isIdle(entry) && settled(entry.request)) this.#drop(entry);
+      for (const entry of urgent ?? []) if (isIdle(entry) && settled(entry)) this.#drop(entry);
     }
   }
 

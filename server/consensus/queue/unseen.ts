@@ -8,11 +8,6 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { QUEUE_CLIENTS_ASSURED, UNSEEN_BYTES_MAX, UNSEEN_MAX } from "../../../protocol/base/limits.ts";
 import type { PendingRequest } from "./client-queue.ts";
 
-/** Limits on the requests forwarded at one time. */
-const FORWARDED_PER_CLIENT_MAX = 8;
-const FORWARDED_MAX = 32;
-const FORWARDED_BYTES_MAX = 512 * 1024;
-
 /** One account's unseen requests, oldest first. */
 interface Held {
   readonly account: Digest;
@@ -67,29 +62,5 @@ export class Unseen {
     const amountOf = ({ entries, bytes }: Held): number => (tooMany ? entries.size : bytes);
     const most = [...this.#byAccount.values()].reduce((a, b) => (amountOf(b) > amountOf(a) ? b : a));
     return most.entries.values().next().value;
-  }
-
-  /**
-   * Forwards requests sooner than overdue-requests.ts would: each once, newest first.
-   * Under overload, forwards only resent requests, because the other members have refused the rest.
-   */
-  toForward(nowUs: number, { beforeUs, crowded }: { beforeUs: number; crowded: boolean }): PendingRequest[] {
-    const found: PendingRequest[] = [];
-    const ofClient = new Map<Digest, number>();
-    let bytes = 0;
-    for (const entry of [...this.#entries.keys()].reverse()) {
-      if (entry.arrivedUs > beforeUs || entry.forwardedUs !== Number.NEGATIVE_INFINITY) continue;
-      if (crowded && !entry.asked) continue;
-      const { account } = entry.queue;
-      const forwarded = ofClient.get(account) ?? 0;
-      if (forwarded >= FORWARDED_PER_CLIENT_MAX) continue;
-      bytes += entry.request.bytes.length;
-      if (found.length >= FORWARDED_MAX || (found.length > 0 && bytes > FORWARDED_BYTES_MAX)) break;
-      ofClient.set(account, forwarded + 1);
-      entry.forwardedUs = nowUs;
-      entry.announcedUs ??= nowUs;
-      found.push(entry);
-    }
-    return found;
   }
 }

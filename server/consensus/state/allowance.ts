@@ -21,6 +21,8 @@ const ROUND_TRIPS = 6;
 const CONGESTED_TIMES = 16;
 /** A member that is also fetching the log gets a proposal at half the rate, because the two lanes of a link take turns. */
 const SLOWEST_MEMBER_TIMES = 2;
+/** Leases end later by what is excused, so they follow a slow disk less far than deadlines do. */
+const EXCUSED_SYNC_US_MAX = 10_000_000;
 
 export function diskAllowanceUs({ writes, nowUs }: CoreContext): number {
   return SYNCS * writes.syncUs(nowUs);
@@ -37,8 +39,10 @@ export function fetchRetryUs(context: CoreContext): number {
 
 /** The median round trip to the other members, which f of them cannot raise above that of a correct one. */
 export function roundTripUs({ view, self, links }: CoreContext): number {
+  // Where members may lie, a missing measurement must not give their own more weight.
+  const unknown = view.mode === "bft" ? 0 : [];
   const others = view.members.filter(({ id }) => id !== self);
-  return 1_000 * (lowerMedian(others.map(({ id }) => links()?.roundTripMs(id) ?? 0)) ?? 0);
+  return 1_000 * (lowerMedian(others.flatMap(({ id }) => links()?.roundTripMs(id) ?? unknown)) ?? 0);
 }
 
 /**
@@ -73,5 +77,5 @@ export function excusedUs(context: CoreContext, running: RunningInstance, decide
   const bytes = proposedBytes(decided, round.proposal?.envelopes ?? []);
   const transferUs = Math.max(arrivals.transferUs(bytes), overlapUs(transferOf(context, running), 0, nowUs));
   const allowedUs = transferUs + fill * requestTimeoutUs;
-  return Math.min(nowUs - sinceUs, allowedUs + diskAllowanceUs(context));
+  return Math.min(nowUs - sinceUs, allowedUs + SYNCS * context.writes.syncUs(nowUs, EXCUSED_SYNC_US_MAX));
 }

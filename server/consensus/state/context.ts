@@ -3,7 +3,7 @@
  * - the view, this replica's identity and options, and the time of the last input;
  * - the effects of the running step. An asynchronous effect has a *ticket*; the input that answers it carries the same ticket and runs the
  *   continuation;
- * - the list of parts that receive events (`tell`), and measurements that several of them use (`arrivals`, `writes`, `clocks`);
+ * - the list of parts that receive events (`tell`), and measurements that several of them use (`arrivals`, `writes`, `repeats`, `clocks`);
  * - synchronous queries of the driver, which are not inputs: `authenticate`, `settled`, `level`, `foundingUpgrade`, `wakeMs`, `executedMs`, `viewAt` and `links`.
  */
 
@@ -28,6 +28,7 @@ import type {
   Ticket,
 } from "./contract.ts";
 import { JournalWrites } from "./journal-writes.ts";
+import { Repeats } from "./link-budget.ts";
 import type { Listener } from "./listener.ts";
 import { SentVotes } from "./sent-votes.ts";
 
@@ -84,6 +85,7 @@ export class CoreContext {
   readonly links: () => LinkFacts | null;
   readonly arrivals: Arrivals;
   readonly writes = new JournalWrites();
+  readonly repeats: Repeats = new Repeats(this);
   #observes: boolean;
   readonly clocks: Clocks;
   listeners: readonly Listener[] = [];

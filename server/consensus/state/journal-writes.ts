@@ -2,8 +2,8 @@
 import { assert } from "../../../protocol/base/errors.ts";
 import type { Ticket } from "./contract.ts";
 
-/** A disk slower than this counts as failed. */
-const SYNC_US_MAX = 10_000_000;
+/** The cap limits how long one stall extends the deadlines. */
+const SYNC_US_MAX = 60_000_000;
 /** A slow sync is remembered for this many times its duration. */
 const KEPT_TIMES = 4;
 
@@ -30,9 +30,10 @@ export class JournalWrites {
   }
 
   /** Includes the write in progress, so that the first slow one counts too. */
-  syncUs(nowUs: number): number {
+  syncUs(nowUs: number, mostUs = SYNC_US_MAX): number {
     const [oldest] = this.#open.values();
-    const recentUs = nowUs < this.#keptUntilUs ? this.#slowestUs : 0;
-    return Math.min(SYNC_US_MAX, Math.max(recentUs, nowUs - (oldest?.sinceUs ?? nowUs)));
+    const recentUs =
+      nowUs < this.#keptUntilUs - KEPT_TIMES * Math.max(0, this.#slowestUs - mostUs) ? this.#slowestUs : 0;
+    return Math.min(mostUs, Math.max(recentUs, nowUs - (oldest?.sinceUs ?? nowUs)));
   }
 }

@@ -70,9 +70,10 @@ export class Suspicion {
     this.#decision.handedOver(nowUs);
   }
 
-  regencyInstalled(nowUs: number, failed: ReplicaId | null): void {
+  /** `askedUs` is when this replica asked for the change. */
+  regencyInstalled(nowUs: number, failed: ReplicaId | null, askedUs: number | null = null): void {
     this.#decision.regencyInstalled(nowUs);
-    this.#timeout.installed();
+    this.#timeout.installed(nowUs - (askedUs ?? nowUs));
     this.#monitor.leaderChanged();
     if (failed !== null) this.#record?.failed(failed);
   }

@@ -25,7 +25,7 @@ export const LANES: Readonly<Record<BulkType, Lane>> = {
 const TYPES = new Map((Object.keys(LANES) as BulkType[]).map((type) => [MESSAGE_NUMBERS[type], type]));
 /**
  * Minimum size for flow control, by lane; smaller messages are sent immediately. Lane 1's is lower because its messages can come
- * by the hundred.
+ * by the hundred. FORWARDs come by the thousand, and have no minimum.
  */
 const BULK_BYTES_MIN = [PACED_BATCH_BYTES_MIN, 1024] as const;
 
@@ -43,7 +43,8 @@ export type LinkRecord = PieceHeader | { readonly type: "acknowledgement"; reado
 /** Null for a message that is sent at once. A message is a short CBOR array that begins with its number. */
 export function bulkTypeOf(payload: Uint8Array): BulkType | null {
   const type = TYPES.get(payload[1] ?? 0);
-  return type && payload.length >= BULK_BYTES_MIN[LANES[type]] && payload.length <= MESSAGE_BYTES_MAX ? type : null;
+  const isBulk = type && (type === "FORWARD" || payload.length >= BULK_BYTES_MIN[LANES[type]]);
+  return isBulk && payload.length <= MESSAGE_BYTES_MAX ? type : null;
 }
 
 export function isRecord(payload: Uint8Array): boolean {

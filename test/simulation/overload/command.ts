@@ -7,7 +7,16 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { runPool } from "../pool.ts";
 import { listCells, nameOf, SEEDS } from "./grid.ts";
-import { average, BASELINES, bestOf, CURRENT, fallsShort, formatFigures, readRecords, writeRecords } from "./records.ts";
+import {
+  average,
+  BASELINES,
+  bestOf,
+  CURRENT,
+  fallsShort,
+  formatFigures,
+  readRecords,
+  writeRecords,
+} from "./records.ts";
 import type { Figures, Task } from "./run.ts";
 
 const USAGE = `npm run sim -- --overload [options]
@@ -27,6 +36,8 @@ const OPTIONS = {
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const FOLDER = "test/simulation/overload";
+/** The releases have the same model of bandwidth, but compute it too slowly for hundreds of connections. */
+const COPIED = [FOLDER, "test/simulation/bandwidth.ts"];
 /** A release that collapses in a cell makes millions of messages. */
 const SILENCE_MS = 900_000;
 
@@ -38,7 +49,7 @@ async function bundleWorker(release: string | undefined): Promise<{ readonly scr
     execFileSync("git", ["-C", ROOT, "archive", "--output", join(tree, "source.tar"), `${release}^{commit}`]);
     execFileSync("tar", ["-xf", "source.tar"], { cwd: tree });
     symlinkSync(join(ROOT, "node_modules"), join(tree, "node_modules"));
-    cpSync(join(ROOT, FOLDER), join(tree, FOLDER), { recursive: true });
+    for (const path of COPIED) cpSync(join(ROOT, path), join(tree, path), { recursive: true });
     return await bundled(pathToFileURL(join(tree, FOLDER, "worker.ts")));
   } finally {
     rmSync(tree, { recursive: true, force: true });

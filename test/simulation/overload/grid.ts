@@ -24,7 +24,7 @@ export const LINKS = {
   delay20s: { delayS: 20, mbit: null, lossRate: 0 },
 } as const;
 
-/** The bursts are 3 and 30 times the 200 puts of this size that sites with the minimum bandwidth order in a second. */
+/** A burst has 3 or 30 times the 200 puts that sites of the minimum bandwidth order in a second; see `countClients`. */
 export const LOADS = {
   steady: { type: "loop", clients: 0, valueBytes: 0 },
   burst3: { type: "burst", clients: 12, puts: 50, valueBytes: 700 },
@@ -57,6 +57,17 @@ export const SEEDS = [1, 2, 3] as const;
 
 export function nameOf({ disks, links, load, event, cluster }: Cell): string {
   return [disks, links, load, event, cluster].join("/");
+}
+
+export function computeInstanceS({ disks, links }: Cell): number {
+  return DISKS[disks].syncS + 3 * LINKS[links].delayS;
+}
+
+/** A burst shrinks with the cell's capacity, down to a sixth. Packet loss leaves a link a fifth of the minimum rate. */
+export function countClients(cell: Cell): number {
+  const { type, clients } = LOADS[cell.load];
+  const slower = Math.max(computeInstanceS(cell), LINKS[cell.links].lossRate > 0 ? 5 : 1);
+  return type === "burst" ? Math.ceil(clients / Math.min(6, slower)) : clients;
 }
 
 export function pairsOf(cell: Cell): string[] {

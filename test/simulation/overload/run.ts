@@ -2,7 +2,7 @@
 import type { Kv } from "../../../client/kv/kv.ts";
 import { connectPlainly } from "../service/crowd.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
-import { type Cell, CLUSTERS, DISKS, LINKS, LOADS } from "./grid.ts";
+import { type Cell, CLUSTERS, computeInstanceS, countClients, DISKS, LINKS, LOADS } from "./grid.ts";
 
 export interface Figures {
   /** The puts that succeeded while the load lasted. */
@@ -42,7 +42,7 @@ export class CellRun {
   constructor({ cell, seed }: Task) {
     this.world = new FaultFreeWorld({ seed, ...CLUSTERS[cell.cluster] });
     this.#cell = cell;
-    this.#loadUs = (LOAD_S_MIN + INSTANCES * (DISKS[cell.disks].syncS + 3 * LINKS[cell.links].delayS)) * SECOND_US;
+    this.#loadUs = (LOAD_S_MIN + INSTANCES * computeInstanceS(cell)) * SECOND_US;
   }
 
   measure(): Promise<Figures> {
@@ -84,7 +84,7 @@ export class CellRun {
     const { delayS, mbit, lossRate } = LINKS[this.#cell.links];
     const { syncS, all } = DISKS[this.#cell.disks];
     const connect = (at: number): Promise<Kv<string>> => connectPlainly(world, `${at}`, world.transport(at % 8));
-    const loading = Array.from({ length: LOADS[this.#cell.load].clients }, (_, at) => connect(at + 2));
+    const loading = Array.from({ length: countClients(this.#cell) }, (_, at) => connect(at + 2));
     const clients = await Promise.all([connect(0), connect(1), ...loading]);
     await Promise.all(clients.map((kv) => kv.put("first", "1")));
     network.distanceUs = (from, to) => (from < n && to < n ? delayS * SECOND_US : 1_000);

@@ -43,7 +43,7 @@ export class Connector {
 
   #optionsAt(endpoint: number) {
     const { file: cluster, crypto, clock } = this.#world;
-    const transport = this.#world.transport(endpoint);
+    const transport = this.#world.checked(this.#world.transport(endpoint));
     return { cluster, crypto, clock, transport, sessionNumbers: this.#sessionNumbers, timeoutMs: TIMEOUT_MS };
   }
 }

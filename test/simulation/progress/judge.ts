@@ -27,7 +27,7 @@ import { includes } from "./peers.ts";
 import { type FaultyPlan, faultsOf, type HealthyPlan, type Plan } from "./plan.ts";
 import type { Load } from "./policy.ts";
 import { resend } from "./resending.ts";
-import { allowsAnyChange, allowsChanges, type Suspicion } from "./stable-leader.ts";
+import { allowsAnyChange, allowsChanges } from "./stable-leader.ts";
 
 /** What occurred in a run, so that a test can assert that its plan had the intended effect. */
 export interface Occurred {
@@ -328,20 +328,19 @@ class Run {
     const { links, load, equivocation, resending } = plan;
     const { world } = this;
     const { network, scheduler, machines } = world;
-    const suspicions: Suspicion[] = [];
-    world.effectWatchers.push(({ name, replica }, effect) => {
+    const suspicions: string[] = [];
+    world.effectWatchers.push(({ name }, effect) => {
       if (allowsAnyChange(plan) || effect.type !== "suspect" || effect.reason.startsWith("HELD_")) return;
-      suspicions.push({ replica: name, regency: replica?.core.regency ?? 0, reason: effect.reason });
+      suspicions.push(`${name} ${effect.reason}`);
       this.harm = Math.min(1, 0.5 + suspicions.length / 10);
     });
     world.onSample = () => {
-      if (allowsChanges(plan, world.highestRegency, suspicions)) return;
-      const reasons = suspicions.map(({ replica, reason }) => `${replica} ${reason}`);
-      scheduler.fail(new Violation("stable leader", `replaced for ${reasons.join(", ")}`));
+      if (allowsChanges(plan, world.highestRegency)) return;
+      scheduler.fail(new Violation("stable leader", `replaced for ${suspicions.join(", ")}`));
     };
     this.#equivocator = equivocation ? new Equivocator(world, equivocation) : null;
+    network.distanceUs = () => links.rttMs * 500;
     return world.play(900, async () => {
-      network.distanceUs = () => links.rttMs * 500;
       const kv = await this.#connector.connect(CORRECT_NAME, CORRECT);
       await kv.put("k", "v");
       const equivocate = await this.#equivocator?.prepare(this.#connector);

@@ -34,7 +34,14 @@ export function connectPlainly(
 ): Promise<Kv<string>> {
   const { file: cluster, crypto, clock } = world;
   const identity = identityOf(`client ${name}`);
-  return open<string>({ cluster, identity, crypto, transport, clock, sessionNumbers: new SessionNumbers() });
+  return open<string>({
+    cluster,
+    identity,
+    crypto,
+    transport: world.checked(transport),
+    clock,
+    sessionNumbers: new SessionNumbers(),
+  });
 }
 
 export function crowded({ clients, valueBytes, seconds, lossRate = 0, ...plan }: Crowd): Promise<CrowdOutcome> {

@@ -71,7 +71,7 @@ export class FaultFreeWorld extends World {
       cluster,
       identity,
       crypto,
-      transport,
+      transport: this.checked(transport),
       clock,
       sessionNumbers: this.#numbers,
       timeoutMs: 60_000,

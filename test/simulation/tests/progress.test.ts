@@ -1,7 +1,7 @@
 // Tier: simulation
 /** The search for progress (test/simulation/progress/): its means, and the plans with which it has found bugs. */
 import { describe, expect, it } from "vitest";
-import { SOAK, variants } from "../../support/soak.ts";
+import { variants } from "../../support/soak.ts";
 import type { Accusation } from "../progress/accusation.ts";
 import type { Backlog } from "../progress/backlog.ts";
 import { CALL_KINDS } from "../progress/bounds.ts";
@@ -258,22 +258,11 @@ it("a client that resends a request outside its window to single replicas causes
   expectAtLeast(occurred, { resentCopies: 36 });
 });
 
-it.each([
-  [true, 0.02, 1_400, ["BACKSTOP_OVERDUE"]],
-  [true, 0.02, 1_400, ["BACKSTOP_OVERDUE", "REQUEST_OVERDUE"]],
-  [false, 0.02, 1_400, ["REQUEST_OVERDUE"]],
-  [false, 0.02, 1_400, []],
-  [false, 0.02, 1_399, ["BACKSTOP_OVERDUE"]],
-  [false, 0, 1_400, ["BACKSTOP_OVERDUE"]],
-])(
-  "a leader change is allowed (%s) at loss rate %d with values of %d bytes for %j",
-  (allowed, lossRate, valueBytes, reasons) => {
-    const links = { rttMs: 400, lossRate, mbit: null };
-    const plan: HealthyPlan = { type: "healthy", ...FOUR, links, load: { ...SMALL_PUTS, valueBytes } };
-    const suspicions = reasons.map((reason) => ({ replica: "1", regency: 0, reason }));
-    expect(allowsChanges(plan, 1, suspicions)).toBe(allowed);
-  },
-);
+it("the search allows no leader change without a fault, even with large values on the longest lossy links", () => {
+  const links = { rttMs: 400, lossRate: 0.02, mbit: null };
+  const plan: HealthyPlan = { type: "healthy", ...FOUR, links, load: { ...SMALL_PUTS, valueBytes: 125_000 } };
+  expect([0, 1].map((regency) => allowsChanges(plan, regency))).toEqual([true, false]);
+});
 
 it("a follower keeps up in crash mode although the leader sends it no batches", async () => {
   const rules = [{ peers: 0b100, group: "batches", action: "drop", delayMs: 0, share: 1 } as const];
@@ -305,6 +294,22 @@ describe("a correct leader", () => {
             load: { ...SMALL_PUTS, callers: 4, valueBytes: 167_200, pauseMs: 0 },
           },
         ],
+        [
+          "with 2% packet loss at 400 ms round-trip time and 10 concurrent large puts",
+          {
+            seed: 1021,
+            links: { rttMs: 400, lossRate: 0.02, mbit: 5 },
+            load: { ...SMALL_PUTS, clients: 10, valueBytes: 125_400 },
+          },
+        ],
+        [
+          "with 2% packet loss at 400 ms round-trip time and 30 concurrent large puts",
+          {
+            seed: 2_141_959_654,
+            links: { rttMs: 400, lossRate: 0.02, mbit: 5 },
+            load: { ...SMALL_PUTS, clients: 30, valueBytes: 125_400, pauseMs: 0 },
+          },
+        ],
       ],
     ),
   )("is not replaced %s", async (_, changes) => {
@@ -317,20 +322,4 @@ describe("a correct leader", () => {
     expectAtLeast(occurred, { loadPuts: load.clients * load.callers, batchBytesMax: load.valueBytes });
     if (links.lossRate > 0) expectAtLeast(occurred, { lossPauses: 5 });
   });
-
-  // These links stay below the minimum rate (docs/concepts/guarantees.md, "The longest wait").
-  if (SOAK)
-    it.each([
-      { seed: 1021, clients: 10, pauseMs: SMALL_PUTS.pauseMs },
-      { seed: 2_141_959_654, clients: 30, pauseMs: 0 },
-    ])(
-      "is replaced only by a backstop with $clients concurrent large puts on the longest lossy links",
-      async ({ seed, clients, pauseMs }) => {
-        const links = { rttMs: 400, lossRate: 0.02, mbit: 5 };
-        const load = { ...SMALL_PUTS, clients, pauseMs, valueBytes: 125_400 };
-        const { failure, occurred } = await judge({ type: "healthy", ...FOUR, seed, links, load });
-        expect(failure).toBeNull();
-        expectAtLeast(occurred, { loadPuts: clients, batchBytesMax: load.valueBytes, lossPauses: 5 });
-      },
-    );
 });

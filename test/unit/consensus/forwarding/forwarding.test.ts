@@ -18,7 +18,7 @@ import type { Input } from "../../../../server/consensus/state/contract.ts";
 import { CoreCluster } from "../../../simulation/core-cluster.ts";
 import { CLIENT, CLUSTER, type SimulatedReplica } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
-import { forwardingTimes, PRIORITY } from "../queue/queue-model.ts";
+import { forwardOverdue, PRIORITY } from "../queue/queue-model.ts";
 
 type Fields = Partial<Parameters<typeof encodeRequest>[0]>;
 
@@ -162,7 +162,12 @@ describe("a late FORWARD of an executed request that the state does not remember
   });
 
   it("does not keep the request queued, even if one member keeps repeating it", () => {
-    const { cluster, queue, forward } = replicaOf(1);
+    const { cluster, queue, forward, send } = replicaOf(1);
+    const leader = cluster.replicas[0] as SimulatedReplica;
+    cluster.input(leader, { type: "request", request: RESOLVE, envelope: WITH_MACS, replier: 0 });
+    cluster.settle();
+    (cluster.replicas[1] as SimulatedReplica).executedKeys.clear();
+    send(RESOLVE);
     forward(RESOLVE, [2, 3]);
     expect(queue.pending).toBe(1);
     for (let second = 0; second < 10; second++) {
@@ -276,7 +281,7 @@ it.each(["before", "after"])(
     if (when === "before") queue.mustSign(CLIENT);
     forward(request, [2, 3]);
     queue.mustSign(CLIENT);
-    expect(queue.overdue(0, forwardingTimes()).map((entry) => entry.request.digest)).toEqual([request.digest]);
+    expect(forwardOverdue(queue, 0).map((entry) => entry.request.digest)).toEqual([request.digest]);
   },
 );
 

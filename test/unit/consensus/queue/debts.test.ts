@@ -12,7 +12,7 @@ import {
 import { Debts, NO_COSTS, resultCosts } from "../../../../server/consensus/queue/debts.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import type { ResultCosts } from "../../../../server/consensus/state/contract.ts";
-import { clientOf, confirm, forwardingTimes, PRIORITY, requestOf } from "./queue-model.ts";
+import { clientOf, confirm, forwardOverdue, PRIORITY, requestOf } from "./queue-model.ts";
 
 const [GREEDY, OTHER, THIRD] = [clientOf(0), clientOf(1), clientOf(2)];
 /** The cost of 100 ms of work. */
@@ -226,9 +226,8 @@ describe("the request queue with a client throttled for large results", () => {
       for (const [at, queue] of followers.entries()) {
         queue.decided([requestOf(0, 1_000 + atMs, 100), requestOf(1, atMs, 100)], nowUs);
         queue.executed(batch([0, 1], greedy(COST), atMs), nowUs);
-        for (const { request } of queue.overdue(nowUs, forwardingTimes())) {
-          for (const other of followers)
-            if (other !== queue) other.addHolder(request.digest, at + 1, "forwarded", nowUs);
+        for (const { request } of forwardOverdue(queue, nowUs)) {
+          for (const other of followers) if (other !== queue) other.addHolder(request.digest, at + 1, "forwarded");
         }
         const oldest = queue.find(requestOf(0, starved[at] as number, 100).key);
         overdue ||= oldest?.holders.size === 2;

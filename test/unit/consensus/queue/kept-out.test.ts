@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
-import { clientOf, forwardingTimes, requestOf } from "./queue-model.ts";
+import { clientOf, forwardOverdue, requestOf } from "./queue-model.ts";
 
 const BYTES = 16 * 1024;
 const NOW_US = 1_500_000;
@@ -30,7 +30,7 @@ for (const { name, served, fill, cautious } of CASES) {
     const ordered = Array.from({ length: sequence }, (_, at) => requestOf(served, sequence + 1 + at, BYTES));
     queue.decided(ordered, NOW_US);
     expect(queue.room({ client: clientOf(1), bytes: BYTES, cost: BYTES, lot: 0 }, "client")).toBe(false);
-    queue.overdue(NOW_US, forwardingTimes(2 * NOW_US));
+    forwardOverdue(queue, NOW_US, 2 * NOW_US);
     expect(queue.keptOutByUnseen(NOW_US)).toBe(cautious);
   });
 }

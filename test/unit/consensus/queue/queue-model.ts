@@ -54,8 +54,11 @@ export function batchingContext(given: Partial<ConsensusOptions>, rotation = 0) 
 }
 
 /** The times of the plain fault model. */
-export function forwardingTimes(timeoutUs = 1_000_000) {
-  return { forwardAfterUs: timeoutUs, forwardAgainUs: 4 * timeoutUs, crowdedUs: 2 * timeoutUs };
+export function forwardOverdue(queue: RequestQueue, nowUs: number, timeoutUs = 1_000_000): PendingRequest[] {
+  const times = { forwardAfterUs: timeoutUs, forwardAgainUs: 4 * timeoutUs, crowdedUs: 2 * timeoutUs };
+  const due = queue.overdue(nowUs, { ...times, unseenAfterUs: timeoutUs / 8 });
+  for (const entry of due) Object.assign(entry, { forwardedUs: nowUs, announcedUs: entry.announcedUs ?? nowUs });
+  return due;
 }
 
 export const PRIORITY = { afterUs: 500_000, debtsWaivedUs: 10_000_000, bytesMax: 166_000, usPerByte: 6 };
@@ -214,13 +217,13 @@ export class QueueModel {
   #have(replica: number, request: Request): void {
     if (!this.#options.cautious) return;
     for (const from of this.#heard[replica]?.get(request.key) ?? []) {
-      this.#queues[replica]?.addHolder(request.digest, from, "named", 0);
+      this.#queues[replica]?.addHolder(request.digest, from, "named");
     }
     this.#heard[replica]?.delete(request.key);
     for (const [other, queue] of this.#queues.entries()) {
       if (other === replica) continue;
       this.#at(this.#nowUs + MESSAGE_US, () => {
-        if (queue.authentic(request.digest)) queue.addHolder(request.digest, replica, "named", 0);
+        if (queue.authentic(request.digest)) queue.addHolder(request.digest, replica, "named");
         else this.#heard[other]?.set(request.key, [...(this.#heard[other]?.get(request.key) ?? []), replica]);
         if (other === 0) this.#propose();
       });
@@ -299,8 +302,7 @@ export class QueueModel {
     this.#at(this.#nowUs + TIMERS_US, () => this.#timers());
     const timeoutUs = this.#timeoutMs * 1_000;
     for (const [replica, queue] of this.#queues.entries()) {
-      const late = queue.overdue(this.#nowUs, forwardingTimes(timeoutUs));
-      for (const { request } of [...late, ...queue.unseenToForward(this.#nowUs, this.#nowUs - timeoutUs / 8)]) {
+      for (const { request } of forwardOverdue(queue, this.#nowUs, timeoutUs)) {
         this.#forwarded++;
         this.#countForwards(queue, request);
         for (const other of this.#queues) if (other !== queue) this.#forward(other, request, replica);
@@ -318,7 +320,7 @@ export class QueueModel {
       const added = queue.add(request, ENVELOPE, 0, this.#nowUs, "replica", from);
       if (added) this.#have(this.#queues.indexOf(queue as RecordingQueue), request);
     }
-    queue.addHolder(request.digest, from, "forwarded", this.#nowUs);
+    queue.addHolder(request.digest, from, "forwarded");
     this.#countForwards(queue, request);
   }
 

@@ -17,7 +17,7 @@ import { type ExecutedBatch, NO_COSTS } from "../../../../server/consensus/queue
 import type { Source } from "../../../../server/consensus/queue/quotas.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
-import { clientOf, confirm, forwardingTimes, requestOf } from "./queue-model.ts";
+import { clientOf, confirm, forwardOverdue, requestOf } from "./queue-model.ts";
 
 const CLUSTER = latin1(new Uint8Array(32).fill(7)) as Digest;
 const ENVELOPE = new Uint8Array(10);
@@ -85,7 +85,7 @@ describe("a replica's request queue", () => {
     const requests = Array.from({ length: 3_000 }, (_, at) => requestOf(at < 300 ? 1 : 2, at + 1, 10));
     for (const each of requests) queue.add(each, ENVELOPE, 0, 0);
     confirm(queue, requests.slice(300));
-    queue.dropSettled(1, ({ client }) => client === clientOf(2), 256);
+    queue.dropSettled(1, ({ request: { client } }) => client === clientOf(2), 256);
     expect([queue.confirmed(), queue.pending]).toEqual([[], 300]);
   });
 
@@ -105,9 +105,9 @@ describe("a replica's request queue", () => {
     const [lone, shared] = [requestOf(1, 1, 100), requestOf(2, 1, 100)];
     for (const each of [lone, shared]) queue.add(each, ENVELOPE, 0, 1);
     expect([queue.waiting, queue.pending, queue.pendingCost, queue.clients]).toEqual([0, 2, 0, 0]);
-    queue.addHolder(shared.digest, 1, "named", 0);
+    queue.addHolder(shared.digest, 1, "named");
     expect(queue.take(LIMITS)).toEqual([]);
-    queue.addHolder(shared.digest, 2, "named", 0);
+    queue.addHolder(shared.digest, 2, "named");
     expect(queue.confirmed(), "HAVE blames no leader").toEqual([]);
     expect([queue.waiting, queue.clients]).toEqual([1, 1]);
     expect(queue.take(LIMITS).map(({ request }) => request)).toEqual([shared]);
@@ -125,16 +125,8 @@ describe("a replica's request queue", () => {
     expect(queue.pending).toBe(UNSEEN_MAX);
     expect(queue.find(requestOf(0, 1, 100).key)).toBeUndefined();
     expect(queue.find(requestOf(UNSEEN_MAX, 1, 100).key)).toBeDefined();
-    const forwarded = queue.unseenToForward(1_000_000, 1_000_000);
-    expect(forwarded[0]?.request.key, "the newest first").toBe(requestOf(UNSEEN_MAX, 1, 100).key);
-    const keys = forwarded.map(({ request }) => request.key);
-    while (keys.length < UNSEEN_MAX) {
-      const more = queue.unseenToForward(1_000_000, 1_000_000);
-      expect(more).not.toEqual([]);
-      keys.push(...more.map(({ request }) => request.key));
-    }
-    expect(new Set(keys).size).toBe(UNSEEN_MAX);
-    expect(queue.unseenToForward(60_000_000, 60_000_000)).toEqual([]);
+    expect(forwardOverdue(queue, 500_000)).toHaveLength(UNSEEN_MAX);
+    expect(forwardOverdue(queue, 900_000)).toEqual([]);
   });
 
   it("finds an overdue request behind many that still wait for more members to have them (cautious mode)", () => {
@@ -143,9 +135,9 @@ describe("a replica's request queue", () => {
     for (let client = 1; client < UNSEEN_MAX; client++) queue.add(requestOf(client, 1, 100), ENVELOPE, 0, 1);
     const shared = requestOf(0, 1, 100);
     queue.add(shared, ENVELOPE, 0, 2);
-    for (const replica of [1, 2]) queue.addHolder(shared.digest, replica, "forwarded", 0);
+    for (const replica of [1, 2]) queue.addHolder(shared.digest, replica, "forwarded");
     expect(queue.oldestReadyUs, "it does not blame a leader on probation").toBe(2);
-    expect(queue.overdue(2_000_000, forwardingTimes())[0]?.request).toBe(shared);
+    expect(forwardOverdue(queue, 2_000_000).map(({ request }) => request)).toContain(shared);
     queue.dropSettled(1_000_000, () => true, 256);
     expect(queue.find(shared.key)).toBeUndefined();
   });
@@ -170,7 +162,7 @@ describe("a replica's request queue", () => {
     entry.witnessedUs = 20;
     queue.makeUrgent(entry, 20);
     expect(queue.confirmed()).toEqual([]);
-    expect(queue.overdue(30, forwardingTimes()), "a follower joins at once").toEqual([entry]);
+    expect(forwardOverdue(queue, 30), "a follower joins at once").toEqual([entry]);
     expect(queue.confirmed()).toMatchObject([{ arrivedUs: 10, sinceUs: 30, place: { rank: 1 } }]);
   });
 });
@@ -242,14 +234,14 @@ describe("request queue limits", () => {
     const queue = new RequestQueue();
     fill(queue, 1, 10_000, 10);
     expect(queue.askedAgain(requestOf(1, 20, 10))).toBe(true);
-    const late = queue.overdue(10_000_000, forwardingTimes());
+    const late = forwardOverdue(queue, 10_000_000);
     expect(late.map(({ request }) => request.sequence)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 20]);
     expect(queue.pending).toBe(9);
     const lightlyLoaded = new RequestQueue();
     fill(lightlyLoaded, 1, 100, 10);
     fill(lightlyLoaded, 2, 2, 10);
-    const forwarded = lightlyLoaded.overdue(10_000_000, forwardingTimes()).map(({ request }) => request.client);
-    expect(forwarded.filter((client) => client === clientOf(1)).length, "of one client at once").toBe(64);
+    const forwarded = forwardOverdue(lightlyLoaded, 10_000_000).map(({ request }) => request.client);
+    expect(forwarded.filter((client) => client === clientOf(1)).length).toBe(100);
     expect(forwarded.filter((client) => client === clientOf(2)).length).toBe(2);
   });
 
@@ -259,10 +251,27 @@ describe("request queue limits", () => {
       queue.add(requestOf(1, at + 1, bytes), ENVELOPE, 0, 0);
     const forwardedAt = (nowUs: number): number[] => {
       queue.decided([requestOf(2, nowUs, 10)], nowUs);
-      return queue.overdue(nowUs, forwardingTimes()).map(({ request }) => request.sequence);
+      return forwardOverdue(queue, nowUs).map(({ request }) => request.sequence);
     };
     for (let client = 10; client < 100; client++) queue.add(requestOf(client, 1, 10), ENVELOPE, 0, 9_000_000);
     expect([999_999, 1_000_000, 2_999_999, 3_000_000].map(forwardedAt)).toEqual([[], [1], [], [2, 3]]);
+  });
+
+  it("repeats an account's oldest request at a fixed interval, and its others with exponential backoff", () => {
+    const queue = new RequestQueue();
+    fill(queue, 1, 2, 10);
+    const sequencesAt = (seconds: number) =>
+      forwardOverdue(queue, seconds * 1e6).map(({ request }) => request.sequence);
+    expect([4, 7, 8, 12, 16, 20, 28].map(sequencesAt)).toEqual([[1, 2], [], [1, 2], [1, 2], [1], [1, 2], [1]]);
+  });
+
+  it("drops an old request that too few members have forwarded, but never a confirmed one", () => {
+    const queue = new RequestQueue();
+    fill(queue, 1, 2, 10);
+    for (const { request } of forwardOverdue(queue, 4_000_000))
+      for (let member = 1; member <= request.sequence; member++) queue.addHolder(request.digest, member, "forwarded");
+    queue.dropHopeless(1e12, 3);
+    expect(queue.pendingRequests().map(({ sequence }) => sequence)).toEqual([2]);
   });
 
   it("a client with a large backlog gets only a small part of a batch that other clients share", () => {

@@ -6,7 +6,7 @@ import type { Request } from "../../../../protocol/ordering/request.ts";
 import { costOf } from "../../../../server/consensus/queue/client-queue.ts";
 import type { ClientSource } from "../../../../server/consensus/queue/quotas.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
-import { clientOf, confirm, forwardingTimes, requestOf } from "./queue-model.ts";
+import { clientOf, confirm, forwardOverdue, requestOf } from "./queue-model.ts";
 
 const VICTIM = 0;
 
@@ -55,15 +55,6 @@ describe("a queue that other accounts have filled", () => {
     expect([1, 2].map((sequence) => send(queue, requestOf(VICTIM, sequence, 100), "statement"))).toEqual([true, false]);
   });
 
-  it("forwards all of an account's few requests at once, however many the others have", () => {
-    const queue = new RequestQueue();
-    for (let client = 1; client <= 9; client++)
-      for (let sequence = 1; sequence <= 100; sequence++) queue.add(requestOf(client, sequence, 10), EMPTY, 0, 0);
-    for (const sequence of [1, 2, 3]) queue.add(requestOf(VICTIM, sequence, 10), EMPTY, 0, 0);
-    const late = queue.overdue(10_000_000, forwardingTimes());
-    expect(late.filter(({ request }) => request.client === clientOf(VICTIM))).toHaveLength(3);
-  });
-
   it("evicts unseen requests of the account that has the most", () => {
     const queue = new RequestQueue();
     queue.demandMembers(3);
@@ -105,7 +96,7 @@ it("a cautious replica forwards a request that too few members have, however man
   queue.add(oldest, EMPTY, 0, 0);
   for (let sequence = 1; sequence <= 900; sequence++)
     queue.add(requestOf(1 + (sequence % 9), sequence, 10), EMPTY, 0, 1);
-  expect(queue.overdue(3_000_000, forwardingTimes())[0]?.request).toBe(oldest);
+  expect(forwardOverdue(queue, 3_000_000)[0]?.request).toBe(oldest);
 });
 
 it("neither revoked clients nor the keys that wrap statements count as accounts for a backstop", () => {

@@ -124,7 +124,7 @@ describe("a replica's leader failure detector", () => {
     expect(verdictAfter(2 * T_US, { abstaining: true }, decided)).toBeNull();
   });
 
-  it("doubles its timeout after a leader term without a decision, and shrinks it after a decision", () => {
+  it("doubles its timeout after a leader term without a decision, and shrinks it after a prompt decision", () => {
     const suspicion = new Suspicion(TIMES, null);
     suspicion.regencyInstalled(START_US, null);
     suspicion.regencyInstalled(START_US, null);
@@ -132,6 +132,8 @@ describe("a replica's leader failure detector", () => {
     const waiting = { ...IDLE, requestSinceUs: START_US };
     expect(suspicion.verdict({ ...waiting, nowUs: START_US + 4 * T_US - 1 })).toBeNull();
     expect(suspicion.verdict({ ...waiting, nowUs: START_US + 4 * T_US })).toBe("REQUEST_OVERDUE");
+    suspicion.decided(0, null);
+    expect(suspicion.leaderTimeoutUs).toBe(2 * T_US);
     suspicion.decided(0, null);
     expect(suspicion.leaderTimeoutUs).toBe(T_US);
   });
