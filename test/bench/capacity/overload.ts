@@ -41,6 +41,8 @@ const OTHER_PAUSE_MS = 100;
 const KEYS = 10_000;
 const LARGE_BYTES = 256 * 1024;
 const LARGE_PER_SECOND = 200;
+/** The start of a flood is reported separately, because the replicas have not disconnected it yet. */
+const ONSET_MS = 4_000;
 
 type Say = (text: string) => void;
 
@@ -297,7 +299,7 @@ async function fairness(
       const beginning = new Promise<void>((resolve) => {
         began = resolve;
       });
-      const floodMs = measureMs + WARMUP_MS + 2_000;
+      const floodMs = ONSET_MS + measureMs;
       const task: WireTask = {
         file: cluster.file,
         identities: 1,
@@ -311,7 +313,6 @@ async function fairness(
       };
       const flooding = wireLoad(task, began);
       await Promise.race([beginning, flooding]);
-      await sleep(2_000);
       beside.push(await polite());
       floods.push(await flooding);
     };
@@ -327,15 +328,16 @@ async function fairness(
     const rows = alone.map((one, round) => [
       String(round + 1),
       one.perSecond.toFixed(0),
+      (beside[round]?.onsetPerSecond ?? 0).toFixed(0),
       (beside[round]?.perSecond ?? 0).toFixed(0),
       (floods[round]?.answeredPerSecond ?? 0).toFixed(0),
       String(one.errors + (beside[round]?.errors ?? 0)),
     ]);
     say(`a flood of ${name} by one client, ${POLITE_CLIENTS} others with ${loops} puts under way each\n`);
-    say(`${tableText(["ROUND", "ALONE/S", "BESIDE THE FLOOD/S", "FLOOD ANSWERED/S", "ERRORS"], rows)}\n`);
+    say(`${tableText(["ROUND", "ALONE/S", "FLOOD'S ONSET/S", "AFTER IT/S", "FLOOD ANSWERED/S", "ERRORS"], rows)}\n`);
     return [
       {
-        promise: `${POLITE_CLIENTS} clients keep ${POLITE_KEPT_MIN} of what they have alone beside ${name}`,
+        promise: `${POLITE_CLIENTS} clients keep ${POLITE_KEPT_MIN} of what they have alone after ${ONSET_MS / 1_000} s of ${name}`,
         measured: `${kept.toFixed(3)} together, ${worst.toFixed(3)} the worst of them`,
         kept: kept >= POLITE_KEPT_MIN && worst >= POLITE_KEPT_MIN * 0.9,
       },
@@ -346,6 +348,8 @@ async function fairness(
 }
 
 interface PoliteResult {
+  /** During the first `ONSET_MS`, which the other rates exclude. */
+  readonly onsetPerSecond: number;
   readonly perSecond: number;
   readonly each: readonly number[];
   readonly errors: number;
@@ -362,11 +366,12 @@ async function politeLoad(
   clients: readonly Kv<Uint8Array>[],
   { loops, valueBytes, measureMs }: { loops: number; valueBytes: number; measureMs: number },
 ): Promise<PoliteResult> {
-  const beganMs = performance.now() + WARMUP_MS;
+  const beganMs = performance.now() + ONSET_MS;
   const endMs = beganMs + measureMs;
   const value = new Uint8Array(valueBytes).fill(120);
   const counts = clients.map(() => 0);
   let errors = 0;
+  let onsetPuts = 0;
   const loop = async (client: number): Promise<void> => {
     while (performance.now() < endMs) {
       try {
@@ -377,12 +382,14 @@ async function politeLoad(
         continue;
       }
       const nowMs = performance.now();
-      if (nowMs >= beganMs && nowMs < endMs) counts[client] = (counts[client] ?? 0) + 1;
+      if (nowMs < beganMs) onsetPuts++;
+      else if (nowMs < endMs) counts[client] = (counts[client] ?? 0) + 1;
     }
   };
   await Promise.all(clients.flatMap((_, client) => Array.from({ length: loops }, () => loop(client))));
   const each = counts.map((count) => (count * 1_000) / measureMs);
-  return { perSecond: each.reduce((sum, one) => sum + one, 0), each, errors };
+  const onsetPerSecond = (onsetPuts * 1_000) / ONSET_MS;
+  return { onsetPerSecond, perSecond: each.reduce((sum, one) => sum + one, 0), each, errors };
 }
 
 async function main(): Promise<void> {
