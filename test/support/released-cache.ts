@@ -22,7 +22,7 @@ const LOCK_WAIT_MS_MAX = 600_000;
 export const SAMPLES: PublicData = publicData("released");
 
 /** Oldest first. */
-export const RELEASES = ["3b6550c", "ec15e44a", "b39d6f0e", "c5c64f63", "57dc4726"] as const;
+export const RELEASES = ["3b6550c", "ec15e44a", "b39d6f0e", "c5c64f63", "57dc4726", "66f96db2"] as const;
 export type Release = (typeof RELEASES)[number];
 
 const VERSIONS: Readonly<Record<Release, string>> = {
@@ -31,6 +31,7 @@ const VERSIONS: Readonly<Record<Release, string>> = {
   b39d6f0e: "0.2.0",
   c5c64f63: "0.3.0",
   "57dc4726": "0.4.0",
+  "66f96db2": "0.5.0",
 };
 
 export interface ReleasedPrograms {

@@ -18,6 +18,7 @@ const SOON_AFTER_THE_STOP: Partial<Record<Release, string>> = {
   b39d6f0e: "2026-12-27T15:00:00Z",
   c5c64f63: "2026-12-29T15:00:00Z",
   "57dc4726": "2026-12-30T20:00:00Z",
+  "66f96db2": "2026-12-31T21:00:00Z",
 };
 
 /** True for the samples since b39d6f0e, which several parties founded. */

@@ -24,6 +24,7 @@ const LOCK_PORT: Readonly<Record<Release, Record<Mode, number>>> = {
   b39d6f0e: { bft: 31_499, cft: 31_599 },
   c5c64f63: { bft: 31_299, cft: 31_399 },
   "57dc4726": { bft: 31_099, cft: 31_199 },
+  "66f96db2": { bft: 30_899, cft: 30_999 },
 };
 
 export const stampsOptionOf = (release: Release): string[] =>

@@ -13,7 +13,7 @@ import { surfaceOf } from "./surface.ts";
 const TIMEOUT_MS = 600_000;
 /** Lines that are there only if something happens by chance, such as an alarm on a busy machine. */
 const BY_CHANCE =
-  /alarms\[\]|recovery\.|\.changes\[\]|\.requests\.|rejected_total \{|fetches_total \{|checkpoints\.newest\./;
+  /alarms\[\]|settings\.warnings\[\]|recovery\.|\.changes\[\]|\.requests\.|rejected_total \{|fetches_total \{|checkpoints\.newest\./;
 /** Lines that appear only after a replica has run for a while. */
 const BY_TIME = /(lastCompletedMs|[rR]oundTripMs): |leaderAdvice|roundTrips\[\]|round_trip_seconds \{/;
 /** A call of etcd that is not served answers 501 to any method, which counts as a route. Once served, it takes only POST. */

@@ -38,6 +38,7 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
     "Uploads.progresses is gone",
   ],
   "57dc4726": PARTS,
+  "66f96db2": [],
 };
 
 const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];
