@@ -14,7 +14,7 @@ import { SOAK } from "./soak.ts";
 import { TcpProxy } from "./tcp-proxy.ts";
 
 /** By default, a correct leader keeps its place even if the machine stalls for seconds. */
-const PATIENT_MS = 5_000;
+export const PATIENT_MS = 5_000;
 /** For tests that wait for a leader change. They must tolerate further changes. */
 export const FAILOVER = { settings: { requestTimeoutMs: 1_000 } };
 
