@@ -20,6 +20,7 @@ const KEY_BYTES = 128;
 const TYPES = new Map(Object.entries(MESSAGE_NUMBERS).map(([type, number]) => [number as number, type as MessageType]));
 /** Heartbeats, whose number does not depend on a backlog. */
 const PERIODIC: ReadonlySet<MessageType> = new Set(["STATUS", "CLOCK"]);
+const ANSWERS: readonly string[] = ["REPLY", "COLLECTED_REPLY", "REQUEST_STATE"];
 const QUEUED_ONCE: ReadonlySet<MessageType> = new Set(["FORWARD", "BATCH", "STOP", "STOPDATA", "SYNC"]);
 
 function keyOf(bytes: Uint8Array): string {
@@ -95,7 +96,7 @@ export function withRepetitionsChecked(transport: Transport, scheduler: Schedule
             onClosed: (closed) => events.onClosed(closed),
             onFrame(frame) {
               const decoded = decodeGatewayFrame(frame);
-              if (!isRejection(decoded) && decoded.type.endsWith("REPLY")) replies++;
+              if (!isRejection(decoded) && ANSWERS.includes(decoded.type)) replies++;
               events.onFrame(frame);
             },
           }),

@@ -24,14 +24,14 @@ export const LINKS = {
   delay20s: { delayS: 20, mbit: null, lossRate: 0 },
 } as const;
 
-/** A burst has 3 or 30 times the 200 puts that sites of the minimum bandwidth order in a second; see `countClients`. */
+/** A burst comes at 3 or 30 times the 200 puts a second that sites of the minimum bandwidth order; see `countClients`. */
 export const LOADS = {
   steady: { type: "loop", clients: 0, valueBytes: 0 },
-  burst3: { type: "burst", clients: 12, puts: 50, valueBytes: 700 },
-  burst30: { type: "burst", clients: 60, puts: 100, valueBytes: 700 },
-  "125kB": { type: "loop", clients: 10, valueBytes: 125_000 },
-  "1.5MB": { type: "loop", clients: 3, valueBytes: 1_500_000 },
-  retries: { type: "retries", clients: 10, callers: 3, valueBytes: 700 },
+  burst3: { type: "burst", clients: 12, puts: 50, seconds: 1, valueBytes: 700 },
+  burst30: { type: "burst", clients: 30, puts: 60, seconds: 0.3, valueBytes: 700 },
+  "125kB": { type: "loop", clients: 6, valueBytes: 125_000 },
+  "1.5MB": { type: "loop", clients: 2, valueBytes: 1_500_000 },
+  retries: { type: "retries", clients: 5, callers: 4, valueBytes: 700 },
 } as const;
 
 export const CLUSTERS = {
@@ -63,11 +63,11 @@ export function computeInstanceS({ disks, links }: Cell): number {
   return DISKS[disks].syncS + 3 * LINKS[links].delayS;
 }
 
-/** A burst shrinks with the cell's capacity, down to a sixth. Packet loss leaves a link a fifth of the minimum rate. */
+/** A burst shrinks with the cell's capacity, down to a quarter, as with packet loss. */
 export function countClients(cell: Cell): number {
   const { type, clients } = LOADS[cell.load];
-  const slower = Math.max(computeInstanceS(cell), LINKS[cell.links].lossRate > 0 ? 5 : 1);
-  return type === "burst" ? Math.ceil(clients / Math.min(6, slower)) : clients;
+  const slower = Math.max(computeInstanceS(cell), LINKS[cell.links].lossRate > 0 ? 4 : 1);
+  return type === "burst" ? Math.ceil(clients / Math.min(4, slower)) : clients;
 }
 
 export function pairsOf(cell: Cell): string[] {

@@ -12,7 +12,7 @@ export interface Figures {
   readonly leaderChanges: number;
   /** Between replicas. */
   readonly sentMB: number;
-  /** From the end of the load until a new put succeeds; at most the length of the load. */
+  /** From the end of the load until a new put succeeds; at most half the length of the load. */
   readonly recoveryS: number;
 }
 
@@ -22,14 +22,14 @@ export interface Task {
 }
 
 /** The load lasts for `LOAD_S_MIN` and the time of this many instances. */
-const INSTANCES = 12;
-const LOAD_S_MIN = 90;
+const INSTANCES = 10;
+const LOAD_S_MIN = 60;
 /** In every cell, one patient client spreads this many small puts over that time. No loop is faster than half of that. */
-const STEADY_PUTS = 90;
+const STEADY_PUTS = 60;
 const PAUSE_US = 30 * SECOND_US;
 const RESTART_US = 5 * SECOND_US;
 /** Distances do not change suddenly, so the replicas get time to measure a long one. */
-const MEASURING_US = 120 * SECOND_US;
+const MEASURING_US = 70 * SECOND_US;
 const PATIENT = { timeoutMs: 3_600_000 };
 
 export class CellRun {
@@ -72,7 +72,7 @@ export class CellRun {
     this.#loaded = false;
     const [endUs, answered] = [world.nowUs, this.#answered];
     const gapS = Math.max(gapUs, endUs - decidedUs) / SECOND_US;
-    await this.#put(late, "v", { timeoutMs: Math.ceil(this.#loadUs / 1_000) });
+    await this.#put(late, "v", { timeoutMs: Math.ceil(this.#loadUs / 2_000) });
     const leaderChanges = world.highestRegency - highestRegency;
     return { answered, gapS, leaderChanges, sentMB: sentBytes / 1e6, recoveryS: (world.nowUs - endUs) / SECOND_US };
   }
@@ -103,7 +103,7 @@ export class CellRun {
     );
   }
 
-  /** Bursts and retries have the SDK's default timeout. */
+  /** Bursts have the SDK's default timeout. Retrying callers give up after a twelfth of the run, which is 5 s in a fast cell. */
   #startLoad(kv: Kv<string>, burstUs: number): void {
     const { scheduler } = this.world;
     const load = LOADS[this.#cell.load];
@@ -111,11 +111,11 @@ export class CellRun {
     const repeat = async (leastUs: number, options = {}): Promise<void> => {
       while (this.#loaded) await Promise.all([this.#put(kv, value, options), scheduler.sleep(leastUs)]);
     };
-    const spread = (count: number, fromUs: number, start: () => unknown): void => {
-      for (let left = count; left > 0; left--) scheduler.after(fromUs + scheduler.between(0, SECOND_US), start);
+    const spread = (count: number, fromUs: number, start: () => unknown, seconds = 1): void => {
+      for (let left = count; left > 0; left--) scheduler.after(fromUs + scheduler.between(0, seconds * SECOND_US), start);
     };
-    if (load.type === "burst") spread(load.puts, burstUs, () => this.#put(kv, value));
-    else if (load.type === "retries") spread(load.callers, 0, () => repeat(SECOND_US));
+    if (load.type === "burst") spread(load.puts, burstUs, () => this.#put(kv, value), load.seconds);
+    else if (load.type === "retries") spread(load.callers, 0, () => repeat(SECOND_US, { timeoutMs: Math.ceil(this.#loadUs / 12_000) }));
     else spread(1, 0, () => repeat((2 * this.#loadUs) / STEADY_PUTS, PATIENT));
   }
 

@@ -33,14 +33,14 @@ describe("a cluster without a faulty replica", () => {
     async (slow) => {
       const { leaderChanges, answered } = await measure({ ...slow, event: "crash" });
       expect(leaderChanges).toBe(1);
-      expect(answered).toBeGreaterThan(70);
+      expect(answered).toBeGreaterThan(45);
     },
   );
 
   it("finds a leader although the replicas with fast disks do not see why the others are slow", async () => {
     const { leaderChanges, answered } = await measure({ disks: "15s-some" });
     expect(leaderChanges).toBeLessThanOrEqual(3);
-    expect(answered).toBeGreaterThan(70);
+    expect(answered).toBeGreaterThan(45);
   });
 
   it("gets few copies of a session's requests while it answers none", async () => {
