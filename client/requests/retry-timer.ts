@@ -117,10 +117,12 @@ export class RetryTimer {
     this.#timeouts.look(this.#table.ordered.values(), now);
     const { oldest } = this.#timeouts;
     if (oldest && now >= this.#slowLinks.reports.dueAt(oldest)) this.#slowLinks.reports.ask(oldest, now);
+    let newest = oldest;
+    for (const entry of this.#table.ordered.values()) if (!entry.abandoned) newest = entry;
     for (const entry of this.#table.ordered.values()) {
       this.#expire(entry, now);
       if (entry.abandoned || entry.open === 0 || now < entry.resendAt || this.#waitsLonger(entry, now)) continue;
-      if (!this.#mayBeLost(entry)) continue;
+      if (entry !== oldest && entry !== newest && !this.#mayBeLost(entry)) continue;
       if (repeats-- > 0) this.#repeat(entry, now);
       else entry.resendAt = now + this.#router.waitMs(entry, 1);
     }
@@ -147,8 +149,7 @@ export class RetryTimer {
    */
   #mayBeLost(entry: InFlight): boolean {
     const { sequence, route, deliveries, votes } = entry;
-    const { nextSequence, newestFinished } = this.#table;
-    if (entry === this.#timeouts.oldest || sequence === nextSequence - 1) return true;
+    const { newestFinished } = this.#table;
     if (route.type === "leader" || deliveries !== null) return true;
     return votes.voters > entry.knownVoters || newestFinished > Math.max(sequence, entry.knownOvertaker);
   }

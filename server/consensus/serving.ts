@@ -12,29 +12,20 @@ import type { Ordering } from "./ordering/ordering.ts";
 import type { VoteRecovery } from "./ordering/vote-recovery.ts";
 import type { CoreContext } from "./state/context.ts";
 import type { OfferFacts } from "./state/contract.ts";
-import type { Regency } from "./state/regency.ts";
 import { BATCH_FETCH_RETRY_US } from "./state/running-instance.ts";
 
 const OFFER_INTERVAL_US = 100_000;
 
 export class Serving {
   readonly #context: CoreContext;
-  readonly #regency: Regency;
   readonly #ordering: Ordering;
   readonly #voteRecovery: VoteRecovery;
   readonly #synchronization: Synchronization;
   readonly #offeredUs = new Map<ReplicaId, number>();
   readonly #served = new Map<ReplicaId, { readonly digest: Digest; readonly atUs: number }>();
 
-  constructor(
-    context: CoreContext,
-    regency: Regency,
-    ordering: Ordering,
-    voteRecovery: VoteRecovery,
-    synchronization: Synchronization,
-  ) {
+  constructor(context: CoreContext, ordering: Ordering, voteRecovery: VoteRecovery, synchronization: Synchronization) {
     this.#context = context;
-    this.#regency = regency;
     this.#ordering = ordering;
     this.#voteRecovery = voteRecovery;
     this.#synchronization = synchronization;
@@ -42,8 +33,7 @@ export class Serving {
 
   /** The core's part of an OFFER to a non-member. */
   get offerFacts(): OfferFacts {
-    const { id: view } = this.#context.view;
-    const { number: regency } = this.#regency;
+    const { view, regency } = this.#ordering.place;
     const newest = this.#ordering.chain.newestAccepted;
     return { view, regency, wanted: this.#synchronization.askedFor, decided: this.#decided, newest, yourWrite: null };
   }
@@ -57,7 +47,7 @@ export class Serving {
   onFetchBatch(to: ReplicaId, message: MessageOf<"FETCH_BATCH">): void {
     const { instance, digest, view } = message;
     const batch = this.#ordering.chain.candidate(instance, digest)?.bytes;
-    const regency = this.#regency.number;
+    const { regency } = this.#ordering.place;
     if (batch) {
       if (this.#mayServe(to, digest, batch.length))
         this.#context.send(to, { type: "BATCH", view, regency, instance, digest, batch });

@@ -116,13 +116,13 @@ export class Core {
     const voteRecovery = new VoteRecovery(context, milestones, regency, start);
     const ordering = new Ordering(context, queue, regency, milestones, voteRecovery, suspicion, start);
     const holders = new Holders(context.view);
-    const vouching = new Vouching(context, queue, regency, holders, ordering);
+    const vouching = new Vouching(context, queue, holders, ordering);
     const caution = new Caution(context, queue, vouching, options.cautiousUntilUs);
     const catchUp = new CatchUp(context, regency, ordering.chain);
     ordering.chain.logSourceOf = (instance) => catchUp.sourceOf(instance);
     const wakeTime = new WakeTime(context, ordering, catchUp);
     const synchronization = new Synchronization(context, queue, regency, ordering, caution, catchUp, suspicion, start);
-    this.#forwarding = new Forwarding(context, queue, regency, holders, ordering, vouching, suspicion, catchUp);
+    this.#forwarding = new Forwarding(context, queue, holders, ordering, vouching, suspicion, catchUp);
     this.#preVote = new PreVote(context, { regency, ordering, synchronization });
     this.#leaderCrash = new LeaderCrash(context, ordering);
     this.#leaderWatch = new LeaderWatch(context, suspicion, {
@@ -138,7 +138,7 @@ export class Core {
     });
     this.#leaderMove = new LeaderMove(context, { regency, chain: ordering.chain, synchronization, catchUp });
     this.#relay = new Relay(context, queue, regency, ordering, this.#forwarding);
-    this.#serving = new Serving(context, regency, ordering, voteRecovery, synchronization);
+    this.#serving = new Serving(context, ordering, voteRecovery, synchronization);
     this.#provenEnd = new ProvenEnd(context, ordering, catchUp);
     this.#context = context;
     this.#suspicion = suspicion;
@@ -153,7 +153,6 @@ export class Core {
 
     // The order in which the parts receive events. Those that can make progress come before those that judge the leader.
     context.listeners = [
-      context.repeats,
       voteRecovery,
       catchUp,
       ordering,
@@ -282,7 +281,7 @@ export class Core {
       }
       case "progress":
         if (!memberOf(this.#context.view, input.from)) return;
-        this.#suspicion.heard(input.from, this.#context.nowUs);
+        this.#suspicion.timeout.heard(input.from, this.#context.nowUs);
         this.#preVote.heard(input.from);
         this.#context.arrivals.progressed(input.from, input.progress);
         this.#context.tell((part) => part.onProgress?.(input.from, input.progress));
@@ -365,7 +364,7 @@ export class Core {
     const { senders } = ROUTES[message.type];
     if (senders === "view" || senders === "members") {
       if (!memberOf(this.#context.view, from)) return reject("ignore", "NOT_A_MEMBER");
-      if (message.view === this.#context.view.id) this.#suspicion.heard(from, this.#context.nowUs);
+      if (message.view === this.#context.view.id) this.#suspicion.timeout.heard(from, this.#context.nowUs);
       else if (senders === "view") return null;
     }
     switch (message.type) {

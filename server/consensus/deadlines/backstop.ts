@@ -11,7 +11,7 @@
 
 import { REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import { SMALL_ENTRY_BYTES, TIMES_T } from "./timing.ts";
+import { SLOWNESS_KEPT_TIMES, SMALL_ENTRY_BYTES, TIMES_T } from "./timing.ts";
 
 export interface BackstopSettings {
   readonly requestTimeoutUs: number;
@@ -57,9 +57,6 @@ interface Timer {
   provable: number | null;
 }
 
-/** An overrun counts for this many times the wait, so that a faulty leader does not profit from a slow period for ever. */
-const OVERRUN_KEPT_TIMES = 16;
-
 /** The running batch may be the largest, and each account may be ahead with `rank` requests of the same size. */
 export function backstopUs({ requestTimeoutUs, usPerByte }: BackstopSettings, place: Place, allowanceUs = 0): number {
   const { small, bytes, accounts, rank } = place;
@@ -95,7 +92,7 @@ export class Backstop {
       timer.waitedUs = Math.min(2 * granted * plainUs, timer.waitedUs + nowUs - Math.max(confirmedUs, this.#lookedUs));
       const times = timer.waitedUs / plainUs;
       if (times >= (this.#overruns.get(acting)?.times ?? 1))
-        this.#overruns.set(acting, { times, untilUs: nowUs + OVERRUN_KEPT_TIMES * timer.waitedUs });
+        this.#overruns.set(acting, { times, untilUs: nowUs + SLOWNESS_KEPT_TIMES * timer.waitedUs });
       timer.provable = times < granted ? null : (timer.provable ?? provable);
       expired ||= timer.provable !== null && decided >= timer.provable;
     }

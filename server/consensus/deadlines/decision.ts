@@ -77,11 +77,10 @@ export class DecisionDeadline {
   }
 
   #isLate({ nowUs, acting, allowance }: Waits, sinceUs: number, plainUs: number, excusedUntilUs: number): boolean {
-    const { transfer = null, diskUs = 0, distanceUs = 0 } = allowance ?? {};
-    const limitUs = plainUs + distanceUs;
+    const limitUs = plainUs + (allowance?.distanceUs ?? 0);
+    if (nowUs - sinceUs < limitUs) return false;
+    if (!allowance || this.#timeout.isSilentFor(acting, nowUs, limitUs)) return true;
     const fromUs = Math.max(sinceUs, excusedUntilUs);
-    const waitedUs = nowUs - fromUs - overlapUs(transfer, fromUs, nowUs) - diskUs - distanceUs;
-    this.#timeout.waited(waitedUs);
-    return waitedUs >= plainUs || (nowUs - sinceUs >= limitUs && this.#timeout.isSilentFor(acting, nowUs, limitUs));
+    return nowUs - fromUs - overlapUs(allowance.transfer, fromUs, nowUs) - allowance.diskUs >= limitUs;
   }
 }

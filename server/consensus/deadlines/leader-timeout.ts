@@ -1,6 +1,6 @@
 /**
  * T, the timeout for leaders, with exponential backoff (protocol section 5, "Reasons and timers"). It doubles after a regency
- * without a decision, and halves with each decision that did not need it. A longer T helps a slow leader but not a dead one, so a silent
+ * without a decision, and halves with each decision. A longer T helps a slow leader but not a dead one, so a silent
  * member gets the base value.
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -10,8 +10,6 @@ import { DOUBLINGS_MAX, TIMES_T } from "./timing.ts";
 const SILENT_HEARTBEATS = 8;
 /** Silence for fewer heartbeats than this is always tolerated. */
 const PAUSE_HEARTBEATS = 3;
-/** T halves after this many decisions in any case, or a faulty leader could keep it long by being slow. */
-const SLOW_DECISIONS_MAX = 32;
 
 export interface LeaderTimeoutOptions {
   /** This replica, which never counts as silent. */
@@ -21,6 +19,8 @@ export interface LeaderTimeoutOptions {
 }
 
 export class LeaderTimeout {
+  /** When a silent member was last heard again. */
+  returnedUs = 0;
   readonly #baseUs: number;
   readonly #silentUs: number;
   readonly #pauseUs: number;
@@ -29,8 +29,6 @@ export class LeaderTimeout {
   #firstLookUs: number | null = null;
   #doublings = 0;
   #decidedInRegency = true;
-  #wasNeeded = false;
-  #slowDecisions = 0;
 
   constructor(options: LeaderTimeoutOptions) {
     this.#self = options.self;
@@ -45,6 +43,7 @@ export class LeaderTimeout {
   }
 
   heard(replica: ReplicaId, nowUs: number): void {
+    if (this.isSilentFor(replica, nowUs, this.#silentUs)) this.returnedUs = nowUs;
     this.#heardUs.set(replica, nowUs);
   }
 
@@ -60,22 +59,13 @@ export class LeaderTimeout {
     return silent ? this.#baseUs : this.doubledUs;
   }
 
-  /** Reports how long something has waited for the next decision, beyond its allowances. */
-  waited(us: number): void {
-    this.#wasNeeded ||= 2 * us >= this.doubledUs;
-  }
-
   decided(): void {
-    this.#slowDecisions = this.#wasNeeded ? (this.#slowDecisions + 1) % SLOW_DECISIONS_MAX : 0;
-    if (this.#slowDecisions === 0 && this.#doublings > 0) this.#doublings--;
     this.#decidedInRegency = true;
-    this.#wasNeeded = false;
+    if (this.#doublings > 0) this.#doublings--;
   }
 
-  /** `changeUs` is how long the STOPs of a quorum took. The SYNC needs the same disks and links, so a shorter T would fail again. */
-  installed(changeUs = 0): void {
-    const doublings = Math.max(this.#doublings + 1, Math.ceil(Math.log2(changeUs / this.#baseUs)));
-    if (!this.#decidedInRegency) this.#doublings = Math.min(DOUBLINGS_MAX, doublings);
-    this.#decidedInRegency = this.#wasNeeded = false;
+  installed(): void {
+    if (!this.#decidedInRegency && this.#doublings < DOUBLINGS_MAX) this.#doublings++;
+    this.#decidedInRegency = false;
   }
 }

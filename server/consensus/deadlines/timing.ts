@@ -45,8 +45,6 @@ export const TIMES_T = {
   fetchAnswer: FETCH / 2,
   /** A replica that is far behind fetches an announced request. */
   fetchBehind: 4,
-  /** A member may fetch the same request again. */
-  fetchAgain: 1,
   /** A synchronizer selects again without the members whose batch it cannot fetch. */
   selection: SYNC / 2,
   /** A member that has sent nothing for this long gets the initial T. */
@@ -95,6 +93,8 @@ export const SMALL_BYTES = 1_400;
 export const SMALL_ENTRY_BYTES = 2_048;
 /** T grows to at most 32 times its initial value. */
 export const DOUBLINGS_MAX = 5;
+/** An overrun or a slow leader change counts for this many times its length, so that a faulty leader cannot profit from it for ever. */
+export const SLOWNESS_KEPT_TIMES = 16;
 
 /**
  * The batches that may pass a request for each turn that it must wait. For a small one: the running batch, an early proposal,

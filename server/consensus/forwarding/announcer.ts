@@ -4,19 +4,18 @@
  *
  * Invariants
  * 1. An ANNOUNCE means the same as a FORWARD: the sender has the request, and it is overdue.
- * 2. A member can fetch only what was announced, and each request once per T.
+ * 2. A member can fetch only what was announced, and again only within its budget.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import { SMALL_BYTES, TIMES_T } from "../deadlines/timing.ts";
-import type { Chain } from "../ordering/chain.ts";
+import { SMALL_BYTES } from "../deadlines/timing.ts";
+import type { Ordering } from "../ordering/ordering.ts";
 import { PUSHED_BYTES_MAX } from "../queue/confirmation.ts";
 import type { PendingRequest, RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
-import type { Regency } from "../state/regency.ts";
 
 /** Smaller requests are sent whole, because announcing them would save no packets. */
 export function isAnnounced({ bytes }: Request): boolean {
@@ -26,42 +25,41 @@ export function isAnnounced({ bytes }: Request): boolean {
 export class Announcer {
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
-  readonly #regency: Regency;
-  readonly #chain: Chain;
+  readonly #ordering: Ordering;
   /** For each announced request, when its body was last sent to each member. */
   readonly #sentUs = new WeakMap<PendingRequest, Map<ReplicaId, number>>();
 
-  constructor(context: CoreContext, queue: RequestQueue, regency: Regency, chain: Chain) {
+  constructor(context: CoreContext, queue: RequestQueue, ordering: Ordering) {
     this.#context = context;
     this.#queue = queue;
-    this.#regency = regency;
-    this.#chain = chain;
+    this.#ordering = ordering;
   }
 
   toAll(entries: readonly PendingRequest[]): void {
     const { view, self } = this.#context;
-    const others: PendingRequest[] = [];
-    for (const entry of entries) {
-      if (isAnnounced(entry.request) || entry.announcedUs !== null) others.push(entry);
-      else this.#context.broadcast(this.#forward(entry));
-    }
-    if (others.length > 0) for (const { id } of view.members) if (id !== self) this.to(id, others);
+    const large = entries.filter(({ request }) => isAnnounced(request));
+    for (const entry of entries) if (!isAnnounced(entry.request)) this.#context.broadcast(this.#forward(entry));
+    if (large.length > 0) for (const { id } of view.members) if (id !== self) this.to(id, large);
   }
 
   to(member: ReplicaId, entries: readonly PendingRequest[]): void {
     const digests: Digest[] = [];
     for (const entry of entries) {
-      const { request, had, forwardedUs } = entry;
-      if (!this.#context.repeats.hasLeft(member, forwardedUs)) continue;
+      const { request, had } = entry;
       const sentUs = this.#sentUs.get(entry) ?? new Map<ReplicaId, number>();
       this.#sentUs.set(entry, sentUs);
-      const leaderMayLack = member === this.#chain.leader && !sentUs.has(member) && !had.has(member);
+      const leaderMayLack = member === this.#ordering.chain.leader && !sentUs.has(member) && !had.has(member);
       const pushes = leaderMayLack && request.bytes.length <= PUSHED_BYTES_MAX;
       if (!isAnnounced(request)) this.#context.send(member, this.#forward(entry));
       else if (pushes || !this.takesDigests(member)) this.#sendBody(member, entry);
       else digests.push(request.digest);
     }
     this.#announce(member, digests, { echo: false });
+  }
+
+  hasRoom(member: ReplicaId): boolean {
+    const links = this.#context.links();
+    return !links || links.queuedBytes(member) < (links.traffic(member).windowBytes ?? Number.POSITIVE_INFINITY);
   }
 
   takesDigests(member: ReplicaId): boolean {
@@ -74,21 +72,17 @@ export class Announcer {
   }
 
   onFetch(from: ReplicaId, digests: readonly Digest[]): void {
-    const { nowUs, requestTimeoutUs } = this.#context;
     for (const digest of digests) {
       const entry = this.#queue.authentic(digest);
-      const sentUs = entry && this.#sentUs.get(entry);
-      if (!entry || !sentUs || entry.state === "decided") continue;
-      const lastUs = sentUs.get(from) ?? Number.NEGATIVE_INFINITY;
-      if (nowUs - lastUs >= requestTimeoutUs * TIMES_T.fetchAgain) this.#sendBody(from, entry);
+      if (entry && this.#sentUs.has(entry) && entry.state !== "decided") this.#sendBody(from, entry);
     }
   }
 
   #announce(member: ReplicaId, all: readonly Digest[], { echo }: { readonly echo: boolean }): void {
-    const { instance: decided } = this.#chain.lastDecided;
+    const { instance: decided } = this.#ordering.chain.lastDecided;
     for (let at = 0; at < all.length; at += HAVE_DIGESTS_MAX) {
       const digests = all.slice(at, at + HAVE_DIGESTS_MAX);
-      this.#context.send(member, { type: "ANNOUNCE", ...this.#place, decided, echo, digests });
+      this.#context.send(member, { type: "ANNOUNCE", ...this.#ordering.place, decided, echo, digests });
     }
   }
 
@@ -99,11 +93,8 @@ export class Announcer {
     this.#context.send(member, this.#forward(entry));
   }
 
+  /** Receivers ignore the regency. With a constant one, a link recognizes a copy that is still in its queue. */
   #forward({ request, envelope }: PendingRequest): MessageOf<"FORWARD"> {
-    return { type: "FORWARD", ...this.#place, request: request.bytes, envelope };
-  }
-
-  get #place(): { readonly view: number; readonly regency: number } {
-    return { view: this.#context.view.id, regency: this.#regency.number };
+    return { type: "FORWARD", view: this.#context.view.id, regency: 0, request: request.bytes, envelope };
   }
 }

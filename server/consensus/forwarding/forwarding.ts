@@ -19,17 +19,15 @@ import { decodeEnvelope, decodeRequest, type Request } from "../../../protocol/o
 import { spaceReportIn } from "../../../protocol/ordering/space-report.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
-import { type Capacity, capacityOf } from "../ordering/capacity.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { PendingRequest } from "../queue/client-queue.ts";
-import type { Holders } from "../queue/holders.ts";
+import { type Holders, keepNewest } from "../queue/holders.ts";
 import type { Source } from "../queue/quotas.ts";
 import { isSigned, type RequestQueue } from "../queue/request-queue.ts";
 import { distanceAllowanceUs, roundTripUs } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import { LinkBudget } from "../state/link-budget.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
-import type { Regency } from "../state/regency.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
 import { Announcer, isAnnounced } from "./announcer.ts";
 import { MissingRequests } from "./missing-requests.ts";
@@ -43,8 +41,6 @@ const VERIFYING_MAX = 256;
 /** How many times a member is notified that a request it forwards has already been executed. */
 const ANSWERS_MAX = 3;
 const SETTLED_CHECKS_MAX = 256;
-/** A client that waits for a RESOLVE or a statement resends it more often. */
-const RESENT_WITHIN_US = 8_000_000;
 
 /** Whether the request could be ordered again, because executing it may not consume a sequence number. */
 function mayRepeat(request: Request, nowMs: number): boolean {
@@ -53,47 +49,21 @@ function mayRepeat(request: Request, nowMs: number): boolean {
   return sequence - ackedBelow >= SESSION_WINDOW || session > (nowMs + SESSION_AHEAD_FULL_MS_MAX) * 1_000;
 }
 
-class Correspondent {
-  readonly answered = new Map<Digest, number>();
-  verifying = 0;
-
-  /** Also records the answer if it returns true. */
-  mayAnswer(digest: Digest): boolean {
-    const count = this.answered.get(digest) ?? 0;
-    if (count >= ANSWERS_MAX) return false;
-    if (count === 0 && this.answered.size >= DIGESTS_KEPT_MAX) {
-      this.answered.delete(this.answered.keys().next().value as Digest);
-    }
-    this.answered.set(digest, count + 1);
-    return true;
-  }
-}
-
-/** The instances of recently decided requests that are large or may repeat, kept in two generations. */
-class RecentlyDecided {
-  #newer = new Map<Digest, number>();
-  #older = new Map<Digest, number>();
-
-  add(digest: Digest, instance: number): void {
-    if (this.#newer.size >= DIGESTS_KEPT_MAX) [this.#older, this.#newer] = [this.#newer, new Map()];
-    this.#newer.set(digest, instance);
-  }
-
-  instanceOf(digest: Digest): number {
-    return this.#newer.get(digest) ?? this.#older.get(digest) ?? 0;
-  }
+interface Correspondent {
+  readonly answered: Map<Digest, number>;
+  verifying: number;
 }
 
 export class Forwarding implements Listener {
   readonly announcer: Announcer;
   readonly missing: MissingRequests;
-  readonly #capacity: Capacity;
   readonly firstTurns: Turns;
   readonly #laterTurns: Turns;
-  readonly #decided = new RecentlyDecided();
+  /** The instances of recently decided requests that are large or may repeat. */
+  readonly #decided = new Map<Digest, number>();
+  readonly #copies = new WeakSet<Request>();
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
-  readonly #regency: Regency;
   readonly #ordering: Ordering;
   readonly #vouching: Vouching;
   readonly #suspicion: Suspicion;
@@ -103,7 +73,6 @@ export class Forwarding implements Listener {
   constructor(
     context: CoreContext,
     queue: RequestQueue,
-    regency: Regency,
     holders: Holders,
     ordering: Ordering,
     vouching: Vouching,
@@ -112,17 +81,15 @@ export class Forwarding implements Listener {
   ) {
     this.#context = context;
     this.#queue = queue;
-    this.#regency = regency;
     this.#holders = holders;
     this.#ordering = ordering;
     this.#vouching = vouching;
     this.#suspicion = suspicion;
-    this.#capacity = capacityOf(context);
     this.firstTurns = new Turns(new LinkBudget(context, "forward"));
     this.#laterTurns = new Turns(new LinkBudget(context, "forwardAgain"));
-    this.announcer = new Announcer(context, queue, regency, ordering.chain);
-    this.missing = new MissingRequests(context, regency, ordering, vouching, catchUp);
-    this.#members = new Map(context.view.members.map(({ id }) => [id, new Correspondent()]));
+    this.announcer = new Announcer(context, queue, ordering);
+    this.missing = new MissingRequests(context, ordering, vouching, catchUp);
+    this.#members = new Map(context.view.members.map(({ id }) => [id, { answered: new Map(), verifying: 0 }]));
   }
 
   /** Queues a request whose origin is proven. */
@@ -130,7 +97,8 @@ export class Forwarding implements Listener {
     if (this.#isOverdueUpgrade(request)) return;
     if (!this.#queue.add(request, envelope, replier, this.#context.nowUs, source, forwarder)) return;
     const { digest } = request;
-    this.#holders.take(digest, (replica, kind) => this.#queue.addHolder(digest, replica, kind));
+    if (this.#decided.has(digest)) this.#copies.add(request);
+    this.#holders.take(digest, (replica, kind) => this.#queue.addHolder(digest, replica, kind, this.#context.nowUs));
     const entry = this.#queue.authentic(digest);
     if (this.missing.size > 0) this.missing.forget(digest);
     if (entry) this.#countForwards(entry);
@@ -152,18 +120,18 @@ export class Forwarding implements Listener {
     for (const digest of digests) {
       const pending = this.#queue.authentic(digest);
       if (pending) this.#heldBy(from, pending);
-      else if (this.#decided.instanceOf(digest) > decided) known.push(digest);
+      else if ((this.#decided.get(digest) ?? 0) > decided) known.push(digest);
       else if (!this.#ignoresRepeat(digest)) lacking.push(digest);
     }
     if (echo) return;
     this.announcer.echo(from, known);
-    for (const digest of lacking) this.#holders.add({ replica: from, kind: "forwarded" }, digest);
+    for (const digest of lacking) this.#holders.add(from, "forwarded", digest);
     this.missing.announced(from, lacking);
   }
 
   #heldBy(member: ReplicaId, pending: PendingRequest): void {
     const { digest } = pending.request;
-    this.#queue.addHolder(digest, member, "forwarded");
+    this.#queue.addHolder(digest, member, "forwarded", this.#context.nowUs);
     this.#countForwards(pending);
     this.#vouching.proven(digest);
   }
@@ -171,12 +139,13 @@ export class Forwarding implements Listener {
   onDecided(_: LedInstance | null, batch: Batch): void {
     for (const request of batch.requests) {
       const repeats = mayRepeat(request, this.#context.wallMs);
-      if (repeats || isAnnounced(request)) this.#decided.add(request.digest, batch.instance);
+      if (repeats || isAnnounced(request)) this.#decided.set(request.digest, batch.instance);
       if (!repeats) continue;
       // FORWARDs from before the decision must not add up with late ones.
       this.#holders.take(request.digest, () => undefined);
       this.#queue.markSpent(request.digest);
     }
+    keepNewest(this.#decided, 2 * DIGESTS_KEPT_MAX);
     if (this.missing.size > 0) for (const { digest } of batch.requests) this.missing.forget(digest);
   }
 
@@ -202,11 +171,15 @@ export class Forwarding implements Listener {
       // suspect the leader. A FORWARD would be answered in turn, so those are limited.
       for (const other of this.missing.forget(digest)) if (other !== from) this.announcer.echo(other, [digest]);
       if (this.announcer.takesDigests(from)) this.announcer.echo(from, [digest]);
-      else if (member.mayAnswer(digest)) this.#context.send(from, { ...message, regency: this.#regency.number });
+      else {
+        const answers = member.answered.get(digest) ?? 0;
+        keepNewest(member.answered.set(digest, answers + 1), DIGESTS_KEPT_MAX);
+        if (answers < ANSWERS_MAX) this.#context.send(from, message);
+      }
       return null;
     }
     if (this.#ignoresRepeat(digest)) return null;
-    this.#holders.add({ replica: from, kind: "forwarded" }, digest);
+    this.#holders.add(from, "forwarded", digest);
     // A HAVE does not count here, because a member also lists what it has only seen in a proposal.
     const urgent = this.#holders.countForwarders(digest) >= view.weakQuorum;
     if (!urgent && mayRepeat(request, this.#context.wallMs)) return null;
@@ -227,7 +200,7 @@ export class Forwarding implements Listener {
   #forgetTwinOf({ key, digest }: Request): void {
     const twin = this.#queue.find(key);
     if (!twin || twin.request.digest === digest) return;
-    for (const replica of twin.holders) this.#holders.add({ replica, kind: "forwarded" }, twin.request.digest);
+    for (const replica of twin.holders.keys()) this.#holders.add(replica, "forwarded", twin.request.digest);
     this.#queue.forget(key);
   }
 
@@ -259,8 +232,11 @@ export class Forwarding implements Listener {
   }
 
   /** Late FORWARDs can confirm a resent copy of a decided request here alone. The state may never show it as settled. */
-  #isLeftOver({ request, wantedUs }: PendingRequest): boolean {
-    return this.#context.nowUs - wantedUs > RESENT_WITHIN_US && this.#decided.instanceOf(request.digest) > 0;
+  #isLeftOver({ request, holders, arrivedUs }: PendingRequest): boolean {
+    const { nowUs, requestTimeoutUs, view } = this.#context;
+    const beforeUs = nowUs - 2 * TIMES_T.forwardExpiry * requestTimeoutUs;
+    if (arrivedUs > beforeUs || !this.#copies.has(request)) return false;
+    return [...holders.values()].filter((us) => us > beforeUs).length + 1 < view.witnesses;
   }
 
   #isOverdueUpgrade(request: Request): boolean {
@@ -269,9 +245,9 @@ export class Forwarding implements Listener {
   }
 
   onTimers(): void {
-    const { nowUs, view, requestTimeoutUs } = this.#context;
-    const { leaderTimeoutUs } = this.#suspicion;
-    const leads = this.#ordering.acting === this.#context.self;
+    const { nowUs, view, requestTimeoutUs, self, links } = this.#context;
+    const leaderTimeoutUs = this.#suspicion.timeout.doubledUs;
+    const leads = this.#ordering.acting === self;
     // These come before the backstop, so they do not grow with leader changes.
     const times = {
       forwardAfterUs: requestTimeoutUs * TIMES_T.forward[view.faultModel],
@@ -286,14 +262,12 @@ export class Forwarding implements Listener {
       (entry.announcedUs !== null ? later : isJoined ? joined : first).push(entry);
     }
     this.#forward(joined);
-    if (first.length + later.length === 0 || !this.#capacity.congested())
+    const peers = view.members.filter(({ id }) => id !== self && links()?.knows(id, "FORWARD"));
+    if (peers.length === 0 || peers.some(({ id }) => this.announcer.hasRoom(id)))
       this.#forward([...this.firstTurns.take(first), ...this.#laterTurns.take(later)]);
     this.missing.fetch();
-    this.#queue.dropSettled(
-      nowUs - TIMES_T.settledCheck * requestTimeoutUs,
-      (entry) => this.#isLeftOver(entry) || this.#isSettled(entry.request),
-      SETTLED_CHECKS_MAX,
-    );
+    const settled = (entry: PendingRequest): boolean => this.#isLeftOver(entry) || this.#isSettled(entry.request);
+    this.#queue.dropSettled(nowUs - TIMES_T.settledCheck * requestTimeoutUs, settled, SETTLED_CHECKS_MAX);
     const expiryUs = TIMES_T.forwardExpiry * leaderTimeoutUs + distanceAllowanceUs(this.#context);
     this.#queue.dropHopeless(nowUs - expiryUs, view.witnesses, leads);
   }

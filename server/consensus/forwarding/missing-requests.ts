@@ -13,24 +13,26 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { CoreContext } from "../state/context.ts";
-import type { Regency } from "../state/regency.ts";
 import type { Vouching } from "./vouching.ts";
 
 /** How long an announcement is kept. A request that is still overdue by then is announced again. */
 const KEPT_US = 60_000_000;
 
-interface Missing {
+class Missing {
   readonly heardUs: number;
-  readonly announcers: Set<ReplicaId>;
-  readonly asked: Set<ReplicaId>;
+  readonly announcers = new Set<ReplicaId>();
+  readonly asked = new Set<ReplicaId>();
   /** Members that sent the request before this replica could accept it. */
-  readonly answered: Set<ReplicaId>;
-  askedUs: number;
+  readonly answered = new Set<ReplicaId>();
+  askedUs = Number.NEGATIVE_INFINITY;
+
+  constructor(heardUs: number) {
+    this.heardUs = heardUs;
+  }
 }
 
 export class MissingRequests {
   readonly #context: CoreContext;
-  readonly #regency: Regency;
   readonly #ordering: Ordering;
   readonly #vouching: Vouching;
   readonly #catchUp: { readonly behind: boolean };
@@ -39,16 +41,9 @@ export class MissingRequests {
   readonly #announcedBy: ReadonlyMap<ReplicaId, Set<Digest>>;
   #proposed: { readonly batch?: Digest | undefined; readonly requests: ReadonlySet<Digest> } = { requests: new Set() };
 
-  constructor(
-    context: CoreContext,
-    regency: Regency,
-    ordering: Ordering,
-    vouching: Vouching,
-    catchUp: { readonly behind: boolean },
-  ) {
+  constructor(context: CoreContext, ordering: Ordering, vouching: Vouching, catchUp: { readonly behind: boolean }) {
     this.#catchUp = catchUp;
     this.#context = context;
-    this.#regency = regency;
     this.#ordering = ordering;
     this.#vouching = vouching;
     this.#announcedBy = new Map(context.view.members.map(({ id }) => [id, new Set()]));
@@ -63,7 +58,7 @@ export class MissingRequests {
     const own = this.#announcedBy.get(from);
     if (!own) return;
     for (const digest of digests) {
-      const missing = this.#missing.get(digest) ?? heardAt(nowUs);
+      const missing = this.#missing.get(digest) ?? new Missing(nowUs);
       this.#missing.set(digest, missing);
       missing.announcers.add(from);
       own.add(digest);
@@ -110,9 +105,8 @@ export class MissingRequests {
         if (!wanted.get(source)?.push(digest)) wanted.set(source, [digest]);
       }
     }
-    const place = { view: this.#context.view.id, regency: this.#regency.number };
     for (const [source, list] of wanted)
-      this.#context.send(source, { type: "FETCH_REQUESTS", ...place, digests: list });
+      this.#context.send(source, { type: "FETCH_REQUESTS", ...this.#ordering.place, digests: list });
   }
 
   /** The members to ask now, or null if no member will send the request. */
@@ -138,14 +132,4 @@ export class MissingRequests {
     if ([...asked].some((member) => arrivals.delivers(member, "FORWARD", askedUs))) return [];
     return left.length > 0 ? left.slice(0, 1) : null;
   }
-}
-
-function heardAt(heardUs: number): Missing {
-  return {
-    heardUs,
-    announcers: new Set(),
-    asked: new Set(),
-    answered: new Set(),
-    askedUs: Number.NEGATIVE_INFINITY,
-  };
 }

@@ -46,9 +46,7 @@ export class Relay implements Listener {
   }
 
   get #isCongested(): boolean {
-    const links = this.#context.links();
-    const { leader } = this.#ordering.chain;
-    return links !== null && links.queuedBytes(leader) >= (links.traffic(leader).windowBytes ?? Infinity);
+    return !this.#forwarding.announcer.hasRoom(this.#ordering.chain.leader);
   }
 
   onDecided(): void {

@@ -17,9 +17,9 @@ export function forwardedBytes({ request: { bytes }, envelope }: PendingRequest)
   return MESSAGE_BYTES + (bytes.length > PUSHED_BYTES_MAX ? 0 : bytes.length + envelope.length);
 }
 
-/** First the requests that the longest wait covers, then those that another member wants confirmed. */
+/** First the requests that the longest wait covers, even if a member brought them before their client did. */
 function rankOf(entry: PendingRequest): number {
-  if (!isForwarded(entry) && (entry.assured || entry === entry.queue.oldest)) return 0;
+  if (isForwarded(entry) ? entry.asked : entry.assured || entry === entry.queue.oldest) return 0;
   return entry.holders.size > 0 ? 1 : 2;
 }
 
@@ -42,15 +42,13 @@ export class Turns {
       if (!this.budget.hasRoom) break;
       const entries = waiting.get(queue) ?? [];
       entries.sort((a, b) => rankOf(a) - rankOf(b) || a.forwardedUs - b.forwardedUs || 0);
-      let bytes = 0;
-      for (
-        let next = entries[0];
-        next && (bytes === 0 || bytes + forwardedBytes(next) <= TURN_BYTES);
-        next = entries[0]
-      ) {
-        bytes += forwardedBytes(next);
-        taken.push(...entries.splice(0, 1));
+      let [count, bytes] = [0, 0];
+      for (const entry of entries) {
+        if (count > 0 && bytes + forwardedBytes(entry) > TURN_BYTES) break;
+        bytes += forwardedBytes(entry);
+        count++;
       }
+      taken.push(...entries.splice(0, count));
       this.budget.spend(bytes);
       this.#order.delete(queue);
       if (entries.length > 0) this.#order.add(queue);

@@ -14,11 +14,10 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Ordering } from "../ordering/ordering.ts";
-import { type Holders, remember } from "../queue/holders.ts";
+import { type Holders, keepNewest } from "../queue/holders.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
-import type { Regency } from "../state/regency.ts";
 import type { BatchProposal } from "../state/running-instance.ts";
 
 /** After a member sends an ASK, it is notified of newly authenticated requests for this long. */
@@ -38,7 +37,6 @@ interface Asker {
 export class Vouching implements Listener {
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
-  readonly #regency: Regency;
   readonly #holders: Holders;
   readonly #ordering: Ordering;
   readonly #asking = new Map<ReplicaId, Asker>();
@@ -47,10 +45,9 @@ export class Vouching implements Listener {
   readonly #news = new Set<Digest>();
   #askedUs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: CoreContext, queue: RequestQueue, regency: Regency, holders: Holders, ordering: Ordering) {
+  constructor(context: CoreContext, queue: RequestQueue, holders: Holders, ordering: Ordering) {
     this.#context = context;
     this.#queue = queue;
-    this.#regency = regency;
     this.#holders = holders;
     this.#ordering = ordering;
   }
@@ -64,9 +61,8 @@ export class Vouching implements Listener {
   }
 
   ask(): void {
-    const { view, nowUs } = this.#context;
-    this.#askedUs = nowUs;
-    this.#context.broadcast({ type: "ASK", view: view.id, regency: this.#regency.number });
+    this.#askedUs = this.#context.nowUs;
+    this.#context.broadcast({ type: "ASK", ...this.#ordering.place });
   }
 
   /** Always answers, even with an empty list, to show liveness. The first answer also lists all pending requests. */
@@ -89,13 +85,12 @@ export class Vouching implements Listener {
     const { nowUs, view } = this.#context;
     if (nowUs - this.#askedUs > ASK_LASTS_US) return;
     this.#answered.set(from, nowUs);
-    const holder = { replica: from, kind: "named" } as const;
     for (const digest of digests) {
       if (this.#queue.authentic(digest)) {
-        this.#queue.addHolder(digest, from, "named");
+        this.#queue.addHolder(digest, from, "named", nowUs);
         continue;
       }
-      this.#holders.add(holder, digest);
+      this.#holders.add(from, "named", digest);
       if (this.#holders.count(digest) >= view.weakQuorum) this.#ordering.markProven(digest);
     }
   }
@@ -155,13 +150,10 @@ export class Vouching implements Listener {
   }
 
   #say(to: readonly ReplicaId[], digests: readonly Digest[]): void {
-    const { view } = this.#context;
-    for (const digest of digests) remember(this.#said, digest, SAID_MAX);
+    for (const digest of digests) keepNewest(this.#said.add(digest), SAID_MAX);
     for (let at = 0; at === 0 || at < digests.length; at += HAVE_DIGESTS_MAX) {
       const part = digests.slice(at, at + HAVE_DIGESTS_MAX);
-      for (const member of to) {
-        this.#context.send(member, { type: "HAVE", view: view.id, regency: this.#regency.number, digests: part });
-      }
+      for (const member of to) this.#context.send(member, { type: "HAVE", ...this.#ordering.place, digests: part });
     }
   }
 }

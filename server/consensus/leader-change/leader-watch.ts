@@ -8,7 +8,7 @@ import { Backstop } from "../deadlines/backstop.ts";
 import type { Allowance } from "../deadlines/decision.ts";
 import { cutOff, type Period } from "../deadlines/period.ts";
 import type { Reason } from "../deadlines/reasons.ts";
-import { TIMES_T } from "../deadlines/timing.ts";
+import { SLOWNESS_KEPT_TIMES, TIMES_T } from "../deadlines/timing.ts";
 import type { Caution } from "../forwarding/caution.ts";
 import type { Vouching } from "../forwarding/vouching.ts";
 import type { Ordering } from "../ordering/ordering.ts";
@@ -17,6 +17,7 @@ import { fetchTimeUs } from "../queue/confirmation.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import { diskAllowanceUs, distanceAllowanceUs, transferOf } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
+import { SLOWNESS_US_MAX } from "../state/journal-writes.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
 import { Inclusion } from "../suspicion/inclusion.ts";
@@ -46,7 +47,8 @@ export class LeaderWatch implements Listener {
   readonly #backstop: Backstop;
   readonly #inclusion: Inclusion;
   #regencySinceUs = 0;
-  #leavingSinceUs: number | null = null;
+  /** When this replica last wanted no leader change. */
+  #stayedUs = 0;
   #draining = false;
   #handovers = 0;
 
@@ -74,11 +76,10 @@ export class LeaderWatch implements Listener {
     const { acting } = ordering;
     if (this.#context.observes) return;
     if (ordering.obstructs) synchronization.leaveRegency();
-    const diskUs = diskAllowanceUs(this.#context);
-    const distanceUs = distanceAllowanceUs(this.#context);
-    const { requestSinceUs, requestsFromUs, passedOver, backstopExpired } = this.#judgeRequests(diskUs + distanceUs);
-    this.#leavingSinceUs = this.#leaving ? (this.#leavingSinceUs ?? nowUs) : null;
+    if (nowUs >= (this.#context.slowChange?.untilUs ?? 0)) this.#context.slowChange = null;
+    const { requestSinceUs, requestsFromUs, passedOver, backstopExpired } = this.#judgeRequests();
     if (this.#leaving) return;
+    this.#stayedUs = nowUs;
     const unproven = ordering.unprovenClients.length > 0;
     const reason = this.#suspicion.verdict({
       nowUs,
@@ -97,25 +98,22 @@ export class LeaderWatch implements Listener {
       allowance: {
         // A proposal that is held for its requests has arrived, and needs no more time.
         transfer: unproven ? cutOff(this.#transfer, ordering.proposedSinceUs ?? nowUs) : this.#transfer,
-        diskUs,
-        distanceUs,
+        diskUs: diskAllowanceUs(this.#context),
+        distanceUs: distanceAllowanceUs(this.#context),
         requestsFromUs,
       },
     });
     if (reason) this.onLeaderFailed(reason);
   }
 
-  #judgeRequests(allowanceUs: number): RequestWaits {
+  #judgeRequests(): RequestWaits {
     const { nowUs, requestTimeoutUs, fetchUs } = this.#context;
     const { queue, ordering, catchUp } = this.#parts;
     const confirmed = queue.confirmed();
     const heights = { decided: ordering.chain.lastDecided.instance, provable: catchUp.provable };
-    const backstopExpired = this.#backstop.hasExpired(confirmed, {
-      nowUs,
-      acting: ordering.acting,
-      allowanceUs,
-      ...heights,
-    });
+    const allowanceUs = diskAllowanceUs(this.#context, 0) + distanceAllowanceUs(this.#context);
+    const situation = { nowUs, acting: ordering.acting, allowanceUs, ...heights };
+    const backstopExpired = this.#backstop.hasExpired(confirmed, situation);
     // The leader may have to fetch the other large requests first.
     const largestUs = confirmed.reduce((us, each) => Math.max(us, fetchTimeUs(each, fetchUs)), 0);
     const missed = this.#inclusion.isMissed(confirmed, { accounts: queue.urgentAccounts, fetchUs: largestUs });
@@ -144,7 +142,7 @@ export class LeaderWatch implements Listener {
     const bytes = Math.max(0, ...batches.map((candidate) => candidate.bytes.length));
     const fromUs = this.#regencySinceUs;
     const untilUs = fromUs + this.#context.arrivals.transferUs(bytes);
-    return transfer && transfer.fromUs > untilUs + this.#suspicion.leaderTimeoutUs
+    return transfer && transfer.fromUs > untilUs + this.#suspicion.timeout.doubledUs
       ? transfer
       : { fromUs, untilUs: Math.max(untilUs, transfer?.untilUs ?? 0) };
   }
@@ -186,11 +184,15 @@ export class LeaderWatch implements Listener {
   /** `failed` was the acting leader in the previous regency. It is not blamed if this leader change has just triggered cautious mode. */
   onRegency(failed: ReplicaId): void {
     const { catchUp, caution, regency, ordering } = this.#parts;
-    this.#regencySinceUs = this.#context.nowUs;
+    const { nowUs, requestTimeoutUs, slowChange } = this.#context;
+    const sinceUs = Math.max(this.#stayedUs, ordering.chain.running.sinceUs, this.#suspicion.timeout.returnedUs);
+    const tookUs = Math.min(SLOWNESS_US_MAX, nowUs - sinceUs);
+    if (tookUs > (slowChange?.tookUs ?? requestTimeoutUs))
+      this.#context.slowChange = { tookUs, untilUs: nowUs + SLOWNESS_KEPT_TIMES * tookUs };
+    this.#regencySinceUs = this.#stayedUs = nowUs;
     this.#inclusion.leaderChanged(this.#context.nowUs);
     const blamed = catchUp.behind || caution.begins ? null : failed;
-    this.#suspicion.regencyInstalled(this.#context.nowUs, blamed, this.#leavingSinceUs);
-    this.#leavingSinceUs = null;
+    this.#suspicion.regencyInstalled(this.#context.nowUs, blamed);
     this.#context.emit({ type: "regency", regency: regency.number, leader: ordering.chain.leader });
   }
 }

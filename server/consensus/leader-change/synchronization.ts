@@ -380,20 +380,15 @@ export class Synchronization implements Listener {
 
   /** Resends messages that may have been lost. A synchronizer abandons a selected batch that it cannot fetch. */
   onTimers(): void {
-    const { leaderTimeoutUs } = this.#suspicion;
+    const leaderTimeoutUs = this.#suspicion.timeout.doubledUs;
     const againUs = leaderTimeoutUs * TIMES_T.stopAgain;
-    const { nowUs, view, self, repeats } = this.#context;
-    if (this.#wanted > this.#regency.number && nowUs - this.#stopSentUs >= againUs) {
-      for (const { id } of view.members) if (id !== self && repeats.hasLeft(id, this.#stopSentUs)) this.#sendStop(id);
-      this.#stopSentUs = nowUs;
-    }
+    const { nowUs } = this.#context;
+    if (this.#wanted > this.#regency.number && nowUs - this.#stopSentUs >= againUs) this.#sendStop();
     if (!this.#regency.journaled || this.#regency.isSynced) return;
     if (this.#synchronizer === this.#context.self) {
       this.#collector.giveUpSelection(leaderTimeoutUs * TIMES_T.selection);
       this.progress();
-    } else if (nowUs - this.#stopDataSentUs >= againUs && !this.#hasSync) {
-      if (repeats.hasLeft(this.#synchronizer, this.#stopDataSentUs)) this.#sendStopData();
-    }
+    } else if (nowUs - this.#stopDataSentUs >= againUs && !this.#hasSync) this.#sendStopData();
   }
 
   get #hasSync(): boolean {

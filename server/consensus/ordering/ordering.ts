@@ -113,6 +113,11 @@ export class Ordering implements Listener {
     return this.chain.running;
   }
 
+  /** The header of a message. */
+  get place(): { readonly view: number; readonly regency: number } {
+    return { view: this.#context.view.id, regency: this.#regency.number };
+  }
+
   get acting(): ReplicaId {
     return this.chain.acting;
   }

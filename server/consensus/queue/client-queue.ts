@@ -31,12 +31,10 @@ export interface PendingRequest extends Charged {
   place: Place | null;
   /** The client resent the request, so it is still waiting for the reply. */
   asked: boolean;
-  /** About when the request last came from its client, or first from a member. */
-  wantedUs: number;
   /** W other members have forwarded it. */
   vouched: boolean;
-  /** Members that forwarded it. */
-  holders: ReadonlySet<ReplicaId>;
+  /** Members that forwarded it, and when each last did. */
+  holders: ReadonlyMap<ReplicaId, number>;
   /** Members that forwarded it or sent a HAVE. */
   had: ReadonlySet<ReplicaId>;
 }

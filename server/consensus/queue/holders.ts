@@ -9,11 +9,6 @@ import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
 /** How a member claimed a request: by FORWARD, which can be a reason to blame a leader, or only by HAVE. */
 export type Holding = "forwarded" | "named";
 
-export interface Holder {
-  readonly replica: ReplicaId;
-  readonly kind: Holding;
-}
-
 type Heard = Readonly<Record<Holding, Set<Digest>>>;
 
 export class Holders {
@@ -23,9 +18,9 @@ export class Holders {
     this.#members = new Map(view.members.map(({ id }) => [id, { forwarded: new Set(), named: new Set() }]));
   }
 
-  add({ replica, kind }: Holder, digest: Digest): void {
+  add(replica: ReplicaId, kind: Holding, digest: Digest): void {
     const heard = this.#members.get(replica);
-    if (heard) remember(heard[kind], digest, HAVE_DIGESTS_MAX);
+    if (heard) keepNewest(heard[kind].add(digest), HAVE_DIGESTS_MAX);
   }
 
   count(digest: Digest): number {
@@ -49,14 +44,10 @@ export class Holders {
   }
 }
 
-/**
- * Adds to a set that keeps its newest `max` entries, and at most 1/64 more. Eviction is batched because V8 walks over all
- * deleted entries to find the oldest one.
- */
-export function remember(known: Set<Digest>, digest: Digest, max: number): void {
-  known.add(digest);
+/** Keeps the newest `max` entries, and at most 1/64 more. It evicts in batches, because V8 walks over all deleted entries to find the oldest. */
+export function keepNewest(known: Set<Digest> | Map<Digest, unknown>, max: number): void {
   if (known.size <= max + max / 64) return;
-  for (const oldest of known) {
+  for (const oldest of known.keys()) {
     if (known.size <= max) return;
     known.delete(oldest);
   }

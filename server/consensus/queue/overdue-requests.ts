@@ -10,6 +10,7 @@ import { TIMES_T } from "../deadlines/timing.ts";
 import { type ClientQueue, isIdle, type PendingRequest } from "./client-queue.ts";
 import { PUSHED_BYTES_MAX } from "./confirmation.ts";
 import type { FairTime } from "./fair-time.ts";
+import { keepNewest } from "./holders.ts";
 import { isForwarded } from "./quotas.ts";
 
 /** A request that no other member has after this long, while others were served, probably has valid MACs for only some replicas. */
@@ -116,13 +117,7 @@ export class OverdueUpgrades {
     const upgrade = upgradeIn(request);
     if (upgrade === null) return false;
     const seenUs = this.#seenUs.get(request.digest);
-    if (seenUs === undefined) this.#remember(request.digest, nowUs);
+    if (seenUs === undefined) keepNewest(this.#seenUs.set(request.digest, nowUs), PENDING_STATEMENTS_MAX);
     return upgrade.signed.notAfterMs < nowMs || nowUs - (seenUs ?? nowUs) > UPGRADE_VALID_MS * 1_000;
-  }
-
-  #remember(digest: Digest, nowUs: number): void {
-    const [oldest] = this.#seenUs.keys();
-    if (oldest !== undefined && this.#seenUs.size >= PENDING_STATEMENTS_MAX) this.#seenUs.delete(oldest);
-    this.#seenUs.set(digest, nowUs);
   }
 }

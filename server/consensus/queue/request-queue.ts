@@ -31,7 +31,7 @@ import { ClientQueue, costOf, isIdle, type PendingRequest } from "./client-queue
 import { blamedSinceUs, type Confirmed, confirmedIn, type Judging } from "./confirmation.ts";
 import { Debts, type ExecutedBatch } from "./debts.ts";
 import { FairTime } from "./fair-time.ts";
-import { type Holding, remember } from "./holders.ts";
+import { type Holding, keepNewest } from "./holders.ts";
 import { type ForwardingTimes, OverdueRequests, OverdueUpgrades } from "./overdue-requests.ts";
 import { type ClientSource, type Forwarder, Quotas, type Source, sourceOf } from "./quotas.ts";
 import { Room, type Wanted } from "./room.ts";
@@ -44,6 +44,7 @@ export type { PendingRequest };
 export type Accounts = Readonly<{ of: (client: Digest) => Digest; version: () => number }>;
 
 const NOBODY: ReadonlySet<ReplicaId> = new Set();
+const NO_HOLDERS: ReadonlyMap<ReplicaId, number> = new Map();
 
 const SPENT_MAX = 8_192;
 const MISSED_SCAN_MAX = 1_024;
@@ -61,7 +62,6 @@ export class RequestQueue {
   readonly #mustSign = new Set<Digest>();
   readonly #unseen = new Unseen();
   #waiting = 0;
-  #lookedUs = 0;
   /** Pending requests that are not `unseen`. `#commands` and `#clientsSeen` count the same ones. */
   #seen = 0;
   #commands = 0;
@@ -216,9 +216,8 @@ export class RequestQueue {
       urgentUs: null,
       place: null,
       asked: false,
-      wantedUs: arrivedUs,
       vouched: false,
-      holders: NOBODY,
+      holders: NO_HOLDERS,
       had: NOBODY,
     };
     this.#byKey.set(request.key, entry);
@@ -289,9 +288,7 @@ export class RequestQueue {
   /** Records that the client resent the request. False if it is neither pending nor about to be executed. */
   askedAgain({ key, digest }: Request): boolean {
     if (this.#spent.size > 0) this.#spent.delete(digest);
-    const pending = this.#byKey.get(key);
-    if (pending) pending.wantedUs = Math.max(pending.wantedUs, this.#lookedUs);
-    const entry = pending ?? this.#decidedUnseen.get(digest);
+    const entry = this.#byKey.get(key) ?? this.#decidedUnseen.get(digest);
     if (entry) entry.asked = true;
     return entry !== undefined;
   }
@@ -313,7 +310,7 @@ export class RequestQueue {
   /** Requires the client to sign its requests. Returns false if that was already required. */
   mustSign(client: Digest): boolean {
     if (this.#mustSign.has(client)) return false;
-    remember(this.#mustSign, client, MUST_SIGN_MAX);
+    keepNewest(this.#mustSign.add(client), MUST_SIGN_MAX);
     for (const entry of this.#clients.get(this.accounts.of(client))?.entries ?? [])
       if (entry?.request.client === client) this.#bar(entry);
     return true;
@@ -345,7 +342,7 @@ export class RequestQueue {
       }
       if (this.#mustSign.has(entry.request.client) && !isSigned(entry.envelope)) {
         // Followers relay requests to the leader alone, so the next one may not know of these FORWARDs.
-        if (led) [entry.vouched, entry.holders] = [false, NOBODY];
+        if (led) [entry.vouched, entry.holders] = [false, NO_HOLDERS];
         this.#bar(entry);
       }
       this.#hide(entry);
@@ -460,17 +457,17 @@ export class RequestQueue {
 
   /** A request is *spent* from its decision, if it was forwarded or may repeat, until its client sends it again. Recent ones are remembered. */
   markSpent(digest: Digest): void {
-    remember(this.#spent, digest, SPENT_MAX);
+    keepNewest(this.#spent.add(digest), SPENT_MAX);
   }
 
   isSpent(digest: Digest): boolean {
     return this.#spent.has(digest);
   }
 
-  addHolder(digest: Digest, replica: ReplicaId, kind: Holding): void {
+  addHolder(digest: Digest, replica: ReplicaId, kind: Holding, nowUs: number): void {
     const entry = this.#byDigest.get(digest);
     if (!entry) return;
-    if (kind === "forwarded") entry.holders = new Set(entry.holders).add(replica);
+    if (kind === "forwarded") entry.holders = new Map(entry.holders).set(replica, nowUs);
     if (entry.had.has(replica)) return;
     entry.had = new Set([...entry.had, replica]);
     this.#show(entry);
@@ -488,7 +485,6 @@ export class RequestQueue {
   }
 
   overdue(nowUs: number, times: ForwardingTimes, leads = false): PendingRequest[] {
-    this.#lookedUs = nowUs;
     return this.#overdue.list(nowUs, times, leads);
   }
 

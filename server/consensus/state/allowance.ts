@@ -1,12 +1,13 @@
 /**
  * Computes the time that slow links and disks justify, for which no leader is blamed (protocol section 5, "Slow links and disks").
- * Invariant: it depends only on bytes received, measured round trips and the local disk, never on a peer's claim.
+ * Invariant: it depends only on what this replica has measured, never on a peer's claim.
  */
 import { standsAlone } from "../../../protocol/ordering/administration.ts";
 import { leaderOf } from "../../../protocol/ordering/view.ts";
 import { overlapUs, type Period } from "../deadlines/period.ts";
 import { SMALL_BYTES } from "../deadlines/timing.ts";
 import type { CoreContext } from "./context.ts";
+import { SLOWNESS_US_MAX } from "./journal-writes.ts";
 import { lowerMedian } from "./median.ts";
 import { BATCH_FETCH_RETRY_US, type Candidate, type RunningInstance } from "./running-instance.ts";
 
@@ -21,11 +22,13 @@ const ROUND_TRIPS = 6;
 const CONGESTED_TIMES = 16;
 /** A member that is also fetching the log gets a proposal at half the rate, because the two lanes of a link take turns. */
 const SLOWEST_MEMBER_TIMES = 2;
-/** Leases end later by what is excused, so they follow a slow disk less far than deadlines do. */
-const EXCUSED_SYNC_US_MAX = 10_000_000;
 
-export function diskAllowanceUs({ writes, nowUs }: CoreContext): number {
-  return SYNCS * writes.syncUs(nowUs);
+/** The last leader change shows the disks of a quorum. Faulty members can prolong it for f replicas, so the backstop passes 0. */
+export function diskAllowanceUs(
+  { writes, nowUs, slowChange }: CoreContext,
+  quorumUs = slowChange?.tookUs ?? 0,
+): number {
+  return SYNCS * Math.max(writes.syncUs(nowUs, SLOWNESS_US_MAX), quorumUs);
 }
 
 export function distanceAllowanceUs(context: CoreContext): number {
@@ -77,5 +80,5 @@ export function excusedUs(context: CoreContext, running: RunningInstance, decide
   const bytes = proposedBytes(decided, round.proposal?.envelopes ?? []);
   const transferUs = Math.max(arrivals.transferUs(bytes), overlapUs(transferOf(context, running), 0, nowUs));
   const allowedUs = transferUs + fill * requestTimeoutUs;
-  return Math.min(nowUs - sinceUs, allowedUs + SYNCS * context.writes.syncUs(nowUs, EXCUSED_SYNC_US_MAX));
+  return Math.min(nowUs - sinceUs, allowedUs + SYNCS * context.writes.syncUs(nowUs));
 }

@@ -89,6 +89,8 @@ export class CoreContext {
   #observes: boolean;
   readonly clocks: Clocks;
   listeners: readonly Listener[] = [];
+  /** A recent leader change whose STOPs took longer than T, although no member was absent. */
+  slowChange: { readonly tookUs: number; readonly untilUs: number } | null = null;
   nowUs = 0;
   /** The wall clock, with `clockCorrectionMs` applied. */
   wallMs = 0;

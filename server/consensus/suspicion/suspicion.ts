@@ -25,25 +25,16 @@ export interface Waiting extends Waits {
 }
 
 export class Suspicion {
-  readonly #timeout: LeaderTimeout;
+  readonly timeout: LeaderTimeout;
   readonly #decision: DecisionDeadline;
   readonly #monitor: LeaderMonitor;
   readonly #record: LeaderRecord | null;
 
   constructor(options: LeaderTimeoutOptions, record: LeaderRecord | null) {
-    this.#timeout = new LeaderTimeout(options);
-    this.#decision = new DecisionDeadline(this.#timeout);
+    this.timeout = new LeaderTimeout(options);
+    this.#decision = new DecisionDeadline(this.timeout);
     this.#monitor = new LeaderMonitor(options.requestTimeoutMs);
     this.#record = record;
-  }
-
-  /** T with its doublings. */
-  get leaderTimeoutUs(): number {
-    return this.#timeout.doubledUs;
-  }
-
-  heard(replica: ReplicaId, nowUs: number): void {
-    this.#timeout.heard(replica, nowUs);
   }
 
   get onProbation(): readonly ReplicaId[] {
@@ -60,7 +51,7 @@ export class Suspicion {
 
   decided(nowUs: number, led: LedInstance | null): void {
     this.#decision.decided(nowUs);
-    this.#timeout.decided();
+    this.timeout.decided();
     if (!led || !this.#record) return;
     const { startedUs } = led;
     this.#record.led(led, startedUs === null ? null : nowUs - Math.max(startedUs, this.#decision.leaderSinceUs), nowUs);
@@ -70,10 +61,9 @@ export class Suspicion {
     this.#decision.handedOver(nowUs);
   }
 
-  /** `askedUs` is when this replica asked for the change. */
-  regencyInstalled(nowUs: number, failed: ReplicaId | null, askedUs: number | null = null): void {
+  regencyInstalled(nowUs: number, failed: ReplicaId | null): void {
     this.#decision.regencyInstalled(nowUs);
-    this.#timeout.installed(nowUs - (askedUs ?? nowUs));
+    this.timeout.installed();
     this.#monitor.leaderChanged();
     if (failed !== null) this.#record?.failed(failed);
   }
@@ -101,6 +91,6 @@ export class Suspicion {
     const sinceUs = Math.max(unprovenSinceUs ?? nowUs, this.#decision.leaderSinceUs);
     // A client causes this wait, so allow only the batch's actual transfer time, not the worst case.
     const arrivedInUs = overlapUs(allowance?.transfer ?? null, 0, sinceUs);
-    return nowUs - sinceUs >= this.#timeout.timeoutOfUs(acting, nowUs) * TIMES_T.unproven + arrivedInUs;
+    return nowUs - sinceUs >= this.timeout.timeoutOfUs(acting, nowUs) * TIMES_T.unproven + arrivedInUs;
   }
 }

@@ -44,8 +44,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: the backstop allows for disks and distance",
     foundBy: "test/simulation/tests/overload.test.ts",
     file: "server/consensus/leader-change/leader-watch.ts",
-    find: "this.#judgeRequests(diskUs + distanceUs)",
-    replace: "this.#judgeRequests(0)",
+    find: "diskAllowanceUs(this.#context, 0) + distanceAllowanceUs(this.#context)",
+    replace: "0",
   },
   {
     name: "long-round-trips-are-lost",
@@ -71,8 +71,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "3: without a sign of loss, only the oldest and the newest request are repeated",
     foundBy: "test/simulation/tests/overload.test.ts",
     file: "client/requests/retry-timer.ts",
-    find: "if (!this.#mayBeLost(entry)) continue;",
-    replace: "",
+    find: "!this.#mayBeLost(entry)",
+    replace: "false",
   },
   {
     name: "old-leader-holds-up-its-successor",

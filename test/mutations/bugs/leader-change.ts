@@ -241,8 +241,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: a STOP is repeated until its regency is installed, also on reconnect",
     foundBy: { suite: "core", seed: 30 },
     file: "server/consensus/leader-change/synchronization.ts",
-    find: "nowUs - this.#stopSentUs >= againUs",
-    replace: "false",
+    find: "if (this.#wanted > this.#regency.number && nowUs - this.#stopSentUs >= againUs) this.#sendStop();",
+    replace: "",
     also: [
       {
         file: "server/consensus/leader-change/synchronization.ts",
@@ -307,8 +307,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: T doubles with every regency that ends without a decision",
     foundBy: { suite: "targeted", seed: 1 },
     file: "server/consensus/deadlines/leader-timeout.ts",
-    find: "this.#doublings = Math.min(DOUBLINGS_MAX, doublings);",
-    replace: "void doublings;",
+    find: "if (!this.#decidedInRegency && this.#doublings < DOUBLINGS_MAX) this.#doublings++;",
+    replace: "",
   },
   {
     name: "requests-of-lost-regency-forgotten",

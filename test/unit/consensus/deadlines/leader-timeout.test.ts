@@ -1,12 +1,11 @@
 import { describe, expect, it } from "vitest";
 import { LeaderTimeout } from "../../../../server/consensus/deadlines/leader-timeout.ts";
 
-/** Events: "i" installs a regency, "I" one whose STOPs took 6 T; "d" is a decision, "D" one that took 3 T. Returns the timeout after each, as a multiple of the base timeout. */
+/** Events: "i" installs a regency, "d" is a decision. Returns the timeout after each, as a multiple of the base timeout. */
 function timeouts(events: string): number[] {
   const timeout = new LeaderTimeout({ self: 0, requestTimeoutMs: 300, statusIntervalMs: 100 });
   return [...events].map((event) => {
-    if (event === "D") timeout.waited(900_000);
-    if (event.toLowerCase() === "i") timeout.installed(event === "I" ? 1_800_000 : 0);
+    if (event === "i") timeout.installed();
     else timeout.decided();
     return timeout.doubledUs / 300_000;
   });
@@ -23,9 +22,6 @@ describe("the timeout for suspecting a leader", () => {
     ["is capped at 32 times the base timeout", "iiiiiiiii", [1, 2, 4, 8, 16, 32, 32, 32, 32]],
     ["does not grow after a leader term with a decision", "idid", [1, 1, 1, 1]],
     ["halves with each decision", "iiiiddd", [1, 2, 4, 8, 4, 2, 1]],
-    ["does not halve below what decisions need", "iiiiDDDd", [1, 2, 4, 8, 4, 4, 4, 2]],
-    ["halves after 32 slow decisions", `ii${"D".repeat(32)}`, [1, ...Array(32).fill(2), 1]],
-    ["covers a slow leader change after a leader term without a decision", "II", [1, 8]],
     ["never falls below the base timeout", "ddd", [1, 1, 1]],
     ["doubles after a leader term without a decision, even if the term before had one", "idiii", [1, 1, 1, 2, 4]],
     [

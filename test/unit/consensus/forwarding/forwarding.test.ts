@@ -170,8 +170,9 @@ describe("a late FORWARD of an executed request that the state does not remember
     send(RESOLVE);
     forward(RESOLVE, [2, 3]);
     expect(queue.pending).toBe(1);
-    for (let second = 0; second < 10; second++) {
+    for (let second = 0; second < 18; second++) {
       cluster.tick(T_US);
+      queue.askedAgain(RESOLVE);
       forward(RESOLVE, [3]);
     }
     expect(queue.pending).toBe(0);

@@ -9,14 +9,7 @@ import { clientOf, requestOf } from "../queue/queue-model.ts";
 const BYTES_PER_S = 160_000;
 
 function senderOf() {
-  const links = {
-    knows: () => true,
-    traffic: () => ({ windowBytes: null }),
-    roundTripMs: () => null,
-    queuedBytes: () => sender.queuedBytes,
-  };
-  const sender = { nowUs: 1, queuedBytes: 0, linkBytesPerSMin: BYTES_PER_S };
-  return Object.assign(sender, { links: () => links });
+  return { nowUs: 1, linkBytesPerSMin: BYTES_PER_S };
 }
 
 describe("turns to forward", () => {
@@ -46,25 +39,14 @@ describe("turns to forward", () => {
   it("reach an account's own requests in one round, before those that a member has forwarded in its name", () => {
     const queue = backlogOf(10, 3_900);
     for (const sequence of [101, 102, 103]) queue.add(requestOf(10, sequence, 10), EMPTY, 0, 0);
+    queue.add(requestOf(10, 104, 10), EMPTY, 0, 0, "replica", 3);
+    queue.askedAgain(requestOf(10, 104, 10));
     const own = forwardFor(1, queue).filter(({ request }) => request.client === clientOf(10));
-    expect(own.map(({ request }) => request.sequence)).toEqual([101, 102, 103]);
+    expect(own.map(({ request }) => request.sequence)).toEqual([101, 102, 103, 104]);
   });
 });
 
 describe("an answer that a member asks for again", () => {
-  it("waits until the last copy has left the link's queue, even if the link is busy again", () => {
-    const sender = senderOf();
-    const repeats = new Repeats(sender);
-    repeats.connected(1);
-    const tryAfter = (queuedBytes: number): boolean => {
-      Object.assign(sender, { nowUs: sender.nowUs + 1, queuedBytes });
-      repeats.onTimers();
-      sender.queuedBytes = 1;
-      return repeats.tryAnswer(1, 10, 1);
-    };
-    expect([1, 0].map(tryAfter)).toEqual([false, true]);
-  });
-
   it("uses up only that member's budget, and is free if the last copy went over an earlier connection", () => {
     const sender = senderOf();
     const repeats = new Repeats(sender);

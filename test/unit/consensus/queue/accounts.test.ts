@@ -83,7 +83,7 @@ for (const members of [1, 3]) {
     queue.demandMembers(members);
     charge(1e7, PARENT);
     const requests = [add(ADDED, 1), add(SIBLING, 1), add(ADDED, 2)] as const;
-    for (const replica of [1, 2]) queue.addHolder(requests[2].digest, replica, "forwarded");
+    for (const replica of [1, 2]) queue.addHolder(requests[2].digest, replica, "forwarded", 0);
     confirm(queue, [requests[2]]);
     expect(queue.confirmed()[0]?.sinceUs).toBeGreaterThan(0);
     move(ADDED, SECOND_PARENT);

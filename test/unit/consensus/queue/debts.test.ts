@@ -227,7 +227,7 @@ describe("the request queue with a client throttled for large results", () => {
         queue.decided([requestOf(0, 1_000 + atMs, 100), requestOf(1, atMs, 100)], nowUs);
         queue.executed(batch([0, 1], greedy(COST), atMs), nowUs);
         for (const { request } of forwardOverdue(queue, nowUs)) {
-          for (const other of followers) if (other !== queue) other.addHolder(request.digest, at + 1, "forwarded");
+          for (const other of followers) if (other !== queue) other.addHolder(request.digest, at + 1, "forwarded", 0);
         }
         const oldest = queue.find(requestOf(0, starved[at] as number, 100).key);
         overdue ||= oldest?.holders.size === 2;

@@ -217,13 +217,13 @@ export class QueueModel {
   #have(replica: number, request: Request): void {
     if (!this.#options.cautious) return;
     for (const from of this.#heard[replica]?.get(request.key) ?? []) {
-      this.#queues[replica]?.addHolder(request.digest, from, "named");
+      this.#queues[replica]?.addHolder(request.digest, from, "named", 0);
     }
     this.#heard[replica]?.delete(request.key);
     for (const [other, queue] of this.#queues.entries()) {
       if (other === replica) continue;
       this.#at(this.#nowUs + MESSAGE_US, () => {
-        if (queue.authentic(request.digest)) queue.addHolder(request.digest, replica, "named");
+        if (queue.authentic(request.digest)) queue.addHolder(request.digest, replica, "named", 0);
         else this.#heard[other]?.set(request.key, [...(this.#heard[other]?.get(request.key) ?? []), replica]);
         if (other === 0) this.#propose();
       });
@@ -320,7 +320,7 @@ export class QueueModel {
       const added = queue.add(request, ENVELOPE, 0, this.#nowUs, "replica", from);
       if (added) this.#have(this.#queues.indexOf(queue as RecordingQueue), request);
     }
-    queue.addHolder(request.digest, from, "forwarded");
+    queue.addHolder(request.digest, from, "forwarded", 0);
     this.#countForwards(queue, request);
   }
 

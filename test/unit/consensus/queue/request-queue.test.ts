@@ -105,9 +105,9 @@ describe("a replica's request queue", () => {
     const [lone, shared] = [requestOf(1, 1, 100), requestOf(2, 1, 100)];
     for (const each of [lone, shared]) queue.add(each, ENVELOPE, 0, 1);
     expect([queue.waiting, queue.pending, queue.pendingCost, queue.clients]).toEqual([0, 2, 0, 0]);
-    queue.addHolder(shared.digest, 1, "named");
+    queue.addHolder(shared.digest, 1, "named", 0);
     expect(queue.take(LIMITS)).toEqual([]);
-    queue.addHolder(shared.digest, 2, "named");
+    queue.addHolder(shared.digest, 2, "named", 0);
     expect(queue.confirmed(), "HAVE blames no leader").toEqual([]);
     expect([queue.waiting, queue.clients]).toEqual([1, 1]);
     expect(queue.take(LIMITS).map(({ request }) => request)).toEqual([shared]);
@@ -135,7 +135,7 @@ describe("a replica's request queue", () => {
     for (let client = 1; client < UNSEEN_MAX; client++) queue.add(requestOf(client, 1, 100), ENVELOPE, 0, 1);
     const shared = requestOf(0, 1, 100);
     queue.add(shared, ENVELOPE, 0, 2);
-    for (const replica of [1, 2]) queue.addHolder(shared.digest, replica, "forwarded");
+    for (const replica of [1, 2]) queue.addHolder(shared.digest, replica, "forwarded", 0);
     expect(queue.oldestReadyUs, "it does not blame a leader on probation").toBe(2);
     expect(forwardOverdue(queue, 2_000_000).map(({ request }) => request)).toContain(shared);
     queue.dropSettled(1_000_000, () => true, 256);
@@ -269,7 +269,8 @@ describe("request queue limits", () => {
     const queue = new RequestQueue();
     fill(queue, 1, 2, 10);
     for (const { request } of forwardOverdue(queue, 4_000_000))
-      for (let member = 1; member <= request.sequence; member++) queue.addHolder(request.digest, member, "forwarded");
+      for (let member = 1; member <= request.sequence; member++)
+        queue.addHolder(request.digest, member, "forwarded", 0);
     queue.dropHopeless(1e12, 3);
     expect(queue.pendingRequests().map(({ sequence }) => sequence)).toEqual([2]);
   });

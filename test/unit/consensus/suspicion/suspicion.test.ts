@@ -124,18 +124,16 @@ describe("a replica's leader failure detector", () => {
     expect(verdictAfter(2 * T_US, { abstaining: true }, decided)).toBeNull();
   });
 
-  it("doubles its timeout after a leader term without a decision, and shrinks it after a prompt decision", () => {
+  it("doubles its timeout after a leader term without a decision, and shrinks it after a decision", () => {
     const suspicion = new Suspicion(TIMES, null);
     suspicion.regencyInstalled(START_US, null);
     suspicion.regencyInstalled(START_US, null);
-    expect(suspicion.leaderTimeoutUs).toBe(2 * T_US);
+    expect(suspicion.timeout.doubledUs).toBe(2 * T_US);
     const waiting = { ...IDLE, requestSinceUs: START_US };
     expect(suspicion.verdict({ ...waiting, nowUs: START_US + 4 * T_US - 1 })).toBeNull();
     expect(suspicion.verdict({ ...waiting, nowUs: START_US + 4 * T_US })).toBe("REQUEST_OVERDUE");
     suspicion.decided(0, null);
-    expect(suspicion.leaderTimeoutUs).toBe(2 * T_US);
-    suspicion.decided(0, null);
-    expect(suspicion.leaderTimeoutUs).toBe(T_US);
+    expect(suspicion.timeout.doubledUs).toBe(T_US);
   });
 
   describe("with a silent leader and a backed-off timeout", () => {
@@ -143,10 +141,10 @@ describe("a replica's leader failure detector", () => {
     function silentLeader(): Suspicion {
       const suspicion = new Suspicion(TIMES, null);
       suspicion.regencyInstalled(START_US, null);
-      suspicion.heard(0, START_US);
+      suspicion.timeout.heard(0, START_US);
       suspicion.regencyInstalled(START_US, null);
       suspicion.regencyInstalled(START_US + 4 * T_US, null);
-      expect(suspicion.leaderTimeoutUs).toBe(4 * T_US);
+      expect(suspicion.timeout.doubledUs).toBe(4 * T_US);
       return suspicion;
     }
 
@@ -162,11 +160,11 @@ describe("a replica's leader failure detector", () => {
       expect(judged(silentLeader(), ageUs - 1)).toBeNull();
       expect(judged(silentLeader(), ageUs)).toBe(verdict);
       const heard = silentLeader();
-      heard.heard(0, START_US + ageUs);
+      heard.timeout.heard(0, START_US + ageUs);
       expect(judged(heard, ageUs)).toBeNull();
       const other = { ...waiting, acting: 1 };
       const notTheOther = silentLeader();
-      notTheOther.heard(1, START_US + 4 * T_US);
+      notTheOther.timeout.heard(1, START_US + 4 * T_US);
       expect(notTheOther.verdict({ ...IDLE, ...other, nowUs: START_US + ageUs })).toBeNull();
     });
   });
@@ -237,9 +235,9 @@ describe("the leader failure detector under leader rotation", () => {
   it("also backs off a recently failed leader's shorter timeout, so a slow network does not exclude it forever", () => {
     const suspicion = inTurn();
     suspicion.regencyInstalled(START_US, 2);
-    expect(suspicion.leaderTimeoutUs).toBe(2 * T_US);
+    expect(suspicion.timeout.doubledUs).toBe(2 * T_US);
     suspicion.regencyInstalled(START_US, 2);
-    expect(suspicion.leaderTimeoutUs).toBe(4 * T_US);
+    expect(suspicion.timeout.doubledUs).toBe(4 * T_US);
     expect(judge(suspicion, T_US / 2 - 1, { ...PATIENT, acting: 2 })).toBeNull();
     expect(judge(suspicion, T_US / 2, { ...PATIENT, acting: 2 })).toBe("REQUEST_OVERDUE");
   });
@@ -265,7 +263,7 @@ it("a leader gets extra time for a large proposal only while its messages keep a
   };
   const verdict = (ageUs: number, heardUs: number): string | null =>
     verdictAfter(ageUs, { proposedSinceUs: START_US, allowance }, (suspicion) =>
-      suspicion.heard(0, START_US + heardUs),
+      suspicion.timeout.heard(0, START_US + heardUs),
     );
   expect(verdict(2 * T_US, 0)).toBe("PROPOSAL_OVERDUE");
   expect(verdict(9 * T_US, 9 * T_US)).toBeNull();
