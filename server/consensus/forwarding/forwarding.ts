@@ -61,6 +61,8 @@ export class Forwarding implements Listener {
   readonly #laterTurns: Turns;
   /** The instances of recently decided requests that are large or may repeat. */
   readonly #decided = new Map<Digest, number>();
+  /** A request that was dropped and has come back has no second first FORWARD. */
+  readonly #forwarded = new Set<Digest>();
   readonly #copies = new WeakSet<Request>();
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
@@ -259,7 +261,8 @@ export class Forwarding implements Listener {
     for (const entry of this.#queue.overdue(nowUs, times, leads)) {
       // An urgent request needs no turn, because a correct member has paid for it.
       const isJoined = !leads && entry.urgentUs !== null;
-      (entry.announcedUs !== null ? later : isJoined ? joined : first).push(entry);
+      const isRepeated = entry.announcedUs !== null || this.#forwarded.has(entry.request.digest);
+      (isRepeated ? later : isJoined ? joined : first).push(entry);
     }
     this.#forward(joined);
     const peers = view.members.filter(({ id }) => id !== self && links()?.knows(id, "FORWARD"));
@@ -275,6 +278,7 @@ export class Forwarding implements Listener {
   #forward(entries: readonly PendingRequest[]): void {
     this.announcer.toAll(entries);
     for (const entry of entries) {
+      keepNewest(this.#forwarded.add(entry.request.digest), DIGESTS_KEPT_MAX);
       entry.forwardedUs = this.#context.nowUs;
       entry.announcedUs ??= entry.forwardedUs;
       this.#countForwards(entry);

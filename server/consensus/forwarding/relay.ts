@@ -45,10 +45,6 @@ export class Relay implements Listener {
     return this.#regency.isSynced && this.#ordering.chain.leader !== this.#context.self;
   }
 
-  get #isCongested(): boolean {
-    return !this.#forwarding.announcer.hasRoom(this.#ordering.chain.leader);
-  }
-
   onDecided(): void {
     const { previous, executionUs } = this.#ordering.chain;
     const begun = previous?.round.arrival ?? previous?.round.proposal;
@@ -78,7 +74,7 @@ export class Relay implements Listener {
       if (proposed.has(digest)) continue;
       if (this.#untilUs.size < SESSIONS_MAX) this.#untilUs.set(session, nowUs + RELAYED_US);
       if (entry.announcedUs !== null || bytes >= TICK_BYTES_MAX) continue;
-      const announces = !clients.has(entry.queue.account) && budget.hasRoom && !this.#isCongested;
+      const announces = !clients.has(entry.queue.account) && budget.hasRoom;
       if (announces) {
         clients.add(entry.queue.account);
         budget.spend(forwardedBytes(entry));
@@ -91,9 +87,10 @@ export class Relay implements Listener {
 
   /** Returns false if nothing was sent. Skips relaying under overload, because the leader probably refused the request. */
   #toLeader(entry: PendingRequest): boolean {
-    if (entry.relayedUs !== null || this.#queue.crowded || this.#isCongested) return false;
+    const { leader } = this.#ordering.chain;
+    if (entry.relayedUs !== null || this.#queue.crowded || !this.#forwarding.announcer.hasRoom(leader)) return false;
     entry.relayedUs = this.#context.nowUs;
-    this.#forwarding.announcer.to(this.#ordering.chain.leader, [entry]);
+    this.#forwarding.announcer.to(leader, [entry]);
     return true;
   }
 }

@@ -23,23 +23,18 @@ import type { BatchProposal } from "../state/running-instance.ts";
 /** After a member sends an ASK, it is notified of newly authenticated requests for this long. */
 const ASK_LASTS_US = 1_000_000;
 const ANSWER_LASTS_US = 1_000_000;
-/** Minimum interval between answers about one proposal, because an ASK is short and its answer is long. */
-const ANSWERS_APART_US = 25_000;
+const DIGEST_BYTES = 34;
 /** Maximum vouched-for requests to remember (invariant 2); the oldest is evicted. */
 const SAID_MAX = 4 * HAVE_DIGESTS_MAX;
-
-interface Asker {
-  readonly askedUs: number;
-  readonly answeredUs: number;
-  readonly about: Digest | null;
-}
 
 export class Vouching implements Listener {
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #holders: Holders;
   readonly #ordering: Ordering;
-  readonly #asking = new Map<ReplicaId, Asker>();
+  readonly #asking = new Map<ReplicaId, number>();
+  /** The proposal about which each member was last answered. */
+  readonly #about = new Map<ReplicaId, Digest | undefined>();
   readonly #answered = new Map<ReplicaId, number>();
   readonly #said = new Set<Digest>();
   readonly #news = new Set<Digest>();
@@ -65,20 +60,17 @@ export class Vouching implements Listener {
     this.#context.broadcast({ type: "ASK", ...this.#ordering.place });
   }
 
-  /** Always answers, even with an empty list, to show liveness. The first answer also lists all pending requests. */
+  /** Always answers, even with an empty list, to show liveness. The first answer also lists all pending requests, if the budget allows. */
   onAsk(from: ReplicaId): void {
-    const { nowUs } = this.#context;
-    const about = this.#ordering.proposal?.candidate.digest ?? null;
-    const asker = this.#asking.get(from);
-    const first = !this.listens(from);
-    if (asker && !first && asker.about === about && nowUs - asker.answeredUs < ANSWERS_APART_US) {
-      this.#asking.set(from, { ...asker, askedUs: nowUs });
-      return;
-    }
-    this.#asking.set(from, { askedUs: nowUs, answeredUs: nowUs, about });
-    const digests = new Set(this.#provenInProposal());
-    if (first) for (const { digest } of this.#queue.pendingRequests()) digests.add(digest);
-    this.#say([from], [...digests]);
+    const { nowUs, repeats } = this.#context;
+    const { digest: about, batch } = this.#ordering.proposal?.candidate ?? {};
+    const fits = (digests = 0): boolean => repeats.tryAnswer(from, digests * DIGEST_BYTES, nowUs);
+    const pending = !this.listens(from) && fits(this.#queue.pending) ? this.#queue.pendingRequests() : [];
+    const proposed = this.#about.get(from) !== about || fits(batch?.requests.length) ? this.#provenInProposal() : [];
+    this.#asking.set(from, nowUs);
+    this.#about.set(from, about);
+    // The receiver keeps only the newest digests, so the proposal's come last.
+    this.#say([from], [...new Set([...proposed, ...pending.map(({ digest }) => digest)])].reverse());
   }
 
   onHave(from: ReplicaId, digests: readonly Digest[]): void {
@@ -113,6 +105,7 @@ export class Vouching implements Listener {
   /** Earlier HAVE messages may have been lost, so the next one lists all pending requests again. */
   connected(peer: ReplicaId): void {
     this.#asking.delete(peer);
+    this.#about.delete(peer);
   }
 
   onTimers(): void {
@@ -121,9 +114,8 @@ export class Vouching implements Listener {
 
   tick(): void {
     if (this.#asking.size === 0) return;
-    const listening = [...this.#asking.keys()].filter((member) => this.listens(member));
-    for (const member of this.#asking.keys()) if (!listening.includes(member)) this.#asking.delete(member);
-    if (this.#news.size > 0) this.#say(listening, [...this.#news]);
+    for (const member of this.#asking.keys()) if (!this.listens(member)) this.#asking.delete(member);
+    if (this.#news.size > 0) this.#say([...this.#asking.keys()], [...this.#news]);
     this.#news.clear();
   }
 
@@ -133,7 +125,7 @@ export class Vouching implements Listener {
 
   /** True if the member sent an ASK recently: it is cautious, or is holding a proposal. */
   listens(member: ReplicaId): boolean {
-    return this.#context.nowUs - (this.#asking.get(member)?.askedUs ?? Number.NEGATIVE_INFINITY) <= ASK_LASTS_US;
+    return this.#context.nowUs - (this.#asking.get(member) ?? Number.NEGATIVE_INFINITY) <= ASK_LASTS_US;
   }
 
   #isVouched(digest: Digest): boolean {

@@ -18,7 +18,7 @@ import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { ConsensusOptions } from "../state/contract.ts";
 import { lowerMedian } from "../state/median.ts";
-import { type Capacity, UNLIMITED } from "./capacity.ts";
+import type { Capacity } from "./capacity.ts";
 import { ClosedLoop } from "./closed-loop.ts";
 import { Distance } from "./distance.ts";
 
@@ -79,8 +79,8 @@ export class Batching {
   constructor(
     queue: RequestQueue,
     { options, view: { rotation, faultModel }, requestTimeoutUs, priorityBytesMax, linkBytesPerSMin }: BatchingContext,
-    foundingUpgrade = (): Request | null => null,
-    capacity = UNLIMITED,
+    foundingUpgrade: () => Request | null,
+    capacity: Capacity,
   ) {
     this.#capacity = capacity;
     this.distance = new Distance(options.farUs);

@@ -13,12 +13,6 @@ export interface Capacity {
   syncUs(): number;
 }
 
-export const UNLIMITED: Capacity = {
-  windowBytes: () => Number.POSITIVE_INFINITY,
-  congested: () => false,
-  syncUs: () => 0,
-};
-
 export function capacityOf(context: CoreContext): Capacity {
   const { view, self } = context;
   /** The highest value of `measure` that Q-1 followers reach. A link without flow control has an infinite window. */

@@ -274,8 +274,7 @@ export class RequestQueue {
   }
 
   #show(entry: PendingRequest): void {
-    if (entry.state !== "unseen" || this.#unseen.covers(entry)) return;
-    this.#reveal(entry);
+    if (entry.state === "unseen" && !this.#unseen.covers(entry)) this.#reveal(entry);
   }
 
   #reveal(entry: PendingRequest): void {

@@ -5,7 +5,7 @@
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 
-/** A request's first FORWARD; its later ones; a SYNC, batch or large request that a member asks for again. */
+/** A request's first FORWARD; its later ones; a SYNC, HAVE, batch or large request that a member asks for again. */
 export const LINK_SHARES = { forward: 1 / 4, forwardAgain: 1 / 20, answerAgain: 1 / 40 } as const;
 const BURST_US = 500_000;
 
@@ -46,6 +46,7 @@ export class Repeats {
 
   connected(peer: ReplicaId): void {
     this.#connectedUs.set(peer, this.#sender.nowUs);
+    this.#budgets.delete(peer);
   }
 
   /** Whether to send an answer that was last sent at `sentUs`. If it is a repetition on this connection, charges it. */

@@ -9,6 +9,7 @@ import { isRejection } from "../../../protocol/base/errors.ts";
 import { decodeClientFrame, decodeGatewayFrame } from "../../../protocol/gateway/client-frames.ts";
 import { MESSAGE_NUMBERS, type MessageType } from "../../../protocol/ordering/messages.ts";
 import { BANDWIDTH_MBIT_MIN, linkBytesPerSMin } from "../../../protocol/ordering/progress.ts";
+import { COLLECTOR, decodeEnvelope } from "../../../protocol/ordering/request.ts";
 import { observed } from "../altered-transport.ts";
 import { Violation } from "../contract.ts";
 import type { Scheduler } from "../scheduler.ts";
@@ -104,6 +105,8 @@ export function withRepetitionsChecked(transport: Transport, scheduler: Schedule
       return observed(counting, (frame) => {
         const decoded = decodeClientFrame(frame);
         if (isRejection(decoded) || decoded.type !== "REQUEST") return;
+        // A request for the leader alone still has its first copy to all, which asks the leader for a reply of its own.
+        if (decodeEnvelope(decoded.envelope).replier === COLLECTOR) return;
         const key = keyOf(decoded.request);
         if (repliesAtSend.get(key) === replies)
           repeated.add(frame.length, `a client repeats a request to ${member.id}`);

@@ -201,12 +201,12 @@ describe("forwarding a large request between replicas", () => {
     };
   }
 
-  it("a follower announces only the digest when the request is overdue, and sends the body once on demand", () => {
+  it("a follower announces only the digest when the request is overdue, and sends the body on demand within a budget", () => {
     const { send, at, hear } = watched(1);
     send(LARGE);
     expect(hear(0, FETCH)).toEqual([]);
     expect(at(T_US)).toEqual(["ANNOUNCE to 0", "ANNOUNCE to 2", "ANNOUNCE to 3"]);
-    expect([hear(0, FETCH), hear(0, FETCH)]).toEqual([["FORWARD to 0"], []]);
+    expect([hear(0, FETCH), hear(0, FETCH), hear(0, FETCH)]).toEqual([["FORWARD to 0"], ["FORWARD to 0"], []]);
   });
 
   it("a follower that has the request marks it as urgent on f+1 announcements, without fetching it", () => {

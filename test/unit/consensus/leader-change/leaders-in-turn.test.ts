@@ -6,10 +6,9 @@ import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../protocol/ordering/request.ts";
 import { leaderOf } from "../../../../protocol/ordering/view.ts";
-import { Batching } from "../../../../server/consensus/ordering/batching.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import { CoreCluster, ENVELOPE, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
-import { batchingContext } from "../queue/queue-model.ts";
+import { batchingOf } from "../queue/queue-model.ts";
 
 const SIGNED = encodeEnvelope({
   view: 0,
@@ -135,7 +134,7 @@ describe("leader rotation", () => {
       executionLagMax: 1,
       emptyLagMax: 1,
     };
-    const batching = new Batching(new RequestQueue(), batchingContext(options, 1));
+    const batching = batchingOf(new RequestQueue(), options, 1);
     batching.wantEmpty();
     expect(batching.due(0, 0, LEVEL_NEWEST)).toBe(0);
     batching.decided([], 1);

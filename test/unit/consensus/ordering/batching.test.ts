@@ -2,9 +2,8 @@
 
 import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
-import { Batching } from "../../../../server/consensus/ordering/batching.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
-import { batchingContext, clientOf, requestOf } from "../queue/queue-model.ts";
+import { batchingOf, clientOf, requestOf } from "../queue/queue-model.ts";
 
 const INSTANCE_US = 5_000;
 
@@ -12,7 +11,7 @@ const INSTANCE_US = 5_000;
 function leader({ batchWaitUs = 1_000_000, rotation = 0 } = {}) {
   const queue = { waiting: 0, clients: 0, readyUs: () => 0, take: () => [], eligible: (): object => queue };
   Object.assign(queue, { accounts: new RequestQueue().accounts });
-  const batching = new Batching(queue as never, batchingContext({ batchWaitUs }, rotation));
+  const batching = batchingOf(queue as never, { batchWaitUs }, rotation);
   let nowUs = 1;
   return {
     /** Proposes and decides a batch with a request of each of these clients, while `waiting` of them have sent the next one. */
@@ -74,7 +73,7 @@ test("the leader never waits longer than `batchWaitUs` to fill a batch", () => {
 
 test("a throttled client's pending requests do not count toward filling a batch", () => {
   const queue = new RequestQueue();
-  const batching = new Batching(queue, batchingContext({ batchWaitUs: 1_000_000 }));
+  const batching = batchingOf(queue, { batchWaitUs: 1_000_000 });
   const add = (client: number, sequence: number) => queue.add(requestOf(client, sequence, 100), new Uint8Array(), 0, 0);
   const requests = [1, 2, 3, 4, 5].map((client) => requestOf(client, 1, 100));
   batching.take({ instance: 1, timestampMs: 1 }, 1, LEVEL_NEWEST);

@@ -7,14 +7,13 @@ import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { encodeBatch, holdsUpgrade, isOutlined } from "../../../../protocol/ordering/batch.ts";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
 import { decodeRequest, type Request } from "../../../../protocol/ordering/request.ts";
-import { Batching } from "../../../../server/consensus/ordering/batching.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import { type ClusterOptions, CoreCluster, ENVELOPE, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { ADMINISTRATOR, upgradeTo } from "../../../simulation/upgrades.ts";
 import { LEVEL_5 } from "../../../support/levels.ts";
 import { SOAK } from "../../../support/soak.ts";
 import { Reconfigured } from "../../protocol/view-fixture.ts";
-import { batchingContext } from "../queue/queue-model.ts";
+import { batchingOf } from "../queue/queue-model.ts";
 
 const MODES = [
   { mode: "bft", n: 4 },
@@ -251,7 +250,7 @@ test("at protocol level 5, the leader still proposes a membership change in the 
     0,
     0,
   );
-  const batching = new Batching(queue, batchingContext({ batchRequestsMax: 10, batchBytesMax: 10_000 }));
+  const batching = batchingOf(queue, { batchRequestsMax: 10, batchBytesMax: 10_000 });
   const { batch, requests } = batching.take({ instance: 1, timestampMs: 1 }, 0, LEVEL_5);
   expect(requests).toHaveLength(1);
   expect(latin1(batch.subarray(0, 4))).toBe("QBT1");

@@ -41,7 +41,7 @@ const OPTIONS: ConsensusOptions = {
 const ENVELOPE = new Uint8Array(100);
 
 /** With the priority batch of four members at the default minimum bandwidth. */
-export function batchingContext(given: Partial<ConsensusOptions>, rotation = 0) {
+function batchingContext(given: Partial<ConsensusOptions>, rotation = 0) {
   const options = { ...OPTIONS, ...given };
   const view = { rotation, faultModel: rotation > 0 ? "malicious" : "plain" } as const;
   return {
@@ -53,7 +53,12 @@ export function batchingContext(given: Partial<ConsensusOptions>, rotation = 0) 
   };
 }
 
-/** The times of the plain fault model. */
+export function batchingOf(queue: RequestQueue, given: Partial<ConsensusOptions>, rotation = 0): Batching {
+  const unlimited = { windowBytes: () => Number.POSITIVE_INFINITY, congested: () => false, syncUs: () => 0 };
+  return new Batching(queue, batchingContext(given, rotation), () => null, unlimited);
+}
+
+/** Marks and returns all due requests, with the times of the plain fault model and no budget. */
 export function forwardOverdue(queue: RequestQueue, nowUs: number, timeoutUs = 1_000_000): PendingRequest[] {
   const times = { forwardAfterUs: timeoutUs, forwardAgainUs: 4 * timeoutUs, crowdedUs: 2 * timeoutUs };
   const due = queue.overdue(nowUs, { ...times, unseenAfterUs: timeoutUs / 8 });
@@ -151,7 +156,7 @@ export class QueueModel {
     this.#queues = Array.from({ length: REPLICAS }, () => new RecordingQueue(accounts));
     if (options.cautious) for (const queue of this.#queues) queue.demandMembers(WITNESSES);
     this.#options = options;
-    this.#batching = new Batching(this.#leader, batchingContext({ requestTimeoutMs: this.#timeoutMs }));
+    this.#batching = batchingOf(this.#leader, { requestTimeoutMs: this.#timeoutMs });
     const { requestTimeoutUs: graceUs, priorityBytesMax: bytesMax } = batchingContext({
       requestTimeoutMs: this.#timeoutMs,
     });
