@@ -4,8 +4,8 @@
  *
  * Invariants
  * 1. A request gives each leader one budget of time, for all its regencies and turns together. No proposal, decision or debt renews it.
- * 2. Only this replica's own disk, the distance to a correct member, and the overruns of f other leaders extend it. If the acting leader is
- *    faulty, one of those is correct.
+ * 2. Only the number of accounts, this replica's own disk, the distance to a correct member, and the overruns of f other leaders extend it.
+ *    If the acting leader is faulty, one of those is correct.
  * 3. A replica that lags first decides what was provable at the expiry, and no more.
  */
 
@@ -57,14 +57,16 @@ interface Timer {
   provable: number | null;
 }
 
-/** The running batch may be the largest, and each account may be ahead with `rank` requests of the same size. */
+/**
+ * The running batch may be the largest, and each account may be ahead with `rank` requests of the same size. Large ones get only every
+ * second batch, and the leader may first have to fetch them from two members.
+ */
 export function backstopUs({ requestTimeoutUs, usPerByte }: BackstopSettings, place: Place, allowanceUs = 0): number {
   const { small, bytes, accounts, rank } = place;
-  const eachUs = small
-    ? SMALL_ENTRY_BYTES * usPerByte
-    : Math.max(bytes * usPerByte, TIMES_T.largeTurn * requestTimeoutUs);
+  const largeUs = Math.max(2 * bytes * usPerByte, TIMES_T.largeTurn * requestTimeoutUs);
+  const [eachUs, largest] = small ? [SMALL_ENTRY_BYTES * usPerByte, 1] : [largeUs, 3];
   const turnsUs = accounts * rank * (eachUs + allowanceUs * Math.min(1, eachUs / requestTimeoutUs));
-  return TIMES_T.backstop * requestTimeoutUs + REQUEST_BYTES_MAX * usPerByte + 2 * allowanceUs + turnsUs;
+  return TIMES_T.backstop * requestTimeoutUs + largest * REQUEST_BYTES_MAX * usPerByte + 2 * allowanceUs + turnsUs;
 }
 
 export class Backstop {
@@ -74,6 +76,8 @@ export class Backstop {
   /** The longest recent wait under each leader that has exceeded the plain backstop, as a multiple of it. */
   readonly #overruns = new Map<ReplicaId, { readonly times: number; readonly untilUs: number }>();
   #lookedUs = 0;
+  /** The most since no confirmed request waited, because the leader may see them in another order. */
+  #accounts = 0;
 
   constructor(settings: BackstopSettings, f: number) {
     this.#settings = settings;
@@ -81,13 +85,15 @@ export class Backstop {
   }
 
   /** Charges the time since the last call to the acting leader, so call it regularly with all confirmed requests. */
-  hasExpired(confirmed: Iterable<Backstopped>, { nowUs, acting, allowanceUs, decided, provable }: Situation): boolean {
+  hasExpired(confirmed: readonly Backstopped[], situation: Situation): boolean {
+    const { nowUs, acting, allowanceUs, decided, provable } = situation;
+    this.#accounts = confirmed.reduce((most, { place }) => Math.max(most, place.accounts, this.#accounts), 0);
     for (const [leader, { untilUs }] of this.#overruns) if (untilUs <= nowUs) this.#overruns.delete(leader);
     const granted = this.#grantedTimes(acting);
     let expired = false;
     for (const { request, confirmedUs, place } of confirmed) {
       const timer = this.#timerOf(request, acting);
-      const plainUs = backstopUs(this.#settings, place, allowanceUs);
+      const plainUs = backstopUs(this.#settings, { ...place, accounts: this.#accounts }, allowanceUs);
       // The cap keeps an outage from counting as a slow cluster.
       timer.waitedUs = Math.min(2 * granted * plainUs, timer.waitedUs + nowUs - Math.max(confirmedUs, this.#lookedUs));
       const times = timer.waitedUs / plainUs;

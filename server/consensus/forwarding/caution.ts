@@ -56,13 +56,10 @@ export class Caution implements Listener {
     if (view.mode === "cft") return;
     const began = nowUs >= this.#untilUs;
     this.#untilUs = nowUs + CAUTION_US;
-    if (began) this.#begin();
-  }
-
-  #begin(): void {
-    this.#sinceUs = this.#context.nowUs;
+    if (!began) return;
+    this.#sinceUs = nowUs;
     this.#vouching.ask();
-    this.#queue.demandMembers(this.#context.view.witnesses);
+    this.#queue.demandMembers(view.witnesses);
   }
 
   onTimers(): void {

@@ -23,7 +23,7 @@ import type { Ordering } from "../ordering/ordering.ts";
 import type { PendingRequest } from "../queue/client-queue.ts";
 import { type Holders, keepNewest } from "../queue/holders.ts";
 import type { Source } from "../queue/quotas.ts";
-import { isSigned, type RequestQueue } from "../queue/request-queue.ts";
+import type { RequestQueue } from "../queue/request-queue.ts";
 import { distanceAllowanceUs, roundTripUs } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import { LinkBudget } from "../state/link-budget.ts";
@@ -192,7 +192,8 @@ export class Forwarding implements Listener {
       if (source) this.add(request, message.envelope, envelope.replier, source, from);
     };
     const verdict = this.#context.authenticate(request, message.envelope);
-    const vouched = this.#holders.count(digest) >= view.weakQuorum && this.#mayPropose(message.envelope);
+    const mayPropose = view.faultModel === "plain" || envelope.authenticator.type === "signature";
+    const vouched = this.#holders.count(digest) >= view.weakQuorum && mayPropose;
     if (verdict === "authentic" || vouched) add();
     else if (verdict !== "unproven") this.#verify(member, verdict, add);
     return null;
@@ -212,10 +213,6 @@ export class Forwarding implements Listener {
    */
   #ignoresRepeat(digest: Digest): boolean {
     return this.#queue.isSpent(digest) && this.#ordering.chain.leader !== this.#context.self;
-  }
-
-  #mayPropose(envelope: Uint8Array): boolean {
-    return this.#context.view.faultModel === "plain" || isSigned(envelope);
   }
 
   #verify(member: Correspondent, check: SignatureCheck, add: () => void): void {

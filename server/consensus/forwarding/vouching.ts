@@ -23,6 +23,8 @@ import type { BatchProposal } from "../state/running-instance.ts";
 /** After a member sends an ASK, it is notified of newly authenticated requests for this long. */
 const ASK_LASTS_US = 1_000_000;
 const ANSWER_LASTS_US = 1_000_000;
+/** Minimum interval between answers about one proposal. */
+const ANSWERS_APART_US = 25_000;
 const DIGEST_BYTES = 34;
 /** Maximum vouched-for requests to remember (invariant 2); the oldest is evicted. */
 const SAID_MAX = 4 * HAVE_DIGESTS_MAX;
@@ -64,6 +66,7 @@ export class Vouching implements Listener {
   onAsk(from: ReplicaId): void {
     const { nowUs, repeats } = this.#context;
     const { digest: about, batch } = this.#ordering.proposal?.candidate ?? {};
+    if (this.#about.get(from) === about && nowUs - (this.#asking.get(from) ?? -Infinity) < ANSWERS_APART_US) return;
     const fits = (digests = 0): boolean => repeats.tryAnswer(from, digests * DIGEST_BYTES, nowUs);
     const pending = !this.listens(from) && fits(this.#queue.pending) ? this.#queue.pendingRequests() : [];
     const proposed = this.#about.get(from) !== about || fits(batch?.requests.length) ? this.#provenInProposal() : [];

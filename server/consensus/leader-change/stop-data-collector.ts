@@ -39,6 +39,7 @@ export interface HistorySource {
   anchor(anchor: { readonly instance: number; readonly digest: Digest; readonly batchDigest: Digest }): void;
   /** Reports that `sources` have all batches below `instance`. */
   historyAt(instance: number, sources: readonly ReplicaId[]): void;
+  abstains(member: ReplicaId): boolean;
 }
 
 interface Gathered {

@@ -38,17 +38,13 @@ import {
 /** SYNCs are costly to verify, so a member that sent an invalid one is ignored for this long. */
 const INVALID_SYNC_PAUSE_US = 1_000_000;
 
-interface Abstentions {
-  abstains(member: ReplicaId): boolean;
-}
-
 export class Synchronization implements Listener {
   readonly #context: CoreContext;
   readonly #regency: Regency;
   readonly #ordering: Ordering;
   readonly #queue: RequestQueue;
   readonly #caution: Caution;
-  readonly #history: HistorySource & Abstentions;
+  readonly #history: HistorySource;
   readonly #suspicion: Suspicion;
   readonly #stops = new Stops();
   #wanted = 0;
@@ -69,7 +65,7 @@ export class Synchronization implements Listener {
     regency: Regency,
     ordering: Ordering,
     caution: Caution,
-    history: HistorySource & Abstentions,
+    history: HistorySource,
     suspicion: Suspicion,
     start: Pick<Start, "wanted">,
   ) {

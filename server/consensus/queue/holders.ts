@@ -24,15 +24,11 @@ export class Holders {
   }
 
   count(digest: Digest): number {
-    let count = 0;
-    for (const { forwarded, named } of this.#members.values()) if (forwarded.has(digest) || named.has(digest)) count++;
-    return count;
+    return [...this.#members.values()].filter((heard) => heard.forwarded.has(digest) || heard.named.has(digest)).length;
   }
 
   countForwarders(digest: Digest): number {
-    let count = 0;
-    for (const { forwarded } of this.#members.values()) if (forwarded.has(digest)) count++;
-    return count;
+    return [...this.#members.values()].filter(({ forwarded }) => forwarded.has(digest)).length;
   }
 
   /** Reports and forgets the holders of a request that has arrived. */

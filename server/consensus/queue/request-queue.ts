@@ -192,7 +192,9 @@ export class RequestQueue {
     forwarder: ReplicaId | null = null,
   ): boolean {
     const known = this.#byKey.get(request.key);
-    if (known && !this.#yields(known, request, envelope)) return false;
+    // A signed copy of a barred request counts as new, so the earlier wait is not held against the leader.
+    const replaces = known?.state === "barred" && known.request.digest === request.digest && isSigned(envelope);
+    if (known && !replaces) return false;
     if (known) this.#drop(known);
     if (this.#decidedUnseen.has(request.digest)) return false;
     const queue = this.#queueOf(request.client);
@@ -296,14 +298,6 @@ export class RequestQueue {
   receivedDirectly({ digest }: Pick<Request, "digest">): boolean {
     const entry = this.#byDigest.get(digest);
     return entry ? entry.asked || entry.replier !== COLLECTOR : this.#decidedUnseen.get(digest)?.asked === true;
-  }
-
-  /**
-   * Whether a signed copy replaces a queued one that lacks a required signature. It counts as a new request, so the earlier wait is not
-   * held against the leader.
-   */
-  #yields(known: PendingRequest, request: Request, envelope: Uint8Array): boolean {
-    return known.state === "barred" && known.request.digest === request.digest && isSigned(envelope);
   }
 
   /** Requires the client to sign its requests. Returns false if that was already required. */

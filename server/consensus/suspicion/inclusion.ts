@@ -48,30 +48,19 @@ export class Inclusion {
 
   isMissed(waiting: readonly Waiting[], { accounts, fetchUs }: Competition): boolean {
     const oldestUs = waiting.reduce((us, each) => Math.min(us, this.#sinceUs(each)), Number.POSITIVE_INFINITY);
-    this.#passedUs.splice(0, this.#firstAfter(oldestUs));
+    this.#passedUs.splice(0, this.#passedUs.findLastIndex((us) => us <= oldestUs) + 1);
     this.#accounts = waiting.length > 0 ? Math.max(this.#accounts, accounts) : 0;
     return waiting.some((each) => {
       const { small, backlog } = each.place;
       // Each account may be ahead with as many requests as this request's own account.
       const turns = 1 + Math.floor((this.#accounts * backlog) / (small ? this.#smallPerBatch : 1));
       const graceEndUs = Math.max(this.#sinceUs(each), each.arrivedUs + this.#graceUs) + this.#graceUs;
-      const passing = this.#passedUs.length - this.#firstAfter(graceEndUs + (small ? 0 : turns * fetchUs));
-      return passing > turns * PASSING_BATCHES[small ? "small" : "large"];
+      const excessUs = this.#passedUs.at(-1 - turns * PASSING_BATCHES[small ? "small" : "large"]);
+      return excessUs !== undefined && excessUs > graceEndUs + (small ? 0 : turns * fetchUs);
     });
   }
 
   #sinceUs({ sinceUs }: Waiting): number {
     return Math.max(sinceUs, this.#leaderSinceUs);
-  }
-
-  /** The index of the first batch that was decided after this time. */
-  #firstAfter(us: number): number {
-    let [low, high] = [0, this.#passedUs.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if ((this.#passedUs[middle] as number) > us) high = middle;
-      else low = middle + 1;
-    }
-    return low;
   }
 }

@@ -397,8 +397,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: where requests are signed none is taken without a signature, whoever forwards it",
     foundBy: "test/unit/consensus/leader-change/leaders-in-turn.test.ts",
     file: "server/consensus/forwarding/forwarding.ts",
-    find: 'this.#context.view.faultModel === "plain" || isSigned(envelope);',
-    replace: "isSigned(envelope) || envelope.length > 0;",
+    find: 'view.faultModel === "plain" || envelope.authenticator.type === "signature";',
+    replace: "true;",
   },
   {
     name: "client-left-out",

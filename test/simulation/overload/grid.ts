@@ -63,11 +63,11 @@ export function computeInstanceS({ disks, links }: Cell): number {
   return DISKS[disks].syncS + 3 * LINKS[links].delayS;
 }
 
-/** A burst shrinks with the cell's capacity, down to a quarter, as with packet loss. */
+/** A burst shrinks with the cell's capacity, down to one client. Packet loss leaves about a quarter. */
 export function countClients(cell: Cell): number {
   const { type, clients } = LOADS[cell.load];
   const slower = Math.max(computeInstanceS(cell), LINKS[cell.links].lossRate > 0 ? 4 : 1);
-  return type === "burst" ? Math.ceil(clients / Math.min(4, slower)) : clients;
+  return type === "burst" ? Math.ceil(clients / slower) : clients;
 }
 
 export function pairsOf(cell: Cell): string[] {

@@ -11,7 +11,7 @@ import { OWN_ACCOUNTS } from "./accounts.ts";
 
 /** Below the stated bounds, so that the search shows their margin. */
 const SMALL_S = 45;
-const LARGE_S = 120;
+const LARGE_S = 150;
 const RECOVERY_S = 120;
 const TWO_FAULTY_TIMES = 3;
 /** A request of 4 KiB, with MACs for 64 members. */

@@ -19,9 +19,9 @@ function withFaultyLeader(rewrite: (outgoing: Outgoing) => Outgoing[]) {
       return [{ to: outgoing.to, message: status }];
     },
   }));
-  const begin = async () => {
+  const begin = async (value = "1") => {
     const kv = await world.connect("victim", 0);
-    for (let left = 3; left > 0; left--) await kv.put("first", "1");
+    for (const each of ["1", "2", value]) await kv.put("first", each);
     await world.scheduler.sleep(2 * SECOND_US);
     faulty = true;
     return kv;
@@ -48,16 +48,21 @@ it("a new leader asks another member for the selected batch if the old one sends
     const { to, message } = outgoing;
     if (message.type === "PROPOSE") return to === 1 ? [] : [outgoing];
     if (message.type === "WRITE") return to === 2 ? [outgoing] : [];
-    return message.type === "STOPDATA" || message.type === "BATCH" ? [outgoing] : [];
+    return ["FETCH_REQUESTS", "STOPDATA", "BATCH"].includes(message.type) ? [outgoing] : [];
   });
   world.network.distanceUs = (from, to) => (from === 0 || to === 0 ? 500 : 10_000);
-  world.network.pathMbit = (from, to) => (from === 0 && to === 1 ? 0.5 : Number.POSITIVE_INFINITY);
   const fetches: { to: number; atUs: number }[] = [];
   world.effectWatchers.push(({ self }, effect) => {
     if (self === 1 && effect.type === "send" && effect.message.type === "FETCH_BATCH")
       fetches.push({ to: effect.to, atUs: world.nowUs });
   });
-  await world.play(100, async () => (await begin()).put("large", "v".repeat(1_500_000)));
+  await world.play(100, async () => {
+    // The deadline for a SYNC allows for the size of the last batch.
+    const value = "v".repeat(1_500_000);
+    const kv = await begin(value);
+    world.network.pathMbit = (from, to) => (from === 0 && to === 1 ? 0.5 : Number.POSITIVE_INFINITY);
+    await kv.put("large", value);
+  });
   expect(fetches[0]?.to).toBe(0);
   expect((fetches[1]?.atUs ?? Infinity) - (fetches[0]?.atUs ?? 0)).toBeLessThan(5 * SECOND_US);
 });

@@ -225,7 +225,7 @@ it("a small put succeeds within its bound, although two of seven members ignore 
   const plan = faultyLeader({ ignores: "all", emptyEveryMs: 1_500 });
   const { failure, leaderChanges, longestUs } = await judge({ ...plan, n: 7, faulty: [0, 1], deadlinesOnly: true });
   expect({ failure, leaderChanges }).toEqual({ failure: null, leaderChanges: 2 });
-  expect(longestUs / 1e6, "both backstops expired").toBeGreaterThan(90);
+  expect(longestUs / 1e6, "both backstops expired").toBeGreaterThan(2 * 32);
 });
 
 it("a replica recovers in an idle cluster, although the leader withholds the empty batches", async () => {

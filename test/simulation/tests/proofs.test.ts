@@ -47,7 +47,7 @@ test("clients get receipts and signed hash tree roots despite a lying replica, w
 }, async () => {
   const plan: Plan = {
     ...drawOddPlan(5),
-    ...{ released: true, mode: "bft", n: 4, f: 1, byzantine: 1, leaderLies: true, storeUs: 0, safetyUs: 5_000_000 },
+    ...{ released: true, mode: "bft", n: 4, f: 1, byzantine: 1, leaderLies: true, storeUs: 0, safetyUs: 10_000_000 },
     ...{ everyUs: new Map(), profile: RELIABLE, clockJumps: null, joining: 0, mallory: false, strangers: false },
     proofs: { seed: 1, lieShare: 1, setBackMs: 2_000 },
   };

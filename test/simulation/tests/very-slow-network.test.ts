@@ -1,9 +1,9 @@
 // Tier: simulation
-/** The backstop may replace correct leaders, but must not keep a slow network from deciding (protocol section 5, "The backstop"). */
+/** The backstop must not keep a slow network from deciding (protocol section 5, "The backstop"). */
 import { expect, it } from "vitest";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
-it("a cluster whose messages take 10 s orders puts, although each new one has a backstop of 20 s", async () => {
+it("a cluster whose messages suddenly take 10 s keeps a leader, and orders puts", async () => {
   const world = new FaultFreeWorld({});
   const { network, scheduler } = world;
   const answered = await world.play(700, async () => {
@@ -20,6 +20,6 @@ it("a cluster whose messages take 10 s orders puts, although each new one has a 
     }
     return count;
   });
-  expect(world.highestRegency, "backstops expired").toBeGreaterThan(3);
+  expect(world.highestRegency, "until the new distance is measured").toBeLessThanOrEqual(2);
   expect(answered).toBeGreaterThan(30);
 });

@@ -36,6 +36,15 @@ describe("a request's backstop", () => {
     );
   });
 
+  it("allows for accounts that become urgent later, until no request waits", () => {
+    const { confirm, wait, expectExpiry } = started();
+    const [waiting, place] = [confirm(), { ...SMALL, accounts: 10 }];
+    wait([waiting, { ...confirm(), place }], 0);
+    expectExpiry(backstopUs(SETTINGS, place), {}, waiting);
+    wait([], 0);
+    expectExpiry(B_US);
+  });
+
   it("allows for two instances on slow disks and long links", () => {
     const { confirm, wait } = started();
     const waiting = [confirm()];
