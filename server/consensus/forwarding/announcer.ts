@@ -57,9 +57,9 @@ export class Announcer {
     this.#announce(member, digests, { echo: false });
   }
 
-  hasRoom(member: ReplicaId): boolean {
+  hasRoom(member: ReplicaId, windows = 1): boolean {
     const links = this.#context.links();
-    return !links || links.queuedBytes(member) < (links.traffic(member).windowBytes ?? Number.POSITIVE_INFINITY);
+    return !links || links.queuedBytes(member) < windows * (links.traffic(member).windowBytes ?? Infinity);
   }
 
   takesDigests(member: ReplicaId): boolean {

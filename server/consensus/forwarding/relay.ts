@@ -19,6 +19,7 @@ import { forwardedBytes } from "./turns.ts";
 /** The leader is assumed to have missed a request after `TIMES_T.relay` plus this many instance durations. */
 const MISSED_INSTANCES = 2;
 const RELAYED_US = 2_000_000;
+const QUEUED_WINDOWS = 4;
 const SESSIONS_MAX = 256;
 /** The last request of a tick may exceed it. */
 const TICK_BYTES_MAX = 256 * 1024;
@@ -88,7 +89,8 @@ export class Relay implements Listener {
   /** Returns false if nothing was sent. Skips relaying under overload, because the leader probably refused the request. */
   #toLeader(entry: PendingRequest): boolean {
     const { leader } = this.#ordering.chain;
-    if (entry.relayedUs !== null || this.#queue.crowded || !this.#forwarding.announcer.hasRoom(leader)) return false;
+    if (entry.relayedUs !== null || this.#queue.crowded || !this.#forwarding.announcer.hasRoom(leader, QUEUED_WINDOWS))
+      return false;
     entry.relayedUs = this.#context.nowUs;
     this.#forwarding.announcer.to(leader, [entry]);
     return true;

@@ -17,7 +17,7 @@ import { fetchTimeUs } from "../queue/confirmation.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import { diskAllowanceUs, distanceAllowanceUs, transferOf } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
-import { SLOWNESS_US_MAX } from "../state/journal-writes.ts";
+import { KEPT_TIMES, SLOWNESS_US_MAX } from "../state/journal-writes.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
 import { Inclusion } from "../suspicion/inclusion.ts";
@@ -76,7 +76,9 @@ export class LeaderWatch implements Listener {
     const { acting } = ordering;
     if (this.#context.observes) return;
     if (ordering.obstructs) synchronization.leaveRegency();
-    if (nowUs >= (this.#context.slowChange?.untilUs ?? 0)) this.#context.slowChange = null;
+    const { tookUs = 0, untilUs = 0 } = this.#context.slowChange ?? {};
+    const movedUs = Math.max(this.#regencySinceUs, ordering.chain.running.sinceUs);
+    if (nowUs >= Math.min(untilUs, movedUs + KEPT_TIMES * tookUs)) this.#context.slowChange = null;
     const { requestSinceUs, requestsFromUs, passedOver, backstopExpired } = this.#judgeRequests();
     if (this.#leaving) return;
     this.#stayedUs = nowUs;
@@ -148,8 +150,7 @@ export class LeaderWatch implements Listener {
   }
 
   onLeaderFailed(reason: Reason): void {
-    if (this.#context.observes || this.#leaving) return;
-    this.#parts.preVote.suspect(reason);
+    if (!this.#context.observes && !this.#leaving) this.#parts.preVote.suspect(reason);
   }
 
   get #leaving(): boolean {
@@ -169,7 +170,9 @@ export class LeaderWatch implements Listener {
 
   /** Delays measured while catching up say nothing about the leader. */
   onDecided(led: LedInstance | null): void {
-    const { nowUs } = this.#context;
+    const { nowUs, requestTimeoutUs } = this.#context;
+    const proposal = this.#parts.ordering.chain.previous?.round.proposal;
+    if (proposal && nowUs - proposal.sinceUs < requestTimeoutUs) this.#context.slowChange = null;
     this.#inclusion.decided(nowUs);
     this.#suspicion.decided(nowUs, this.#parts.catchUp.behind ? null : led);
   }

@@ -540,8 +540,7 @@ export class RequestQueue {
     let left = max;
     for (const entry of this.#arrivals) {
       if (entry.state === "unseen") continue;
-      if (left-- <= 0) break;
-      if (entry.arrivedUs > beforeUs) break;
+      if (left-- <= 0 || entry.arrivedUs > beforeUs) break;
       if (isIdle(entry) && settled(entry)) this.#drop(entry);
     }
     // The scan above is limited, but none may remain that would get the leader blamed.

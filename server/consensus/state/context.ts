@@ -89,7 +89,7 @@ export class CoreContext {
   #observes: boolean;
   readonly clocks: Clocks;
   listeners: readonly Listener[] = [];
-  /** A recent leader change whose STOPs took longer than T, although no member was absent. */
+  /** A recent leader change whose STOPs took longer than T, although no member was absent. A fast instance ends it. */
   slowChange: { readonly tookUs: number; readonly untilUs: number } | null = null;
   nowUs = 0;
   /** The wall clock, with `clockCorrectionMs` applied. */

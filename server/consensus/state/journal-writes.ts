@@ -6,7 +6,7 @@ import type { Ticket } from "./contract.ts";
 const SYNC_US_MAX = 10_000_000;
 export const SLOWNESS_US_MAX = 60_000_000;
 /** A slow sync is remembered for this many times its duration. */
-const KEPT_TIMES = 4;
+export const KEPT_TIMES = 4;
 
 export class JournalWrites {
   readonly #open = new Map<Ticket, { readonly sinceUs: number; readonly onDisk: () => void }>();

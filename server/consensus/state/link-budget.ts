@@ -6,13 +6,10 @@
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 
 /** A request's first FORWARD; its later ones; a SYNC, HAVE, batch or large request that a member asks for again. */
-export const LINK_SHARES = { forward: 1 / 4, forwardAgain: 1 / 20, answerAgain: 1 / 40 } as const;
+export const LINK_SHARES = { forward: 1 / 4, forwardAgain: 1 / 20, answerAgain: 1 / 50 } as const;
 const BURST_US = 500_000;
 
-interface Sender {
-  readonly nowUs: number;
-  readonly linkBytesPerSMin: number;
-}
+type Sender = Readonly<{ nowUs: number; linkBytesPerSMin: number }>;
 
 /** A token bucket. The last message may overdraw it, so that any size fits. */
 export class LinkBudget {
@@ -37,24 +34,25 @@ export class LinkBudget {
 
 export class Repeats {
   readonly #sender: Sender;
-  readonly #connectedUs = new Map<ReplicaId, number>();
-  readonly #budgets = new Map<ReplicaId, LinkBudget>();
+  /** Large answers have their own budget, because one can overdraw it for minutes. */
+  readonly #links = new Map<ReplicaId, { sinceUs: number; small?: LinkBudget; large?: LinkBudget }>();
 
   constructor(sender: Sender) {
     this.#sender = sender;
   }
 
   connected(peer: ReplicaId): void {
-    this.#connectedUs.set(peer, this.#sender.nowUs);
-    this.#budgets.delete(peer);
+    this.#links.set(peer, { sinceUs: this.#sender.nowUs });
   }
 
   /** Whether to send an answer that was last sent at `sentUs`. If it is a repetition on this connection, charges it. */
   tryAnswer(peer: ReplicaId, bytes: number, sentUs = Number.NEGATIVE_INFINITY): boolean {
-    if (sentUs < (this.#connectedUs.get(peer) ?? 0)) return true;
-    const budget = this.#budgets.get(peer) ?? new LinkBudget(this.#sender, "answerAgain");
+    const link = this.#links.get(peer) ?? { sinceUs: 0 };
+    if (sentUs < link.sinceUs) return true;
+    const size = bytes < this.#sender.linkBytesPerSMin / 10 ? "small" : "large";
+    const budget = link[size] ?? new LinkBudget(this.#sender, "answerAgain");
     if (!budget.hasRoom) return false;
-    this.#budgets.set(peer, budget);
+    this.#links.set(peer, { ...link, [size]: budget });
     budget.spend(bytes);
     return true;
   }

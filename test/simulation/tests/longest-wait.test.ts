@@ -3,6 +3,7 @@
 import { expect, it } from "vitest";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import type { Outgoing } from "../contract.ts";
+import { HEALTHY_DISK_US } from "../machine.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 /** Member 0 leads. Once `begin` is called, it answers no client, and repeats its last STATUS. */
@@ -65,4 +66,32 @@ it("a new leader asks another member for the selected batch if the old one sends
   });
   expect(fetches[0]?.to).toBe(0);
   expect((fetches[1]?.atUs ?? Infinity) - (fetches[0]?.atUs ?? 0)).toBeLessThan(5 * SECOND_US);
+});
+
+it.each([
+  ["a fast instance", 1, 0],
+  ["four times as long without a decision", 0, 100],
+])("the allowance for a slow leader change ends after %s", async (_, puts, idleS) => {
+  const world = new FaultFreeWorld({});
+  const { machines, scheduler } = world;
+  let withholds = false;
+  const rewrite = (outgoing: Outgoing) => (withholds && outgoing.message.type !== "STATUS" ? [] : [outgoing]);
+  world.corrupt(1, () => ({ observe: () => undefined, idle: () => [], rewrite }));
+  await world.play(300, async () => {
+    const kv = await world.connect("victim", 0);
+    await kv.put("first", "1");
+    await scheduler.sleep(2 * SECOND_US);
+    for (const machine of machines) machine.diskUs = { min: 20 * SECOND_US, max: 20 * SECOND_US };
+    machines[0]?.crash({ keep: "all", linger: true });
+    await scheduler.sleep(SECOND_US);
+    for (const machine of machines) machine.diskUs = HEALTHY_DISK_US;
+    await scheduler.sleep(25 * SECOND_US);
+    if (puts > 0) await kv.put("fast", "1");
+    await scheduler.sleep((40 + idleS) * SECOND_US);
+    expect(world.highestRegency).toBe(1);
+    withholds = true;
+    void kv.put("late", "1").catch(() => undefined);
+    await scheduler.sleep(5 * SECOND_US);
+    expect(machines[2]?.replica?.core.state.wantedRegency).toBe(2);
+  });
 });

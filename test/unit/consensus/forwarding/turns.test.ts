@@ -51,6 +51,7 @@ describe("an answer that a member asks for again", () => {
     const sender = senderOf();
     const repeats = new Repeats(sender);
     expect([1, 1, 2].map((peer) => repeats.tryAnswer(peer, 1e6, 1))).toEqual([true, false, true]);
+    expect(repeats.tryAnswer(1, 1_000, 1), "a small answer").toBe(true);
     sender.nowUs++;
     repeats.connected(1);
     expect([1, 1, 2].map((peer) => repeats.tryAnswer(peer, 1e6, 1))).toEqual([true, true, false]);
