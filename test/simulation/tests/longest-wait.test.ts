@@ -86,6 +86,7 @@ it.each([
     await scheduler.sleep(SECOND_US);
     for (const machine of machines) machine.diskUs = HEALTHY_DISK_US;
     await scheduler.sleep(25 * SECOND_US);
+    machines[0]?.start();
     if (puts > 0) await kv.put("fast", "1");
     await scheduler.sleep((40 + idleS) * SECOND_US);
     expect(world.highestRegency).toBe(1);
