@@ -14,6 +14,7 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { SMALL_BYTES } from "../deadlines/timing.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import { PUSHED_BYTES_MAX } from "../queue/confirmation.ts";
+import { keepNewest } from "../queue/holders.ts";
 import type { PendingRequest, RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 
@@ -23,6 +24,8 @@ export function isAnnounced({ bytes }: Request): boolean {
 }
 
 export class Announcer {
+  /** The requests that recently went to all. One that was dropped and has come back has no second first FORWARD. */
+  readonly forwarded = new Set<Digest>();
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #ordering: Ordering;
@@ -37,6 +40,7 @@ export class Announcer {
 
   toAll(entries: readonly PendingRequest[]): void {
     const { view, self } = this.#context;
+    for (const { request } of entries) keepNewest(this.forwarded.add(request.digest), HAVE_DIGESTS_MAX);
     const large = entries.filter(({ request }) => isAnnounced(request));
     for (const entry of entries) if (!isAnnounced(entry.request)) this.#context.broadcast(this.#forward(entry));
     if (large.length > 0) for (const { id } of view.members) if (id !== self) this.to(id, large);

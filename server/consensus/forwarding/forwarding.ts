@@ -49,10 +49,7 @@ function mayRepeat(request: Request, nowMs: number): boolean {
   return sequence - ackedBelow >= SESSION_WINDOW || session > (nowMs + SESSION_AHEAD_FULL_MS_MAX) * 1_000;
 }
 
-interface Correspondent {
-  readonly answered: Map<Digest, number>;
-  verifying: number;
-}
+type Correspondent = { readonly answered: Map<Digest, number>; verifying: number };
 
 export class Forwarding implements Listener {
   readonly announcer: Announcer;
@@ -61,8 +58,6 @@ export class Forwarding implements Listener {
   readonly #laterTurns: Turns;
   /** The instances of recently decided requests that are large or may repeat. */
   readonly #decided = new Map<Digest, number>();
-  /** A request that was dropped and has come back has no second first FORWARD. */
-  readonly #forwarded = new Set<Digest>();
   readonly #copies = new WeakSet<Request>();
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
@@ -97,6 +92,8 @@ export class Forwarding implements Listener {
   /** Queues a request whose origin is proven. */
   add(request: Request, envelope: Uint8Array, replier: number, source?: Source, forwarder?: ReplicaId): void {
     if (this.#isOverdueUpgrade(request)) return;
+    // A signed copy that replaces a barred one is a new message.
+    if (this.#queue.find(request.key)?.state === "barred") this.announcer.forwarded.delete(request.digest);
     if (!this.#queue.add(request, envelope, replier, this.#context.nowUs, source, forwarder)) return;
     const { digest } = request;
     if (this.#decided.has(digest)) this.#copies.add(request);
@@ -258,7 +255,7 @@ export class Forwarding implements Listener {
     for (const entry of this.#queue.overdue(nowUs, times, leads)) {
       // An urgent request needs no turn, because a correct member has paid for it.
       const isJoined = !leads && entry.urgentUs !== null;
-      const isRepeated = entry.announcedUs !== null || this.#forwarded.has(entry.request.digest);
+      const isRepeated = entry.announcedUs !== null || this.announcer.forwarded.has(entry.request.digest);
       (isRepeated ? later : isJoined ? joined : first).push(entry);
     }
     this.#forward(joined);
@@ -275,7 +272,6 @@ export class Forwarding implements Listener {
   #forward(entries: readonly PendingRequest[]): void {
     this.announcer.toAll(entries);
     for (const entry of entries) {
-      keepNewest(this.#forwarded.add(entry.request.digest), DIGESTS_KEPT_MAX);
       entry.forwardedUs = this.#context.nowUs;
       entry.announcedUs ??= entry.forwardedUs;
       this.#countForwards(entry);

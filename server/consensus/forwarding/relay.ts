@@ -74,7 +74,7 @@ export class Relay implements Listener {
       proposed ??= new Set(this.#ordering.proposal?.candidate.batch.requests.map((request) => request.digest));
       if (proposed.has(digest)) continue;
       if (this.#untilUs.size < SESSIONS_MAX) this.#untilUs.set(session, nowUs + RELAYED_US);
-      if (entry.announcedUs !== null || bytes >= TICK_BYTES_MAX) continue;
+      if (this.#forwarding.announcer.forwarded.has(digest) || bytes >= TICK_BYTES_MAX) continue;
       const announces = !clients.has(entry.queue.account) && budget.hasRoom;
       if (announces) {
         clients.add(entry.queue.account);

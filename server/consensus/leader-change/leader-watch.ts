@@ -112,9 +112,9 @@ export class LeaderWatch implements Listener {
     const { nowUs, requestTimeoutUs, fetchUs } = this.#context;
     const { queue, ordering, catchUp } = this.#parts;
     const confirmed = queue.confirmed();
-    const heights = { decided: ordering.chain.lastDecided.instance, provable: catchUp.provable };
+    const { instance: decided } = ordering.chain.lastDecided;
     const allowanceUs = diskAllowanceUs(this.#context, 0) + distanceAllowanceUs(this.#context);
-    const situation = { nowUs, acting: ordering.acting, allowanceUs, ...heights };
+    const situation = { nowUs, acting: ordering.acting, allowanceUs, decided, provable: catchUp.provable };
     const backstopExpired = this.#backstop.hasExpired(confirmed, situation);
     // The leader may have to fetch the other large requests first.
     const largestUs = confirmed.reduce((us, each) => Math.max(us, fetchTimeUs(each, fetchUs)), 0);
@@ -194,8 +194,7 @@ export class LeaderWatch implements Listener {
       this.#context.slowChange = { tookUs, untilUs: nowUs + SLOWNESS_KEPT_TIMES * tookUs };
     this.#regencySinceUs = this.#stayedUs = nowUs;
     this.#inclusion.leaderChanged(this.#context.nowUs);
-    const blamed = catchUp.behind || caution.begins ? null : failed;
-    this.#suspicion.regencyInstalled(this.#context.nowUs, blamed);
+    this.#suspicion.regencyInstalled(nowUs, catchUp.behind || caution.begins ? null : failed);
     this.#context.emit({ type: "regency", regency: regency.number, leader: ordering.chain.leader });
   }
 }

@@ -31,10 +31,11 @@ export class BatchChoice {
     this.#shares = shares;
   }
 
-  /** A new leader begins with the urgent requests, whose backstops may have ended the last regency. */
+  /** A new leader begins with the urgent requests, whose backstops may have ended the last regency, and with small ones. */
   restart(): void {
     this.#alone = null;
-    this.#smallHadTurn = this.#largeHadTurn = this.#smallFirst = false;
+    this.#smallHadTurn = this.#largeHadTurn = false;
+    this.#smallFirst = true;
   }
 
   /** Marks the requests as proposed. `clients` is the number of clients with pending requests. */
