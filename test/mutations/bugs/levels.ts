@@ -107,7 +107,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "9.4: an UPGRADE that cannot be decided is given up, whatever the clocks show",
     foundBy: "test/unit/consensus/ordering/levels.test.ts",
     file: "server/consensus/queue/overdue-requests.ts",
-    find: " || nowUs - (seenUs ?? nowUs) > UPGRADE_VALID_MS * 1_000",
+    find: " || nowUs - seenUs > UPGRADE_VALID_MS * 1_000",
     replace: "",
   },
   {
