@@ -42,7 +42,11 @@ async function workOff<Task, Result>(options: PoolOptions<Task, Result>): Promis
   }
 }
 
-function answerOf<Result>(child: ChildProcess, task: unknown, silenceMs: number): Promise<{ readonly result: Result } | string> {
+function answerOf<Result>(
+  child: ChildProcess,
+  task: unknown,
+  silenceMs: number,
+): Promise<{ readonly result: Result } | string> {
   return new Promise((resolve) => {
     const end = (answer: { readonly result: Result } | string): void => {
       clearTimeout(silence);

@@ -15,8 +15,8 @@ const GAP_TIMES_MAX = 1.25;
 
 const fileOf = (tree: string): URL => new URL(`./recorded/${tree}.csv`, import.meta.url);
 
-function toFigures(valueOf: (column: keyof Figures, at: number) => number): Figures {
-  return Object.fromEntries(COLUMNS.map((column, at) => [column, valueOf(column, at)])) as Record<keyof Figures, number>;
+function toFigures(read: (column: keyof Figures, at: number) => number): Figures {
+  return Object.fromEntries(COLUMNS.map((column, at) => [column, read(column, at)])) as Record<keyof Figures, number>;
 }
 
 export function readRecords(tree: string): Records {

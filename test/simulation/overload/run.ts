@@ -112,10 +112,12 @@ export class CellRun {
       while (this.#loaded) await Promise.all([this.#put(kv, value, options), scheduler.sleep(leastUs)]);
     };
     const spread = (count: number, fromUs: number, start: () => unknown, seconds = 1): void => {
-      for (let left = count; left > 0; left--) scheduler.after(fromUs + scheduler.between(0, seconds * SECOND_US), start);
+      for (let left = count; left > 0; left--)
+        scheduler.after(fromUs + scheduler.between(0, seconds * SECOND_US), start);
     };
     if (load.type === "burst") spread(load.puts, burstUs, () => this.#put(kv, value), load.seconds);
-    else if (load.type === "retries") spread(load.callers, 0, () => repeat(SECOND_US, { timeoutMs: Math.ceil(this.#loadUs / 12_000) }));
+    else if (load.type === "retries")
+      spread(load.callers, 0, () => repeat(SECOND_US, { timeoutMs: Math.ceil(this.#loadUs / 12_000) }));
     else spread(1, 0, () => repeat((2 * this.#loadUs) / STEADY_PUTS, PATIENT));
   }
 
