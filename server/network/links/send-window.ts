@@ -10,7 +10,7 @@ const KIB = 1024;
 const QUEUE_US = 100_000;
 /** Round trips of data in the window. Above 1, so that it grows about as fast as TCP's on high-latency links. */
 const ROUND_TRIPS = 1.5;
-/** A longer round trip is due to a queue or a lost packet. It would inflate the window, and with it the batches. */
+/** A longer round trip is due to a queue or a lost packet, unless no piece was ever faster. It would inflate the window and the batches. */
 const ROUND_TRIP_US_MAX = 800_000;
 /** Also the initial window: on a link that clients have saturated, votes would wait for seconds behind a larger one. */
 const BYTES_MIN = 16 * KIB;
@@ -54,6 +54,10 @@ export class SendWindow {
   #probedUs = Number.NEGATIVE_INFINITY;
   #saturatedUs = Number.NEGATIVE_INFINITY;
   #dueUs = 0;
+  #firstAcknowledgedUs: number | null = null;
+  #fastestUs = Number.POSITIVE_INFINITY;
+  /** Scales the constants that assume a round trip of at most `ROUND_TRIP_US_MAX`. */
+  #stretch = 1;
 
   /** The pace allows no piece before this time. */
   get dueUs(): number {
@@ -66,7 +70,7 @@ export class SendWindow {
 
   /** The largest piece that may be sent now, or 0. */
   room(nowUs: number): number {
-    const drains = this.#inFlightBytes > 0 && nowUs - this.#probedUs > 2 * ROUND_TRIP_KEPT_US;
+    const drains = this.#inFlightBytes > 0 && nowUs - this.#probedUs > 2 * this.#stretch * ROUND_TRIP_KEPT_US;
     if (drains || this.#inFlightBytes >= this.#bytes || nowUs < this.#dueUs) return 0;
     if (this.#probes(nowUs)) return PIECE_BYTES_MIN;
     const pieces = this.#paces(nowUs) ? PACED_PIECES_PER_WINDOW : PIECES_PER_WINDOW;
@@ -89,7 +93,7 @@ export class SendWindow {
   }
 
   #probes(nowUs: number): boolean {
-    return this.#inFlightBytes === 0 && nowUs - this.#probedUs > ROUND_TRIP_KEPT_US;
+    return this.#inFlightBytes === 0 && nowUs - this.#probedUs > this.#stretch * ROUND_TRIP_KEPT_US;
   }
 
   sent(bytes: number, nowUs: number): void {
@@ -109,12 +113,17 @@ export class SendWindow {
     if (!sample) return;
     this.#inFlightBytes -= sample.bytes;
     const tookUs = Math.max(1, nowUs - sample.sentUs);
-    this.#roundTripUs = Math.min(sample.probes ? ROUND_TRIP_US_MAX : this.#roundTripUs, tookUs);
+    this.#fastestUs = Math.min(this.#fastestUs, tookUs);
+    this.#firstAcknowledgedUs ??= nowUs;
+    // The first window's pieces may all have waited for the same pause or lost packet.
+    if (sample.sentUs >= this.#firstAcknowledgedUs) this.#stretch = Math.max(1, this.#fastestUs / ROUND_TRIP_US_MAX);
+    const isRemeasured = sample.probes || this.#stretch > 1;
+    this.#roundTripUs = Math.min(isRemeasured ? this.#stretch * ROUND_TRIP_US_MAX : this.#roundTripUs, tookUs);
     if (tookUs > this.#roundTripUs + QUEUE_US / 2) this.#saturatedUs = nowUs;
     const factor = Math.min(GROWTH_MAX, this.#windowUs / tookUs);
     const fitting = sample.inFlightBytes * factor + INCREASE_BYTES;
     // A fast sample never shrinks the window, because there may have been little to send.
     const least = factor < 1 ? this.#bytes * DECREASE_MAX : this.#bytes;
-    this.#bytes = Math.min(BYTES_MAX, Math.max(BYTES_MIN, least, fitting));
+    this.#bytes = Math.min(BYTES_MAX, Math.max(this.#stretch * BYTES_MIN, least, fitting));
   }
 }

@@ -234,4 +234,24 @@ describe("the congestion window between replicas", () => {
       expect(queuedUs / 1_000).toBeLessThan(300 + roundTripMs);
     },
   );
+
+  function windowAfter(roundTripsS: number[]) {
+    const window = new SendWindow();
+    let nowUs = 0;
+    for (const seconds of roundTripsS) {
+      let pieces = 0;
+      for (; window.room(nowUs) > 0; pieces++) window.sent(window.room(nowUs), nowUs);
+      nowUs += seconds * 1e6;
+      for (; pieces > 0; pieces--) window.acknowledged(nowUs);
+    }
+    return window.bytes;
+  }
+
+  it("opens on a link whose every round trip takes seconds", () => {
+    expect(windowAfter([10, 10, 10, 10])).toBeGreaterThan(400_000);
+  });
+
+  it.each([[[30]], [[0.1, 10, 10, 10]]])("does not take a pause or a queue for distance: %j s", (roundTripsS) => {
+    expect(windowAfter(roundTripsS)).toBeLessThan(20_000);
+  });
 });
