@@ -48,6 +48,8 @@ const statusSchema = z.object({
   state: z.string().max(32).optional(),
   /** Whether the replica takes part in ordering, and what it knows of the others. */
   votes: z.boolean().optional(),
+  /** The replica has lost its journal, and has not recovered yet. */
+  forgotten: z.boolean().optional(),
   peers: z
     .array(
       z.object({

@@ -14,6 +14,7 @@ const PROPOSAL_JSON =
   '{"id","state":"pending"|"approved"|"partly-done"|"done"|"void"|"expired"|"superseded","reason","approvals":[{"key","name","castMs"}],' +
   '"rejections","needed":3,"steps":[{"state","reason"}],"review":{"title","note","number","notAfterMs","dropsOldClients",' +
   '"steps":[{"type","title","fields":[{"label","value"}],"notes","fault"}],"parties","refusals","risks","warnings"}}';
+const FORCE_STOP = ["--force", "submit a change that could stop the cluster permanently"] as const;
 const AS_SHOW = "the same as kv proposal show";
 
 export function proposalCommand(io: Io): Command {
@@ -149,6 +150,7 @@ function finishCommand(io: Io): Command {
     .description("submit the remaining steps of an approved proposal")
     .addArgument(idArgument())
     .option(...READER_KEY_OPTION)
+    .option(...FORCE_STOP)
     .addOption(withoutOption())
     .addHelpText(
       "after",
@@ -238,6 +240,7 @@ function importCommand(io: Io): Command {
     .description("submit the approvals in a file signed with kv sign; the last one applies the change")
     .argument("<file>", "file that kv proposal export wrote; - for stdin")
     .option(...READER_KEY_OPTION)
+    .option(...FORCE_STOP)
     .addOption(withoutOption())
     .addHelpText("after", helpTail({ json: AS_SHOW, examples: ["kv proposal import p.json"] }))
     .action(async (path: string, options: ProposeOptions, command: Command) => {

@@ -4,7 +4,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
 import type { Asker } from "../../client/admin/network.ts";
-import { missingQuorum } from "../../client/admin/serving.ts";
+import { explainStop, missingQuorum } from "../../client/admin/serving.ts";
 import { type ClusterChoice, knownAddresses, knownView, newestFile } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
@@ -178,6 +178,8 @@ async function verdictOn(io: Io, cluster: ClusterStatus, serves: () => Promise<b
     return EXIT.REFUSED;
   }
   writeErr(io, `kv: no quorum: ${missing}\n`);
+  const stop = explainStop(replicas, cluster);
+  if (stop !== null) writeErr(io, `kv: ${stop}\n`);
   return EXIT.UNAVAILABLE;
 }
 

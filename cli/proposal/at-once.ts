@@ -75,6 +75,7 @@ async function applyStep(signing: Signing, step: Step): Promise<void> {
   };
   await replan();
   const ready = await awaitReady(signing, change, { replan });
-  if ("ready" in ready) await requireConsentToStop(invocation, options, await signing.absence(change));
+  if ("ready" in ready || ready.type === "setF")
+    await requireConsentToStop(invocation, options, await signing.absence(ready));
   await administration.order(administration.signChange(ready));
 }

@@ -1,9 +1,11 @@
 /**
  * The confirmation prompt before a change that may alter the view. If the change would stop the cluster, a user at a terminal is
- * asked even with `--yes`. Without a terminal there is only a warning, so scripts keep working.
+ * asked even with `--yes`. Without a terminal there is only a warning, so scripts keep working. A stop that may be permanent
+ * needs `--force`.
  */
-import { STOPS_CLUSTER } from "../../client/governance/absence.ts";
+import { STOPS_CLUSTER, STRANDS_CLUSTER } from "../../client/governance/absence.ts";
 import type { Finding } from "../../client/governance/review.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { ask } from "../terminal/ask.ts";
 import { writeReport } from "../terminal/io.ts";
 import type { Invocation } from "./connection.ts";
@@ -11,6 +13,8 @@ import type { ProposeOptions } from "./options.ts";
 import { warningsText } from "./text.ts";
 
 const STOPS = "THIS CHANGE WOULD STOP THE CLUSTER; read the warning above";
+const STRANDS =
+  "this change could stop the cluster permanently; wait until kv status shows that the absent replicas vote, or replace them; to proceed anyway, add --force";
 
 /** Commands that have already warned that the cluster would stop. */
 const warned = new WeakSet<Invocation>();
@@ -26,14 +30,16 @@ interface Question {
 }
 
 const stops = (warnings: readonly Finding[]): boolean => warnings.some(({ code }) => code === STOPS_CLUSTER);
+const strands = (warnings: readonly Finding[]): boolean => warnings.some(({ code }) => code === STRANDS_CLUSTER);
 
-/** @throws CommandExit (usage) unless the user consents */
+/** @throws CommandExit (usage) unless the user consents; QuorateError REFUSED */
 export async function requireConsent(
   invocation: Invocation,
   { yes, force }: ProposeOptions,
   { warnings, summary, asks = true, ...words }: Question,
 ): Promise<void> {
   const { io } = invocation;
+  if (strands(warnings) && !force) throw new QuorateError("REFUSED", STRANDS, { reason: STRANDS_CLUSTER });
   const isGrave = stops(warnings);
   // With stderr redirected, the prompt would be invisible.
   const insists = isGrave && io.stdin.isTTY && io.stderr.isTTY && !(yes && force);
@@ -48,7 +54,7 @@ export async function requireConsentToStop(
   warnings: readonly Finding[],
   summary = "change the view",
 ): Promise<void> {
-  if (!stops(warnings) || warned.has(invocation)) return;
+  if (!stops(warnings) || (warned.has(invocation) && (options.force || !strands(warnings)))) return;
   writeReport(invocation.io, "stderr", warningsText(warnings));
   await requireConsent(invocation, options, { warnings, summary: () => [summary], asks: false });
 }

@@ -1,5 +1,6 @@
 /** Determines from the replicas' reports whether the cluster can order writes, for `kv status` and the console. */
 
+import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
 import type { ReportedStatus } from "../../protocol/status.ts";
 import type { StatusAnswer } from "./replica-status.ts";
 
@@ -10,8 +11,35 @@ export function hasVotingState({ state = "voting" }: ReportedStatus): boolean {
   return VOTING.includes(state);
 }
 
+/** `votes` is also true of a replica that first has to fetch the log, or to learn that it has joined. */
 export function isVoting(status: ReportedStatus): boolean {
-  return status.votes ?? hasVotingState(status);
+  return (status.votes ?? hasVotingState(status)) && !status.recovery && status.state !== "following";
+}
+
+/** Releases up to 0.5.0 show it only in some states. */
+export function hasLostJournal({ forgotten, state, votes }: ReportedStatus): boolean {
+  return (
+    forgotten ?? (state === "forgotten" || (votes === false && (state === "catching up" || state === "following")))
+  );
+}
+
+/** For a cluster that does not serve: why running all members may not be enough, and the way out. */
+export function explainStop(
+  answers: readonly StatusAnswer[],
+  { n, f, mode }: Pick<View, "n" | "f" | "mode">,
+): string | null {
+  const listWith = (has: (status: ReportedStatus) => boolean): number[] =>
+    answers.filter(({ status }) => status && has(status)).map(({ replica }) => replica);
+  const forgotten = listWith(hasLostJournal);
+  const stateless = listWith(({ state }) => state === "transferring");
+  const wayOut = (command: string): string =>
+    `If the cluster does not resume when all members run, rescue the data with kv snapshot ${command}, and found a new cluster: see "Recover from more than f losses" in docs/operating/recovery.md`;
+  const intact = n - forgotten.length - stateless.length;
+  const canSave = intact >= weakQuorumOf({ f, mode });
+  if (forgotten.length > f)
+    return `more than f=${f} members have lost their journals, and cannot vote before the others decide (replica ${forgotten.join(", ")}). ${wayOut(canSave ? "save" : "salvage")}`;
+  if (canSave || stateless.length === 0) return null;
+  return `too few members have the state that replica ${stateless.join(", ")} must fetch. ${wayOut("salvage or from a backup")}`;
 }
 
 /** Whether the leader is among the `absent` replicas, or leaders rotate. A leader change needs n-f replicas. */

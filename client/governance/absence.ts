@@ -1,7 +1,7 @@
 /**
  * Checks which members are running before the view changes (protocol section 7, "Administrators"). A view needs n-f
  * running members, not only a quorum: a leader change waits for that many, and the new view may have another leader.
- * The reports are unproven, so the result is a warning and never a refusal.
+ * The reports are unproven, so `--force` overrides every result.
  */
 import { textOf } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -19,9 +19,9 @@ import {
   sameAddress,
 } from "../../protocol/membership/reconfiguration.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { parseStatus } from "../../protocol/status.ts";
+import { parseStatus, type ReportedStatus } from "../../protocol/status.ts";
 import type { MemberAnswer, MemberRequests } from "../admin/member-requests.ts";
-import { hasVotingState } from "../admin/serving.ts";
+import { hasLostJournal, hasVotingState, isVoting } from "../admin/serving.ts";
 import { pause } from "../base/cancelling.ts";
 import type { Clock } from "../base/ports.ts";
 import { quoted } from "../base/text.ts";
@@ -29,6 +29,8 @@ import type { Finding } from "./finding.ts";
 
 export const STOPS_CLUSTER = "STOPS_CLUSTER";
 
+/** Comes with `STOPS_CLUSTER` if starting the absent members may not help. */
+export const STRANDS_CLUSTER = "STRANDS_CLUSTER";
 export const STATUS = { path: "/status", timeoutMs: 2_000, bytesMax: 1024 * 1024 };
 /** How long to wait for a member that is not voting, as happens briefly after startup or a view change. */
 const SETTLE_MS = 1_000;
@@ -42,7 +44,12 @@ export interface AbsenceSources {
 
 export type PlannedChange = Pick<Reconfiguration, "expected" | "change">;
 
-type Absent = Map<ReplicaId, string>;
+interface Absence {
+  readonly why: string;
+  readonly forgotten?: boolean;
+}
+
+type Absent = Map<ReplicaId, Absence>;
 
 /** Steps that cannot be decoded are left out; the review refuses them. */
 export function reconfigurationsIn(steps: readonly Step[]): Reconfiguration[] {
@@ -52,7 +59,7 @@ export function reconfigurationsIn(steps: readonly Step[]): Reconfiguration[] {
   });
 }
 
-/** Returns at most one warning. Intermediate views are checked too, since each must order the next change. */
+/** Intermediate views are checked too, since each must order the next change. */
 export async function absenceWarnings(sources: AbsenceSources, changes: readonly PlannedChange[]): Promise<Finding[]> {
   const now = reachedView(sources.known());
   const stages = stagesOf(sources.crypto, sources.known().chain.newest, changes);
@@ -76,13 +83,29 @@ export async function absenceWarnings(sources: AbsenceSources, changes: readonly
       if (why !== null) absent.set(member.id, why);
     }
     unchecked.clear();
-    if (absentIn(view, absent).length > view.f) return [{ code: STOPS_CLUSTER, text: stopText(view, absent, moved) }];
+    if (absentIn(view, absent).length <= view.f) continue;
+    const strands = countLostJournals({ now, view }, absent) > view.f;
+    const stop = { code: STOPS_CLUSTER, text: stopText(view, absent, moved, strands) };
+    return strands ? [stop, STRANDS] : [stop];
   }
   const { length } = absentIn(last, absent);
   if (length === 0) return [];
   const spare = Math.max(0, last.f - length - unchecked.size);
   const text = `absent: ${absentText(last, absent)}; afterwards ${spare === 0 ? "no other replica" : `only ${spare} more`} may stop`;
   return [{ code: "ABSENT_MEMBERS", text }];
+}
+
+const STRANDS: Finding = {
+  code: STRANDS_CLUSTER,
+  text: "the stop is permanent if the absent replicas have lost their data, because they can recover only while the others decide",
+};
+
+/** How many members of `view` may lack their journals: f of the present ones, unless more say so, and every absent joiner. */
+function countLostJournals({ now, view }: { now: View; view: View }, absent: Absent): number {
+  const all = absentIn(view, absent);
+  const members = all.filter((id) => memberOf(now, id));
+  const known = members.filter((id) => absent.get(id)?.forgotten).length;
+  return Math.max(known, Math.min(members.length, now.f)) + all.length - members.length;
 }
 
 /** Warns if fewer than n-f members are running: they may form a quorum, but cannot change the leader. */
@@ -116,7 +139,7 @@ function stagesOf(crypto: Crypto, first: View, changes: readonly PlannedChange[]
   });
 }
 
-/** The member whose new address must be checked, if any. A member that must send READY proves its reachability that way. */
+/** The member whose new address must be checked, if any. A joiner is checked once it has sent its READY. */
 function placedBy(change: Change, { now, view }: { now: View; view: View }): Member | undefined {
   if ("member" in change) return awaitsReady(change) ? undefined : change.member;
   if (change.type !== "setAddress") return undefined;
@@ -129,25 +152,39 @@ function problemOf(answer: MemberAnswer): string | null {
   return answer.problem === null || ["unsupported", "refused"].includes(answer.cause) ? null : answer.problem;
 }
 
-async function whyAbsent({ members, clock }: AbsenceSources, member: Member, view: View): Promise<string | null> {
+async function readStatus({ members }: AbsenceSources, member: Member): Promise<ReportedStatus | string | null> {
+  const answer = await members.ask(member, STATUS);
+  return answer.problem === null ? parseStatus(textOf(answer.body) ?? "") : problemOf(answer);
+}
+
+async function whyAbsent(sources: AbsenceSources, member: Member, view: View): Promise<Absence | null> {
   for (let settled = false; ; settled = true) {
-    const answer = await members.ask(member, STATUS);
-    const status = answer.problem === null ? parseStatus(textOf(answer.body) ?? "") : null;
-    if (!status) return problemOf(answer);
-    const linked = view.n - (status.peers ?? []).filter(({ connected }) => !connected).length;
-    const votes = status.votes || hasVotingState(status);
-    if (votes && linked >= view.quorum) return null;
-    if (settled) return votes ? "cannot reach a quorum" : `does not vote; its state is ${quoted(status.state ?? "")}`;
-    await pause(clock, SETTLE_MS, undefined);
+    const status = await readStatus(sources, member);
+    if (typeof status === "string") return { why: status };
+    const absence = status && judgeMember(status, view);
+    if (!absence || settled) return absence;
+    await pause(sources.clock, SETTLE_MS, undefined);
   }
 }
 
-async function whyNotThere({ members }: AbsenceSources, member: Member, before?: Member): Promise<string | null> {
-  if (problemOf(await members.ask(member, STATUS)) !== null) {
-    return `no answer at its new address ${hostPort(member.host, member.clientPort)}`;
-  }
+const FORGOTTEN: Absence = { why: "has lost its journal, and has not recovered yet", forgotten: true };
+
+function judgeMember(status: ReportedStatus, view: View): Absence | null {
+  if (hasLostJournal(status)) return FORGOTTEN;
+  const votes = isVoting({ ...status, votes: status.votes || hasVotingState(status) });
+  if (!votes) return { why: `does not vote; its state is ${quoted(status.state ?? "")}` };
+  if (status.view < view.id) return { why: `is still in view ${status.view}` };
+  const linked = view.n - (status.peers ?? []).filter(({ connected }) => !connected).length;
+  return linked < view.quorum ? { why: "cannot reach a quorum" } : null;
+}
+
+async function whyNotThere(sources: AbsenceSources, member: Member, before?: Member): Promise<Absence | null> {
+  const status = await readStatus(sources, member);
+  if (typeof status === "string")
+    return { why: `no answer at its new address ${hostPort(member.host, member.clientPort)}` };
+  if (status && hasLostJournal(status)) return FORGOTTEN;
   const opensPort = before?.host === member.host && before.peerPort !== member.peerPort;
-  return opensPort ? `may be unreachable at its new peer port ${member.peerPort}` : null;
+  return opensPort ? { why: `may be unreachable at its new peer port ${member.peerPort}` } : null;
 }
 
 function absentIn({ members }: View, absent: Absent): ReplicaId[] {
@@ -156,12 +193,12 @@ function absentIn({ members }: View, absent: Absent): ReplicaId[] {
 
 function absentText(view: View, absent: Absent): string {
   return absentIn(view, absent)
-    .map((id) => `replica ${id} (${absent.get(id)})`)
+    .map((id) => `replica ${id} (${absent.get(id)?.why})`)
     .join(", ");
 }
 
 /** `moved` are the running members that change address, with their old addresses. */
-function stopText(view: View, absent: Absent, moved: readonly Member[]): string {
+function stopText(view: View, absent: Absent, moved: readonly Member[], strands = false): string {
   const { n, f, quorum, reachable, administratorThreshold } = view;
   const running = n - absentIn(view, absent).length;
   const when = running < quorum ? "" : " at the next leader change, possibly at once";
@@ -175,6 +212,6 @@ function stopText(view: View, absent: Absent, moved: readonly Member[]): string 
     `this change would stop the cluster${when}: with n=${n} and f=${f} it needs ${reachable} running replicas, and would have ${running}.`,
     `Absent: ${absentText(view, absent)}.`,
     "Start or replace them first, because a stopped cluster cannot undo the change.",
-    `To recover afterwards, bring ${reachable - running} of them back${restore}`,
+    `To recover afterwards, bring ${reachable - running} of them back${strands ? " with their data" : ""}${restore}`,
   ].join(" ");
 }

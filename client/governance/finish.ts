@@ -16,6 +16,7 @@ import { changedView, REFUSALS } from "../../protocol/membership/next-view.ts";
 import {
   awaitsReady,
   type Change,
+  completeReconfiguration,
   decodeReconfiguration,
   type Ready,
   withReady,
@@ -112,7 +113,8 @@ export class Finisher {
     const complete = signed.type === "reconfigure" ? await this.#completed(index, signed) : signed;
     const { beforeViewChange } = this.#options;
     if (signed.type === "reconfigure" && beforeViewChange) {
-      await beforeViewChange(await absenceWarnings(this.#parts, reconfigurationsIn(this.#statements)));
+      const changes = [completeReconfiguration(complete), ...reconfigurationsIn(this.#statements.slice(index + 1))];
+      await beforeViewChange(await absenceWarnings(this.#parts, changes));
     }
     await this.#parts.submit(complete, this.#wait);
   }

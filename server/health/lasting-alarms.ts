@@ -6,6 +6,8 @@ import { KEPT_HISTORY_NOTE, type KeptHistory } from "../../storage/base/kept-his
 import type { OtherHistory } from "../recovery/other-histories.ts";
 
 const MANUAL = 'see "Handle different histories" in docs/operating/recovery.md';
+const VIEWS_MISSING =
+  "the proofs of the membership changes were lost with the state; wait until another member sends them, or copy an administrator's cluster.json.views to data/journal/VIEWS and restart";
 
 export class LastingAlarms {
   readonly #wallMs: () => number;
@@ -13,6 +15,7 @@ export class LastingAlarms {
   readonly #repairs = new Map<Repair["store"], Alarm>();
   #rollback: Alarm | null = null;
   #unfounded: Alarm | null = null;
+  #views: Alarm | null = null;
   /** The alarm for a diverged history. It is read from a file in `aside/`, so it survives a restart. */
   #otherHistory: Alarm | null = null;
   /** When a weak quorum of members, but not a full quorum, was first seen with a different history. */
@@ -23,7 +26,7 @@ export class LastingAlarms {
   }
 
   get list(): readonly Alarm[] {
-    const others = [this.#rollback, this.#unfounded, this.#otherHistory].filter((alarm) => alarm !== null);
+    const others = [this.#rollback, this.#unfounded, this.#views, this.#otherHistory].filter((alarm) => alarm !== null);
     return [...this.#repairs.values(), ...others];
   }
 
@@ -34,6 +37,10 @@ export class LastingAlarms {
 
   set unfounded(detail: string | null) {
     if (detail !== this.unfounded) this.#unfounded = detail === null ? null : this.#alarm("SNAPSHOT_MISSING", detail);
+  }
+
+  set awaitsViews(waits: boolean) {
+    this.#views = waits ? this.#alarm("VIEWS_MISSING", VIEWS_MISSING) : null;
   }
 
   repaired({ store, reason, setAside }: Repair): void {

@@ -90,16 +90,17 @@ export class Health implements AdminRoutes {
   }
 
   /**
-   * The signed READY of a replica that is joining or rotating its keys. Null if the replica is far behind or has no recent root. If the
-   * newest root is old, starts a checkpoint for a later call to use.
+   * The signed READY of a replica that is joining or rotating its keys. Null if it could not vote, is far behind or has no recent root.
+   * If the newest root is old, starts a checkpoint for a later call to use.
    */
   ready(): string | null {
     const { host, config, keys } = this.#parts;
-    const proven = this.#running?.replica.requestProvenState();
+    const replica = this.#running?.replica;
+    const proven = replica?.requestProvenState();
     const { newest } = host.views.chain;
     const present = memberOf(newest, config.replica);
     const identity = present ? keys.next : keys.current;
-    if (!proven || !identity || this.#lag > READY_LAG_MAX) return null;
+    if (!proven || !identity || !replica?.core.current || this.#lag > READY_LAG_MAX) return null;
     const { signKey, boxKey } = identity;
     const member = { ...(present ?? config.member), signKey, boxKey };
     const statement = readyStatement(config.cluster.id, { view: newest.digest, member, ...proven });
@@ -353,6 +354,7 @@ function runningStatus({ replica, executor, gateway }: Running) {
     historyDigest: hex(bytesOf(executor.applied.digest)),
     level: executor.level,
     holding,
+    forgotten: replica.core.forgotten !== null,
     careful: replica.core.queue.cautious,
     timeAheadMs: Math.max(0, replica.core.time.aheadMs),
     clockErrorMs: 0 - replica.core.time.clockCorrectionMs,

@@ -126,6 +126,7 @@ export class Voters {
       const { heard, forgotten } = core.state;
       if (space.diskStalled) return "its disk is not responding";
       if (forgotten) return "it has lost its journal";
+      if (heard && !core.current) return "it has not reached the newest view";
       if (this.#contact.alarm) return "it is cut off from other members";
       if (this.#stuck) return "no leader has been able to commit a batch";
       if (heard && !halted && !draining && !space.diskFull) return null;

@@ -8,14 +8,22 @@
  * 3. Other replicas' messages about views cause only a bounded number of signature checks.
  */
 
-import { sameBytes } from "../../protocol/base/bytes.ts";
+import { EMPTY, sameBytes } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import { LINKS_PER_ANSWER_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decodeLink, encodeLink, followLinks, type Link, ViewChain } from "../../protocol/membership/view-chain.ts";
+import {
+  decodeLink,
+  encodeChain,
+  encodeLink,
+  followLinks,
+  type Link,
+  linksOfChain,
+  ViewChain,
+} from "../../protocol/membership/view-chain.ts";
 import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
-import type { StateStore } from "../../storage/base/contract.ts";
+import type { StateStore, Storage } from "../../storage/base/contract.ts";
 
 /** Minimum interval between sending view links to one replica, and between requests to it. */
 const INTERVAL_US = 200_000;
@@ -57,8 +65,9 @@ export class Views {
     return this.#chain.newest.members.some((member) => sameBytes(member.signKey, signKey));
   }
 
-  /** Adds the stored view links that the chain lacks. */
-  load(state: Pick<StateStore, "note">): void {
+  /** Adds the view links that the chain lacks, from both stores. */
+  async load(storage: Storage): Promise<void> {
+    const { state } = storage;
     let viewId = 0;
     for (let note = state.note(noteOf(0)); note; note = state.note(noteOf(viewId))) {
       if (viewId === this.#chain.newest.id) {
@@ -69,6 +78,18 @@ export class Views {
       viewId++;
     }
     this.#stored = viewId;
+    const copied = linksOfChain((await storage.readViews()) ?? EMPTY);
+    const longer = isRejection(copied)
+      ? copied
+      : followLinks(this.#parts.crypto, this.#chain, copied.slice(this.#chain.newest.id));
+    if (!isRejection(longer)) this.#chain = longer;
+  }
+
+  /** Call before a replica runs, so that its journal alone proves every view that it has batches of. */
+  async copyToJournal(storage: Storage): Promise<void> {
+    if (this.#chain.newest.id === 0) return;
+    const chain = encodeChain(this.#chain);
+    if (!sameBytes(chain, (await storage.readViews()) ?? EMPTY)) await storage.writeViews(chain);
   }
 
   /** The newest view whose chain of view links is completely on disk. */

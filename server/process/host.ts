@@ -272,7 +272,7 @@ export class Host implements HostView {
     const { journal, state } = storage;
     this.#repairs.opened(storage.repairs);
     this.#lasting.keptHistory = await storage.keptHistory();
-    this.#views.load(state);
+    await this.#views.load(storage);
     const founded = await found?.(storage);
     if (founded === "installed") return { type: "close", why: { type: "installed" } };
     this.#unfounded = founded === "gone";
@@ -396,13 +396,17 @@ export class Host implements HostView {
       transfersWithoutCheckpoint: this.#transfersWithoutCheckpoint,
       peersOf: (view) => this.#peersOf(view),
       interruption: this.#interruption,
-      asking: () => this.#resolveStart(),
+      asking: () => {
+        this.#lasting.awaitsViews = true;
+        this.#resolveStart();
+      },
       running: (stage) => this.#runs(stage),
     });
   }
 
   #runs(stage: Stage): void {
     this.#stage = stage;
+    this.#lasting.awaitsViews = false;
     this.#resolveStart();
   }
 

@@ -15,7 +15,7 @@ import { forgottenIn } from "./unfinished-recovery.ts";
 const LATER_VIEW_US = 10_000_000;
 
 const ALONE =
-  "the only replica has lost its journal, and no other replica has its data; restore the data directory or, if the cluster now has more members, start them first";
+  "the only replica has lost its journal, and no other replica has its data; restore the data directory or, if the cluster now has more members, start them first; otherwise rescue what is left with kv snapshot salvage";
 
 /** @throws QuorateError STORAGE_UNFOUNDED if this replica has lost its journal and is the only member of the newest view */
 export async function requireOtherMembers(options: {

@@ -48,12 +48,13 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
   const { parts, views, storage, kept, transfersWithoutCheckpoint, interruption } = options;
   const { clock, garbage, heap, self } = parts;
   const trees = kept?.trees ?? new Trees(parts.crypto, parts.mirrored ?? []);
-  const recovered = await (kept ? continued(kept, storage) : opened(parts, storage, trees));
+  const recovered = await (kept ? continued(kept, storage) : opened(options, trees));
   const { executor } = recovered;
   const { view } = executor;
   const reached = Math.max(view.id, storage.journal.atOpen.regency.view);
   if (views.chain.newest.id < reached && !(await linksFetched(options, view, reached))) return { type: "stopped" };
   await views.store(storage.state);
+  await views.copyToJournal(storage);
   if (views.chain.newest.id > view.id + 1 && transfersWithoutCheckpoint === 0) {
     return { type: "transfer", reason: "the newest view has different members than this replica's view" };
   }
@@ -101,20 +102,13 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
   }
 }
 
-async function opened(parts: HostParts, storage: Storage, trees: Trees): Promise<Recovered> {
+async function opened({ parts, storage, views }: ReplicaStageOptions, trees: Trees): Promise<Recovered> {
   const listener = trees.isEmpty ? undefined : trees;
   const { crypto, cluster, service, levelNewest, clientLimits, heap, garbage } = parts;
-  const recovered = await recover({
-    crypto,
-    cluster,
-    storage,
-    service,
-    levelNewest,
-    clientLimits,
-    heap,
-    garbage,
-    listener,
-  });
+  const recovered = await recover(
+    { crypto, cluster, storage, service, levelNewest, clientLimits, heap, garbage, listener },
+    views.chain,
+  );
   garbage?.collect();
   return recovered;
 }

@@ -43,12 +43,10 @@ export class Survivor {
   /** The views that the replica had stored, or the known ones if they reach further. */
   readonly chain: ViewChain;
 
-  private constructor(config: ServerConfig, storage: Storage, known: ViewChain) {
+  private constructor(config: ServerConfig, storage: Storage, chain: ViewChain) {
     this.#config = config;
     this.#storage = storage;
-    const views = new Views({ crypto, genesis: config.cluster.view, nowUs: () => 0, misbehaved: () => {} });
-    views.load(storage.state);
-    this.chain = views.chain.newest.id >= known.newest.id ? views.chain : known;
+    this.chain = chain;
   }
 
   /**
@@ -61,7 +59,10 @@ export class Survivor {
       throw new QuorateError("STORAGE_UNFOUNDED", `${dataDir} contains no data; check dataDir in ${config.file}`);
     }
     const founding = { cluster: cluster.id, replica, genesis: cluster.genesis };
-    return new Survivor(config, await openStorage({ directory: folder, founding }), known);
+    const storage = await openStorage({ directory: folder, founding });
+    const views = new Views({ crypto, genesis: cluster.view, nowUs: () => 0, misbehaved: () => {} });
+    await views.load(storage);
+    return new Survivor(config, storage, views.chain.newest.id >= known.newest.id ? views.chain : known);
   }
 
   get losses(): readonly Repair[] {

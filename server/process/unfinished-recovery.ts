@@ -17,7 +17,7 @@ export async function forgottenIn(
   const bounding = chain.at(forgotten.until ?? 1);
   const endsEarlier =
     bounding.id < view.id && forgottenFrom(chain.firstInstanceOf(bounding.id), forgotten)?.until !== null;
-  // A non-member does not count towards a view's f, so one liar too many may have answered it.
+  // As non-members, releases up to 0.5.0 journaled a bound after one answer too few.
   const isTrusted = bounding.f === 0 || bounding.mode === "cft" || memberOf(bounding, self) !== undefined;
   if (view.f > 0 || !memberOf(view, self) || !endsEarlier || !isTrusted)
     return forgottenFrom(chain.firstInstanceOf(view.id), forgotten);

@@ -7,6 +7,7 @@ import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.t
 import { HISTORY_BATCHES_MAX } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { decidedBy, type ViewChain } from "../../protocol/membership/view-chain.ts";
 import { decodeBatch, holdsReconfiguration } from "../../protocol/ordering/batch.ts";
 import { certificateChecks, isVerified } from "../../protocol/ordering/certificate.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
@@ -29,16 +30,20 @@ export interface Recovered {
 }
 
 /** @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED, LEVEL_UNKNOWN, MEMORY_FULL, CONFIG_INVALID */
-export async function recover(options: LoadOptions): Promise<Recovered> {
+export async function recover(options: LoadOptions, chain?: ViewChain): Promise<Recovered> {
   const { crypto, storage } = options;
   const { journal, state } = storage;
   const summary = await journal.summarize();
   const { applied } = state;
   const { executor, savedIndex } = await loadWithSavedIndex(options);
   const newest = summary.last > 0 ? await journal.read(summary.last) : null;
-  // Only the core leaves a view, because it waits for the view link. The others may need its vote to complete that.
+  // Without the view link, only the core leaves a view. The others may need its vote to complete that link.
   const endsView = newest !== null && newest.instance > applied.instance && holdsReconfiguration(crypto, newest.batch);
-  const decided = endsView ? newest.instance - 1 : decidedInstance({ applied: applied.instance, newest });
+  const link = newest && chain?.linkFrom(chain.at(newest.instance).id);
+  const isProven = link && decidedBy(crypto, options.cluster.id, link) === newest.digest;
+  const decided = endsView
+    ? newest.instance - (isProven ? 0 : 1)
+    : decidedInstance({ applied: applied.instance, newest });
   await replay(crypto, storage, executor, decided);
   const lastDecided: Position = executor.applied;
   const { view } = executor;

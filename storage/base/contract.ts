@@ -233,6 +233,10 @@ export interface Storage {
    * writes a note that stays until an operator deletes it.
    */
   setHistoryAside(found: Pick<KeptHistory, "detail" | "sinceMs">): Promise<KeptHistory>;
+  /** The journal's copy of the chain of views, unverified; null without one. It is set aside with the journal. */
+  readViews(): Promise<Uint8Array | null>;
+  /** Replaces that copy atomically, and syncs it. */
+  writeViews(chain: Uint8Array): Promise<void>;
   /** Reads the note of `setHistoryAside` from disk. */
   keptHistory(): Promise<KeptHistory | null>;
   diskUse(): Promise<DiskUse>;

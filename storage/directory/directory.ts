@@ -27,6 +27,8 @@ export interface Directory {
   /** Reads the note about a diverged history (kept-history.ts). */
   keptHistory(): Promise<KeptHistory | null>;
   keepHistory(kept: KeptHistory): Promise<void>;
+  readViews(): Promise<Uint8Array | null>;
+  writeViews(chain: Uint8Array): Promise<void>;
   /** Deletes a closed store, if it exists. */
   remove(place: "staging" | "removed"): Promise<void>;
   sizeBytes(what: "staging" | "aside"): Promise<number>;

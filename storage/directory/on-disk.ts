@@ -36,6 +36,7 @@ import { recoveredIn } from "./recovered.ts";
 export const FOUNDING_MARKER = "founding.json";
 
 const ASIDE = "aside";
+const VIEWS = "VIEWS";
 
 export const openStorage: OpenStorage = async ({ directory, founding, observer, reserveBytes = 0 }) => {
   const { stores: recovered, reported } = await recoveredIn(directory);
@@ -80,6 +81,18 @@ export async function prepareDirectory(options: { directory: string; clusterId: 
       cause,
     );
   }
+}
+
+async function replaceFile(folder: string, name: string, content: string | Uint8Array): Promise<void> {
+  const file = await open(join(folder, `${name}.new`), "w", 0o600);
+  try {
+    await file.writeFile(content);
+    await syncFile(file);
+  } finally {
+    await file.close();
+  }
+  await rename(join(folder, `${name}.new`), join(folder, name));
+  await syncPath(folder);
 }
 
 class DataDirectory implements Directory {
@@ -214,16 +227,20 @@ class DataDirectory implements Directory {
     const aside = join(this.#path, ASIDE);
     await this.#try("written", async () => {
       await mkdir(aside, { recursive: true, mode: 0o700 });
-      const file = await open(join(aside, `${KEPT_HISTORY_NOTE}.new`), "w", 0o600);
-      try {
-        await file.writeFile(keptHistoryText(kept));
-        await syncFile(file);
-      } finally {
-        await file.close();
-      }
-      await rename(join(aside, `${KEPT_HISTORY_NOTE}.new`), join(aside, KEPT_HISTORY_NOTE));
-      await syncPath(aside);
+      await replaceFile(aside, KEPT_HISTORY_NOTE, keptHistoryText(kept));
       await syncPath(this.#path);
+    });
+  }
+
+  /** An unreadable copy is written again. */
+  readViews(): Promise<Uint8Array | null> {
+    return readFile(join(this.#path, "journal", VIEWS)).catch(() => null);
+  }
+
+  writeViews(chain: Uint8Array): Promise<void> {
+    const path = join(this.#path, "journal");
+    return replaceFile(path, VIEWS, chain).catch((cause: unknown) => {
+      throw systemError({ store: "journal", path, what: "could not be written" }, cause);
     });
   }
 

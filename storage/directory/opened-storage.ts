@@ -105,6 +105,14 @@ export class OpenedStorage implements Storage {
     return this.#directory.keptHistory();
   }
 
+  readViews(): Promise<Uint8Array | null> {
+    return this.#directory.readViews();
+  }
+
+  writeViews(chain: Uint8Array): Promise<void> {
+    return this.#directory.writeViews(chain);
+  }
+
   async diskUse(): Promise<DiskUse> {
     const [journalBytes, stateBytes, stagingBytes, asideBytes] = await Promise.all([
       this.#stores.journal.sizeBytes(),

@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 
 /** A model and its parameters, which the header of its file explains. */
 export interface Configuration {
-  readonly model: "consensus" | "stops" | "reads";
+  readonly model: "consensus" | "stops" | "reads" | "joins";
   readonly mode: "bft" | "cft";
   /** By default the smallest cluster with f = 1. Otherwise f is the largest that n permits. */
   readonly n?: 5;

@@ -34,6 +34,8 @@
 #define REPLAY_FIRST 29
 #define JOURNAL_BEFORE_EXECUTION 30
 #define FRESH_ANSWERS 31
+#define JOINER_ANSWERS 32
+#define JOINER_BEFORE_END 33
 #define HAS(rule) (WITHOUT != rule)
 
 #if CFT

@@ -26,6 +26,7 @@ const READS = [
   "recoveredReads",
   "recoveredDecides",
 ];
+const JOINS = ["recoveredJoins", "lossAfterJoin"];
 
 const BFT = { model: "consensus", mode: "bft", liar: true, focus: "any" } as const;
 const CFT = { model: "consensus", mode: "cft", focus: "any" } as const;
@@ -37,6 +38,7 @@ const SAFE = variants<Row, Row>(
     [{ model: "stops", mode: "cft", regencies: 4 }, FLOORS],
     [{ model: "stops", mode: "bft", regencies: 3, liar: true }, [...FLOORS, "liarAfterRecovery"]],
     [{ model: "reads", mode: "cft", instances: 5 }, [...READS, "recoveredAnswers"]],
+    [{ model: "joins", mode: "bft", liar: true }, JOINS],
   ],
   [
     [
@@ -68,6 +70,9 @@ const SAFE = variants<Row, Row>(
     [{ model: "stops", mode: "cft", regencies: 5, reach: 2 }, FLOORS],
     [{ model: "stops", mode: "bft", regencies: 4, reach: 2, liar: true }, [...FLOORS, "liarAfterRecovery"]],
     [{ model: "stops", mode: "cft", n: 5, regencies: 2 }, [...FLOORS, "twoRecoveries"]],
+    [{ model: "joins", mode: "bft", n: 5, liar: true }, JOINS],
+    [{ model: "joins", mode: "cft" }, JOINS],
+    [{ model: "joins", mode: "cft", n: 5 }, JOINS],
     [{ model: "reads", mode: "bft", instances: 5, liar: true }, [...READS, "recoveredAnswers", "liarAfterRecovery"]],
   ],
 );

@@ -10,6 +10,7 @@ const LIAR = { model: "consensus", mode: "bft", liar: true, regencies: 2 } as co
 const CFT = { model: "consensus", mode: "cft", regencies: 2 } as const;
 const STOPS = { model: "stops", mode: "cft", regencies: 2 } as const;
 const READS = { model: "reads", mode: "cft", instances: 3 } as const;
+const JOINS = { model: "joins", mode: "bft", liar: true } as const;
 
 const NEEDED = variants<Row, Row>(
   [
@@ -51,6 +52,10 @@ const NEEDED = variants<Row, Row>(
     ["BOUNDED_STOP", "floor lemma", { ...STOPS, regencies: 3 }],
     ["JOURNAL_BEFORE_EXECUTION", "fresh reads", READS],
     ["REPLAY_FIRST", "fresh reads", READS],
+    ["JOINER_ANSWERS", "one vote", JOINS],
+    ["JOINER_BEFORE_END", "one vote", JOINS],
+    ["FRESH_ANSWERS", "one vote", JOINS],
+    ["PASSIVE", "one vote", { model: "joins", mode: "cft" }],
   ],
 );
 

@@ -2,6 +2,7 @@
 
 import { type Digest, EMPTY, sameBytes } from "../../protocol/base/bytes.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
+import { encodeStep } from "../../protocol/governance/statements.ts";
 import { changedView } from "../../protocol/membership/next-view.ts";
 import {
   type Address,
@@ -34,7 +35,7 @@ export function addressAt(host: string): Address {
 }
 
 /** The member that the machine with this id would be. */
-function joiner(id: ReplicaId): Member {
+export function joiner(id: ReplicaId): Member {
   const { signKey, boxKey } = identityOf(`replica ${id}`);
   return { id, signKey, boxKey, ...addressAt(`r${id}`) };
 }
@@ -94,6 +95,13 @@ export class Administrator {
     this.#hand({ type: "reconfigure", number: 1, notAfterMs: WALL_START_MS + YEAR_MS, body }, signer, {
       ready: attached,
     });
+  }
+
+  invitationFor(member: Member): Uint8Array {
+    const { crypto, cluster } = this.#world;
+    const { signKey, signSeed } = this.#identity;
+    const statement = { ...encodeStep("invite", member), number: this.#wallMs, notAfterMs: this.#wallMs + 600_000 };
+    return encodeSignedStatement(signStatement(cluster.id, statement, [{ signKey, sign: crypto.signer(signSeed) }]));
   }
 
   /** The time by a clock that is right. */

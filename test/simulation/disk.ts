@@ -34,6 +34,7 @@ class Medium {
   keys: string[] = [];
   values = new Map<string, Uint8Array>();
   files = new DiskFiles();
+  views: Uint8Array | null = null;
   /** Keys that the newest write put. */
   newest: ReadonlySet<string> = new Set();
   /** The generation that holds it open, or -1. */
@@ -49,6 +50,7 @@ class Medium {
     copy.keys = [...this.keys];
     copy.values = new Map(this.values);
     copy.files = this.files.durable();
+    copy.views = this.views;
     copy.newest = this.newest;
     copy.#older = new Map(this.#older);
     return copy;
@@ -364,6 +366,8 @@ export class SimulatedDisk {
         change(() => {
           this.#keptHistory = kept;
         }),
+      readViews: async () => this.#media.get("journal")?.views ?? null,
+      writeViews: (views) => change(() => Object.assign(this.#media.get("journal") ?? {}, { views })),
       remove: async (place) => {
         if (this.#media.has(place)) await change(() => this.#media.delete(place));
       },

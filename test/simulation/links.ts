@@ -23,6 +23,10 @@ export interface LinkPort {
   readonly encrypts: boolean;
   /** It takes only encrypted links (`Links.requireEncryption`). */
   mustEncrypt: boolean;
+  /** The replicas that it links to; by default all. */
+  readonly peers?: ReadonlySet<ReplicaId> | undefined;
+  /** The view links that it presents to a peer which refuses the link, and what takes those of another. */
+  readonly chain?: { present(): Payloads; take(links: Payloads): void };
   onMessages(from: ReplicaId, payloads: readonly Uint8Array[]): void;
   onProgress?(from: ReplicaId, progress: Progress): void;
   onTiming?(answer: () => void): void;
@@ -270,9 +274,15 @@ export class LinkHub {
       this.#dialSoon(pair);
       return;
     }
+    const ports = [low, high] as const;
+    const willing = SIDES.filter((side) => ports[side].peers?.has(pair.identities[1 - side] as ReplicaId) ?? true);
+    if (willing.length < SIDES.length) {
+      for (const side of willing) ports[1 - side]?.chain?.take(ports[side].chain?.present() ?? []);
+      if (willing.length > 0) this.#dialSoon(pair);
+      return;
+    }
     pair.stream?.abandon();
     for (const side of SIDES) this.#lost(pair, side);
-    const ports = [low, high] as const;
     const tell = (side: Side): void => {
       pair.told[side] = ports[side];
       ports[side].onConnected(pair.identities[1 - side] as ReplicaId);

@@ -22,7 +22,7 @@ import type { Gateway, TimedLinks } from "../../server/network/base/contract.ts"
 import { VOCABULARY } from "../../server/network/links/vocabulary.ts";
 import type { Clock } from "../../server/ports/clock.ts";
 import { Host } from "../../server/process/host.ts";
-import type { HostParts, LinkListener } from "../../server/process/host-contract.ts";
+import type { HostParts, LinkListener, Peers } from "../../server/process/host-contract.ts";
 import type { Driver } from "../../server/replica/driver.ts";
 import { RequestHooks, type RequestToVerify } from "../../server/requests/request-hooks.ts";
 import type { Executor } from "../../server/service/executor.ts";
@@ -36,7 +36,7 @@ import type { Answer, Attacker, Outgoing } from "./contract.ts";
 import { identityOf, identityOfMember } from "./crypto.ts";
 import { SimulatedDisk } from "./disk.ts";
 import type { GatewayHub, SimulatedGateway } from "./gateway.ts";
-import type { LinkHub } from "./links.ts";
+import type { LinkHub, LinkPort } from "./links.ts";
 import { RELEASED_VOCABULARY } from "./release.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { stallingHeap } from "./stalling-heap.ts";
@@ -135,6 +135,8 @@ export class Machine {
   mayStall = false;
   /** A start found its data in a view whose link it lacked, and waited for the others. */
   awaitedLinks = false;
+  /** Like a real replica, it links only to members, former members and invited replicas. */
+  choosesPeers = false;
   host: Host | null = null;
   #service: RootedService | null = null;
   #executor: Executor | null = null;
@@ -221,7 +223,7 @@ export class Machine {
       identityOf: (view) => this.#identityIn(view),
       crypto: { ...crypto, signer: (seed) => this.#signer(seed) },
       openStorage: (founding) => this.#open(founding),
-      openLinks: async (listener) => this.#links(process, listener),
+      openLinks: async (listener, peers) => this.#links(process, listener, peers),
       openGateway: async (replica, view) => this.#openGateway(process, replica, view),
       service: (state, level) => {
         const wakeMs = (): number | null => this.#wakeMs;
@@ -510,7 +512,7 @@ export class Machine {
 
   // ---- what enters and leaves
 
-  #links(process: number, listener: LinkListener): TimedLinks {
+  #links(process: number, listener: LinkListener, { view, others }: Peers): TimedLinks {
     const { links } = this.parts;
     const queues = new Map<ReplicaId, Uint8Array[]>();
     let reported: Uint8Array | null = null;
@@ -537,8 +539,15 @@ export class Machine {
         if (nonce !== null) links.echo(this.number, peer, () => enter(() => roundTrips.echoed(peer, nonce)));
       }
     });
-    links.attach({
+    const peers = this.choosesPeers ? new Set([...view.members, ...others].map(({ id }) => id)) : undefined;
+    const take = (presented: readonly Uint8Array[]): void => {
+      const proven = [...(this.host?.views.leadingOn(presented).proven ?? [])];
+      if (proven.length > 0) listener.onMessage(this.self, { type: "LINKS", view: 0, regency: 0, links: proven }, 0);
+    };
+    const port: LinkPort = {
       machine: this.number,
+      peers,
+      chain: { present: () => this.host?.views.encodedFrom(0) ?? [], take: (all) => enter(() => take(all)) },
       vocabulary: this.levelNewest < LEVEL_NEWEST ? RELEASED_VOCABULARY : VOCABULARY,
       encrypts: this.levelNewest >= LEVEL_3,
       mustEncrypt: false,
@@ -547,7 +556,8 @@ export class Machine {
       onTiming: enter,
       onConnected: (peer) => enter(() => listener.onConnected(peer)),
       onDisconnected: (peer) => enter(() => listener.onDisconnected(peer)),
-    });
+    };
+    links.attach(port);
     return {
       ...NO_LINKS,
       send,
@@ -556,6 +566,7 @@ export class Machine {
         for (const [peer, payloads] of queues) this.#leave(peer, payloads);
         queues.clear();
       },
+      admit: ({ id }) => alive() && peers?.add(id) && links.attach(port),
       punish: (peer) => links.punish(this.number, peer),
       connected: () => links.connected(this.number),
       knows: (peer, type) => links.knows(this.number, peer, type),

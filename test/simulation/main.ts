@@ -6,6 +6,7 @@ import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { runCoreSchedules } from "./core-schedules-main.ts";
 import { runGuided } from "./guided.ts";
+import { runMembers } from "./members/command.ts";
 import { runOverload } from "./overload/command.ts";
 import { drawOddPlan } from "./plan.ts";
 import { planted } from "./planted.ts";
@@ -31,7 +32,8 @@ const USAGE = `npm run sim -- [options]
   --guided ...   the search for schedules close to trouble
   --progress ... the search for calls that wait too long, and for needless leader changes
   --overload ... the grid of slow disks, thin links and bursts, compared with its records
-Each of the last five has options of its own: add --help.`;
+  --members ...  the search for accepted changes of members that stop the cluster
+Each of the last six has options of its own: add --help.`;
 
 /** Ways of running that have a command line of their own. */
 const WAYS: Readonly<Record<string, (args: readonly string[]) => Promise<number>>> = {
@@ -40,6 +42,7 @@ const WAYS: Readonly<Record<string, (args: readonly string[]) => Promise<number>
   "--guided": runGuided,
   "--progress": runProgress,
   "--overload": runOverload,
+  "--members": runMembers,
 };
 
 const SEEDS = 1_000;

@@ -17,6 +17,7 @@ const STAGES: Readonly<Record<string, string>> = {
   seeds: `npm run sim -- --from ${seed} --seeds 300`,
   distant: `npm run sim -- --from ${seed} --seeds 50 --distant`,
   recovery: `npm run sim -- --recovery --from ${seed} --seeds 1000`,
+  members: `npm run sim -- --members --from ${seed} --seeds 1000`,
   cores: `npm run sim -- --core --from ${seed} --seeds 300`,
   progress: `npm run sim -- --progress --from ${seed} --seeds 300 --mutate 120`,
   overload: "npm run sim -- --overload",

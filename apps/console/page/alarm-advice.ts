@@ -23,6 +23,7 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   ROLLED_BACK: "find out whether an old copy was restored, or the disk lost writes",
   ROOT_MISMATCH:
     "check the disk of the replica that differs from the others. A replica that differs from a quorum repairs itself",
+  VIEWS_MISSING: "wait, or copy an administrator's `cluster.json.views` to `data/journal/VIEWS` and restart",
   SNAPSHOT_MISSING: "wait, or copy `charter.json` or `data/snapshot` from a founding member and restart",
   TIME_AHEAD: "no action is needed, but find out why the clocks were ahead: see docs/operating/troubleshooting.md",
   UNREACHABLE:

@@ -81,6 +81,8 @@ export class ViewEnd {
   }
 
   decided(candidate: Candidate, previous: Digest): void {
+    // A batch from the log comes without any ACCEPT.
+    this.#opens(candidate.batch.instance);
     this.#last = { candidate, previous };
     this.#tryProve();
   }

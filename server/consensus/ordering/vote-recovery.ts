@@ -8,9 +8,11 @@
  * 2. The journal does not grow before enough members have answered, or its end would hide forgotten votes after another crash.
  * 3. Recovery uses only answers given to this core, at least `view.rememberers` of them.
  * 4. Recovery ends when journal and state are beyond everything that was lost: its votes and replies, its regency and its STOPs.
+ * 5. A joiner has recovered once the answers prove that its view had not ended before the loss, because it has then never voted.
  */
 
 import { EMPTY } from "../../../protocol/base/bytes.ts";
+import type { Batch } from "../../../protocol/ordering/batch.ts";
 import { certificateChecks, type SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import { type MessageOf, writeStatement } from "../../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -20,6 +22,7 @@ import type { Milestones } from "../state/milestones.ts";
 import { type Regency, reachFrom } from "../state/regency.ts";
 import { type Forgotten, type Start, UNBOUNDED } from "../state/restart.ts";
 import { isNewer } from "../state/selection.ts";
+import { viewAfter } from "./proposal.ts";
 
 type Offer = MessageOf<"OFFER">;
 type WrittenVote = NonNullable<Offer["yourWrite"]>;
@@ -53,6 +56,8 @@ export class VoteRecovery implements Listener {
   #bound: { readonly until: number; readonly sinceUs: number } | null = null;
   #heard: boolean;
   #over = false;
+  /** Only known while the journal is lost. */
+  #endDecided = false;
   #recoveredIn = 0;
   #journaling = false;
   #askedUs = Number.NEGATIVE_INFINITY;
@@ -129,6 +134,10 @@ export class VoteRecovery implements Listener {
   accountFor({ instance, regency }: { readonly instance: number; readonly regency: number }): void {
     const horizon = this.#horizon;
     this.#horizon = { instance: Math.max(horizon.instance, instance), regency: Math.max(horizon.regency, regency) };
+  }
+
+  onDecided(_: unknown, batch: Batch): void {
+    if (this.#forgotten && viewAfter(this.#context.crypto, this.#context.view, batch)) this.#endDecided = true;
   }
 
   onViewLink(): void {
@@ -259,16 +268,21 @@ export class VoteRecovery implements Listener {
    */
   get #floor(): number | null {
     const wanted = [...this.#testimonies.values()].map(({ wanted }) => wanted).sort((a, b) => a - b);
-    return wanted[this.#context.view.rememberers - 1] ?? null;
+    const { view, observes } = this.#context;
+    // A non-member does not count towards f, so one more of the members may lie.
+    const needed = view.rememberers + (observes && view.weakQuorum > 1 ? 1 : 0);
+    return wanted[needed - 1] ?? null;
   }
 
-  /** A non-member does not count towards the view's f, so the answers that it gets bound nothing. It recovers once it has joined. */
   #recover(): void {
-    if (!this.#bound || this.#journaling || this.#context.observes) return;
+    if (!this.#bound || this.#journaling) return;
     const { until, sinceUs } = this.#bound;
     const floor = this.#floor ?? Number.POSITIVE_INFINITY;
     const { executedUpTo, certifiedUpTo } = this.#milestones;
-    if (this.#regency.number < floor) this.#askForFloor(floor, sinceUs);
+    const { view, self, observes } = this.#context;
+    if (observes) {
+      if (self >= view.idsBelow && executedUpTo >= until - 1 && !this.#endDecided) this.#remember(until, floor);
+    } else if (this.#regency.number < floor) this.#askForFloor(floor, sinceUs);
     else if (Math.min(certifiedUpTo, executedUpTo) > until) this.#remember(until, floor);
   }
 

@@ -1,6 +1,7 @@
 /** A cluster as `kv init` makes it, on a network without faults, and programs that use it through the SDK. */
 
 import type { Transport } from "../../../client/base/ports.ts";
+import type { ViewStore } from "../../../client/connections/view-follower.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { open } from "../../../client/open.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";
@@ -64,7 +65,12 @@ export class FaultFreeWorld extends World {
     return result;
   }
 
-  connect(name: string, endpoint: number, transport: Transport = this.transport(endpoint)): Promise<Kv<string>> {
+  connect(
+    name: string,
+    endpoint: number,
+    transport: Transport = this.transport(endpoint),
+    more: { views?: ViewStore; timeoutMs?: number } = {},
+  ): Promise<Kv<string>> {
     const { file: cluster, crypto, clock } = this;
     const identity = identityOf(`client ${name}`);
     return open<string>({
@@ -75,6 +81,7 @@ export class FaultFreeWorld extends World {
       clock,
       sessionNumbers: this.#numbers,
       timeoutMs: 60_000,
+      ...more,
     });
   }
 

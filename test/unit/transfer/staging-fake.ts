@@ -119,6 +119,8 @@ export class FakeStorage implements Storage {
   condemn = unused;
   setHistoryAside = unused;
   keptHistory = unused;
+  readViews = unused;
+  writeViews = unused;
   shrink = async (): Promise<boolean> => true;
 
   diskUse = unused;
