@@ -377,6 +377,7 @@ export class Host implements HostView {
         views: this.#views,
         storage,
         peers: this.#peersOf(this.#views.chain.newest),
+        transfersWithoutCheckpoint: this.#transfersWithoutCheckpoint,
         interrupted,
         running: (transfer, links) => this.#runs({ type: "transfer", transfer, storage, links }),
         viewsGrew: () => this.#interruption.now(),

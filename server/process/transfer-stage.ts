@@ -6,7 +6,7 @@ import { isRejection, type Rejection } from "../../protocol/base/errors.ts";
 import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
-import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { Storage } from "../../storage/base/contract.ts";
 import { removalsUpTo, retirementWithoutState } from "../membership/retirement.ts";
 import type { Views } from "../membership/views.ts";
@@ -22,10 +22,22 @@ export interface TransferStageOptions {
   readonly views: Views;
   readonly storage: Storage;
   readonly peers: Peers;
+  readonly transfersWithoutCheckpoint: number;
   readonly interrupted: Promise<null>;
   readonly running: (transfer: Transfer, links: Links) => void;
   /** Called when the state must now be fetched from the members of a newer view. */
   readonly viewsGrew: () => void;
+}
+
+/**
+ * A member that has just been removed may be needed for the state, and runs in the new view until enough members have arrived. So every
+ * second attempt asks the previous members, if this replica's state is in their view, where it trusts any W of them anyway.
+ */
+function chooseSources({ views, storage, peers: { view }, transfersWithoutCheckpoint }: TransferStageOptions): View {
+  const { instance } = storage.state.applied;
+  const own = views.chain.at(instance + 1);
+  const hasLeaver = own.id === view.id - 1 && own.members.some(({ id }) => !memberOf(view, id));
+  return hasLeaver && transfersWithoutCheckpoint % 2 === 1 ? { ...own, id: view.id } : view;
 }
 
 /**
@@ -64,7 +76,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
   };
   const fault = (from: ReplicaId, code: string): void => observer.fault("message", from, code);
   const transfer = new Transfer({
-    cluster,
+    cluster: { ...cluster, view: chooseSources(options) },
     views,
     self,
     crypto,

@@ -110,8 +110,10 @@ export class MembersRun {
       while (random.chance(0.55)) trouble.fail(random.pick(trouble.members));
       if (random.chance(0.3)) await this.#requireService();
       while (random.chance(0.2)) trouble.disturb(random.pick(trouble.members));
+      if (random.chance(0.15)) await this.#requireService(20);
       if (random.chance(0.1)) trouble.switchOff(random.pick(trouble.members));
       await this.#apply(this.#drawChanges());
+      if (random.chance(0.3)) trouble.fail(random.pick(trouble.members));
       await this.#requireService();
       if (!random.chance(0.2)) continue;
       for (const machine of trouble.members) trouble.disturb(machine, "damage");
@@ -182,9 +184,12 @@ export class MembersRun {
     if (random.chance(0.4)) trouble.restartEmpty(machine);
     await awaitReady();
     if (machine.replica?.core.forgotten) throw new Violation("views", `${machine.name} is READY, but cannot vote`);
-    if (random.chance(0.2)) trouble.restartEmpty(machine);
-    if (random.chance(0.3)) trouble.disturb(machine);
-    if (random.chance(0.3) && trouble.spare >= 0) await this.#requireService();
+    if (random.chance(0.12)) trouble.restartEmpty(machine);
+    if (random.chance(0.15)) trouble.disturb(machine);
+    if (random.chance(0.25) && trouble.spare >= 0) {
+      trouble.disturb(machine, "lag");
+      await this.#requireService(20);
+    }
     return change.type === "add"
       ? administrator.adding(machine.self)
       : administrator.replacing(change.id, machine.self);
@@ -214,7 +219,7 @@ export class MembersRun {
   }
 
   /** A new client, which has `cluster.json.views`, finds the last write and adds some. */
-  async #requireService(): Promise<void> {
+  async #requireService(writes = this.#random.pick([1, 1, 1, 3, 20])): Promise<void> {
     const world = this.#world;
     const views = { load: () => encodeChain(world.chain), save: () => undefined };
     const timeoutMs = PATIENCE_US / 1_000;
@@ -224,7 +229,7 @@ export class MembersRun {
     const kv = await world.connect("writer", 0, undefined, { views, timeoutMs }).catch(stalled);
     const found = Number((await kv.get("k").catch(stalled))?.value ?? 0);
     if (found !== this.#written) throw new Violation("durability", `write ${this.#written} is lost`);
-    for (let left = this.#random.pick([1, 1, 3, 20]); left > 0; left--)
+    for (let left = writes; left > 0; left--)
       await kv.put("k", `${++this.#written}`).catch(stalled);
     await kv.close();
     this.#note(`served in view ${world.view.id}, up to instance ${world.decided}`);

@@ -27,7 +27,7 @@ function watched() {
     lastDecided: { instance: 5 },
   };
   const replica = {
-    core: { state },
+    core: { current: true, state },
     readiness: { draining: false },
     space: { diskFull: false, diskStalled: false },
     place: () => ({ view: 0, regency: 0 }),
