@@ -37,7 +37,7 @@ export class UnknownOutcomeError extends QuorateError {
   override name = "UnknownOutcomeError";
   /** Identifies the write: pass it to `outcome()`. */
   readonly requestId: RequestId;
-  /** "executed": the write was executed, but its result did not come from a quorum. */
+  /** "executed": a quorum executed the write, so linearizable reads see it, but its result is not available. */
   readonly outcome: "unknown" | "executed";
 
   constructor(

@@ -277,8 +277,8 @@ export class Requests {
   /** Rejects one call. The request continues if other callers wait for it. */
   giveUp(call: Call, error: unknown): void {
     const { entry } = call;
-    // The write was executed if a weak quorum, and so a correct replica, has replied OK.
-    const executed = entry?.lane === "write" && entry.votes.countStatus("OK") >= this.#replicas.view.weakQuorum;
+    // A weak quorum would prove the execution, but the quorum of a later read could still miss the write.
+    const executed = entry?.lane === "write" && entry.votes.countStatus("OK") >= this.#replicas.view.quorum;
     this.#calls.reject(call, executed ? asExecuted(error) : error);
     if (!entry || entry.open > 0 || entry.abandoned) return;
     this.#router.failed(entry, "givenUp", this.#clock.monotonicMs());

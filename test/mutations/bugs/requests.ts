@@ -361,4 +361,13 @@ export const BUGS: readonly Mutation[] = [
       },
     ],
   },
+  {
+    name: "executed-by-a-weak-quorum",
+    breaks: "safety",
+    rule: '3: the outcome is "executed" only after a quorum of replies',
+    foundBy: "test/unit/client/session/session-ending.test.ts",
+    file: "client/requests/requests.ts",
+    find: 'countStatus("OK") >= this.#replicas.view.quorum',
+    replace: 'countStatus("OK") >= this.#replicas.view.weakQuorum',
+  },
 ];

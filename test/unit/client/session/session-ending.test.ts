@@ -16,11 +16,28 @@ describe("a client request that goes through consensus", () => {
     cluster.replica(1).behaviour = behaviours.silent;
     const error = await errorOf(clock, kv.put("a", "2", { timeoutMs: 2_000 }), 2_100);
     expect(error).toBeInstanceOf(UnknownOutcomeError);
-    expect(error).toMatchObject({ code: "UNKNOWN_OUTCOME", outcome: "executed" });
+    expect(error).toMatchObject({ code: "UNKNOWN_OUTCOME", outcome: "unknown" });
     // One replica alone may lie about the execution.
     for (const replica of cluster.replicas.slice(1)) replica.behaviour = behaviours.silent;
     cluster.replica(0).behaviour = null;
     expect(await errorOf(clock, kv.put("a", "3", { timeoutMs: 100 }), 200)).toMatchObject({ outcome: "unknown" });
+  });
+
+  test.for([
+    { mode: "cft", n: 3, replies: 1, outcome: "unknown" },
+    { mode: "cft", n: 3, replies: 2, outcome: "executed" },
+    { mode: "bft", n: 4, replies: 2, outcome: "unknown" },
+    { mode: "bft", n: 4, replies: 3, outcome: "executed" },
+  ] as const)("times out or aborts as $outcome after $replies of $n replies without the result", async (row) => {
+    const { mode, n, replies, outcome } = row;
+    const { clock, cluster, kv } = await connected({ mode, n });
+    for (const [at, replica] of cluster.replicas.entries())
+      replica.behaviour = at < replies ? behaviours.withholding : behaviours.silent;
+    const caller = new AbortController();
+    const aborted = kv.put("a", "1", { signal: caller.signal });
+    expect(await errorOf(clock, kv.put("b", "1", { timeoutMs: 2_000 }), 2_100)).toMatchObject({ outcome });
+    caller.abort();
+    expect(await errorOf(clock, aborted)).toMatchObject({ code: "ABORTED", outcome });
   });
 
   test("needs 4 matching results, not 2f+1, for n = 6 and f = 1", async () => {
