@@ -8,7 +8,7 @@ import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
 import { REPLICA_ID_MAX, REPLICAS_MAX } from "../../protocol/base/limits.ts";
 import { hostPort, requireValidHost } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { changedView, REFUSALS } from "../../protocol/membership/next-view.ts";
+import { addressUsed, changedView, REFUSALS, type RefusalCode } from "../../protocol/membership/next-view.ts";
 import { type Address, type Change, readyOf, sameAddress } from "../../protocol/membership/reconfiguration.ts";
 import {
   faultsTolerated,
@@ -48,7 +48,7 @@ export function planOf(crypto: Crypto, view: View, change: Change, reached = vie
   const made = changedView(crypto, view, { change, instance: readyOf(change)?.instance ?? 0 });
   if ("refused" in made) {
     const { refused } = made;
-    const why = refused === "SIZES" ? sizesRefused(view, change) : REFUSALS[refused];
+    const why = refusalText(view, change, refused);
     throw new QuorateError("REFUSED", `the change is refused: ${why} (${refused})`, { reason: refused });
   }
   const { mode } = view;
@@ -59,6 +59,23 @@ export function planOf(crypto: Crypto, view: View, change: Change, reached = vie
   const after = sizes(made.view);
   const notes = notesOn(view, { change, before, after, reached });
   return { text: textOf(view, change), view: view.id, next: made.view, before, after, notes };
+}
+
+function refusalText(view: View, change: Change, refused: RefusalCode): string {
+  if (refused === "SIZES") return sizesRefused(view, change);
+  if (refused === "ID_USED" && "member" in change) return `${REFUSALS.ID_USED}; ${idAdvice(view, change)}`;
+  return REFUSALS[refused];
+}
+
+function idAdvice(view: View, change: Extract<Change, { member: Member }>): string {
+  const { member } = change;
+  // After a repeated command, nobody must be told to stop a member.
+  const present = memberOf(view, member.id);
+  if (present && (sameBytes(present.signKey, member.signKey) || sameAddress(present, member)))
+    return `replica ${present.id} at ${place(present)} is already a member`;
+  const replaces = change.type === "replace" && addressUsed(view.members, member) ? ` --replaces ${change.id}` : "";
+  const again = `repeat its kv init --join or kv party init --join with --id ${view.idsBelow}${replaces} and an empty --dir`;
+  return `stop the new replica at ${place(member)}, ${again}, start it, and use its new file here`;
 }
 
 function sizesRefused(view: View, change: Change): string {
@@ -161,6 +178,8 @@ function notesOn(
   }
   if ("member" in change && change.member.id > view.idsBelow + IDS_SKIPPED_MAX) {
     notes.push(`replica ids must increase, so only ${REPLICA_ID_MAX - change.member.id} will remain for new replicas`);
+  } else if ("member" in change && change.member.id > view.idsBelow) {
+    notes.push(`afterwards no replica with an id below ${change.member.id} can join; if one is waiting, add it first`);
   }
   if (change.type === "setAddress") notes.push(moveNote(view, reached, change));
   if (change.type === "administrators") notes.push(...administratorNotes(view, change));

@@ -232,6 +232,18 @@ describe("membership changes with kv view", () => {
     expect((await kv("view", "replace", "1", file, "--yes")).err).toBe(err.split("\n").slice(-2).join("\n"));
   });
 
+  test("add points out that it skips an id, and says how to prepare the skipped replica again", async () => {
+    const [fourth, fifth] = [await prepared(4), await prepared(5)];
+    expect((await kv("view", "add", fifth, "--yes")).err).toContain("no replica with an id below 5 can join");
+    expect(await kv("view", "add", fourth, "--yes")).toMatchObject({
+      code: 4,
+      err: expect.stringMatching(/stop the new replica at 127.0.0.1:7040, repeat its kv init --join .* --id 6 /),
+    });
+    expect((await kv("view", "add", fifth, "--yes")).err).toContain(
+      "5 at 127.0.0.1:7050 is already a member (ID_USED)",
+    );
+  });
+
   test("add shows its plan again and applies it after a compatible concurrent view change", async () => {
     const file = await prepared(4, { status: 404 });
     duringWait(() => {
