@@ -15,7 +15,6 @@ import { readVariable } from "../files/environment.ts";
 import { refuseReadable } from "../files/key-file-access.ts";
 import { systemCause } from "../files/system-cause.ts";
 import { usableCores } from "../files/usable-cores.ts";
-import { sameBytes } from "../protocol/base/bytes.ts";
 import { type ErrorCode, isRejection, QuorateError } from "../protocol/base/errors.ts";
 import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, CHECKPOINT_PERIOD, DISK_RESERVE_BYTES } from "../protocol/base/limits.ts";
 import { clusterFileFrom, fileText, jsonFileText, refuseKeyAsPath } from "../protocol/config/file-text.ts";
@@ -33,7 +32,7 @@ import {
   withSetting,
 } from "../protocol/config/setting-variables.ts";
 import { variableFault } from "../protocol/config/variable-text.ts";
-import type { Identity, Role } from "../protocol/crypto/identity.ts";
+import { type Identity, type Role, sameKeys } from "../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../protocol/crypto/node.ts";
 import {
   ADDRESSES_SUFFIX,
@@ -45,6 +44,7 @@ import { type Cluster, type ClusterFile, clusterOf, firstIssue } from "../protoc
 import { decodeChain, VIEWS_SUFFIX } from "../protocol/membership/view-chain.ts";
 import { BANDWIDTH_MBIT_MIN } from "../protocol/ordering/progress.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../protocol/ordering/view.ts";
+import { FOUNDING_MARKER } from "../storage/directory/on-disk.ts";
 import { areErased } from "./ports/erase-keys.ts";
 
 export { FOUNDING_MARKER, prepareDirectory as prepareDataDirectory } from "../storage/directory/on-disk.ts";
@@ -219,7 +219,10 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
   }
   const addresses = readAddresses(`${clusterPath}${ADDRESSES_SUFFIX}`, cluster.view);
   const keyPath = beside(node.keyFile);
-  const identity = naming(sources.get("keyFile"), () => replicaIdentity(keyPath, member, clusterPath));
+  const dataDir = beside(node.dataDir);
+  const identity = naming(sources.get("keyFile"), () =>
+    replicaIdentity({ keyPath, member, cluster, clusterPath, dataDir }),
+  );
   const token = naming(sources.get("admin.tokenFile"), () => tokenOf(node.admin?.tokenFile, beside));
   // Read the files now, while an error can still name the variable. Their content is checked later.
   for (const [field, named] of Object.entries(node.tls ?? {})) {
@@ -241,7 +244,7 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
     addresses,
     keyPath,
     identity,
-    dataDir: beside(node.dataDir),
+    dataDir,
     ...hosts,
     listen: listenOf(addresses ? reachedAt(addresses, cluster.view, member) : member, hosts),
     admin: node.admin ? { access: node.admin.access, token } : null,
@@ -473,11 +476,16 @@ export function readKeyFile(file: string, role: Role): Identity {
  */
 export const ROTATED_SUFFIX = ".rotated";
 
-function replicaIdentity(keyPath: string, member: Member, clusterPath: string): Identity {
+/** Refuses only keys that cannot come from a rotation. `ReplicaKeys` checks the others against the views. */
+function replicaIdentity(
+  at: Pick<ServerConfig, "keyPath" | "member" | "cluster" | "clusterPath" | "dataDir">,
+): Identity {
+  const { keyPath, member, cluster, clusterPath, dataDir } = at;
   refuseRetired(keyPath, member.id);
   const identity = readKeyFile(keyPath, "replica");
-  if (existsSync(`${keyPath}${ROTATED_SUFFIX}`)) return identity;
-  if (!sameBytes(identity.signKey, member.signKey) || !sameBytes(identity.boxKey, member.boxKey)) {
+  if (sameKeys(identity, member) || existsSync(`${keyPath}${ROTATED_SUFFIX}`)) return identity;
+  const isFirstStart = existsSync(resolve(dataDir, FOUNDING_MARKER));
+  if (isFirstStart || cluster.view.members.some((other) => sameKeys(identity, other))) {
     const why = `its public keys do not match those of replica ${member.id} in ${clusterPath}; use that replica's key file`;
     throw new QuorateError("KEY_FILE_INVALID", `${keyPath}: ${why}`, { file: keyPath, replica: member.id });
   }

@@ -3,7 +3,7 @@
  * is the SHA-256 of its public keys. Two identities derive a permanent MAC key for each purpose with X25519 and HKDF.
  */
 import nacl from "tweetnacl";
-import { bytesOf, concat, type Digest, fromHex, hex, inThisRealm, ownCopyOf, utf8 } from "../base/bytes.ts";
+import { bytesOf, concat, type Digest, fromHex, hex, inThisRealm, ownCopyOf, sameBytes, utf8 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
 import type { Crypto, MacKey } from "./contract.ts";
 
@@ -49,6 +49,10 @@ export function publicKeysBytes(keys: PublicKeys): Uint8Array {
 
 export function publicKeysFrom(bytes: Uint8Array): PublicKeys {
   return { signKey: ownCopyOf(bytes.subarray(0, 32)), boxKey: ownCopyOf(bytes.subarray(32, 64)) };
+}
+
+export function sameKeys(one: PublicKeys, other: PublicKeys): boolean {
+  return sameBytes(one.signKey, other.signKey) && sameBytes(one.boxKey, other.boxKey);
 }
 
 export function clientIdOf(crypto: Crypto, keys: PublicKeys): Digest {

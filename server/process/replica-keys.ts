@@ -1,13 +1,16 @@
 /**
  * The replica's keys in each view (protocol section 7). `kv init --rotate-key` writes new keys to a `.next` file next to the key file. When
  * a view names them, the replica uses them, and that file replaces the key file.
+ *
+ * After a data loss the replica starts in a view from before the rotation, and cannot tell rotated keys from wrong ones. It accepts them,
+ * because peers and clients refuse wrong keys, and leaves a marker for later starts.
  */
 import { existsSync, renameSync, writeFileSync } from "node:fs";
-import { sameBytes } from "../../protocol/base/bytes.ts";
+import { join } from "node:path";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import type { Identity } from "../../protocol/crypto/identity.ts";
-import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { ROTATED_SUFFIX, readKeyFile } from "../config.ts";
+import { type Identity, sameKeys } from "../../protocol/crypto/identity.ts";
+import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import { ROTATED_SUFFIX, readKeyFile, type ServerConfig } from "../config.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
 export const NEXT_KEY_SUFFIX = ".next";
@@ -16,15 +19,26 @@ export class ReplicaKeys {
   readonly #keyPath: string;
   readonly #self: ReplicaId;
   readonly #logger: DriverLogger;
+  /** The second place is for a key file in a read-only directory. */
+  readonly #markers: readonly string[];
+  /** Whether the key file differed from the cluster file or join file at the start. */
+  readonly #differs: boolean;
+  /** Whether the keys may belong to a view that the replica does not know yet. */
+  #rotated: boolean;
   #current: Identity;
   /** The last view that `#withOthersThan` warned about, to avoid duplicate warnings. */
   #saidOf: number | null = null;
 
-  constructor(options: { keyPath: string; self: ReplicaId; identity: Identity; logger: DriverLogger }) {
-    this.#keyPath = options.keyPath;
-    this.#self = options.self;
-    this.#logger = options.logger;
-    this.#current = options.identity;
+  /** Call before the stores are opened. */
+  constructor(config: Pick<ServerConfig, "keyPath" | "dataDir" | "member" | "identity">, logger: DriverLogger) {
+    const { keyPath, dataDir, member, identity } = config;
+    this.#keyPath = keyPath;
+    this.#self = member.id;
+    this.#logger = logger;
+    this.#current = identity;
+    this.#markers = [this.#rotatedPath, join(dataDir, `replica.key${ROTATED_SUFFIX}`)];
+    this.#differs = !sameKeys(identity, member);
+    this.#rotated = this.#markers.some(existsSync) || (this.#differs && !existsSync(join(dataDir, "state")));
   }
 
   get current(): Identity {
@@ -39,17 +53,32 @@ export class ReplicaKeys {
   /** If the view names the `next` keys, they become the current ones. @throws QuorateError KEY_FILE_INVALID */
   of(view: View): Identity {
     const member = memberOf(view, this.#self);
-    if (!member || isOf(this.#current, member)) return this.#current;
+    const isNamed = member !== undefined && sameKeys(this.#current, member);
+    this.#rotated ||= isNamed && this.#differs;
+    if (this.#rotated) this.#mark();
+    if (!member || isNamed) return this.#current;
     const { next } = this;
-    if (!next || !isOf(next, member)) {
-      // This view may predate the key rotation: after a data loss, the replica knows later views only once peers send them.
-      if (existsSync(this.#rotatedPath)) return this.#withOthersThan(view);
+    if (!next || !sameKeys(next, member)) {
+      if (this.#rotated) return this.#withOthersThan(view);
       const why = `the keys of replica ${this.#self} in view ${view.id} match neither ${this.#keyPath} nor its next keys`;
-      throw new QuorateError("KEY_FILE_INVALID", why, { replica: this.#self });
+      const todo = `use its current key file; if this one is from a later rotation, create the empty file ${this.#rotatedPath}`;
+      throw new QuorateError("KEY_FILE_INVALID", `${why}; ${todo}`, { replica: this.#self });
     }
     this.#replaceFile();
     this.#current = next;
+    this.#rotated = true;
     return next;
+  }
+
+  #mark(): void {
+    for (const marker of this.#markers) {
+      try {
+        if (!existsSync(marker)) writeFileSync(marker, "");
+        return;
+      } catch {
+        // A read-only or full disk must not keep the replica from starting.
+      }
+    }
   }
 
   /** If the directory is read-only, both files remain, and the `.next` file is read at every start. */
@@ -73,7 +102,8 @@ export class ReplicaKeys {
    */
   #withOthersThan({ id }: View): Identity {
     if (this.#saidOf !== id) {
-      const why = "either the other members will send a later view with these keys, or the key file is outdated";
+      const why =
+        "either the other members will send a later view with these keys, or the key file is wrong or outdated";
       this.#logger.warn({ view: id }, `this replica's keys in view ${id} do not match ${this.#keyPath}: ${why}`);
     }
     this.#saidOf = id;
@@ -87,8 +117,4 @@ export class ReplicaKeys {
   get #nextPath(): string {
     return `${this.#keyPath}${NEXT_KEY_SUFFIX}`;
   }
-}
-
-function isOf(identity: Identity, member: Member): boolean {
-  return sameBytes(identity.signKey, member.signKey) && sameBytes(identity.boxKey, member.boxKey);
 }

@@ -138,7 +138,7 @@ export async function startServer(
   const failed = new Promise<unknown>((resolve) => {
     fail = resolve;
   });
-  const keys = new ReplicaKeys({ keyPath: config.keyPath, self, identity: config.identity, logger });
+  const keys = new ReplicaKeys(config, logger);
   let retire: (view: number) => void = () => undefined;
   const retired = new Promise<number>((resolve) => {
     retire = resolve;

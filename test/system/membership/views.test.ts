@@ -38,6 +38,10 @@ test("no write is lost while a replica joins, the leader is removed, and a membe
   await load.progress(20);
   await cluster.startOne(2);
   await load.stop();
+  await cluster.votes(2);
+  // On a new disk it has only the key file.
+  rmSync(join(cluster.home(2), "replica.key.rotated"));
+  await wipeAndRecover(cluster, 2, cluster.member(2).adminPort);
   await load.verify(await cluster.connect());
   const show = await cluster.kv(["view", "show", "-o", "json"]);
   expect(JSON.parse(show.stdout)).toMatchObject({ view: 3, n: 4, f: 1 });

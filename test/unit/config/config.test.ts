@@ -19,6 +19,8 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { parse as parseYaml, stringify as yamlText } from "yaml";
 import { writeCluster } from "../../../cli/local/write-cluster.ts";
 import { type ErrorCode, QuorateError } from "../../../protocol/base/errors.ts";
+import { keyFileText, newIdentity } from "../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { loadServerConfig, parseNodeFile, readClusterFile, readKeyFile } from "../../../server/config.ts";
 import { eraseKeys } from "../../../server/ports/erase-keys.ts";
 
@@ -285,6 +287,15 @@ describe("key files", () => {
     refuses(load, "KEY_FILE_PERMISSIONS", /chmod 600/);
     chmodSync(join(elsewhere, "k"), 0o600);
     expect(load().replica).toBe(1);
+  });
+
+  test("may differ from the cluster file after the first start, unless they are another member's", () => {
+    writeFileSync(key(), keyFileText("replica", newIdentity(nodeCrypto)));
+    refuses(load, "KEY_FILE_INVALID", /do not match those of replica 1/);
+    rmSync(join(folder, "replica-1", "data"), { recursive: true });
+    expect(load).not.toThrow();
+    cpSync(join(folder, "replica-2", "replica.key"), key());
+    refuses(load, "KEY_FILE_INVALID", /do not match those of replica 1/);
   });
 
   test("are rejected if missing, a directory, corrupt, or made for another role or replica", () => {

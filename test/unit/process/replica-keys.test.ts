@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type Identity, keyFileText, newIdentity } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import type { View } from "../../../protocol/ordering/view.ts";
+import type { Member, View } from "../../../protocol/ordering/view.ts";
 import type { DriverLogger } from "../../../server/ports/logger.ts";
 import { ReplicaKeys } from "../../../server/process/replica-keys.ts";
 import { viewOfSize } from "../archive/fixture.ts";
@@ -46,7 +46,15 @@ const logger: DriverLogger = {
   warn: (_detail, message) => warnings.push(message),
   error: (_detail, message) => warnings.push(message),
 };
-const keysFrom = (identity: Identity) => new ReplicaKeys({ keyPath, self: SELF, identity, logger });
+const member = viewWith(OLD, 0).members[SELF] as Member;
+const INVALID = expect.objectContaining({ code: "KEY_FILE_INVALID" });
+
+/** Starts a replica, which then creates its stores. */
+function keysFrom(identity: Identity): ReplicaKeys {
+  const keys = new ReplicaKeys({ keyPath, dataDir: join(folder, "data"), member, identity }, logger);
+  mkdirSync(join(folder, "data/state"), { recursive: true });
+  return keys;
+}
 
 describe("a replica's key rotation", () => {
   it("switches to the next keys in the first view that lists them, and keeps them after a restart", () => {
@@ -79,6 +87,26 @@ describe("a replica's key rotation", () => {
   });
 
   it("rejects keys that belong to another replica", () => {
-    expect(() => keysFrom(OTHER).of(viewWith(OLD, 0))).toThrow(expect.objectContaining({ code: "KEY_FILE_INVALID" }));
+    keysFrom(OLD).of(viewWith(OLD, 0));
+    expect(() => keysFrom(OTHER).of(viewWith(OLD, 0))).toThrow(INVALID);
+  });
+
+  it("rejects the original keys on a new disk once a view has replaced them", () => {
+    expect(() => keysFrom(OLD).of(viewWith(NEW, 1))).toThrow(INVALID);
+  });
+
+  it.each(["writable", "read-only"])(
+    "needs only the key file on a new disk, in a %s directory, across restarts",
+    (kind) => {
+      if (kind === "read-only") keyPath = join(folder, "absent/replica.key");
+      for (const [id, named] of [OLD, OTHER, NEW].entries())
+        expect(() => keysFrom(NEW).of(viewWith(named, id))).not.toThrow();
+    },
+  );
+
+  it("accepts a restored key file that the state names, also after that state is damaged", () => {
+    keysFrom(OLD);
+    expect(keysFrom(NEW).of(viewWith(NEW, 1))).toBe(NEW);
+    expect(() => keysFrom(NEW).of(viewWith(OLD, 0))).not.toThrow();
   });
 });
