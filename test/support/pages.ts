@@ -1,9 +1,28 @@
 /** The code and the commands that a page of the manual shows. */
 import { readFileSync } from "node:fs";
 
+const textOf = (page: string): string => readFileSync(new URL(`../../${page}`, import.meta.url), "utf8");
+
+/** The text from a heading to the next one. @throws Error if the page lacks the heading */
+export function sectionOf(page: string, heading: string): string {
+  const section = textOf(page)
+    .split(/^#+ /m)
+    .find((text) => text.startsWith(`${heading}\n`));
+  if (section === undefined) throw new Error(`${page} has no heading "${heading}"`);
+  return section;
+}
+
+/** The `kv` and `kv-server` commands that begin with `start`, in blocks and inline. @throws Error if there is none */
+export function commandsIn(text: string, start: string): [string, ...string[]] {
+  const all = [...text.matchAll(/(?:^ *|`)(kv[ -][^`#\n]*)/gm)].map(([, command = ""]) => command.trim());
+  const [first, ...others] = all.filter((command) => command.startsWith(start));
+  if (first === undefined) throw new Error(`there is no "${start}" in: ${text}`);
+  return [first, ...others];
+}
+
 /** The fenced blocks of one language. `page` is a path from the root of the repository. @throws Error if there is none */
 export function blocksOf(page: string, language: string): string[] {
-  const text = readFileSync(new URL(`../../${page}`, import.meta.url), "utf8");
+  const text = textOf(page);
   const blocks = [...text.matchAll(new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\`$`, "gms"))].map(
     ([, code = ""]) => code,
   );
