@@ -47,6 +47,21 @@ test("no write is lost while a replica joins, the leader is removed, and a membe
   expect(JSON.parse(show.stdout)).toMatchObject({ view: 3, n: 4, f: 1 });
 }, 240_000);
 
+test("the only member rebuilds a damaged state store after two key rotations", async () => {
+  const cluster = await TestCluster.start({ replicas: 1 });
+  const file = (name: string): string => join(cluster.home(0), name);
+  for (const value of ["first", "second"]) {
+    expect(await cluster.kv(["init", "--rotate-key", file("node.yaml")])).toMatchObject({ code: 0 });
+    await change(cluster, ["rotate-key", file("rotate.json")]);
+    expect(await cluster.kv(["put", "kept", value])).toMatchObject({ code: 0 });
+  }
+  await cluster.kill(0, "SIGTERM");
+  rmSync(file("data/state/CURRENT"));
+  await cluster.startOne(0);
+  expect(await cluster.kv(["put", "after", "1", "--timeout", "30s"])).toMatchObject({ code: 0 });
+  expect(await cluster.kv(["get", "kept"])).toMatchObject({ code: 0, stdout: "second\n" });
+}, 120_000);
+
 if (SOAK)
   test("kv saves a verifiable snapshot after membership changes that it has not seen yet", async () => {
     const cluster = await TestCluster.start(FAILOVER);
