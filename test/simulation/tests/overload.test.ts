@@ -16,10 +16,8 @@ describe("the overload grid", () => {
     expect(new Set(listCells().flatMap(pairsOf)).size).toBe(pairs.reduce((sum, count) => sum + count));
   });
 
-  it("has a release's record for every cell, and no record of another cell", () => {
-    const namesIn = (trees: readonly string[]) => new Set(trees.flatMap((tree) => [...readRecords(tree).keys()]));
-    const cells = new Set(listCells().map(nameOf));
-    expect([namesIn(BASELINES), namesIn([...BASELINES, CURRENT])]).toEqual([cells, cells]);
+  it.each([...BASELINES, CURRENT])("has a record of %s for exactly its cells", (tree) => {
+    expect([...readRecords(tree).keys()].sort()).toEqual(listCells().map(nameOf).sort());
   });
 });
 
