@@ -76,6 +76,6 @@ async function applyStep(signing: Signing, step: Step): Promise<void> {
   await replan();
   const ready = await awaitReady(signing, change, { replan });
   if ("ready" in ready || ready.type === "setF")
-    await requireConsentToStop(invocation, options, await signing.absence(ready));
+    await requireConsentToStop(invocation, options, await signing.absence(ready, { justReady: true }));
   await administration.order(administration.signChange(ready));
 }

@@ -62,7 +62,7 @@ export async function changeMembership(signing: Signing, wanted: (view: View) =>
   if (names.length > 0) await orderSteps(invocation, adminKey, names);
   const ready = await awaitReady(signing, change, { replan });
   if ("ready" in ready || ready.type === "setF")
-    await requireConsentToStop(invocation, options, await signing.absence(ready));
+    await requireConsentToStop(invocation, options, await signing.absence(ready, { justReady: true }));
   await replan();
   // Unless the change carries a READY, rebuild it, because its defaults depend on the current view.
   const signed = administration.signChange("ready" in ready ? ready : current());

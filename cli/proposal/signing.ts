@@ -38,7 +38,7 @@ export interface Signing {
   readonly administration: ViewAdministration;
   readonly network: Network;
   /** The warnings about members that would be absent after this change of the current view, or during a leader move. */
-  readonly absence: (change: Change | "move") => Promise<Finding[]>;
+  readonly absence: (change: Change | "move", more?: { justReady: true }) => Promise<Finding[]>;
 }
 
 /** With `signOnly`, one key is enough, because other administrators will add their signatures. */
@@ -62,10 +62,10 @@ export async function withSigning<T>(
     identity: administrators[0],
   });
   const sources = { crypto: nodeCrypto, clock, members, known: () => administration.known };
-  const absence: Signing["absence"] = (change) =>
+  const absence: Signing["absence"] = (change, more) =>
     change === "move"
       ? leaderMoveWarnings(sources)
-      : absenceWarnings(sources, [{ expected: administration.view.digest, change }]);
+      : absenceWarnings(sources, [{ expected: administration.view.digest, change, ...more }]);
   try {
     return await use({ invocation, options, administration, network, absence });
   } finally {

@@ -42,7 +42,10 @@ export interface AbsenceSources {
   readonly known: () => KnownAddresses;
 }
 
-export type PlannedChange = Pick<Reconfiguration, "expected" | "change">;
+export interface PlannedChange extends Pick<Reconfiguration, "expected" | "change"> {
+  /** The joiner has only just sent its READY, perhaps on its admin port, so it need not answer again. */
+  readonly justReady?: boolean;
+}
 
 interface Absence {
   readonly why: string;
@@ -68,6 +71,7 @@ export async function absenceWarnings(sources: AbsenceSources, changes: readonly
   const absent = await absentNow(sources, now);
   const unchecked = new Map<ReplicaId, Member>();
   const moved: Member[] = [];
+  const ready = changes.flatMap(({ change, justReady }) => (justReady && "member" in change ? change.member.id : []));
   for (const { change, view } of stages) {
     const placed = placedBy(change, { now, view });
     if (placed) {
@@ -80,7 +84,7 @@ export async function absenceWarnings(sources: AbsenceSources, changes: readonly
     if (absentIn(view, absent).length + unchecked.size <= view.f) continue;
     for (const member of unchecked.values()) {
       const why = await whyNotThere(sources, member, memberOf(now, member.id));
-      if (why !== null) absent.set(member.id, why);
+      if (why && (why.forgotten || !ready.includes(member.id))) absent.set(member.id, why);
     }
     unchecked.clear();
     if (absentIn(view, absent).length <= view.f) continue;

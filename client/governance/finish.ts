@@ -113,7 +113,10 @@ export class Finisher {
     const complete = signed.type === "reconfigure" ? await this.#completed(index, signed) : signed;
     const { beforeViewChange } = this.#options;
     if (signed.type === "reconfigure" && beforeViewChange) {
-      const changes = [completeReconfiguration(complete), ...reconfigurationsIn(this.#statements.slice(index + 1))];
+      const changes = [
+        { ...completeReconfiguration(complete), justReady: complete !== signed },
+        ...reconfigurationsIn(this.#statements.slice(index + 1)),
+      ];
       await beforeViewChange(await absenceWarnings(this.#parts, changes));
     }
     await this.#parts.submit(complete, this.#wait);

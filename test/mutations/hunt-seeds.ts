@@ -8,6 +8,13 @@ const SUITES: Readonly<Record<SeedSearch["suite"], () => Promise<(seed: number) 
   targeted: async () => (await import("../simulation/targeted/all.ts")).runTargeted,
   world: () => worlds({}),
   recovery: () => worlds({ recovery: true }),
+  members: async () => {
+    const { MembersRun } = await import("../simulation/members/run.ts");
+    return async (seed) => {
+      const { failure } = await new MembersRun({ seed, mode: seed % 2 === 0 ? "cft" : "bft" }).judge();
+      if (failure) throw new Error(failure.text);
+    };
+  },
 };
 
 async function worlds(options: { readonly recovery?: boolean }): Promise<(seed: number) => Promise<void>> {

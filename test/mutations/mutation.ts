@@ -1,7 +1,7 @@
 /** A planted bug: a small change that breaks a guarantee, with the test file or seed that must notice it. */
 
 export interface Seed {
-  readonly suite: "core" | "targeted" | "world" | "recovery";
+  readonly suite: "core" | "targeted" | "world" | "recovery" | "members";
   readonly seed: number;
 }
 

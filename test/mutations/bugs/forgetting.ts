@@ -44,8 +44,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, lost journal: after a restart, the floor again needs all the answers of a lost journal",
     foundBy: { suite: "recovery", seed: 112 },
     file: RECOVERY,
-    find: "wanted[this.#context.view.rememberers - 1]",
-    replace: "wanted[(this.#restarted ? this.#consulted : this.#context.view.rememberers) - 1]",
+    find: "wanted[needed - 1]",
+    replace: "wanted[(this.#restarted ? this.#consulted : needed) - 1]",
     also: [
       { file: RECOVERY, find: "#recoveredIn = 0;", replace: "#recoveredIn = 0; #restarted = false;" },
       {

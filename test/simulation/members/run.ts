@@ -173,8 +173,12 @@ export class MembersRun {
     trouble.switchOn(machine);
     machine.start();
     const awaitReady = (): Promise<void> =>
-      this.#await(`the READY of ${machine.name}`, (polls) => {
-        if (polls === 20) this.#returnToBound();
+      this.#await(`the READY of ${machine.name}`, async (polls) => {
+        if (polls === 20) {
+          this.#returnToBound();
+          // While it waits, `kv` orders a request every 5 s.
+          await this.#requireService(1);
+        }
         if ("member" in change && polls % 8 === 0)
           for (const { host } of trouble.members) host?.invite(administrator.invitationFor(change.member));
         return answersReady(machine);
@@ -229,14 +233,13 @@ export class MembersRun {
     const kv = await world.connect("writer", 0, undefined, { views, timeoutMs }).catch(stalled);
     const found = Number((await kv.get("k").catch(stalled))?.value ?? 0);
     if (found !== this.#written) throw new Violation("durability", `write ${this.#written} is lost`);
-    for (let left = writes; left > 0; left--)
-      await kv.put("k", `${++this.#written}`).catch(stalled);
+    for (let left = writes; left > 0; left--) await kv.put("k", `${++this.#written}`).catch(stalled);
     await kv.close();
     this.#note(`served in view ${world.view.id}, up to instance ${world.decided}`);
   }
 
-  async #await(what: string, isDone: (polls: number) => boolean): Promise<void> {
-    for (let polls = 0; !isDone(polls); polls++) {
+  async #await(what: string, isDone: (polls: number) => boolean | Promise<boolean>): Promise<void> {
+    for (let polls = 0; !(await isDone(polls)); polls++) {
       if (polls * POLL_US > PATIENCE_US) throw this.#stall(what);
       await this.#world.scheduler.sleep(POLL_US);
     }

@@ -1,6 +1,6 @@
 /** Warnings about unavailable members before a view change. */
 import { describe, expect, test } from "vitest";
-import { missingQuorum } from "../../../client/admin/serving.ts";
+import { explainStop, missingQuorum } from "../../../client/admin/serving.ts";
 import { absenceWarnings, reconfigurationsIn } from "../../../client/governance/absence.ts";
 import { planOf } from "../../../client/governance/plan.ts";
 import type { Finding } from "../../../client/governance/review.ts";
@@ -60,6 +60,9 @@ describe("warnings about a membership change while one replica is unavailable", 
   test.each([
     ["is down", DOWN],
     ["has a full disk", reporting({ state: "disk full", votes: false })],
+    ["has lost its journal", reporting({ state: "catching up", votes: false, forgotten: true })],
+    ["has lost its journal, and runs 0.5.0", reporting({ state: "catching up", votes: false })],
+    ["does not know that it has joined", reporting({ state: "following", votes: true })],
     ["is partitioned", reporting({ peers: [0, 1, 2].map((replica) => ({ replica, connected: false })) })],
   ])("say that setting f = 0 would block the next leader change if that replica %s", async (_, third) => {
     expect(await warning(withoutFaults, third)).toMatch(/^STOPS_CLUSTER: .* at the next leader change.*replica 3 /);
@@ -101,6 +104,22 @@ test("a membership change plan reports how many replicas may stop without losing
       }
     }
   }
+});
+
+test.each([
+  [["voting", "voting", "forgotten", "forgotten"], /lost their journals.*replica 2, 3.*kv snapshot save/],
+  [["voting", "forgotten", "forgotten", "forgotten"], /lost their journals.*kv snapshot salvage/],
+  [["voting", "transferring", "transferring", "transferring"], /too few members have the state.*salvage/],
+  [["voting", "voting", "transferring", "forgotten"], /^null$/],
+])("kv status names a stop that no restart ends, with the way out, for %j", (states, expected) => {
+  const answers = states.map((state, replica) => ({
+    replica,
+    host: "",
+    adminPort: 0,
+    problem: null,
+    status: statusOf(replica, { state }),
+  }));
+  expect(`${explainStop(answers, { n: 4, f: 1, mode: "bft" })}`).toMatch(expected);
 });
 
 test("kv status warns if a quorum is up but too few replicas remain for a needed leader change", () => {

@@ -30,7 +30,7 @@ const kv = (line: string, answer?: string) =>
     network,
     ...(answer === undefined ? {} : { stdin: `${answer}\n`, terminal: true }),
   });
-const WARNING = /warning: this change would stop the cluster.*Absent: replica 3 /;
+const WARNING = /warning: this change would stop the cluster.*Absent: .*replica 3 /;
 
 test.each([
   ["proceeds with --yes in a script", "--yes", undefined, 1],
@@ -39,27 +39,34 @@ test.each([
   ["still prompts with --force alone", "--force", "no", 0],
   ["proceeds without a prompt with --yes --force", "--yes --force", "no", 1],
 ])(
-  "kv view set-f warns if the change would stall a cluster with a member down, and %s",
+  "kv view set-address warns if the change would pause a cluster with a member down, and %s",
   async (_, flags, answer, view) => {
-    const { code, err } = await kv(`view set-f 0 ${flags}`, answer);
+    const { code, err } = await kv(`view set-address 2 --peer-port 7099 ${flags}`, answer);
     expect(err).toMatch(WARNING);
     expect([code, cluster.view.id]).toEqual([view === 1 ? 0 : 2, view]);
   },
 );
 
+test("kv view set-f 0 needs --force while a member is down, because that member may have lost its disk", async () => {
+  expect(await kv("view set-f 0 --yes")).toMatchObject({ code: 4, err: expect.stringMatching(/permanently.*--force/) });
+  expect(cluster.view.id).toBe(0);
+  expect(await kv("view set-f 0 --yes --force")).toMatchObject({ code: 0, err: expect.stringMatching(WARNING) });
+});
+
 test("kv view set-f --dry-run warns, also in JSON, if the change would stall a cluster with a member down", async () => {
   expect((await kv("view set-f 0 --dry-run")).out).toMatch(WARNING);
   expect(JSON.parse((await kv("view set-f 0 --dry-run -o json")).out).warnings).toMatchObject([
     { code: "STOPS_CLUSTER" },
+    { code: "STRANDS_CLUSTER" },
   ]);
 });
 
-test("kv sign warns if a member has stopped since --sign-only and the change would stop the cluster", async () => {
+test("kv sign refuses if a member has stopped since --sign-only and the change would stop the cluster", async () => {
   const file = folder.in("change.json");
   cluster.replica(3).down = false;
   expect((await kv(`view set-f 0 --yes --sign-only ${file}`)).err).not.toContain("warning");
   cluster.replica(3).down = true;
-  expect(await kv(`sign ${file} --yes`, "no")).toMatchObject({ code: 2, err: expect.stringMatching(WARNING) });
+  expect(await kv(`sign ${file} --yes`, "no")).toMatchObject({ code: 4, err: expect.stringMatching(WARNING) });
   expect(cluster.view.id).toBe(0);
 });
 
@@ -69,7 +76,7 @@ test("kv view set-address for a member that is down does not warn that the chang
 });
 
 test("kv leader move asks for confirmation if a quorum is up but too few members for a leader change", async () => {
-  await kv("view set-f 0 --yes");
+  await kv("view set-f 0 --yes --force");
   const { code, err } = await kv("leader move 1", "no");
   expect([code, err]).toEqual([2, expect.stringMatching(WARNING)]);
 });

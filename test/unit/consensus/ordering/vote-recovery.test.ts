@@ -7,9 +7,15 @@
 
 import { describe, expect, it } from "vitest";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
-import { type Message, type MessageOf, writeStatement } from "../../../../protocol/ordering/messages.ts";
+import {
+  acceptStatement,
+  type Message,
+  type MessageOf,
+  writeStatement,
+} from "../../../../protocol/ordering/messages.ts";
 import { BANDWIDTH_MBIT_MIN } from "../../../../protocol/ordering/progress.ts";
 import type { Mode } from "../../../../protocol/ordering/view.ts";
+import { ViewEnd } from "../../../../server/consensus/ordering/view-end.ts";
 import { VoteRecovery } from "../../../../server/consensus/ordering/vote-recovery.ts";
 import { type ContextOptions, CoreContext } from "../../../../server/consensus/state/context.ts";
 import type { CoreRecord, Input } from "../../../../server/consensus/state/contract.ts";
@@ -350,6 +356,32 @@ describe("recovery from a lost or rolled-back disk", () => {
     const at = { forgotten: { until: 5, regency: 0 }, executed: 9 };
     expect(alone({ ...at, certified: 5 }).voteRecovery.factsFor(0)).toBeNull();
     expect(alone({ ...at, forgotten: null, certified: 4 }).voteRecovery.factsFor(0)).not.toBeNull();
+  });
+
+  it.each([
+    { self: 9, answers: 3, executed: 6, recovers: true },
+    { self: 9, answers: 2, executed: 6, recovers: false },
+    { self: 9, answers: 3, executed: 5, recovers: false },
+    { self: 3, answers: 3, executed: 6, recovers: false },
+  ])("only a joiner recovers without a further decision: %j", ({ self, answers, executed, recovers }) => {
+    const { context, voteRecovery } = alone({ self, forgotten: UNBOUNDED, certified: 6, executed });
+    for (const from of OTHERS.slice(0, answers)) voteRecovery.onOffer(from, { ...offered(3, 1), yourWrite: null });
+    completeChecks(context);
+    completeWrites(context);
+    voteRecovery.onTimers();
+    completeWrites(context);
+    expect(voteRecovery.active).toBe(recovers);
+  });
+
+  it("a replica that learns a view's last batch from the log makes the view link from later ACCEPTs", () => {
+    const context = new CoreContext(optionsOf());
+    const end = new ViewEnd(context, () => undefined);
+    end.decided({ digest: GENESIS, bytes: new Uint8Array(), batch: { instance: 7 } } as never, GENESIS);
+    const vote = { ...PLACE, instance: 7, digest: GENESIS };
+    for (const from of OTHERS)
+      end.receive(from, { type: "SIGNED_ACCEPT", ...vote, signature: signerOf(from)(acceptStatement(CLUSTER, vote)) });
+    completeChecks(context);
+    expect(context.takeEffects()).toMatchObject([{ type: "viewLink", link: { instance: 7 } }]);
   });
 
   it("a replica that is not a member reports a peer as faulty if the peer claims that it has voted", () => {

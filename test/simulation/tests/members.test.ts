@@ -1,0 +1,72 @@
+// Tier: simulation
+/** No accepted change strands the cluster (protocol section 7). The soak runs the search with fresh seeds. */
+import { expect, it, onTestFinished, vi } from "vitest";
+import { Views } from "../../../server/membership/views.ts";
+import { Administrator, addressAt } from "../administration.ts";
+import type { Machine } from "../machine.ts";
+import { MembersRun } from "../members/run.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+import { stepsIn } from "../service/steps.ts";
+
+const CRASH = { keep: "all", linger: false } as const;
+const isIn = (view: number) => (machine: Machine) => machine.replica?.core.state.view === view;
+
+it.each([1, 2, 3, 4])("the cluster serves after the changes that kv accepts, with seed %d", async (seed) => {
+  const { failure, story } = await new MembersRun({ seed, mode: seed % 2 === 0 ? "cft" : "bft" }).judge();
+  expect(failure, story.join("\n")).toBeNull();
+});
+
+it("members that all lose their states right after a change start in the new view, without asking anybody", async () => {
+  const world = new FaultFreeWorld({});
+  const { until, put } = stepsIn(world, 30);
+  const kv = await world.play(10, () => world.connect("writer", 0));
+  new Administrator(world).order({ type: "setAddress", id: 1, address: addressAt("elsewhere") });
+  await until(() => world.machines.every(isIn(1)));
+  for (const machine of world.machines) machine.crash(CRASH);
+  for (const machine of world.machines) {
+    machine.disk.loseState();
+    machine.start();
+    await until(() => machine.replica !== null);
+    expect([machine.replica?.core.state.view, machine.awaitedLinks]).toEqual([1, false]);
+  }
+  await put(kv, 30);
+});
+
+it("the successor of the only member fetches the state from it, if the log no longer reaches", async () => {
+  const world = new FaultFreeWorld({ n: 1, f: 0, joining: 1, checkpointPeriod: 8 });
+  const [founder, joiner] = world.machines as [Machine, Machine];
+  const { until, put } = stepsIn(world, 90);
+  const kv = await world.play(10, () => world.connect("writer", 0));
+  joiner.crash(CRASH);
+  const reached = world.decided;
+  for (let left = 30; left > 0; left--) {
+    await put(kv, 10);
+    await world.run({ untilUs: world.nowUs + SECOND_US / 2 });
+  }
+  expect(founder.storage?.journal.base.instance).toBeGreaterThan(reached);
+  const administrator = new Administrator(world);
+  administrator.order(administrator.replacing(0, 1));
+  await until(() => isIn(1)(founder));
+  joiner.start();
+  await until(() => founder.retired);
+  await put(kv, 30);
+});
+
+it("a joiner without a journal does not recover in a view whose last batch is decided", async () => {
+  const world = new FaultFreeWorld({ joining: 1 });
+  const joiner = world.machines[4] as Machine;
+  const { until } = stepsIn(world, 30);
+  await world.play(10, () => world.connect("writer", 0));
+  joiner.crash(CRASH);
+  joiner.disk.lose();
+  // The members stay in the old view, as they would while the view link is incomplete.
+  const adopt = vi.spyOn(Views.prototype, "adopt").mockReturnValue();
+  onTestFinished(() => adopt.mockRestore());
+  const [administrator, end] = [new Administrator(world), world.decided + 1];
+  administrator.order(administrator.adding(4));
+  await until(() => world.decided === end);
+  joiner.start();
+  await until(() => joiner.replica?.executedInstance === end);
+  await world.run({ untilUs: world.nowUs + 3 * SECOND_US });
+  expect(joiner.replica?.core.state).toMatchObject({ view: 0, heard: true, forgotten: true });
+});
