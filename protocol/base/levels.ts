@@ -8,7 +8,6 @@ import { QuorateError } from "./errors.ts";
 
 /** The rules of release 0.1.0. */
 export const FOUNDING_LEVEL = 0;
-export const LEVEL_NEWEST: number = 9;
 
 /** The first level at which each rule applies. The rows of released levels never change. */
 export const SINCE = {
@@ -82,7 +81,16 @@ export const SINCE = {
   unvetoedRules: 9,
   /** The replicas choose the lease for a TTL, and tell a key's readers how long it has left. */
   sharedLeases: 9,
+  /** A GRANT is refused if a later NAME keeps it from giving its name. */
+  wholeGrants: 10,
+  namelessJointWriter: 10,
+  /** A joint `compact` is refused if its revision is newer than the statement. */
+  datedCompactions: 10,
+  /** Deletions count towards no party's bounds on the history. */
+  freeDeletions: 10,
 } as const;
+
+export const LEVEL_NEWEST: number = Math.max(...Object.values(SINCE));
 
 /** The replicated state entry that holds the current level. It does not exist at level 0. */
 export const LEVEL_ENTRY = "mlevel";

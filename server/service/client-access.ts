@@ -4,9 +4,10 @@
  * Invariants, from level 7 on:
  * 1. After the REVOKE of a party, no client with its name has rights, except the one that the statement exempts.
  * 2. Statements signed before that REVOKE was executed cannot undo this, in any delivery order.
- * 3. A GRANT with a name gives the rights and the name, or neither. Only a later NAME takes precedence.
+ * 3. A GRANT with a name gives the rights and the name, or neither. Below level 10, a later NAME takes precedence.
  */
 import { bytesOf, type Digest, latin1 } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { decodeNaming, encodeNaming, partyOf } from "../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
@@ -16,6 +17,7 @@ import {
   administrationRefused,
   type Statement,
 } from "../../protocol/ordering/administration.ts";
+import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import type { BatchPlace } from "./client-records.ts";
 import { type Grants, OPEN_CLUSTER } from "./grants.ts";
 import type { Level } from "./level.ts";
@@ -40,6 +42,9 @@ export function executeGrant(parts: AccessParts, { body, number }: Statement, pl
     return administrationRefused("REFUSED", "the client's party was removed after this grant was made");
   }
   const renames = name !== null && number > (record.numberOf(nameSubject(client)) ?? -1);
+  if (name !== null && !renames && name !== names.get(client) && level.inForce >= SINCE.wholeGrants) {
+    return administrationRefused("REFUSED", "the client's name was changed after this grant was made; make a new one");
+  }
   if (renames && !names.hasRoomFor(client)) return NAMES_FULL;
   const result = grants.grant(grant, place.timestampMs);
   return renames && result.type === "executed" ? names.change(encodeNaming({ key: bytesOf(client), name })) : result;
@@ -58,11 +63,19 @@ export function executeRevoke(parts: AccessParts, statement: Statement): Adminis
 
 /** A NAME that arrives after its party's removal has the same effect as if it had arrived before. */
 export function executeName(parts: AccessParts, { body, number }: Statement): AdministrationResult {
+  if (parts.level.inForce >= SINCE.namelessJointWriter && namesJointWriter(body)) {
+    return administrationRefused("REFUSED", "this id stands for the parties' joint writes, and cannot have a name");
+  }
   const result = parts.names.change(body);
   if (result.type !== "executed") return result;
   const { key, name } = decodeNaming(body);
   if (isBarred(parts, { client: latin1(key), name, number })) revokeClient(parts, key);
   return result;
+}
+
+function namesJointWriter(body: Uint8Array): boolean {
+  const naming = decoded(() => decodeNaming(body));
+  return !isRejection(naming) && latin1(naming.key) === JOINT_WRITER && naming.name !== "";
 }
 
 function revokeClient(parts: AccessParts, id: Uint8Array): AdministrationResult {

@@ -5,7 +5,11 @@ import { decoded, type ErrorCode, isRejection } from "../../protocol/base/errors
 import { SINCE } from "../../protocol/base/levels.ts";
 import { commandOfJointWrite, decodeJointWrite } from "../../protocol/governance/joint-write.ts";
 import { isPolicyOrSuccessorKey } from "../../protocol/governance/rules.ts";
-import { type AdministrationResult, administrationRefused } from "../../protocol/ordering/administration.ts";
+import {
+  type AdministrationResult,
+  administrationRefused,
+  type Statement,
+} from "../../protocol/ordering/administration.ts";
 import { isOneKey } from "../../protocol/store/key-ranges.ts";
 import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import {
@@ -32,15 +36,25 @@ function expectsNoPolicy({ history }: Service, { from, to, target, relation, num
   return !!author && author.writer !== JOINT_WRITER;
 }
 
+/** Agreed time may be this far ahead of the clock that numbered a statement. */
+const CLOCK_DRIFT_MS = 5_000;
+
+function isMadeAfter({ history }: Service, revision: number, statementUs: number): boolean {
+  if (!history || revision <= history.compacted || revision > history.revision) return false;
+  return (history.timeOf?.(revision) ?? 0) > statementUs / 1_000 + CLOCK_DRIFT_MS;
+}
+
 export function executeJointWrite(
   service: Service,
-  body: Uint8Array,
+  { body, number }: Statement,
   place: BatchPlace,
   level: number,
 ): AdministrationResult {
   const write = decoded(() => decodeJointWrite(body));
   if (isRejection(write))
     return administrationRefused("INVALID_ARGUMENT", `the joint write is malformed (${write.code})`);
+  if (write.type === "compact" && level >= SINCE.datedCompactions && isMadeAfter(service, write.revision, number))
+    return administrationRefused("REFUSED", "the revision is newer than this statement; propose the compaction again");
   const { instance, timestampMs } = place;
   const judged =
     write.type === "txn" && level >= SINCE.unvetoedRules

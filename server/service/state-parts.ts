@@ -116,8 +116,8 @@ export class StateParts {
       settings: this.settings,
       keepsHistory: this.service.retain !== undefined,
       revoked,
-      apply: (body, place) =>
-        this.shared?.takesJointWrites ? executeJointWrite(this.service, body, place, level()) : NO_JOINT_WRITES,
+      apply: (statement, place) =>
+        this.shared?.takesJointWrites ? executeJointWrite(this.service, statement, place, level()) : NO_JOINT_WRITES,
       moveLeader: (leader) => {
         this.move = leader;
       },

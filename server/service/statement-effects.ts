@@ -25,7 +25,7 @@ export interface Administered extends AccessParts {
   };
   readonly keepsHistory: boolean;
   moveLeader(leader: ReplicaId): void;
-  apply(body: Uint8Array, place: BatchPlace): AdministrationResult;
+  apply(statement: Statement, place: BatchPlace): AdministrationResult;
 }
 
 export function carryOut(parts: Administered, statement: Statement, place: BatchPlace): AdministrationResult {
@@ -52,7 +52,7 @@ export function carryOut(parts: Administered, statement: Statement, place: Batch
       return result;
     }
     case "apply":
-      return parts.apply(body, place);
+      return parts.apply(statement, place);
     case "list":
       return parts.grants.list(body, { nowMs, number: parts.administration.number });
     case "invite":

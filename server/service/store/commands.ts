@@ -293,7 +293,8 @@ function raiseRevision({ store, guard }: Parts, { revision }: StoreCommandOf<"ra
 }
 
 /** The library writes these entries (names.ts), and every client may read them. */
-function nameOf({ store }: Parts, { client }: StoreCommandOf<"name">): StoreResult {
+function nameOf({ store, guard }: Parts, { client }: StoreCommandOf<"name">): StoreResult {
+  if (guard.isNameless(latin1(client))) return { type: "name", name: "" };
   return { type: "name", name: latin1(store.named.get(NAME_SPACE + latin1(client)) ?? EMPTY) };
 }
 

@@ -30,7 +30,7 @@ import type { KvStore } from "./kv-store.ts";
 import type { LeaseAccess, Sender } from "./leases.ts";
 import { Policy } from "./policy.ts";
 import { refuse } from "./refusal.ts";
-import { Sums } from "./usage.ts";
+import { boundedUse, Sums } from "./usage.ts";
 import type { Work } from "./work.ts";
 
 const LEASE_WEIGHT = weightOf({ keys: 0, keyBytes: 0, valueBytes: 0, leases: 1 });
@@ -74,7 +74,8 @@ export class Guard implements LeaseAccess {
   get shortensHistory(): boolean {
     if (this.policy.quotas.size === 0 || !this.#hasBounds) return false;
     const isHalfFull = (party: string | null): boolean =>
-      historyShare(this.#store.usage.of(party), this.quotaOf(party) ?? Infinity) > SHORTENING_SHARE;
+      historyShare(boundedUse(this.#store.usage.of(party), this.#options.level()), this.quotaOf(party) ?? Infinity) >
+      SHORTENING_SHARE;
     return this.directory.parties.some(isHalfFull) || (this.chargesLeftovers && isHalfFull(null));
   }
 
@@ -161,7 +162,7 @@ export class Guard implements LeaseAccess {
     if (rule?.kind !== "owned") return rule !== null;
     // Without an owner, clients belong together only if they have the name of the same former party.
     const sideOf = (client: Digest): string =>
-      this.#ownerOf(client) ?? partyOf(this.directory.nameOf(client) ?? hex(client));
+      this.#ownerOf(client) ?? partyOf((this.isNameless(client) ? null : this.directory.nameOf(client)) ?? hex(client));
     return sideOf(this.#store.authorOf(key)?.writer ?? STORE_WRITER) !== sideOf(holder);
   }
 
@@ -278,10 +279,11 @@ export class Guard implements LeaseAccess {
   #checkHistoryBounds(writes: readonly StoreWrite[], party: string | null, put: StoreWrite): void {
     const { usage } = this.#store;
     const isLone = party === null && !this.chargesLeftovers;
-    let { changes, changeBytes, created } = isLone
-      ? (usage.ofClient(this.#caller.client) ?? new Sums())
-      : usage.of(party);
+    const level = this.#options.level();
+    const sums = isLone ? (usage.ofClient(this.#caller.client) ?? new Sums()) : usage.of(party);
+    let { changes, changeBytes, created } = boundedUse(sums, level);
     for (const { key, value } of writes) {
+      if (!value && level >= SINCE.freeDeletions) continue;
       changes += 1;
       changeBytes += key.length + (value?.length ?? 0);
       if (value && !this.#store.authorOf(key))
@@ -318,9 +320,14 @@ export class Guard implements LeaseAccess {
     return this.chargesLeftovers ? this.#ownerOf(client) : this.directory.partyOf(client);
   }
 
+  /** The joint writer may have a name from a lower level. */
+  isNameless(client: Digest): boolean {
+    return client === JOINT_WRITER && this.#options.level() >= SINCE.namelessJointWriter;
+  }
+
   /** The party that owns this client's keys and leases. */
   #ownerOf(client: Digest | null | undefined): string | null {
-    if (!client) return null;
+    if (!client || this.isNameless(client)) return null;
     const { directory } = this;
     const { successors } = this.policy;
     return (

@@ -30,7 +30,7 @@ export class KeyIndex {
     const { createRevision, version, lease } = header;
     const writer = this.usage.numberOf(header.writer);
     const existed = keys.versions.get(slot) > 0;
-    this.usage.countChange(writer, 1, bytes, existed ? 0 : header.key.length);
+    this.usage.countChange(writer, 1, bytes, existed ? 0 : header.key.length, version === 0);
     this.setAuthor(slot, header.key, version === 0 ? 0 : writer, header.valueBytes);
     const previous = keys.changes.get(slot);
     if (existed) this.currentBytes -= previous === 0 ? keys.baseBytes.get(slot) : this.log.entryBytes(previous);
@@ -91,7 +91,8 @@ export class KeyIndex {
   }
 
   #countChange(at: number, sign: 1 | -1): void {
-    this.usage.countChange(this.log.writer(at), sign, this.log.entryBytes(at), this.createdKeyBytes(at));
+    const { log } = this;
+    this.usage.countChange(log.writer(at), sign, log.entryBytes(at), this.createdKeyBytes(at), log.deletes(at));
   }
 
   /** The length of the key if the change at this position created it, and otherwise 0. */

@@ -230,7 +230,7 @@ export class KvStore implements Store, StoreHistory {
   }
 
   survey(holderOf: (client: Digest) => string): UsageSurvey {
-    return surveyUsage(this.#index, this.#ages, holderOf);
+    return surveyUsage(this.#index, this.#ages, holderOf, this.#level());
   }
 
   state(): HistoryState {

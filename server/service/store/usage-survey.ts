@@ -1,12 +1,13 @@
 /** Sums the usage of groups of clients, and finds where in the history their changes are. No result of execution depends on it. */
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 import type { HistoryUse } from "../../../protocol/governance/party-bounds.ts";
 import { weightOf } from "../../../protocol/governance/rules.ts";
 import { CLIENT_HOLDER, HISTORY_CUTS, HOLDERS_MAX, type UsageSurvey } from "../../../protocol/governance/usage-read.ts";
 import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import type { Ages } from "./ages.ts";
 import type { KeyIndex } from "./key-index.ts";
-import { Sums } from "./usage.ts";
+import { boundedUse, Sums } from "./usage.ts";
 
 /** So that the read cannot block the event loop. Later changes count as the newest, so the loss of history is never understated. */
 const EXAMINED_MAX = 2 ** 20;
@@ -18,9 +19,14 @@ interface Group {
   readonly history: HistoryUse[];
 }
 
-export function surveyUsage(index: KeyIndex, ages: Ages, holderOf: (client: Digest) => string): UsageSurvey {
+export function surveyUsage(
+  index: KeyIndex,
+  ages: Ages,
+  holderOf: (client: Digest) => string,
+  level: number,
+): UsageSurvey {
   const { log } = index;
-  const { groups, byWriter } = groupWriters(index, holderOf);
+  const { groups, byWriter } = groupWriters(index, holderOf, level);
   const cuts: UsageSurvey["cuts"][number][] = [];
   for (let [part, at] = [1, log.start]; part <= HISTORY_CUTS; part++) {
     for (const { rest, history } of groups.values()) history.push({ ...rest });
@@ -29,7 +35,7 @@ export function surveyUsage(index: KeyIndex, ages: Ages, holderOf: (client: Dige
     cuts.push({ untilMs: log.size === 0 ? 0 : ages.passedMs(revision), changes: end - log.start });
     for (; at < Math.min(end, log.start + EXAMINED_MAX); at++) {
       const rest = byWriter[log.writer(at)]?.rest;
-      if (!rest) continue;
+      if (!rest || (level >= SINCE.freeDeletions && log.deletes(at))) continue;
       const keyBytes = index.createdKeyBytes(at);
       rest.changes -= 1;
       rest.changeBytes -= log.entryBytes(at);
@@ -41,7 +47,7 @@ export function surveyUsage(index: KeyIndex, ages: Ages, holderOf: (client: Dige
 }
 
 /** Beyond `HOLDERS_MAX` names, those with the least data join the empty holder. */
-function groupWriters({ usage }: KeyIndex, holderOf: (client: Digest) => string) {
+function groupWriters({ usage }: KeyIndex, holderOf: (client: Digest) => string, level: number) {
   const writers = [...usage.writers()]
     .filter(([, id]) => id !== JOINT_WRITER)
     .map(([number, id, sums]) => ({ number, sums, holder: holderOf(id) }));
@@ -62,7 +68,8 @@ function groupWriters({ usage }: KeyIndex, holderOf: (client: Digest) => string)
       history: [],
     };
     group.total.add(sums, 1);
-    for (const field of ["changes", "changeBytes", "created"] as const) group.rest[field] += sums[field];
+    for (const field of ["changes", "changeBytes", "created"] as const)
+      group.rest[field] += boundedUse(sums, level)[field];
     groups.set(holder, group);
     byWriter[number] = group;
   }

@@ -10,6 +10,8 @@
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
+import type { HistoryUse } from "../../../protocol/governance/party-bounds.ts";
 import { ownerNamed, partyNamed, type Succession } from "../../../protocol/governance/permissions.ts";
 import { weightOf } from "../../../protocol/governance/rules.ts";
 import { JOINT_WRITER, STORE_WRITER } from "../../../protocol/store/stamp.ts";
@@ -31,10 +33,20 @@ export class Sums {
   changeBytes = 0;
   /** See `HistoryUse.created`. */
   created = 0;
+  /** Part of `changes` and `changeBytes`. */
+  deletions = 0;
+  deletionBytes = 0;
 
   add(other: Sums, sign: 1 | -1): void {
     for (const name of Object.keys(this) as Exclude<keyof Sums, "add">[]) this[name] += sign * other[name];
   }
+}
+
+/** What counts towards the bounds on the history. */
+export function boundedUse(sums: Readonly<Sums>, level: number): HistoryUse {
+  if (level < SINCE.freeDeletions) return sums;
+  const { changes, changeBytes, created, deletions, deletionBytes } = sums;
+  return { changes: changes - deletions, changeBytes: changeBytes - deletionBytes, created };
 }
 
 interface Writer {
@@ -112,13 +124,19 @@ export class Usage {
   }
 
   /** `createdKeyBytes` is the key's length if the change created it, and otherwise 0. */
-  countChange(number: number, sign: 1 | -1, bytes: number, createdKeyBytes: number): void {
+  countChange(number: number, sign: 1 | -1, bytes: number, createdKeyBytes: number, deletes: boolean): void {
     if (number === 0) return;
     const { own, party } = this.#writer(number);
     if (createdKeyBytes > 0) {
       const weight = sign * weightOf({ keys: 1, keyBytes: createdKeyBytes, valueBytes: 0, leases: 0 });
       own.created += weight;
       party.created += weight;
+    }
+    if (deletes) {
+      own.deletions += sign;
+      own.deletionBytes += sign * bytes;
+      party.deletions += sign;
+      party.deletionBytes += sign * bytes;
     }
     own.changes += sign;
     own.changeBytes += sign * bytes;

@@ -83,11 +83,20 @@ describe("removing a party with REVOKE", () => {
   });
 });
 
-test("a GRANT that names a client does not overwrite the name from a later NAME command, in either execution order", () => {
-  for (const replica of orders([grantingAs(10, APP, "bob"), naming(20, idOf(APP), "carol")]).map(restartedAfter)) {
-    expect([replica.reads(APP), replica.executor.governed.names.get(idOf(APP))]).toEqual([["a/"], "carol"]);
-  }
-});
+test.each([
+  [9, "carol", "executed"],
+  [10, "carol", "REFUSED"],
+  [10, "", "REFUSED"],
+  [10, "bob", "executed"],
+])(
+  "at level %d, a GRANT with the name bob after a later NAME %j is %s, and leaves that name",
+  (level, name, result) => {
+    const replica = new Governed({ level });
+    expect(replica.order(naming(20, idOf(APP), name), grantingAs(10, APP, "bob"))).toEqual(["executed", result]);
+    expect(replica.executor.governed.names.get(idOf(APP)) ?? "").toBe(name);
+    expect(replica.reads(APP) ?? []).toEqual(result === "executed" ? ["a/"] : []);
+  },
+);
 
 test("a REVOKE of a party and a GRANT with a name are refused at protocol level 6, and a replay at level 7 stays refused", () => {
   const replica = new Governed({ level: 6 });

@@ -133,7 +133,7 @@ describe("kv status", () => {
   });
 
   test.each([
-    [[9, 9, 9, 9], "level 9; to raise it: kv view upgrade\n"],
+    [[10, 10, 10, 10], "level 10; to raise it: kv view upgrade\n"],
     [[9, 8, 9, 9], "level 8; to raise it: kv view upgrade --to 8\n"],
     [[9, 9, 7, 9], null],
   ])("advises a cluster at level 7 whose members support %j", async (newest, advice) => {

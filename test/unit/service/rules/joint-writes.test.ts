@@ -87,3 +87,29 @@ test("a shared rule whose prefix covers the reserved .quorate/ keys does not let
   const attempts = [put(".x", ""), put(".quorate/rule/x", "joint"), { type: "compact", revision: 1 } as const];
   expect(cluster.tries("bob", ...attempts)).toEqual(["written", "NOT_PERMITTED", "NOT_PERMITTED"]);
 });
+
+test("from level 10 on, the joint writer gets no name, and an earlier one gives its keys no owner", () => {
+  const cluster = Shared.with({ ...rule("names/", "owned"), "names/elm": "", "names/oak": "" }, { level: 9 });
+  expect([cluster.name(JOINT_WRITER, "dave"), ...cluster.tries("dave", put("names/elm", "d"))]).toEqual([
+    "executed",
+    "written",
+  ]);
+  cluster.upgrade(10);
+  expect(cluster.run("dave", put("names/oak", "d")).message).toContain("it has no owner");
+  expect(cluster.run("bob", { type: "name", client: Buffer.from(JOINT_WRITER, "latin1") }).name).toBeFalsy();
+  expect(["bob", ""].map((name) => cluster.name(JOINT_WRITER, name))).toEqual(["REFUSED", "executed"]);
+});
+
+test.each([
+  [9, 5_001, "executed"],
+  [10, 5_001, "REFUSED"],
+  [10, 5_000, "executed"],
+])("at level %d, a joint compaction to a revision made %d ms after the statement is %s", (level, laterMs, result) => {
+  const cluster = new Shared({ level });
+  const times = { number: cluster.nowMs * 1_000, notAfterMs: cluster.nowMs + 60_000 };
+  cluster.nowMs += laterMs;
+  cluster.tries("bob", put("k", "1"), put("k", "2"));
+  cluster.restart();
+  const body = encodeJointWrite({ type: "compact", revision: cluster.executor.revision });
+  expect(cluster.order({ type: "apply", ...times, body })).toEqual([result]);
+});

@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { latin1 } from "../../../../protocol/base/bytes.ts";
 import { getAt, put, remove, set, txn } from "../store/fixture.ts";
-import { administratorOf, id, LONER, only, outcome, quota, rule, Shared, successor } from "./fixture.ts";
+import { administratorOf, deletePrefix, id, LONER, only, outcome, quota, rule, Shared, successor } from "./fixture.ts";
 
 const MIB = 2 ** 20;
 const MONTH = { seconds: 30 * 86_400, changes: 1e6, bytes: 2 ** 30 };
@@ -40,6 +40,20 @@ describe("the others' history", () => {
     ["has a client whose name is deleted", (cluster) => cluster.name(id("dave"), "")],
   ])("stays when a party %s, unlike at level 8", (_, change) => {
     expect([readableAfter(8, change) < HOURS, readableAfter(9, change)]).toEqual([true, HOURS]);
+  });
+
+  test("stays when a successor deletes its inheritance, unlike at level 9", () => {
+    const change = (cluster: Shared) => {
+      const folders = Array.from({ length: 20 }, (_, at) => `old/${at}/`);
+      const fill = (folder: string) =>
+        Array.from({ length: 200 }, (_, at) => put(`${folder}${at}`.padEnd(4_000, "x"), ""));
+      for (const folder of folders) cluster.run("dave", txn([], fill(folder)));
+      cluster.apply(successor("dave", "alice"));
+      cluster.removeParty("dave");
+      for (const folder of folders) cluster.run("alice", deletePrefix(folder));
+      cluster.restart();
+    };
+    expect([readableAfter(9, change) < HOURS, readableAfter(10, change)]).toEqual([true, HOURS]);
   });
 
   test("is still shortened for a party whose own changes are above its bounds", () => {

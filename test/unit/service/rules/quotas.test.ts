@@ -77,7 +77,8 @@ describe("with a default party quota, a full revision history", () => {
     const cluster = small();
     flood(cluster, "bob");
     const compact = encodeJointWrite({ type: "compact", revision: cluster.executor.revision });
-    expect(outcome(cluster.submit(cluster.signed("apply", compact)))).toBe("executed");
+    const times = { number: cluster.nowMs * 1_000, notAfterMs: cluster.nowMs + 1_000 };
+    expect(cluster.order({ type: "apply", ...times, body: compact })).toEqual(["executed"]);
     cluster.wait(40);
     expect([cluster.usage("bob")?.changes, ...cluster.tries("bob", put("k", "v"))]).toEqual([0, "written"]);
   });

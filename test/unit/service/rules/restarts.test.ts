@@ -1,10 +1,11 @@
 // Tier: slow-unit
-/** All that a replica derives in memory for rules, quotas, successors and the history is the same after a restart, at levels 8 and 9. */
+/** All that a replica derives in memory for rules, quotas, successors and the history is the same after a restart, at levels 8 to 10. */
 import { expect, test } from "vitest";
 import { bytesOf, latin1 } from "../../../../protocol/base/bytes.ts";
 import { encodeNaming } from "../../../../protocol/governance/names.ts";
 import { encodeUpgrade } from "../../../../protocol/ordering/administration.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
+import { JOINT_WRITER } from "../../../../protocol/store/stamp.ts";
 import type { StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { usagePage } from "../../../../server/governance/usage.ts";
 import type { Executor } from "../../../../server/service/executor.ts";
@@ -30,13 +31,17 @@ import {
 import { Follower } from "./follower.ts";
 
 const MIB = 2 ** 20;
-const BATCHES = 240;
+const BATCHES = 360;
+const UPGRADES = new Map([
+  [80, 9],
+  [220, 10],
+]);
 const PREFIXES = ["a/", "b/", "c/"];
 
 function randomStatement(cluster: Shared, random: Random): Request {
   const party = random.pick(PARTIES.slice(1));
   if (random.chance(0.25)) {
-    const key = random.chance(0.7) ? latin1(administratorOf(party)) : id(party);
+    const key = random.chance(0.7) ? latin1(administratorOf(party)) : random.pick([id(party), JOINT_WRITER]);
     return cluster.signed("name", encodeNaming({ key: bytesOf(key), name: random.pick([party, party, "erin", ""]) }));
   }
   const writes = random.pick([
@@ -80,7 +85,7 @@ function run(seed: number, seen: Set<string>): void {
   const digests = (replies: OrderedReply[]) => replies.map(({ resultDigest }) => resultDigest);
   for (let instance = 1; instance <= BATCHES; instance++) {
     cluster.nowMs += random.chance(0.06) ? 120_000 : 1_000;
-    const upgrades = instance === BATCHES / 3;
+    const upgrade = UPGRADES.get(instance);
     const next = (at: number): Request =>
       random.chance(0.25)
         ? randomStatement(cluster, random)
@@ -88,10 +93,10 @@ function run(seed: number, seen: Set<string>): void {
             random.pick([...PARTIES, LONER]),
             ...randomCommands(random, bytesOf(`${4 * instance + at}`.padStart(8, "l"))),
           );
-    const requests = upgrades
-      ? [cluster.signed("upgrade", encodeUpgrade(9))]
+    const requests = upgrade
+      ? [cluster.signed("upgrade", encodeUpgrade(upgrade))]
       : Array.from({ length: random.below(4) }, (_, at) => next(at));
-    const batch = { instance, timestampMs: cluster.nowMs, requests, ...(upgrades && { upgrade: 9 }) };
+    const batch = { instance, timestampMs: cluster.nowMs, requests, ...(upgrade && { upgrade }) };
     const { level, revision } = cluster.executor;
     const replies = cluster.executor.execute(batch, GENESIS);
     const at = `seed ${seed}, instance ${instance}`;
@@ -116,15 +121,16 @@ function run(seed: number, seen: Set<string>): void {
 }
 
 test(
-  "a replica that restarts often agrees with one that does not, across the upgrade from level 8 to 9",
+  "a replica that restarts often agrees with one that does not, across the upgrades from level 8 to 10",
   () => {
     const seen = new Set<string>();
     for (let seed = SEED; seed < SEED + searched(100, 3); seed++) run(seed, seen);
-    const atBoth = ["HISTORY_FULL", "QUOTA_EXCEEDED", "NOT_PERMITTED", "removed changes"].flatMap((what) => [
+    const atAll = ["HISTORY_FULL", "QUOTA_EXCEEDED", "NOT_PERMITTED", "removed changes"].flatMap((what) => [
       `${what} at level 8`,
       `${what} at level 9`,
+      `${what} at level 10`,
     ]);
-    const wanted = [...atBoth, "an inheritance", "a key that outlives its lease", "saved index", "entries", "transfer"];
+    const wanted = [...atAll, "an inheritance", "a key that outlives its lease", "saved index", "entries", "transfer"];
     expect(wanted.filter((what) => !seen.has(what))).toEqual([]);
   },
   SEARCH_MS_MAX,
