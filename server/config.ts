@@ -483,8 +483,8 @@ function replicaIdentity(
   const { keyPath, member, cluster, clusterPath, dataDir } = at;
   refuseRetired(keyPath, member.id);
   const identity = readKeyFile(keyPath, "replica");
-  if (sameKeys(identity, member) || existsSync(`${keyPath}${ROTATED_SUFFIX}`)) return identity;
-  const isFirstStart = existsSync(resolve(dataDir, FOUNDING_MARKER));
+  if (sameKeys(identity, member)) return identity;
+  const isFirstStart = existsSync(resolve(dataDir, FOUNDING_MARKER)) && !existsSync(`${keyPath}${ROTATED_SUFFIX}`);
   if (isFirstStart || cluster.view.members.some((other) => sameKeys(identity, other))) {
     const why = `its public keys do not match those of replica ${member.id} in ${clusterPath}; use that replica's key file`;
     throw new QuorateError("KEY_FILE_INVALID", `${keyPath}: ${why}`, { file: keyPath, replica: member.id });

@@ -14,7 +14,7 @@ import { warningsText } from "./text.ts";
 
 const STOPS = "THIS CHANGE WOULD STOP THE CLUSTER; read the warning above";
 const STRANDS =
-  "this change could stop the cluster permanently; wait until kv status shows that the absent replicas vote, or replace them; to proceed anyway, add --force";
+  "this change could stop the cluster permanently; wait until kv status shows that the absent members vote, or replace them; for a new replica, repeat the command that invites it; to proceed anyway, add --force";
 
 /** Commands that have already warned that the cluster would stop. */
 const warned = new WeakSet<Invocation>();

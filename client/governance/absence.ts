@@ -20,7 +20,7 @@ import {
 } from "../../protocol/membership/reconfiguration.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { parseStatus, type ReportedStatus } from "../../protocol/status.ts";
-import type { MemberAnswer, MemberRequests } from "../admin/member-requests.ts";
+import type { MemberRequests } from "../admin/member-requests.ts";
 import { hasLostJournal, hasVotingState, isVoting } from "../admin/serving.ts";
 import { pause } from "../base/cancelling.ts";
 import type { Clock } from "../base/ports.ts";
@@ -34,6 +34,7 @@ export const STRANDS_CLUSTER = "STRANDS_CLUSTER";
 export const STATUS = { path: "/status", timeoutMs: 2_000, bytesMax: 1024 * 1024 };
 /** How long to wait for a member that is not voting, as happens briefly after startup or a view change. */
 const SETTLE_MS = 1_000;
+const FORBIDDEN = 403;
 
 export interface AbsenceSources {
   readonly crypto: Crypto;
@@ -49,7 +50,8 @@ export interface PlannedChange extends Pick<Reconfiguration, "expected" | "chang
 
 interface Absence {
   readonly why: string;
-  readonly forgotten?: boolean;
+  /** Undefined if it is unknown whether it has its journal. */
+  readonly forgotten?: boolean | undefined;
 }
 
 type Absent = Map<ReplicaId, Absence>;
@@ -83,8 +85,11 @@ export async function absenceWarnings(sources: AbsenceSources, changes: readonly
     // The proposer controls these addresses, so contact them only if they could change the result.
     if (absentIn(view, absent).length + unchecked.size <= view.f) continue;
     for (const member of unchecked.values()) {
-      const why = await whyNotThere(sources, member, memberOf(now, member.id));
-      if (why && (why.forgotten || !ready.includes(member.id))) absent.set(member.id, why);
+      const why = await whyNotThere(sources, member, {
+        before: memberOf(now, member.id),
+        justReady: ready.includes(member.id),
+      });
+      if (why) absent.set(member.id, why);
     }
     unchecked.clear();
     if (absentIn(view, absent).length <= view.f) continue;
@@ -104,9 +109,9 @@ const STRANDS: Finding = {
   text: "the stop is permanent if the absent replicas have lost their data, because they can recover only while the others decide",
 };
 
-/** How many members of `view` may lack their journals: f of the present ones, unless more say so, and every absent joiner. */
+/** How many members of `view` may lack their journals: f of the present ones, unless more say so, and any joiner. */
 function countLostJournals({ now, view }: { now: View; view: View }, absent: Absent): number {
-  const all = absentIn(view, absent);
+  const all = absentIn(view, absent).filter((id) => absent.get(id)?.forgotten !== false);
   const members = all.filter((id) => memberOf(now, id));
   const known = members.filter((id) => absent.get(id)?.forgotten).length;
   return Math.max(known, Math.min(members.length, now.f)) + all.length - members.length;
@@ -124,7 +129,7 @@ async function absentNow(sources: AbsenceSources, view: View): Promise<Absent> {
   const absent: Absent = new Map();
   await Promise.all(
     view.members.map(async (member) => {
-      const why = await whyAbsent(sources, member, view);
+      const why = await examine(sources, member, (status) => judgeMember(status, view));
       if (why !== null) absent.set(member.id, why);
     }),
   );
@@ -151,44 +156,49 @@ function placedBy(change: Change, { now, view }: { now: View; view: View }): Mem
   return before && sameAddress(before, change.address) ? undefined : memberOf(view, change.id);
 }
 
-/** An "unsupported" or "refused" answer still shows that the member is running. */
-function problemOf(answer: MemberAnswer): string | null {
-  return answer.problem === null || ["unsupported", "refused"].includes(answer.cause) ? null : answer.problem;
-}
-
-async function readStatus({ members }: AbsenceSources, member: Member): Promise<ReportedStatus | string | null> {
-  const answer = await members.ask(member, STATUS);
-  return answer.problem === null ? parseStatus(textOf(answer.body) ?? "") : problemOf(answer);
-}
-
-async function whyAbsent(sources: AbsenceSources, member: Member, view: View): Promise<Absence | null> {
+/** Asks twice if the first status shows a problem. A release that cannot report counts as running, but an emptied replica refuses later keys. */
+async function examine(
+  { members, clock }: AbsenceSources,
+  member: Member,
+  judge: (status: ReportedStatus) => string | null,
+): Promise<(Absence & { readonly isSilent?: boolean }) | null> {
   for (let settled = false; ; settled = true) {
-    const status = await readStatus(sources, member);
-    if (typeof status === "string") return { why: status };
-    const absence = status && judgeMember(status, view);
-    if (!absence || settled) return absence;
-    await pause(sources.clock, SETTLE_MS, undefined);
+    const answer = await members.ask(member, STATUS);
+    if (answer.problem !== null)
+      return answer.cause === "unsupported" ? null : { why: answer.problem, isSilent: answer.cause !== "refused" };
+    if (answer.status === FORBIDDEN) return { why: "refuses this key" };
+    const status = parseStatus(textOf(answer.body) ?? "");
+    const why = status && (hasLostJournal(status) ? "has lost its journal, and has not recovered yet" : judge(status));
+    if (!status || why === null) return null;
+    // Until the others have answered, a replica does not know whether its disk was rolled back.
+    if (settled)
+      return { why, forgotten: status.state === "recalling" ? undefined : hasLostJournal(status) || status.forgotten };
+    await pause(clock, SETTLE_MS, undefined);
   }
 }
 
-const FORGOTTEN: Absence = { why: "has lost its journal, and has not recovered yet", forgotten: true };
+const idleText = ({ state = "" }: ReportedStatus): string => `does not vote; its state is ${quoted(state)}`;
 
-function judgeMember(status: ReportedStatus, view: View): Absence | null {
-  if (hasLostJournal(status)) return FORGOTTEN;
-  const votes = isVoting({ ...status, votes: status.votes || hasVotingState(status) });
-  if (!votes) return { why: `does not vote; its state is ${quoted(status.state ?? "")}` };
-  if (status.view < view.id) return { why: `is still in view ${status.view}` };
+function judgeMember(status: ReportedStatus, view: View): string | null {
+  if (!isVoting({ ...status, votes: status.votes || hasVotingState(status) })) return idleText(status);
+  if (status.view < view.id) return `is still in view ${status.view}`;
   const linked = view.n - (status.peers ?? []).filter(({ connected }) => !connected).length;
-  return linked < view.quorum ? { why: "cannot reach a quorum" } : null;
+  return linked < view.quorum ? "cannot reach a quorum" : null;
 }
 
-async function whyNotThere(sources: AbsenceSources, member: Member, before?: Member): Promise<Absence | null> {
-  const status = await readStatus(sources, member);
-  if (typeof status === "string")
-    return { why: `no answer at its new address ${hostPort(member.host, member.clientPort)}` };
-  if (status && hasLostJournal(status)) return FORGOTTEN;
+/** A member that has moved cannot vote before the change, so only its disk is judged. */
+async function whyNotThere(
+  sources: AbsenceSources,
+  member: Member,
+  { before, justReady }: { readonly before: Member | undefined; readonly justReady: boolean },
+): Promise<Absence | null> {
+  const isIdle = ({ votes, recovery, state }: ReportedStatus): boolean =>
+    Boolean(before ? state?.startsWith("disk") : votes === false || recovery);
+  const absence = await examine(sources, member, (status) => (isIdle(status) ? idleText(status) : null));
+  if (absence?.isSilent)
+    return justReady ? null : { why: `no answer at its new address ${hostPort(member.host, member.clientPort)}` };
   const opensPort = before?.host === member.host && before.peerPort !== member.peerPort;
-  return opensPort ? { why: `may be unreachable at its new peer port ${member.peerPort}` } : null;
+  return absence ?? (opensPort ? { why: `may be unreachable at its new peer port ${member.peerPort}` } : null);
 }
 
 function absentIn({ members }: View, absent: Absent): ReplicaId[] {

@@ -19,7 +19,7 @@ export class ReplicaKeys {
   readonly #keyPath: string;
   readonly #self: ReplicaId;
   readonly #logger: DriverLogger;
-  /** The second place is for a key file in a read-only directory. */
+  /** The second place is for keys that no view has named yet, and for a key file in a read-only directory. */
   readonly #markers: readonly string[];
   /** Whether the key file differed from the cluster file or join file at the start. */
   readonly #differs: boolean;
@@ -55,7 +55,7 @@ export class ReplicaKeys {
     const member = memberOf(view, this.#self);
     const isNamed = member !== undefined && sameKeys(this.#current, member);
     this.#rotated ||= isNamed && this.#differs;
-    if (this.#rotated) this.#mark();
+    if (this.#rotated) this.#mark(this.#markers.slice(isNamed && this.#differs ? 0 : 1));
     if (!member || isNamed) return this.#current;
     const { next } = this;
     if (!next || !sameKeys(next, member)) {
@@ -70,8 +70,8 @@ export class ReplicaKeys {
     return next;
   }
 
-  #mark(): void {
-    for (const marker of this.#markers) {
+  #mark(places: readonly string[]): void {
+    for (const marker of places) {
       try {
         if (!existsSync(marker)) writeFileSync(marker, "");
         return;

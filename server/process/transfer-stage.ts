@@ -31,13 +31,15 @@ export interface TransferStageOptions {
 
 /**
  * A member that has just been removed may be needed for the state, and runs in the new view until enough members have arrived. So every
- * second attempt asks the previous members, if this replica's state is in their view, where it trusts any W of them anyway.
+ * second attempt asks the previous members, if this replica's state is in their view. Only such attempts end without a checkpoint.
  */
 function chooseSources({ views, storage, peers: { view }, transfersWithoutCheckpoint }: TransferStageOptions): View {
   const { instance } = storage.state.applied;
   const own = views.chain.at(instance + 1);
   const hasLeaver = own.id === view.id - 1 && own.members.some(({ id }) => !memberOf(view, id));
-  return hasLeaver && transfersWithoutCheckpoint % 2 === 1 ? { ...own, id: view.id } : view;
+  return hasLeaver && instance >= Math.max(1, storage.journal.base.instance) && transfersWithoutCheckpoint % 2 === 1
+    ? { ...own, id: view.id }
+    : view;
 }
 
 /**

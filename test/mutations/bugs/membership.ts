@@ -587,7 +587,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "7: a joiner that was emptied after its READY is absent",
     foundBy: { suite: "members", seed: 1 },
     file: "client/governance/absence.ts",
-    find: "if (status && hasLostJournal(status)) return FORGOTTEN;",
+    find: "+ all.length - members.length",
     replace: "",
   },
   {

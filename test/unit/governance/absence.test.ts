@@ -68,6 +68,18 @@ describe("warnings about a membership change while one replica is unavailable", 
     expect(await warning(withoutFaults, third)).toMatch(/^STOPS_CLUSTER: .* at the next leader change.*replica 3 /);
   });
 
+  test.each([
+    ["is down", true, DOWN],
+    ["refuses the key", true, async () => ({ problem: "refuses", cause: "refused" }) as const],
+    ["has lost its journal", true, reporting({ state: "disk full", votes: false, forgotten: true })],
+    ["only has a full disk", false, reporting({ state: "disk full", votes: false, forgotten: false })],
+  ])("say whether the stop may be permanent if that replica %s: %s", async (_, strands, third) => {
+    const parties = new Parties();
+    parties.liars.set(3, third);
+    const found = await absenceWarnings(parties.client(), reconfigurationsIn(parties.steps(withoutFaults())));
+    expect(found.map(({ code }) => code)).toEqual(["STOPS_CLUSTER", ...(strands ? ["STRANDS_CLUSTER"] : [])]);
+  });
+
   test("are omitted if that replica itself is being replaced, or if it is running after all", async () => {
     expect(await warning(replacing(3), DOWN)).toBe("");
     expect(await warning(replacing(2), DOWN)).toMatch(/^ABSENT_MEMBERS/);

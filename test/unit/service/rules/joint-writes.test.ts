@@ -111,5 +111,5 @@ test.each([
   cluster.tries("bob", put("k", "1"), put("k", "2"));
   cluster.restart();
   const body = encodeJointWrite({ type: "compact", revision: cluster.executor.revision });
-  expect(cluster.order({ type: "apply", ...times, body })).toEqual([result]);
+  expect(outcome(cluster.submit(cluster.requestOf({ type: "apply", ...times, body })))).toBe(result);
 });

@@ -78,7 +78,7 @@ describe("with a default party quota, a full revision history", () => {
     flood(cluster, "bob");
     const compact = encodeJointWrite({ type: "compact", revision: cluster.executor.revision });
     const times = { number: cluster.nowMs * 1_000, notAfterMs: cluster.nowMs + 1_000 };
-    expect(cluster.order({ type: "apply", ...times, body: compact })).toEqual(["executed"]);
+    expect(outcome(cluster.submit(cluster.requestOf({ type: "apply", ...times, body: compact })))).toBe("executed");
     cluster.wait(40);
     expect([cluster.usage("bob")?.changes, ...cluster.tries("bob", put("k", "v"))]).toEqual([0, "written"]);
   });
