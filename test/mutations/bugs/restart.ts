@@ -203,7 +203,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "7: a replica with rotated keys can restart during its recovery",
     foundBy: "test/unit/process/replica-keys.test.ts",
     file: "server/process/replica-keys.ts",
-    find: "if (this.#rotated) this.#mark();",
+    find: "if (this.#rotated) this.#mark(this.#markers.slice(isNamed && this.#differs ? 0 : 1));",
     replace: "",
   },
   {
