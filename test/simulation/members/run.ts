@@ -10,6 +10,7 @@ import {
   STRANDS_CLUSTER,
 } from "../../../client/governance/absence.ts";
 import { type ProposedChange, stepsOf } from "../../../client/governance/steps.ts";
+import type { Kv } from "../../../client/kv/kv.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { Change } from "../../../protocol/membership/reconfiguration.ts";
@@ -230,7 +231,13 @@ export class MembersRun {
     const stalled = (): never => {
       throw this.#stall("a client");
     };
-    const kv = await world.connect("writer", 0, undefined, { views, timeoutMs }).catch(stalled);
+    // Connecting fails at once while a needed member still has its key of the previous view.
+    const untilUs = world.nowUs + PATIENCE_US;
+    const connect = (): Promise<Kv<string>> =>
+      world
+        .connect("writer", 0, undefined, { views, timeoutMs })
+        .catch(() => (world.nowUs < untilUs ? world.scheduler.sleep(SECOND_US).then(connect) : stalled()));
+    const kv = await connect();
     const found = Number((await kv.get("k").catch(stalled))?.value ?? 0);
     if (found !== this.#written) throw new Violation("durability", `write ${this.#written} is lost`);
     for (let left = writes; left > 0; left--) await kv.put("k", `${++this.#written}`).catch(stalled);

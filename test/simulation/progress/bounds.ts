@@ -60,6 +60,12 @@ export function computeLongestWaitS({ n, faulty }: { n: number; faulty: number }
   return Object.values(terms).reduce((sum, seconds) => sum + seconds);
 }
 
+/** The bounds allow an account one large request. Each earlier one adds a turn for every account. */
+export function computeQueueingUs(kind: CallKind, earlier: number): number {
+  const turnUs = TIMES_T.largeTurn * RELEASE_CONSENSUS.requestTimeoutMs * 1_000;
+  return kind === "put2kB" || kind === "put300kB" ? earlier * (OWN_ACCOUNTS + 1) * turnUs : 0;
+}
+
 export function boundUs(kind: CallKind, cluster: { n: number; faulty: number; rotates: boolean }): number {
   const statedUs = BOUNDS_S[kind] * (cluster.faulty > 1 ? TWO_FAULTY_TIMES : 1) * SECOND_US;
   const scale = computeLongestWaitS(cluster, 0) / computeLongestWaitS({ n: 4, faulty: 1 }, 0);

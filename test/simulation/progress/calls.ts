@@ -35,6 +35,8 @@ function signLimit(administration: ViewAdministration): SignedStatement {
 }
 
 export class Calls {
+  /** Abandoned puts that the SDK had sent to all, and that still wait at correct members when the fault begins. */
+  pendingPuts = 0;
   /** The correct member that loses its disk. */
   readonly recovering: Machine | null;
   readonly #world: FaultFreeWorld;
@@ -84,6 +86,8 @@ export class Calls {
       else await kv.close();
     }
     await scheduler.sleep(pauseMs * 1_000);
+    const correct = this.#world.machines.filter(({ self }) => !this.#plan.faulty.includes(self));
+    this.pendingPuts = Math.min(puts, Math.max(...correct.map(({ replica }) => replica?.core.queue.pending ?? 0)));
   }
 
   get #sessions(): Sessions {

@@ -15,7 +15,7 @@ import type { Machine } from "../machine.ts";
 import { RELEASE_CONSENSUS } from "../release.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 import { CORRECT_CLIENT, CORRECT_NAME, crowdName, listClients, OWN_ACCOUNTS } from "./accounts.ts";
-import { boundUs, type CallKind } from "./bounds.ts";
+import { boundUs, type CallKind, computeQueueingUs } from "./bounds.ts";
 import { Calls } from "./calls.ts";
 import { CORRECT, Connector, CROWD, TIMEOUT_MS } from "./connector.ts";
 import { withDeadlinesOnly } from "./deadlines-only.ts";
@@ -213,8 +213,10 @@ class Run {
     const { world } = this;
     const { scheduler } = world;
     const { load } = policy;
-    const calls = new Calls(world, this.#connector, plan, async (kind, call) => {
-      const limitUs = boundUs(kind, { n: plan.n, faulty: faulty.length, rotates: rotation > 0 });
+    const calls: Calls = new Calls(world, this.#connector, plan, async (kind, call) => {
+      const limitUs =
+        boundUs(kind, { n: plan.n, faulty: faulty.length, rotates: rotation > 0 }) +
+        computeQueueingUs(kind, calls.pendingPuts);
       const result = await this.#timed(kind, call, limitUs);
       this.harm = Math.max(this.harm, (this.waitsUs[kind] ?? 0) / limitUs);
       return result;
