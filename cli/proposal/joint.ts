@@ -15,7 +15,8 @@ export interface JointOptions extends ProposeOptions {
 export function withJointOptions(command: Command, { compares = true } = {}): Command {
   withPropose(command).option(...ADMIN_KEY_OPTION);
   const noCompare = new Option("--no-compare", "apply the joint write even if its keys change before it is approved");
-  return compares ? command.addOption(noCompare) : command;
+  const force = new Option("--force", "allow a non-standard joint write, such as one that changes several rules");
+  return compares ? command.addOption(noCompare).addOption(force) : command;
 }
 
 /** Whether the command should propose a joint write instead of writing as a client. @throws CommandExit (usage) */

@@ -1,7 +1,8 @@
 /** `kv sign` for a statement of `--sign-only`. The signer sees what an approver of a proposal sees. */
 
 import { descriptionLines } from "../../client/governance/describe.ts";
-import { type Review, requireApprovable, validityText } from "../../client/governance/review.ts";
+import { isStandard } from "../../client/governance/finding.ts";
+import { effectLines, type Review, requireApprovable, validityText } from "../../client/governance/review.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
@@ -16,7 +17,6 @@ import type { ProposeOptions } from "./options.ts";
 import { awaitReady, type Signing, withSigning } from "./signing.ts";
 import { presentAccess, summaryOf } from "./summary.ts";
 import { linesText, printReview, warningsText } from "./text.ts";
-import { readUsageWarnings } from "./usage.ts";
 import { contextIfTold, reviewOfSteps } from "./voiding.ts";
 
 export async function signStatementFile(
@@ -29,11 +29,14 @@ export async function signStatementFile(
     const { administration, network } = signing;
     const { view, known } = administration;
     const review = await reviewed(signing, statement, path);
-    const { number, notAfterMs, steps, warnings, raisesLevelTo: level } = review;
-    const text = linesText([...steps.flatMap(descriptionLines), validityText(review)]) + warningsText(warnings);
-    const json = { done: false, number, notAfterMs, change: steps[0], warnings };
+    const { number, notAfterMs, steps, effects, warnings, risks, raisesLevelTo: level } = review;
+    const lines = [...steps.flatMap(descriptionLines), ...effectLines(review), validityText(review)];
+    const text =
+      linesText(lines) + warningsText(warnings) + linesText(risks.map((risk) => `needs --force: ${risk.text}`));
+    const json = { done: false, number, notAfterMs, change: steps[0], effects, warnings, risks };
     if (options.dryRun) return await printReview(invocation, text, json);
     writeReport(io, "stderr", text);
+    requireApprovable(review, options);
     if (level !== null) {
       const reached = reachedView(known);
       requireEverybody(reached, await levelsOf(network, reached, globals.timeout), {
@@ -55,8 +58,8 @@ export async function signStatementFile(
 }
 
 /**
- * Reviews a statement before it is signed. Unlike in a proposal, an invitation may appear without its membership change. Risks are only
- * warnings, because scripts call `kv sign` without `--force`. @throws QuorateError REFUSED
+ * Reviews a statement before it is signed. Unlike in a proposal, an invitation may appear without its membership change. The risks
+ * of a standard statement are only warnings, because scripts call `kv sign` without `--force`. @throws QuorateError REFUSED
  */
 async function reviewed(
   { invocation, administration, options, absence }: Signing,
@@ -72,18 +75,17 @@ async function reviewed(
     pending: [],
     chartered: true,
   };
-  const told = await contextIfTold(invocation, options);
-  const context = { ...(told ?? unknown), chain };
-  const usage = told ? await readUsageWarnings(invocation, options, [statement]) : [];
+  const told = await contextIfTold(invocation, options, [statement]);
+  // Absent members are checked below, which also works with releases that give no context.
+  const context = { ...(told ?? unknown), chain, absence: [] };
   const { number, notAfterMs } = statement;
   const found = await reviewOfSteps([statement], context, { number, notAfterMs });
   const review = {
     ...found,
     refusals: found.refusals.filter(({ code }) => code !== "INVITATION"),
-    risks: [],
-    warnings: [...found.warnings, ...found.risks, ...usage],
+    ...(isStandard(found) && { risks: [], warnings: [...found.warnings, ...found.risks] }),
   };
-  requireApprovable(review);
+  requireApprovable(review, { force: true });
   if (statement.type === "move") return { ...review, warnings: [...review.warnings, ...(await absence("move"))] };
   if (statement.type !== "reconfigure") return review;
   const { expected, change } = decodeReconfiguration(statement.body);

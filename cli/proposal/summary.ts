@@ -7,13 +7,14 @@ import type { ClientList, ClientRights } from "../../client/admin/administration
 import { rightsWords } from "../../client/governance/describe.ts";
 import type { Description, RightsWords } from "../../client/governance/description.ts";
 import { EFFECTS_UNKNOWN } from "../../client/governance/effects/effects.ts";
+import { type Finding, OTHER_STEPS } from "../../client/governance/finding.ts";
 import type { Governance } from "../../client/governance/governance.ts";
 import { partyOfKey } from "../../client/governance/parties.ts";
 import type { Review } from "../../client/governance/review.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 
 const STEPS_MAX = 3;
-const EFFECTS_MAX = 6;
+const EFFECTS_MAX = 16;
 const EFFECT_LENGTH_MAX = 200;
 /** Maximum characters shown for the prefixes of one right. */
 const PREFIXES_LENGTH_MAX = 60;
@@ -59,13 +60,16 @@ export function summaryLines(review: Review, present: PresentAccess | null): str
 function shortEffects({ effects: all = [], steps }: Review): string[] {
   // `grantLines` says what is known of grants and revocations.
   const effects = steps.every(({ access }) => access) ? all.filter(({ code }) => code !== EFFECTS_UNKNOWN) : all;
-  const hidden = effects.length - EFFECTS_MAX;
-  const short = (text: string): string =>
-    text.length > EFFECT_LENGTH_MAX
+  // A proposer cannot lengthen the effects of a change of seats with prefixes or keys.
+  const isWhole = steps.some(({ type }) => type === "reconfigure");
+  const shown = isWhole ? effects : effects.slice(0, EFFECTS_MAX);
+  const hidden = effects.length - shown.length;
+  const short = ({ code, text }: Finding): string =>
+    text.length > EFFECT_LENGTH_MAX && (!isWhole || code === OTHER_STEPS)
       ? `${text.slice(0, EFFECT_LENGTH_MAX).replace(/[\ud800-\udbff]$/, "")}... (the rest is NOT SHOWN)`
       : text;
   return [
-    ...effects.slice(0, EFFECTS_MAX).map(({ text }) => `  ${short(text)}`),
+    ...shown.map((effect) => `  ${short(effect)}`),
     ...(hidden > 0 ? [`  NOT SHOWN: ${hidden} more effects; review them above`] : []),
   ];
 }

@@ -54,7 +54,10 @@ export function nextLines(invocation: Invocation, info: ProposalInfo): string[] 
   const id = shortId(info.id);
   if (state === "done") return [`the change was applied; see: ${ownCommand(invocation, "proposal log")}`];
   if (state === "superseded") return ["check whether the change is in effect; if it is not, propose it again"];
-  if (!isOpen(info)) return ["it can no longer be finished; if the change is still wanted, propose it again"];
+  if (!isOpen(info))
+    return [
+      `it can no longer be finished${review.warnings.length > 0 ? ", but some steps stay executable" : ""}; if the change is still wanted, propose it again`,
+    ];
   const missing = needed - approvals.length;
   if (missing <= 0)
     return [`to submit its steps, any party can run: ${ownCommand(invocation, `proposal finish ${id}`)}`];

@@ -14,9 +14,13 @@ import type { ProposeOptions } from "./options.ts";
 export const NO_CONTEXT = { level: FOUNDING_LEVEL, names: new Map(), clients: { open: false, clients: [] } };
 
 /** The context for a review; null if the cluster cannot provide it, as with older releases. The change itself reports real errors. */
-export async function contextIfTold(invocation: Invocation, options: ProposeOptions): Promise<ReviewContext | null> {
+export async function contextIfTold(
+  invocation: Invocation,
+  options: ProposeOptions,
+  steps?: readonly Step[],
+): Promise<ReviewContext | null> {
   try {
-    return await reading(invocation, options, (governance) => governance.reviewContext());
+    return await reading(invocation, options, (governance) => governance.reviewContext(steps && { steps }));
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     if (error.code === "QUORUM_UNAVAILABLE") {

@@ -8,7 +8,7 @@ import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/
 import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
 import { CLIENTS_MAX, HISTORY_LIMITS, UPGRADE_VALID_MS } from "../../protocol/base/limits.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
-import { isName, NAME_RULE } from "../../protocol/governance/names.ts";
+import { isName, JOINT_WRITER_ID, NAME_RULE } from "../../protocol/governance/names.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import type { RuleKind } from "../../protocol/governance/rules.ts";
 import { encodeStep, STATEMENTS } from "../../protocol/governance/statements.ts";
@@ -348,8 +348,16 @@ export function nameStep({ key, name }: { readonly key: string; readonly name: s
       "the key to name must be a signing key or a client id of 64 hexadecimal digits",
     );
   }
-  if (name !== "" && !isName(name)) throw new QuorateError("INVALID_ARGUMENT", NAME_RULE);
+  const fault = namingFault(key, name);
+  if (fault !== null) throw new QuorateError("INVALID_ARGUMENT", fault);
   return encodeStep("name", { key: fromHex(key), name });
+}
+
+/** Why the key cannot get this name, or null. */
+export function namingFault(key: string, name: string): string | null {
+  if (name === "") return null;
+  if (key === JOINT_WRITER_ID) return "the joint writer belongs to no party, so it cannot have a name";
+  return isName(name) ? null : NAME_RULE;
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */

@@ -9,7 +9,7 @@ import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-a
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
 import { type NamedView, partyOfKey, sharesOf } from "./parties.ts";
-import { type PendingProposal, SHORT_ID_DIGITS } from "./rivals.ts";
+import { type PendingProposal, proposalText } from "./rivals.ts";
 
 /** Keys and client ids are in hexadecimal digits. */
 export type AccessChange =
@@ -62,9 +62,9 @@ export function accessWarnings(crypto: Crypto, { steps, before, after, level, ot
     ),
     ...(isolates ? [...returningNames(before, after), ...unnamedSuccessors(before, after)] : []),
     ...(isolates ? separableNames(changes, before, after) : []),
-    ...others.flatMap(({ id, proposal }) => {
-      const theirs = changesIn(proposal.steps);
-      const which = `the pending proposal ${id.slice(0, SHORT_ID_DIGITS)}`;
+    ...others.flatMap((other) => {
+      const theirs = changesIn(other.proposal.steps);
+      const which = proposalText(other);
       return [
         ...grantedParties(theirs, before)
           .filter((party) => revoked.includes(party) || unrevoked.includes(party))

@@ -35,8 +35,6 @@ export interface Stage extends Succession {
   readonly quotas: ReadonlyMap<string, number>;
   /** By client id in hex. Only those of the clients given to `readUsage` are needed. */
   readonly names: Pick<ReadonlyMap<string, string>, "get">;
-  /** For a worst case, instead of `names` and `successors`: each party that the holder can be named after, or be owned by. */
-  candidatesFor?(holder: string): Readonly<Record<"named" | "owners", readonly (string | null)[]>>;
 }
 
 export interface UsageSources extends OlderSources {
@@ -66,17 +64,14 @@ export async function readUsage(
 
 type Holder = UsagePage["holders"][number];
 
-function candidatesFor({ holder }: Holder, stage: Stage): ReturnType<NonNullable<Stage["candidatesFor"]>> {
-  if (stage.candidatesFor) return stage.candidatesFor(holder);
-  const name =
-    (holder.startsWith(CLIENT_HOLDER) ? stage.names.get(holder.slice(CLIENT_HOLDER.length)) : holder) || null;
-  return { named: [partyNamed(stage.parties, name)], owners: [ownerNamed(stage, name)] };
+function nameOf({ holder }: Holder, { names }: Stage): string | null {
+  return (holder.startsWith(CLIENT_HOLDER) ? names.get(holder.slice(CLIENT_HOLDER.length)) : holder) || null;
 }
 
 /** The holders whose data belongs to the party: its own clients, and those of the parties that it succeeds. */
 function holdersOf(usage: ClusterUsage, stage: Stage, party: string | null): Record<"charged" | "inherited", Holder[]> {
-  const owned = usage.holders.filter((holder) => candidatesFor(holder, stage).owners.includes(party));
-  const inherited = party === null ? [] : owned.filter((holder) => !candidatesFor(holder, stage).named.includes(party));
+  const owned = usage.holders.filter((holder) => ownerNamed(stage, nameOf(holder, stage)) === party);
+  const inherited = owned.filter((holder) => partyNamed(stage.parties, nameOf(holder, stage)) !== party);
   const isFree = stage.level >= SINCE.freeInheritance;
   return { charged: isFree ? owned.filter((holder) => !inherited.includes(holder)) : owned, inherited };
 }

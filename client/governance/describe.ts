@@ -20,7 +20,7 @@ import { moveFault } from "../../protocol/ordering/move.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { prefixOf } from "../../protocol/store/key-ranges.ts";
-import type { ClientRights } from "../admin/administration.ts";
+import { type ClientRights, namingFault } from "../admin/administration.ts";
 import { encryptionText, historyText, quotedBytes, timeText } from "../base/text.ts";
 import type { Description, DescriptionContext, Field, RightsWords, Words } from "./description.ts";
 import { jointWriteWords } from "./joint-words.ts";
@@ -198,10 +198,13 @@ function nameWords(context: DescriptionContext, body: Uint8Array): Words {
       ? `delete the name of ${role} ${whoIs(names, key)}`
       : `name ${role}: ${shownName(name, digits)}${present === name ? "" : `, whose name is ${present} now`}`;
   const notes = roles.length === 0 && isPartyName(name) ? [`from level ${SINCE.rules} on, ${MAIN_CLIENT}`] : [];
-  return { title, fields: [field("key", digits)], notes };
+  return { title, fields: [field("key", digits)], notes, fault: namingFault(digits, name) };
 }
 
-function viewNamed({ chain, later = [] }: DescriptionContext, digest: Digest): View | undefined {
+export function viewNamed(
+  { chain, later = [] }: Pick<DescriptionContext, "chain" | "later">,
+  digest: Digest,
+): View | undefined {
   for (let id = chain.newest.id; id >= 0; id--) if (chain.of(id)?.digest === digest) return chain.of(id);
   return later.find((view) => view.digest === digest);
 }

@@ -5,3 +5,14 @@ export interface Finding {
   readonly code: string;
   readonly text: string;
 }
+
+export const OTHER_STEPS = "OTHER_STEPS";
+
+export const NON_STANDARD: Finding = {
+  code: "NON_STANDARD",
+  text: "kv does not write these steps. Their effect is unknown, and any part of them can run. Approve only if you would give the proposer full control",
+};
+
+export function isStandard({ risks }: { readonly risks: readonly Finding[] }): boolean {
+  return !risks.some(({ code }) => code === NON_STANDARD.code);
+}

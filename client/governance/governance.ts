@@ -182,7 +182,7 @@ export class Governance implements AsyncDisposable {
       requireOpen(survey, tally);
       const own = approvalBy(tally.approvals, by);
       if (own) return await this.#post(hex(tally.id), [own], { ...options, ...wait });
-      if (options.confirm) await survey.look(tally.proposal.steps, wait);
+      await survey.look(tally.proposal.steps, wait);
       return await this.#approve(survey, tally.proposal, { ...options, ...wait });
     });
   }
@@ -260,9 +260,15 @@ export class Governance implements AsyncDisposable {
     return this.#call(options, (wait) => this.#reads.clients(wait));
   }
 
-  /** @internal For the review of a change that is signed without a proposal. */
-  reviewContext(options: CallOptions = {}): Promise<ReviewContext & { readonly level: number }> {
-    return this.#call(options, async (wait) => (await Survey.take(this.#parts, wait)).reviewContext());
+  /** @internal For the review of a change that is signed without a proposal. With `steps`, it has the state that they replace. */
+  reviewContext(
+    options: CallOptions & { readonly steps?: readonly Step[] } = {},
+  ): Promise<ReviewContext & { readonly level: number }> {
+    return this.#call(options, async (wait) => {
+      const survey = await Survey.take(this.#parts, wait);
+      if (options.steps) await survey.look(options.steps, wait);
+      return survey.reviewContext();
+    });
   }
 
   /** @internal For steps that are signed without a review. */

@@ -20,8 +20,7 @@ import { formatBytes, quotedBytes } from "../base/text.ts";
 import { rangeOf } from "./after-steps.ts";
 import type { DescriptionContext, Field, Words } from "./description.ts";
 import { quotedKey } from "./effects/phrases.ts";
-import { reachesPolicy } from "./effects/writes.ts";
-import { guardedBy, idOf, listUnchecked, rangesAtStake } from "./present.ts";
+import { guardedBy, idOf, listOutdated, listUnchecked, rangesAtStake, reachesPolicy } from "./present.ts";
 import { leaseWarnings, ruleWarnings } from "./rule-warnings.ts";
 
 const TITLE_KEY_BYTES_MAX = 64;
@@ -32,7 +31,12 @@ const listed = (items: readonly string[]): string =>
   items.slice(0, LISTED_MAX).join(", ") + (items.length > LISTED_MAX ? ` and ${items.length - LISTED_MAX} more` : "");
 
 export function jointWriteWords(context: DescriptionContext, write: JointWrite): Words {
-  if (write.type === "compact") return { title: `delete the history before revision ${write.revision}` };
+  if (write.type === "compact") {
+    const newest = context.present?.history?.revision ?? Infinity;
+    const fault =
+      write.revision > newest ? `revision ${write.revision} is in the future; the newest is ${newest}` : null;
+    return { title: `delete the history before revision ${write.revision}`, fault };
+  }
   const { conditions, operations } = write;
   const meanings = operations.map((operation) => meaningOf(context, operation));
   const ranges = operations.map(rangeOf);
@@ -41,6 +45,7 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
     .filter((range) => !guarded.has(idOf(range)))
     .map(keysText);
   const unchecked = context.reviews && !context.isOverview ? listUnchecked(write, context.present).map(keysText) : [];
+  const outdated = listOutdated(conditions, context.present).map(keysText);
   const others =
     operations.length < 2 ? "" : `, and ${operations.length - 1} more change${operations.length > 2 ? "s" : ""}`;
   const isHidden = operations.length > 1 || operations[0]?.type === "deleteRange";
@@ -51,13 +56,14 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
     fields: [...conditions.map(conditionField), ...operations.flatMap((operation) => fieldsOf(context, operation))],
     notes: meanings.flatMap(({ notes = [] }) => notes),
     warnings: [
+      ...(outdated.length === 0 ? [] : [`this will be refused, because of a later write to ${listed(outdated)}`]),
       ...(unguarded.length === 0
         ? []
         : [`no comparison guards ${listed(unguarded)}, so changes made in the meantime would be overwritten`]),
       ...(unchecked.length === 0
         ? []
         : [
-            `this review has not read ${listed(unchecked)}; a comparison with a future revision would not guard against overwriting`,
+            `this review has not read ${listed(unchecked)}, so it is unchecked whether the comparisons guard against overwriting`,
           ]),
       ...(context.reviews
         ? operations.flatMap((operation) => ruleWarnings(operation, conditions, context.present))
@@ -102,7 +108,9 @@ function fieldsOf(context: DescriptionContext, operation: JointOperation): Field
         ? "unknown, because the key keeps changing"
         : found?.writers.length
           ? `${value}, by ${whoWrote(context, found.writers[0]?.id)}`
-          : "absent";
+          : found?.more
+            ? "unchecked, because the review reads too many keys"
+            : "absent";
   return [
     { label: operation.type === "deleteRange" ? "delete range" : operation.type, value: keysText(range) },
     ...(found ? [{ label: "now", value: now }] : []),

@@ -19,14 +19,15 @@ export interface OlderSources extends Pick<AbsenceSources, "members" | "known"> 
 
 type Row = NonNullable<ReportedStatus["usage"]>[number];
 
+export async function readStatuses({ known, members }: OlderSources): Promise<ReportedStatus[]> {
+  const answers = await Promise.all(reachedView(known()).members.map((member) => members.ask(member, STATUS)));
+  return answers.flatMap((answer) => (answer.problem === null && parseStatus(textOf(answer.body) ?? "")) || []);
+}
+
 /** Null if fewer than a quorum report their usage. */
 export async function estimateUsage(sources: OlderSources, wait: CallOptions): Promise<UsagePage | null> {
-  const view = reachedView(sources.known());
-  const answers = await Promise.all(view.members.map((member) => sources.members.ask(member, STATUS)));
-  const statuses = answers
-    .flatMap((answer) => (answer.problem === null && parseStatus(textOf(answer.body) ?? "")) || [])
-    .filter(({ usage }) => usage);
-  if (statuses.length < view.quorum) return null;
+  const statuses = (await readStatuses(sources)).filter(({ usage }) => usage);
+  if (statuses.length < sources.known().chain.newest.quorum) return null;
   const rowsOf = (party: string): Row[] =>
     statuses.flatMap(({ usage }) => usage?.find((row) => row.party === party) ?? []);
   const medianOf = (party: string, numberOf: (row: Row) => number | undefined): number =>

@@ -26,6 +26,15 @@ export function partyOfKey(names: NamedView["names"], key: string): string | nul
   return name === undefined ? null : partyOf(name);
 }
 
+export function seatsOf({ members, administrators }: View): { role: string; key: string }[] {
+  return [
+    ...members.map(({ id, signKey }) => ({ role: `replica ${id}`, key: hex(signKey) })),
+    ...administrators.map((key) => ({ role: "administrator", key: hex(key) })),
+  ];
+}
+
+export const seatKeysOf = (view: View): string[] => seatsOf(view).map(({ key }) => key);
+
 /** Sorted by name; keys without a name come last. */
 export function sharesOf({ view, names }: NamedView): PartyShare[] {
   const replicas = view.members.map(({ signKey }) => partyOfKey(names, hex(signKey)));
@@ -87,10 +96,8 @@ export function newlyUnnamed(before: NamedView, after: NamedView): string[] {
 
 /** Warns of new keys, whose file could have been swapped in transit. */
 export function newKeys(before: NamedView, after: NamedView): string[] {
-  const keys = ({ view }: NamedView): string[] =>
-    [...view.members.map(({ signKey }) => signKey), ...view.administrators].map(hex);
-  const known = new Set(keys(before));
-  if (keys(after).every((key) => known.has(key))) return [];
+  const known = new Set(seatKeysOf(before.view));
+  if (seatKeysOf(after.view).every((key) => known.has(key))) return [];
   return ["confirm the new keys with their owner, over a channel that the proposer does not control"];
 }
 

@@ -18,10 +18,10 @@ import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-
 import type { CallOptions } from "../base/kv-types.ts";
 import { namedClientsIn } from "./access.ts";
 import type { Access } from "./access-reads.ts";
-import { rangeOf } from "./after-steps.ts";
+import { rangeOf, transitionOf } from "./after-steps.ts";
 import { type ClusterUsage, readUsage, type UsageSources } from "./consequences.ts";
+import { type PresentHistory, readHistory } from "./effects/history.ts";
 import { type Contents, rangesOfOwners } from "./effects/owners.ts";
-import { PossibleStates } from "./effects/possible-states.ts";
 import type { GovernanceReads } from "./reads.ts";
 import type { PresentRange } from "./settling.ts";
 
@@ -30,6 +30,8 @@ export interface Present extends Access, Contents {
   readonly rulePrefixes: readonly string[];
   /** Undefined if the steps cannot change it; null if it could not be read. */
   readonly usage?: ClusterUsage | null | undefined;
+  /** Likewise. */
+  readonly history?: PresentHistory | null | undefined;
 }
 
 export type PresentSources = UsageSources & {
@@ -41,12 +43,20 @@ export function concernsAccess({ type }: Step): boolean {
   return ["grant", "revoke", "name", "apply", "reconfigure", "upgrade"].includes(type);
 }
 
-/** Below level 7 there is no quota, unless the steps raise the level and set one. */
+export function concernsHistory(step: Step): boolean {
+  return step.type === "history" || jointWriteIn(step)?.type === "compact";
+}
+
+export function reachesPolicy(range: KeyRange): boolean {
+  return [RULE_PREFIX, QUOTA_PREFIX, SUCCESSOR_PREFIX].some((prefix) => overlaps(range, rangeOfPrefix(prefix)));
+}
+
+/** Below level 7 there is no quota. */
 export function concernsUsage(steps: readonly Step[], level: number): boolean {
   const reaches = (operation: JointOperation): boolean =>
     [QUOTA_PREFIX, SUCCESSOR_PREFIX].some((prefix) => overlaps(rangeOf(operation), rangeOfPrefix(prefix)));
   const movesData = ({ type }: Step): boolean => ["grant", "name", "reconfigure", "upgrade"].includes(type);
-  return steps.flatMap(operationsIn).some(reaches) || (level >= SINCE.rules && steps.some(movesData));
+  return level >= SINCE.rules && (steps.flatMap(operationsIn).some(reaches) || steps.some(movesData));
 }
 
 /** Turns a failed read into null, unless the caller aborted it. */
@@ -55,7 +65,7 @@ export function asUnknown(error: unknown): null {
   throw error;
 }
 
-/** Undefined if no step concerns keys or clients. */
+/** Undefined if no step concerns keys, clients or the history. */
 export async function readPresent(
   sources: PresentSources,
   {
@@ -65,25 +75,27 @@ export async function readPresent(
   }: { readonly steps: readonly Step[]; readonly level: number; readonly names: ReadonlyMap<string, string> },
   wait: CallOptions,
 ): Promise<Present | undefined> {
-  if (!steps.some(concernsAccess)) return undefined;
+  if (!steps.some(concernsAccess) && !steps.some(concernsHistory)) return undefined;
   const { crypto, reads } = sources;
   const access = await reads.access(wait, names);
   const { state } = access;
-  const moving = state ? rangesOfOwners(new PossibleStates(crypto, state, steps)) : [];
+  const moving = state ? rangesOfOwners(transitionOf(crypto, state, steps)) : [];
   const written = rangesIn(steps.flatMap(operationsIn));
   // The ranges share one limit, so those that a comparison needs come first, and none is read twice.
   const ranges = [...new Map([...written, ...moving].map((range) => [idOf(range), range])).values()];
   const named = namedClientsIn(crypto, steps);
   const asked = ranges.map(({ from, to }) => ({ from: bytesOf(from), to: to === null ? null : bytesOf(to) }));
   const isNeeded = level >= SINCE.rules && ranges.length + named.length > 0;
-  const [page, usage] = await Promise.all([
+  const [page, usage, history] = await Promise.all([
     isNeeded ? reads.present({ ranges: asked, clients: named.map(fromHex) }, wait) : null,
     concernsUsage(steps, level) ? readUsage(sources, named, wait).catch(asUnknown) : undefined,
+    steps.some(concernsHistory) ? readHistory(sources) : undefined,
   ]);
   const found = new Map(ranges.map((range, at) => [idOf(range), page?.ranges[at]]));
   return {
     ...access,
     usage,
+    history,
     rulePrefixes: page?.rules.map(latin1) ?? [],
     of: (range) => found.get(idOf(range)),
     keysOf: (client) => page?.keysOfClients[named.indexOf(client)] ?? 0,
@@ -130,7 +142,7 @@ export function guardedBy(conditions: readonly Comparison[], present: Present | 
   return new Set(guards.map(rangeOf).map(idOf));
 }
 
-/** The ranges that are guarded only if a compared revision is not in the future, which `present` cannot tell. */
+/** The ranges that `present` lacks, so that their comparisons cannot be judged. */
 export function listUnchecked(
   { conditions, operations }: Extract<JointWrite, { type: "txn" }>,
   present: Present | null | undefined,
@@ -138,6 +150,17 @@ export function listUnchecked(
   const unchecked = conditions.filter((condition) => judgeGuard(condition, present) === "unchecked");
   const ids = new Set(unchecked.map(rangeOf).map(idOf));
   return rangesIn(operations).filter((range) => ids.delete(idOf(range)));
+}
+
+/** The ranges that were written after the revision that a condition requires. */
+export function listOutdated(conditions: readonly Comparison[], present: Present | null | undefined): KeyRange[] {
+  return conditions.flatMap((condition) => {
+    const [range, relation] = [rangeOf(condition), RELATIONS[condition.relation]];
+    const found = present?.of(range);
+    if (!found || TARGETS[condition.target] !== "modRevision" || isInertPolicyKey(range, found)) return [];
+    const highest = relation === "=" ? condition.number : relation === "<" ? condition.number - 1 : Infinity;
+    return found.modRevision > highest ? [range] : [];
+  });
 }
 
 /** Whether this is the key of a rule, quota or successor that the parties have not written. From level 9 on it counts as absent. */
@@ -154,8 +177,11 @@ function judgeGuard(condition: Comparison, present: Present | null | undefined):
   if (relation !== "=" && relation !== "<") return "weak";
   const highest = relation === "=" ? condition.number : condition.number - 1;
   const found = present?.of(range);
+  const isUnread = !found || found.more;
   if (highest <= 0) {
-    if (!found?.modRevision || !isOneKey(range)) return "sound";
+    if (!isOneKey(range)) return "sound";
+    if (isUnread) return "unchecked";
+    if (found.modRevision === 0) return "sound";
     // The proposal can wait for the key's deletion and undo it, unless the replicas count the key as absent.
     const isExempt =
       target === "modRevision" && relation === "=" && (present?.state?.level ?? 0) >= SINCE.unvetoedRules;
@@ -165,6 +191,6 @@ function judgeGuard(condition: Comparison, present: Present | null | undefined):
   if (target !== "modRevision") return "weak";
   // A deleted key has revision 0, so a put would undo the deletion. No operation creates keys by a range.
   if (relation === "<" && isOneKey(range)) return "weak";
-  if (!found) return "unchecked";
+  if (isUnread) return "unchecked";
   return highest <= found.modRevision ? "sound" : "weak";
 }

@@ -161,3 +161,12 @@ export function firstOf({ steps }: Proposal, infos: readonly StepInfo[], state: 
 export function isOpen({ state }: Pick<ProposalInfo, "state">): boolean {
   return state === "pending" || state === "approved" || state === "partly-done";
 }
+
+/** The numbers of the steps that replicas would still execute, from 1. Each membership change needs those before it. */
+export function executableSteps(proposal: Proposal, infos: readonly StepInfo[], nowMs: number): number[] {
+  const { steps, notAfterMs } = proposal;
+  const isCut = steps.some(({ type }, at) => type === "reconfigure" && infos[at]?.state === "void");
+  return steps.flatMap(({ type }, at) =>
+    nowMs <= notAfterMs && infos[at]?.state === "waiting" && !(isCut && type === "reconfigure") ? [at + 1] : [],
+  );
+}

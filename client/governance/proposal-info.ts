@@ -7,7 +7,7 @@ import type { Finding, Review } from "./review.ts";
  * - `approved`: it has enough, and no step is done. Anyone can finish it.
  * - `partly-done`: some steps are done. The others need `finish`, and more approvals if the administrators have changed.
  * - `done`: all steps are executed, or their effect is already in place.
- * - `void`: a step can never be executed. Others may be done.
+ * - `void`: a step can never be executed. Others may be done, or stay executable until it expires.
  * - `expired`: its validity period has ended. Some steps may be done.
  * - `superseded`: it was approved, and a later change has been made since. The cluster does not remember whether it was executed before that.
  *   This is usual below level 6, which keeps no record.
@@ -75,7 +75,7 @@ export interface PostOptions extends FinishOptions {
 
 /** Options of `Governance.approve`. */
 export interface ApproveOptions extends PostOptions {
-  /** Accepts the `risks` of the review. */
+  /** Accepts the `risks` of the review, such as steps that `kv` does not write. */
   readonly force?: boolean | undefined;
   /** Called after the review, and before anything is signed. Throw to cancel. */
   readonly confirm?: ((review: Review) => void | Promise<void>) | undefined;

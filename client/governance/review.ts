@@ -1,7 +1,7 @@
 /**
  * What an administrator sees before approving a proposal, and what must be refused (protocol section 11, "What an
- * approver sees"). The proposer may lie, so everything comes from the signed bytes, and nothing assumes that steps.ts
- * made them.
+ * approver sees"). The proposer may lie, so everything comes from the signed bytes, and only standard
+ * steps are explained.
  */
 
 import { hex, sameBytes } from "../../protocol/base/bytes.ts";
@@ -21,16 +21,17 @@ import {
   encodeInvitation,
   type Reconfiguration,
 } from "../../protocol/membership/reconfiguration.ts";
-import { decodeUpgrade, type StatementType } from "../../protocol/ordering/administration.ts";
+import { decodeUpgrade } from "../../protocol/ordering/administration.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { quoted, timeText } from "../base/text.ts";
 import { reconfigurationsIn } from "./absence.ts";
 import { accessChangeOf, accessWarnings } from "./access.ts";
+import { rangeOf } from "./after-steps.ts";
 import { describeStatement, descriptionLines } from "./describe.ts";
 import type { Description, DescriptionContext, Field } from "./description.ts";
 import { effectsOf, keysToConfirm } from "./effects/effects.ts";
 import { counted } from "./effects/phrases.ts";
-import type { Finding } from "./finding.ts";
+import { type Finding, isStandard, NON_STANDARD, OTHER_STEPS } from "./finding.ts";
 import { levelOfJointWrite } from "./joint-words.ts";
 import {
   concentrations,
@@ -42,9 +43,11 @@ import {
   unguardedRemovals,
   weakThreshold,
 } from "./parties.ts";
-import { partyTitle } from "./party-title.ts";
 import { planOf } from "./plan.ts";
-import { type PendingProposal, rivalries } from "./rivals.ts";
+import { concernsAccess, operationsIn, reachesPolicy } from "./present.ts";
+import { type PendingProposal, proposalText, rivalries } from "./rivals.ts";
+import { titleOf } from "./shape-words.ts";
+import { type Shape, shapeOf } from "./standard.ts";
 
 export type { Finding } from "./finding.ts";
 export type { PendingProposal } from "./rivals.ts";
@@ -59,9 +62,9 @@ export interface Review {
   /** The proposer's text, escaped and in quotes; empty if there is none. Nothing checks that it is true. */
   readonly note: string;
   readonly dropsOldClients: boolean;
-  /** A one-line summary, derived from the steps. */
+  /** A one-line summary, derived from the steps. It is "(non-standard steps)" if `kv` does not write them. */
   readonly title: string;
-  /** What can change, also if only some steps are executed: seats, rights, rules, owners, quotas, history and data. Always set by the SDK. */
+  /** What changes: seats, rights, rules, owners, quotas, history and data. Empty for non-standard steps. Always set by the SDK. */
   readonly effects?: readonly Finding[];
   /** The new keys, which approvers should confirm with their owners. Always set by the SDK. */
   readonly keysToConfirm?: readonly Field[];
@@ -72,7 +75,7 @@ export interface Review {
   readonly parties: readonly PartyShare[];
   /** Reasons why the proposal cannot be approved. */
   readonly refusals: readonly Finding[];
-  /** Reasons why the proposal can only be approved with `force`. */
+  /** Reasons why the proposal can only be approved with `force`. NON_STANDARD means that its effect is unknown. */
   readonly risks: readonly Finding[];
   readonly warnings: readonly Finding[];
 }
@@ -84,7 +87,7 @@ export interface ReviewContext extends Omit<DescriptionContext, "later"> {
   readonly level: number | null;
   /** True if the parties founded the cluster together, so no client of an earlier release has used it. */
   readonly chartered: boolean;
-  /** The proposals that can still be executed. The reviewed one may be among them. */
+  /** The proposals with steps that can still be executed. The reviewed one may be among them. */
   readonly pending: readonly PendingProposal[];
   /** The warnings about members that are not running, if they were checked. */
   readonly absence?: readonly Finding[];
@@ -96,6 +99,49 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const id = hex(proposalId(crypto, chain.newest.cluster, proposal));
   const dryRun = new DryRun(context);
   for (const step of proposal.steps) dryRun.take(step);
+  const shape = shapeOf(context, proposal.steps);
+  const title = titleOf(shape, chain.newest, dryRun);
+  // The successor in a change of parties has no comparison on purpose.
+  const steps = dryRun.steps.map((step) =>
+    step.type === "apply" && shape?.type !== "single" ? { ...step, warnings: [] } : step,
+  );
+  const pending = context.pending.filter((other) => other.id !== id);
+  const { effects, keysToConfirm, risks, warnings } = shape
+    ? explain(proposal, { ...context, pending }, { shape, dryRun, described: steps })
+    : UNEXPLAINED;
+  return {
+    id,
+    number,
+    notAfterMs,
+    note: note === "" ? "" : quoted(note),
+    dropsOldClients,
+    title,
+    effects,
+    keysToConfirm,
+    steps,
+    raisesLevelTo: dryRun.raisesLevelTo,
+    parties: sharesOf(dryRun),
+    refusals: [
+      ...timeRefusals(proposal, context.nowMs),
+      ...dryRun.refusals,
+      ...invitationRefusals(proposal),
+      ...oldClientRefusals(proposal, context),
+    ],
+    risks,
+    warnings: [...warnings, ...(context.absence ?? [])],
+  };
+}
+
+type Explanation = Required<Pick<Review, "effects" | "keysToConfirm" | "risks" | "warnings">>;
+
+const UNEXPLAINED: Explanation = { effects: [], keysToConfirm: [], risks: [NON_STANDARD], warnings: [] };
+
+function explain(
+  proposal: Proposal,
+  context: ReviewContext,
+  { shape, dryRun, described }: { shape: Shape; dryRun: DryRun; described: readonly Description[] },
+): Explanation {
+  const { crypto, chain, level, present, pending: others } = context;
   const before = { view: chain.newest, names: context.names };
   // Execution can stop after any step, so check every intermediate view.
   const stages = (dryRun.later.length > 0 ? dryRun.later : [dryRun.view]).map((view) => ({
@@ -106,31 +152,11 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
     [...new Set(stages.flatMap((stage) => textsOf(before, stage)))].map((text) => ({ code, text }));
   const unnamed = atAnyStage("UNNAMED_KEY", newlyUnnamed);
   const canName = (dryRun.level ?? SINCE.names) >= SINCE.names;
-  const others = context.pending.filter((other) => other.id !== id);
-  const access = accessWarnings(crypto, { steps: proposal.steps, before, after: dryRun, level: context.level, others });
-  const { steps } = proposal;
-  const title = titleOf(dryRun, partyTitle(crypto, { steps, described: dryRun.steps, before, after: dryRun }));
-  const { level, present } = context;
-  const proposed = { steps, described: dryRun.steps, before, stages, level, present };
+  const proposed = { shape, steps: proposal.steps, described, before, after: dryRun, level, present, others };
   const { effects, warnings } = effectsOf(crypto, proposed);
   return {
-    id,
-    number,
-    notAfterMs,
-    note: note === "" ? "" : quoted(note),
-    dropsOldClients,
-    title,
-    effects,
-    keysToConfirm: keysToConfirm(crypto, proposed),
-    steps: dryRun.steps,
-    raisesLevelTo: dryRun.raisesLevelTo,
-    parties: sharesOf(dryRun),
-    refusals: [
-      ...timeRefusals(proposal, context.nowMs),
-      ...dryRun.refusals,
-      ...invitationRefusals(proposal),
-      ...oldClientRefusals(proposal, context),
-    ],
+    effects: [...effects, ...(proposal.steps.some(concernsAccess) ? otherSteps(others) : [])],
+    keysToConfirm: keysToConfirm(proposed),
     risks: [
       ...unguardedRemovals(before.view, dryRun.later).map((text) => ({ code: "UNGUARDED_REMOVAL", text })),
       ...atAnyStage("PARTY_POWER", concentrations),
@@ -141,13 +167,21 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
       ...atAnyStage("NEW_KEYS", newKeys),
       ...(canName ? [] : unnamed),
       ...atAnyStage("THRESHOLD", weakThreshold),
-      ...dryRun.steps.flatMap(({ warnings = [] }) => warnings.map((text) => ({ code: "OVERWRITES", text }))),
-      ...(context.present === null ? [PRESENT_UNKNOWN] : []),
-      ...access.map((text) => ({ code: "PARTY_ACCESS", text })),
-      ...rivalries(crypto, { proposal, others, level: context.level, before: before.view, later: dryRun.later }),
-      ...(context.absence ?? []),
+      ...described.flatMap(({ warnings = [] }) => warnings.map((text) => ({ code: "OVERWRITES", text }))),
+      ...(present === null ? [PRESENT_UNKNOWN] : []),
+      ...accessWarnings(crypto, proposed).map((text) => ({ code: "PARTY_ACCESS", text })),
+      ...rivalries(crypto, { proposal, others, level, before: before.view, later: dryRun.later }),
     ],
   };
+}
+
+/** A review describes the present state, which these proposals can change first. */
+function otherSteps(others: readonly PendingProposal[]): Finding[] {
+  const changesPolicy = (step: Step): boolean =>
+    step.type === "apply" ? operationsIn(step).map(rangeOf).some(reachesPolicy) : concernsAccess(step);
+  const which = others.filter(({ proposal }) => proposal.steps.some(changesPolicy)).map(proposalText);
+  const text = `other signed steps can still change rights or policy: ${which.join(", ")}`;
+  return which.length > 0 ? [{ code: OTHER_STEPS, text }] : [];
 }
 
 /** @throws QuorateError REFUSED; `detail.reason` is the code of the finding */
@@ -186,7 +220,7 @@ export function validityText({ number, notAfterMs }: Pick<Proposal, "number" | "
 
 export function stepLines({ title, steps, parties, warnings, risks, refusals }: Review): string[] {
   const shares = new Map<string, string[]>();
-  for (const { party, replicas, administrators } of parties) {
+  for (const { party, replicas, administrators } of isStandard({ risks }) ? parties : []) {
     const share = `${counted(replicas, "replica")} and ${counted(administrators, "administrator key")}`;
     shares.set(share, [...(shares.get(share) ?? []), party ?? "(no name)"]);
   }
@@ -281,24 +315,6 @@ class DryRun implements NamedView {
   #refuse(code: string, why: string): void {
     this.refusals.push({ code, text: `step ${this.steps.length}: ${why}` });
   }
-}
-
-const KINDS: Partial<Record<StatementType, string>> = {
-  reconfigure: "change of members or administrators",
-  revoke: "revocation",
-  apply: "joint write",
-  move: "leader move",
-};
-
-/** Names the main step and the kinds of all others, so that none is hidden. */
-function titleOf({ steps, given: names }: DryRun, ofParties: ReturnType<typeof partyTitle>): string {
-  const upgrades = steps.every(({ type }) => type === "upgrade");
-  const main = upgrades ? steps.at(-1) : (steps.find(({ type }) => type !== "invite" && type !== "name") ?? steps[0]);
-  const others = ofParties?.rest ?? (upgrades ? [] : steps.filter((step) => step !== main && step.type !== "invite"));
-  const kinds = others.map(({ type }) =>
-    type === "name" && names.size <= 3 ? `name ${[...names].join(", ")}` : (KINDS[type] ?? type),
-  );
-  return `${(ofParties ?? main)?.title ?? "nothing"}${kinds.length > 0 ? `; also ${[...new Set(kinds)].join(", ")}` : ""}`;
 }
 
 /** Refuses an expired or future-dated proposal. A future date would block later changes to the same subject, and could undo them. */

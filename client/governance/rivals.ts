@@ -12,6 +12,8 @@ export interface PendingProposal {
   readonly id: string;
   readonly proposal: Proposal;
   readonly approvers: readonly Uint8Array[];
+  /** True if it cannot be finished, although some of its steps can still run. */
+  readonly isVoid?: boolean;
 }
 
 export interface Rivalry {
@@ -30,6 +32,10 @@ interface Contest {
 
 export const SHORT_ID_DIGITS = 12;
 
+export function proposalText({ id, isVoid }: PendingProposal): string {
+  return `the ${isVoid ? "void" : "pending"} proposal ${id.slice(0, SHORT_ID_DIGITS)}`;
+}
+
 export function rivalries(crypto: Crypto, { proposal, others, level, before, later }: Contest): Rivalry[] {
   const global = level !== null && level < SINCE.statementRecord;
   const own = numbered(crypto, proposal);
@@ -40,7 +46,7 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
       ({ mine, theirs }) => (global || mine.subject === theirs.subject) && theirs.number <= mine.number,
     );
     const undoes = pairs.some(({ mine, theirs }) => mine.subject === theirs.subject && theirs.number > mine.number);
-    const which = `the pending proposal ${other.id.slice(0, SHORT_ID_DIGITS)}`;
+    const which = proposalText(other);
     const found: Rivalry[] = [];
     if (changesView(proposal) && changesView(other.proposal)) {
       found.push({ code: "VOIDS", text: `it voids ${which}, which also changes the view` });
@@ -53,9 +59,12 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
     if (undoes)
       found.push({ code: "UNDONE_BY", text: `${which} is a later change to the same subject, and could undo it` });
     if (!isApproved(other, before) && later.some((view) => isApproved(other, view))) {
-      found.push({ code: "COMPLETES", text: `afterwards ${which} has enough approvals, and anyone can finish it` });
+      found.push({
+        code: "COMPLETES",
+        text: `afterwards ${which} has enough approvals, and anyone can ${other.isVoid ? "send its remaining steps" : "finish it"}`,
+      });
     }
-    return found;
+    return found.filter(({ code }) => code !== "VOIDS" || !other.isVoid);
   });
 }
 

@@ -1,4 +1,4 @@
-/** Warns if the keys under a new rule, or keys with a lease, could change between a review and its execution (docs/internals/rules.md, "Joint writes"). */
+/** Warns if the keys under a new `owned` rule, or keys with a lease, could change between a review and its execution (docs/internals/rules.md, "Joint writes"). */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { JointOperation, JointWrite } from "../../protocol/governance/joint-write.ts";
@@ -22,15 +22,13 @@ export function ruleWarnings(
 ): string[] {
   const rule = ruleSetBy(operation);
   // Under any existing rule, no party can change another's keys.
-  if (rule === null || present?.rulePrefixes.includes(rule.prefix)) return [];
+  if (rule?.kind !== "owned" || present?.rulePrefixes.includes(rule.prefix)) return [];
   const range = rangeOfPrefix(rule.prefix);
   const keys = `the keys under ${quotedKey(rule.prefix)}`;
   const found = present?.of(range);
   const own = conditions.filter((condition) => idOf(rangeOf(condition)) === idOf(range));
   const revisions = own.filter(({ target }) => TARGETS[target] === "modRevision");
   if (guardedBy(revisions, present).size === 0) {
-    if (rule.kind !== "owned")
-      return [`no comparison guards ${keys}, so they can change until the rule takes effect; check them afterwards`];
     const why = found?.more ? `there are more than ${PRESENT_KEYS_MAX} keys, so ` : "";
     return [
       `${why}no comparison guards ${keys}, and a party that overwrites one before the last approval will own it; ${JOINT_FIRST}`,

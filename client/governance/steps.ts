@@ -13,11 +13,9 @@ import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { encodeNamedGrant, encodePartyRevocation } from "../../protocol/governance/party-access.ts";
 import {
   joiningMember,
-  type Party,
   type PartyFile,
   partyFileSchema,
   partyGrant,
-  partyNamedKeys,
   verifyParty,
 } from "../../protocol/governance/party-file.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
@@ -29,7 +27,7 @@ import {
   encodeInvitation,
   encodeReconfiguration,
 } from "../../protocol/membership/reconfiguration.ts";
-import { encodeGrant } from "../../protocol/ordering/grants.ts";
+import { encodeGrant, type Grant } from "../../protocol/ordering/grants.ts";
 import { faultsTolerated, type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import {
   type ClientList,
@@ -43,7 +41,7 @@ import {
 } from "../admin/administration.ts";
 import type { HistoryLimits } from "../base/kv-types.ts";
 import { type JointChange, jointStep } from "./joint-steps.ts";
-import { partyOfKey } from "./parties.ts";
+import { partyOfKey, seatKeysOf } from "./parties.ts";
 import { planOf } from "./plan.ts";
 import type { Present } from "./present.ts";
 
@@ -167,9 +165,13 @@ export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepCon
     case "administrators":
       return [...(change.names ?? []).map(nameStep), ...alone(change)];
     case "addParty":
-      return partySteps(crypto, context, { ...change, leaves: null, joins: change.party });
+      return partySteps(crypto, context, { ...change, leaves: null, joins: joinerOf(crypto, context, change.party) });
     case "replaceParty":
-      return partySteps(crypto, context, { ...change, leaves: change.name, joins: change.party });
+      return partySteps(crypto, context, {
+        ...change,
+        leaves: change.name,
+        joins: joinerOf(crypto, context, change.party),
+      });
     case "removeParty":
       return partySteps(crypto, context, { ...change, leaves: change.name, joins: null });
     default:
@@ -229,40 +231,48 @@ class ViewSteps {
   }
 }
 
+/** What the steps say of a party that joins. */
+export interface Joiner {
+  readonly name: string;
+  /** @throws QuorateError INVALID_ARGUMENT if its replica cannot join this view */
+  member(): Member;
+  readonly administrator: Uint8Array;
+  readonly client: Digest;
+  readonly grant: Grant | null;
+}
+
 interface PartyChange {
   readonly leaves: string | null;
-  readonly joins: JoiningParty | null;
+  readonly joins: Joiner | null;
   readonly threshold?: number | undefined;
   readonly successor?: string | undefined;
 }
 
 /** A departing party's keys keep their names, so that the audit log still shows who signed. */
-function partySteps(crypto: Crypto, context: StepContext, change: PartyChange): Step[] {
-  const { view, names, clients } = context;
-  const { leaves } = change;
-  const joins = change.joins && partyIn(crypto, change.joins);
+export function partySteps(crypto: Crypto, context: StepContext, change: PartyChange): Step[] {
+  const { view, names } = context;
+  const { leaves, joins } = change;
   requireParties(context, leaves, joins);
   const goes = (key: string): boolean => leaves !== null && partyOfKey(names, key) === leaves;
   const views = new ViewSteps(crypto, view);
   const leaving = view.members.filter(({ signKey }) => goes(hex(signKey))).map(({ id }) => id);
-  const members = memberChanges(view, leaving, joins && joiningMember(joins, view)).flatMap((each) => views.of(each));
-  const rights = clients.open ? "none" : change.joins?.clients;
-  const exempt = joins?.name === leaves && rights !== "none" ? clientIdOf(crypto, joins.client) : null;
-  const keys = [...view.administrators.filter((key) => !goes(hex(key))), ...(joins ? [joins.admin.signKey] : [])];
+  const members = memberChanges(view, leaving, joins?.member() ?? null).flatMap((each) => views.of(each));
+  const exempt = joins?.name === leaves && joins.grant ? joins.client : null;
+  const keys = [...view.administrators.filter((key) => !goes(hex(key))), ...(joins ? [joins.administrator] : [])];
   const usual = view.administratorThreshold === view.quorum ? views.view.quorum : view.administratorThreshold;
   const threshold = change.threshold ?? Math.min(usual, keys.length);
   const stay = !joins && keys.length === view.administrators.length && threshold === view.administratorThreshold;
   return [
     ...members,
     ...(leaves === null ? [] : revocationSteps(context, leaves, exempt)),
-    ...successorSteps(context, change, joins),
-    ...(joins ? welcomeSteps(crypto, context, joins, rights) : []),
+    ...successorSteps(context, change),
+    ...(joins ? welcomeSteps(context, joins) : []),
     ...(stay ? [] : views.of(administratorsChange(keys, threshold))),
   ];
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
-function successorSteps({ view, names }: StepContext, { leaves, successor }: PartyChange, joins: Party | null): Step[] {
+function successorSteps({ view, names }: StepContext, { leaves, joins, successor }: PartyChange): Step[] {
   if (leaves === null || successor === undefined) return [];
   const others = [...view.administrators.map((key) => partyOfKey(names, hex(key))), joins?.name].filter(
     (party) => party && party !== leaves,
@@ -283,9 +293,8 @@ function revocationSteps({ level, names, clients }: StepContext, party: string, 
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
-function requireParties({ view, names }: StepContext, leaves: string | null, joins: Party | null): void {
-  const keys = [...view.members.map(({ signKey }) => signKey), ...view.administrators];
-  const parties = [...new Set(keys.flatMap((key) => partyOfKey(names, hex(key)) ?? []))].sort();
+function requireParties({ view, names }: StepContext, leaves: string | null, joins: Joiner | null): void {
+  const parties = [...new Set(seatKeysOf(view).flatMap((key) => partyOfKey(names, key) ?? []))].sort();
   if (leaves !== null && !parties.includes(leaves)) {
     const known =
       parties.length > 0 ? `the parties are ${parties.join(", ")}` : "give them names first with kv name set";
@@ -313,19 +322,20 @@ function memberChanges({ n, f, mode }: View, leaving: readonly ReplicaId[], memb
 }
 
 /** @throws QuorateError CONFIG_INVALID */
-function partyIn(crypto: Crypto, { file }: JoiningParty): Party {
+function joinerOf(crypto: Crypto, context: StepContext, { file, clients }: JoiningParty): Joiner {
   const parsed = partyFileSchema.safeParse(file);
   if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `the party file: ${firstIssue(parsed.error)}`);
-  return verifyParty(crypto, parsed.data, "the party file");
+  const party = verifyParty(crypto, parsed.data, "the party file");
+  return {
+    name: party.name,
+    member: () => joiningMember(party, context.view),
+    administrator: party.admin.signKey,
+    client: clientIdOf(crypto, party.client),
+    grant: context.clients.open || clients === "none" ? null : partyGrant(party, clients),
+  };
 }
 
-function welcomeSteps(
-  crypto: Crypto,
-  context: StepContext,
-  party: Party,
-  rights: JoiningParty["clients"] = "own",
-): Step[] {
-  const grant: Step[] =
-    rights === "none" ? [] : [namedGrant(context, encodeGrant(partyGrant(party, rights)), party.name)];
-  return [...grant, ...partyNamedKeys(crypto, party).flatMap((key) => named(key, party.name))];
+function welcomeSteps(context: StepContext, { name, member, administrator, client, grant }: Joiner): Step[] {
+  const names = [member().signKey, administrator, client].flatMap((key) => named(key, name));
+  return grant ? [namedGrant(context, encodeGrant(grant), name), ...names] : names;
 }

@@ -1,12 +1,14 @@
 /** Reads what the cluster knows about proposals, and assembles it for display (protocol section 11). */
+
 import { hex } from "../../protocol/base/bytes.ts";
 import type { Ballot } from "../../protocol/governance/ballot.ts";
 import { type Proposal, type Step, statementsOf } from "../../protocol/governance/proposal.ts";
+import { timeText } from "../base/text.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
 import { type AbsenceSources, absenceWarnings, leaderMoveWarnings, reconfigurationsIn } from "./absence.ts";
 import type { BallotBox } from "./ballot-box.ts";
 import { asUnknown, type Present, readPresent } from "./present.ts";
-import { isOpen, needsRights, rightsInForce, stateOf, stepInfosOf } from "./progress.ts";
+import { executableSteps, isOpen, needsRights, rightsInForce, stateOf, stepInfosOf } from "./progress.ts";
 import type { ProposalInfo, StepInfo, Voter } from "./proposal-info.ts";
 import type { GovernanceReads, Outcome } from "./reads.ts";
 import { type Finding, type ReviewContext, reviewOf } from "./review.ts";
@@ -110,11 +112,12 @@ export class Survey {
   reviewContext({ rivals } = { rivals: true }): ReviewContext & { readonly level: number } {
     const { crypto, session, chartered } = this.#sources;
     const pending = (rivals ? this.tallies : [])
-      .filter((tally) => isOpen(this.stateOf(tally)))
-      .map(({ id, proposal, approvals }) => ({
-        id: hex(id),
-        proposal,
-        approvers: approvals.map(({ administrator }) => administrator),
+      .filter((tally) => executableSteps(tally.proposal, this.stepsOf(tally), session.clusterMs).length > 0)
+      .map((tally) => ({
+        id: hex(tally.id),
+        proposal: tally.proposal,
+        approvers: tally.approvals.map(({ administrator }) => administrator),
+        isVoid: !isOpen(this.stateOf(tally)),
       }));
     const { names, level, present, absence } = this;
     return {
@@ -140,6 +143,9 @@ export class Survey {
     const state = this.stateOf(tally, steps);
     const context = this.reviewContext({ rivals: rivals && isOpen(state) });
     const review = reviewOf(tally.proposal, { ...context, isOverview: this.present === undefined });
+    const left = executableSteps(tally.proposal, steps, context.nowMs);
+    const text = `until ${timeText(review.notAfterMs)}, these steps can still be executed by anyone who collects enough signatures, including those already given: ${left.join(", ")}`;
+    const warnings = left.length > 0 ? [{ code: "STILL_EXECUTABLE", text }] : [];
     return {
       id: hex(tally.id),
       ...state,
@@ -147,10 +153,8 @@ export class Survey {
       rejections: this.#voters(tally.rejections),
       needed: this.#sources.session.chain.newest.administratorThreshold,
       steps,
-      // Findings matter only while the proposal is open.
-      review: isOpen(state)
-        ? review
-        : { ...review, refusals: [], risks: [], warnings: [], effects: [], keysToConfirm: [] },
+      // Other findings matter only while the proposal is open.
+      review: isOpen(state) ? review : { ...review, refusals: [], risks: [], warnings, effects: [], keysToConfirm: [] },
     };
   }
 

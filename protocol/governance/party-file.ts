@@ -137,7 +137,7 @@ export function joiningMember(party: Party, view: View): Member {
 }
 
 /** By default, a party's client may read all keys (its replica sees them anyway) and write under `NAME/`. */
-export function partyGrant({ name, client }: Party, writes: "own" | "all" = "own"): Grant {
+export function partyGrant({ name, client }: Pick<Party, "name" | "client">, writes: "own" | "all" = "own"): Grant {
   const write = writes === "all" ? ALL_RIGHTS.write : [`${name}/`];
   return { keys: publicKeysBytes(client), read: ALL_RIGHTS.read, write, expiresMs: 0 };
 }

@@ -1,4 +1,5 @@
 /** The effects on who owns keys, on the offers that exist, and on whose quota keys count towards. */
+
 import { hex } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
@@ -7,10 +8,11 @@ import { OFFER_PREFIX, RuleFinder, SUCCESSOR_PREFIX } from "../../../protocol/go
 import { type KeyRange, rangeOfPrefix } from "../../../protocol/store/key-ranges.ts";
 import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import { type AccessState, successionOf } from "../access-state.ts";
+import { keysOfBoth, type Transition } from "../after-steps.ts";
+import type { Finding } from "../finding.ts";
 import { partyOfKey } from "../parties.ts";
 import type { PresentRange } from "../settling.ts";
-import { counted, type Effect, quotedKey } from "./phrases.ts";
-import type { PossibleStates } from "./possible-states.ts";
+import { append, counted, quotedKey } from "./phrases.ts";
 
 /** A party; null for a key that has no owner under an `owned` rule; undefined without such a rule. */
 export type Owner = string | null | undefined;
@@ -18,10 +20,6 @@ export type Owner = string | null | undefined;
 interface Move {
   readonly from: Owner;
   readonly to: Owner;
-  readonly partial: boolean;
-}
-
-interface PrefixMove extends Move {
   readonly prefix: string;
   /** Whether the keys that this client wrote are among those that move. `writer` is in hex, and empty if unknown. */
   includes(writer: string): boolean;
@@ -40,53 +38,48 @@ export function ownersIn(state: AccessState, prefix: string): (writer: string) =
   return (writer) => (isOwned ? ownerNamed(succession, state.names.get(writer) ?? null) : undefined);
 }
 
-function ownedPrefixes({ rules }: PossibleStates): string[] {
-  return rules.keys.filter((prefix) => rules.of(prefix).some((rule) => rule?.kind === "owned"));
+export function ownedPrefixes(...states: AccessState[]): string[] {
+  return [
+    ...new Set(states.flatMap(({ rules }) => rules.flatMap(({ kind, prefix }) => (kind === "owned" ? [prefix] : [])))),
+  ];
 }
 
-function ownerMoves(possible: PossibleStates): PrefixMove[] {
-  const { before, after, names } = possible;
+function ownerMoves({ before, after }: Transition): Move[] {
   // One writer is enough for those whose names have the same parties. The empty one stands for those without a name.
-  const classOf = (id: string): string => JSON.stringify([possible.partiesOf(id), partyOfKey(after.names, id)]);
-  const samples = [...new Map(["", ...names.keys].map((id) => [classOf(id), id])).values()];
-  const idOf = ({ from, to, partial }: Move): string => JSON.stringify({ from, to, partial });
-  return ownedPrefixes(possible).flatMap((prefix) => {
+  const classOf = (id: string): string => `${partyOfKey(before.names, id) ?? ""} ${partyOfKey(after.names, id) ?? ""}`;
+  const samples = [...new Map(["", ...keysOfBoth(before.names, after.names)].map((id) => [classOf(id), id])).values()];
+  return ownedPrefixes(before, after).flatMap((prefix) => {
     const [was, will] = [ownersIn(before, prefix), ownersIn(after, prefix)];
-    const movesOf = (writer: string): Move[] => {
-      const [from, to] = [was(writer), will(writer)];
-      const isNews = (other: Owner): boolean => other !== to && (other !== null || (from === to && to !== undefined));
-      const others = possible.ownersOf(writer).filter(isNews);
-      const moves = [{ from, to, partial: false }, ...others.map((other) => ({ from, to: other, partial: true }))];
-      return moves.filter((move) => move.to !== from);
-    };
-    return [...new Map(samples.flatMap(movesOf).map((move) => [idOf(move), move]))].map(([id, move]) => ({
-      ...move,
-      prefix,
-      includes: (writer: string) => movesOf(writer).some((each) => idOf(each) === id),
-    }));
+    const moves = samples.map((id) => ({ from: was(id), to: will(id) })).filter(({ from, to }) => from !== to);
+    return [...new Map(moves.map((move) => [JSON.stringify(move), move])).values()].map(({ from, to }) => {
+      return { from, to, prefix, includes: (writer: string) => was(writer) === from && will(writer) === to };
+    });
   });
 }
 
 /** Below level 8, a joint write could store a successor without any effect. */
-function activatesSuccessors({ before, after }: PossibleStates): boolean {
+function activatesSuccessors({ before, after }: Transition): boolean {
   return before.level === SINCE.successors - 1 && after.level >= SINCE.successors;
 }
 
 /** The ranges whose contents `ownerEffects` needs. */
-export function rangesOfOwners(possible: PossibleStates): KeyRange[] {
-  const moves = ownerMoves(possible);
-  const changes = moves.length + possible.names.assignedKeys.length > 0;
-  const offered = ownedPrefixes(possible).filter((prefix) => changes || widensOffers(possible, prefix));
+export function rangesOfOwners(transition: Transition): KeyRange[] {
+  const moves = ownerMoves(transition);
+  const changes = moves.length + transition.renamed.length > 0;
+  const offered = ownedPrefixes(transition.after).filter((prefix) => changes || widensOffers(transition, prefix));
   return [
-    ...(activatesSuccessors(possible) ? [SUCCESSOR_PREFIX] : []),
+    ...(activatesSuccessors(transition) ? [SUCCESSOR_PREFIX] : []),
     ...offered.map((prefix) => OFFER_PREFIX + prefix),
     ...moves.map(({ prefix }) => prefix),
   ].map(rangeOfPrefix);
 }
 
 /** Whether the prefix gets its `owned` rule only now, or a party may join that an offer names. */
-function widensOffers({ before, widest, rules }: PossibleStates, prefix: string): boolean {
-  return rules.of(prefix)[0]?.kind !== "owned" || widest.parties.length > successionOf(before).parties.length;
+function widensOffers({ before, after }: Transition, prefix: string): boolean {
+  const { parties } = successionOf(before);
+  return (
+    !ownedPrefixes(before).includes(prefix) || successionOf(after).parties.some((party) => !parties.includes(party))
+  );
 }
 
 /** How many keys of the range have one of these writers, in words; null if certainly none. */
@@ -104,54 +97,52 @@ function moveText({ from, to }: Move): string {
   return to === null ? "will have no owner, so only proposals change them" : "will no longer be protected";
 }
 
-export function ownerEffects(possible: PossibleStates, contents: Contents): Effect[] {
-  const moves = ownerMoves(possible).flatMap((move) => {
+export function ownerEffects(transition: Transition, contents: Contents): Finding[] {
+  const moves: Move[] = [];
+  const [gained, lost] = [new Map<string, string[]>(), new Map<string, string[]>()];
+  for (const move of ownerMoves(transition)) {
     const count = countIn(contents.of(rangeOfPrefix(move.prefix)), "key", move.includes);
-    return count === null ? [] : [{ ...move, text: `${count} under ${quotedKey(move.prefix)} ${moveText(move)}` }];
-  });
+    if (count === null) continue;
+    moves.push(move);
+    append(move.to ? gained : lost, moveText(move), `${count} under ${quotedKey(move.prefix)}`);
+  }
   return [
-    ...moves.map(({ text, partial, to }) => ({ code: typeof to === "string" ? "OWNER" : "OWNER_LOST", text, partial })),
-    ...revivedOffers(possible, contents, moves),
-    ...storedSuccessors(possible, contents),
-    ...movedUsage(possible, contents),
+    ...[...gained].map(([text, keys]) => ({ code: "OWNER", text: `${keys.join(", ")} ${text}` })),
+    ...[...lost].map(([text, keys]) => ({ code: "OWNER_LOST", text: `${keys.join(", ")} ${text}` })),
+    ...revivedOffers(transition, contents, moves),
+    ...storedSuccessors(transition, contents),
+    ...movedUsage(transition, contents),
   ];
 }
 
 /** An offer that does not count today can begin to, if its key gets a rule or another owner, its writer another party, or its addressee joins. */
-function revivedOffers(possible: PossibleStates, contents: Contents, moves: readonly PrefixMove[]): Effect[] {
-  return ownedPrefixes(possible).flatMap((prefix) => {
+function revivedOffers(transition: Transition, contents: Contents, moves: readonly Move[]): Finding[] {
+  const { after, renamed } = transition;
+  const counts = ownedPrefixes(after).flatMap((prefix) => {
     const offers = contents.of(rangeOfPrefix(OFFER_PREFIX + prefix));
-    const concernsAll = widensOffers(possible, prefix) || moves.some((move) => move.prefix === prefix && move.to);
-    const count = offers && countIn(offers, "offer", (id) => concernsAll || possible.partiesOf(id).length > 1);
-    if (!count || (!concernsAll && possible.names.assignedKeys.length === 0)) return [];
-    const check = `check the keys under ${quotedKey(OFFER_PREFIX + prefix)}`;
-    return [{ code: "OFFER", text: `${count} of keys under ${quotedKey(prefix)} may begin to count; ${check}` }];
+    const concernsAll = widensOffers(transition, prefix) || moves.some((move) => move.prefix === prefix && move.to);
+    const count = offers && countIn(offers, "offer", (id) => concernsAll || renamed.includes(id));
+    return count && (concernsAll || renamed.length > 0) ? [`${count} of keys under ${quotedKey(prefix)}`] : [];
   });
+  const text = `${counts.join(", ")} may begin to count; check the keys under ${quotedKey(OFFER_PREFIX)}`;
+  return counts.length > 0 ? [{ code: "OFFER", text }] : [];
 }
 
-function storedSuccessors(possible: PossibleStates, contents: Contents): Effect[] {
-  if (!activatesSuccessors(possible)) return [];
+function storedSuccessors(transition: Transition, contents: Contents): Finding[] {
+  if (!activatesSuccessors(transition)) return [];
   const count = countIn(contents.of(rangeOfPrefix(SUCCESSOR_PREFIX)), "key", (id) => id === hex(JOINT_WRITER));
   const text = `${count} under ${quotedKey(SUCCESSOR_PREFIX)} will name successors, which get the keys of removed parties`;
   return count === null ? [] : [{ code: "SUCCESSOR", text }];
 }
 
-function movedUsage(possible: PossibleStates, contents: Contents): Effect[] {
-  const { before, after } = possible;
-  return possible.names.assignedKeys.flatMap((client) => {
+function movedUsage({ before, after, renamed }: Transition, contents: Contents): Finding[] {
+  return renamed.flatMap((client) => {
     const keys = contents.keysOf(client);
     const [was, will] = [before, after].map((state) =>
       ownerNamed(successionOf(state), state.names.get(client) ?? null),
     );
-    if (keys === 0 || possible.partiesOf(client).length === 1) return [];
+    if (keys === 0 || was === will) return [];
     const written = `the keys last written by ${shownName(before.names.get(client), client)}, ${keys} in all,`;
-    return possible
-      .ownersOf(client)
-      .filter((party) => party !== was)
-      .map((party) => ({
-        code: "USAGE_MOVED",
-        text: `${written} and their quota usage move to ${party ?? "no party"}`,
-        partial: party !== will,
-      }));
+    return [{ code: "USAGE_MOVED", text: `${written} and their quota usage move to ${will ?? "no party"}` }];
   });
 }

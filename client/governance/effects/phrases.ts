@@ -1,12 +1,6 @@
 /** Wording that the effects share. Lists are never shortened, because a proposer could hide an item behind others. */
 import { bytesOf } from "../../../protocol/base/bytes.ts";
 import { quotedBytes } from "../../base/text.ts";
-import type { Finding } from "../finding.ts";
-
-/** An effect that is `partial` occurs only if some steps are not executed. */
-export interface Effect extends Finding {
-  readonly partial?: boolean;
-}
 
 export const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? "" : "s"}`;
 

@@ -1,16 +1,14 @@
 /** The effects on what clients may do: their rights, their parties, and the rules that bind them all. */
-import { hex } from "../../../protocol/base/bytes.ts";
+
 import { shownName } from "../../../protocol/governance/names.ts";
-import { RuleFinder, type StoredRule } from "../../../protocol/governance/rules.ts";
-import type { View } from "../../../protocol/ordering/view.ts";
+import type { StoredRule } from "../../../protocol/governance/rules.ts";
 import { prefixOf } from "../../../protocol/store/key-ranges.ts";
 import { timeText } from "../../base/text.ts";
-import { type ClientPermissions, type ClientRecord, permissionsIn } from "../access-state.ts";
-import { partyOfKey } from "../parties.ts";
-import { append, type Effect, quotedKey } from "./phrases.ts";
-import type { PossibleStates } from "./possible-states.ts";
-
-const NOTHING: ClientPermissions = { party: null, isMain: false, rights: null, expiresMs: null };
+import { type ClientPermissions, permissionsIn } from "../access-state.ts";
+import { keysOfBoth, type Transition } from "../after-steps.ts";
+import type { Finding } from "../finding.ts";
+import { partyOfKey, seatKeysOf } from "../parties.ts";
+import { append, counted, quotedKey } from "./phrases.ts";
 
 /** A verb and its object. */
 type Ability = readonly [verb: string, object: string];
@@ -43,10 +41,6 @@ function outlasts(a: ClientPermissions, b: ClientPermissions): boolean {
   return a.rights !== null && b.rights !== null && endOf(a) > endOf(b);
 }
 
-function isWithin(a: ClientPermissions, b: ClientPermissions): boolean {
-  return excess(a, b).length === 0 && !outlasts(a, b);
-}
-
 function untilText({ expiresMs }: ClientPermissions): string {
   return expiresMs === null ? "without expiry" : `until ${timeText(expiresMs)}`;
 }
@@ -58,89 +52,81 @@ function expiryText(was: ClientPermissions, will: ClientPermissions): string {
 function gainTexts(was: ClientPermissions, will: ClientPermissions): string[] {
   const gained = excess(will, was);
   return [
-    ...(gained.length > 0 ? [`may ${abilitiesText(gained)}, ${untilText(will)}`] : []),
+    ...(gained.length > 0 ? [`gains: ${abilitiesText(gained)} (${untilText(will)})`] : []),
     ...(outlasts(will, was) ? [expiryText(was, will)] : []),
   ];
 }
 
-/** `shown` is another outcome, whose losses are left out. */
-function lossTexts(was: ClientPermissions, will: ClientPermissions, shown = was): string[] {
-  const known = new Set(excess(was, shown).map(String));
-  const lost = excess(was, will).filter((ability) => !known.has(String(ability)));
+function lossTexts(was: ClientPermissions, will: ClientPermissions): string[] {
+  const lost = excess(was, will);
   return [
-    ...(lost.length > 0 ? [`may no longer ${abilitiesText(lost)}`] : []),
-    ...(outlasts(was, will) && outlasts(shown, will) ? [expiryText(was, will)] : []),
+    ...(lost.length > 0 ? [`loses: ${abilitiesText(lost)}`] : []),
+    ...(outlasts(was, will) ? [expiryText(was, will)] : []),
   ];
 }
 
-function isEmpty(record: ClientRecord | undefined): boolean {
-  return record?.state === "granted" && record.read.length + record.write.length === 0;
+/** The gains of an added client that its prefixes do not show. */
+function addedClientTexts({ before, after }: Transition, id: string, newParty: string | null): string[] {
+  const [was, will] = [before.clients.get(id), after.clients.get(id)];
+  if (!was || !will) return [];
+  if (was.parent !== null && will.parent === null)
+    return [
+      `gains: rights of its own, which revoking ${shownName(before.names.get(was.parent), was.parent)} no longer ends`,
+    ];
+  // While it has no party, replicas list it with an empty grant. Its stored grant applies again once it has one.
+  if (newParty === null || was.state !== "granted" || was.read.length + was.write.length > 0) return [];
+  return [`may regain the rights that ${newParty} once gave it, up to those of the main client of ${newParty}`];
 }
 
-/** While an added client has no party, replicas list it with an empty grant. Its stored grant applies again once it has one. */
-function revivalTexts(outcomes: readonly ClientPermissions[]): string[] {
-  return outcomes.flatMap(({ party }) =>
-    party === null
-      ? []
-      : [`may regain the rights that ${party} once gave it, up to those of the main client of ${party}`],
-  );
-}
-
-/** Without those that another one includes. */
-function widestOf(all: readonly ClientPermissions[]): ClientPermissions[] {
-  let widest: ClientPermissions[] = [];
-  for (const each of all) {
-    if (!widest.some((other) => isWithin(each, other)))
-      widest = [...widest.filter((other) => !isWithin(other, each)), each];
-  }
-  return widest;
-}
-
-export function rightsEffects(possible: PossibleStates): Effect[] {
-  const { before, after } = possible;
+/** Of the party that `leaves`, one main client is listed and the others are counted, because it can add any number. */
+export function rightsEffects(transition: Transition, leaves: string | null): Record<"gains" | "losses", Finding[]> {
+  const { before, after } = transition;
   const [had, has] = [permissionsIn(before), permissionsIn(after)];
-  const clientsByEffect = new Map<string, string[]>();
-  for (const id of possible.clients.keys) {
-    const note = (code: string, partial: boolean, texts: readonly string[]): void => {
-      const [first, second] = code === "RIGHTS_GAINED" && !partial ? [after, before] : [before, after];
-      const who = shownName(first.names.get(id) ?? second.names.get(id), id);
-      for (const text of new Set(texts)) append(clientsByEffect, JSON.stringify({ code, text, partial }), who);
-    };
-    const [was, will, others] = [had(id), has(id), possible.permissionsOf(id)];
-    const beyond = widestOf([was, will, ...others]).filter((each) => each !== was && each !== will);
-    // Rights that the client has today reach other keys once it acts for another party.
-    const partialGains = beyond.flatMap((each) => gainTexts(each.party === was.party ? was : NOTHING, each));
-    const partialLosses = others.flatMap((each) => lossTexts(was, each, will));
-    note("RIGHTS_GAINED", false, gainTexts(was, will));
-    note("RIGHTS_GAINED", true, partialGains);
-    note("RIGHTS_GAINED", false, was.party === null && isEmpty(before.clients.get(id)) ? revivalTexts(others) : []);
-    note("RIGHTS_LOST", false, lossTexts(was, will));
-    note("RIGHTS_LOST", true, partialLosses);
+  const [gains, losses] = [new Map<string, string[]>(), new Map<string, string[]>()];
+  const ids = keysOfBoth(before.clients, after.clients);
+  const ended = ids.filter(
+    (id) => leaves && partyOfKey(before.names, id) === leaves && had(id).rights && !has(id).rights,
+  );
+  const listed = ended.find((id) => had(id).isMain) ?? ended[0];
+  const others = new Set(ended.filter((id) => id !== listed));
+  for (const id of ids.filter((each) => !others.has(each))) {
+    const [was, will, oldName, newName] = [had(id), has(id), before.names.get(id), after.names.get(id)];
+    for (const text of [...gainTexts(was, will), ...addedClientTexts(transition, id, was.party ? null : will.party)])
+      append(gains, text, shownName(newName ?? oldName, id));
+    for (const text of lossTexts(was, will)) append(losses, text, shownName(oldName ?? newName, id));
   }
-  return [...clientsByEffect].map(([json, who]) => {
-    const effect: Effect = JSON.parse(json);
-    return { ...effect, text: `${who.sort().join(", ")} ${effect.text}` };
+  const rest = `${others.size > 1 ? "each of " : ""}${counted(others.size, "other client")} of ${leaves}`;
+  if (others.size > 0) append(losses, "loses: all rights", rest);
+  const findings = (code: string, groups: Map<string, string[]>): Finding[] =>
+    [...groups].map(([text, who]) => ({
+      code,
+      text: `${who.length > 1 ? "each of " : ""}${who.sort().join(", ")} ${text}`,
+    }));
+  return { gains: findings("RIGHTS_GAINED", gains), losses: findings("RIGHTS_LOST", losses) };
+}
+
+/** A NAME can run without the GRANT that narrows its client's rights, which then reach the keys of another party. */
+export function keptRightsWarnings({ before, after, renamed }: Transition): Finding[] {
+  const [had, has] = [permissionsIn(before), permissionsIn(after)];
+  const keeps = permissionsIn({ ...after, clients: before.clients });
+  return renamed.flatMap((id) => {
+    const kept = keeps(id);
+    const more = gainTexts(has(id), kept);
+    if (more.length === 0 || excess(kept, had(id)).length === 0) return [];
+    const text = `if only its name changes, ${shownName(after.names.get(id), id)} keeps its present grant, and so also ${more.join(" and ")}; narrow the grant first`;
+    return [{ code: "PARTIAL_GAINS", text }];
   });
 }
 
 /** A name matters even where it gives no right yet: a grant may follow, its party may join, and in an open cluster no grant is needed. */
-export function nameEffects(possible: PossibleStates, views: readonly View[]): Effect[] {
-  const { before, after } = possible;
-  const seats = new Set(
-    views.flatMap((view) => [...view.members.map(({ signKey }) => signKey), ...view.administrators]).map(hex),
-  );
-  return possible.names.assignedKeys.flatMap((key) => {
-    const [was, ...others] = possible.partiesOf(key);
-    const will = partyOfKey(after.names, key);
-    const acting = possible.permissionsOf(key).flatMap(({ party, rights }) => (rights && party ? [party] : []));
-    return others
-      .filter((party) => (seats.has(key) ? was !== null || party !== will : party === null || !acting.includes(party)))
-      .map((party) => ({
-        code: "NAME",
-        text: `key ${shownName(before.names.get(key), key)} will belong to ${party ?? "no party"} (before: ${was ?? "no party"})`,
-        partial: party !== will,
-      }));
-  });
+export function nameEffects({ before, after, renamed }: Transition): Finding[] {
+  const [seats, has] = [seatKeysOf(after.view), permissionsIn(after)];
+  return renamed
+    .filter((key) => before.names.has(key) || !(seats.includes(key) || (has(key).rights && has(key).party)))
+    .map((key) => {
+      const outcome = after.names.has(key) ? `will be named ${after.names.get(key)}` : "will have no name";
+      return { code: "NAME", text: `key ${shownName(before.names.get(key), key)} ${outcome}` };
+    });
 }
 
 const RESTRICTIONS: Readonly<Record<StoredRule["kind"], string>> = {
@@ -149,22 +135,15 @@ const RESTRICTIONS: Readonly<Record<StoredRule["kind"], string>> = {
   joint: "only proposals change keys",
 };
 
-function restrictionText(rule: StoredRule | null): string {
+function restrictionText(rule: StoredRule | undefined): string {
   return rule ? RESTRICTIONS[rule.kind] : "any client with write rights may change any key";
 }
 
-export function ruleEffects({ before, after, rules }: PossibleStates): Effect[] {
-  const [had, has] = [new RuleFinder(before.rules), new RuleFinder(after.rules)];
-  return rules.assignedKeys.flatMap((prefix) => {
-    const [was, will] = [restrictionText(had.of(prefix)), restrictionText(has.of(prefix))];
-    // Rules cannot be nested, so a rule that covers the prefix today is deleted first, and its own effect shows the gap.
-    const others = rules.of(prefix).slice(1).map(restrictionText);
-    return [...new Set([will, ...others])]
-      .filter((text) => text !== was)
-      .map((text) => ({
-        code: "RULE",
-        text: `under ${quotedKey(prefix)}, ${text} (before: ${was})`,
-        partial: text !== will,
-      }));
+export function ruleEffects({ before, after }: Transition): Finding[] {
+  const byPrefix = (rules: readonly StoredRule[]) => new Map(rules.map((rule) => [rule.prefix, rule]));
+  const [had, has] = [byPrefix(before.rules), byPrefix(after.rules)];
+  return keysOfBoth(had, has).flatMap((prefix) => {
+    const [was, will] = [restrictionText(had.get(prefix)), restrictionText(has.get(prefix))];
+    return was === will ? [] : [{ code: "RULE", text: `under ${quotedKey(prefix)}, ${will} (before: ${was})` }];
   });
 }

@@ -1,36 +1,25 @@
-/** The effects on the parties' replicas and administrator keys, and on the threshold. They need no connection. */
-import type { View } from "../../../protocol/ordering/view.ts";
-import { type NamedView, sharesOf } from "../parties.ts";
-import { counted, type Effect } from "./phrases.ts";
+/** The effects on the parties' replicas and administrator keys, compared by key, and on the threshold. They need no connection. */
+import { shownName } from "../../../protocol/governance/names.ts";
+import type { Finding } from "../finding.ts";
+import { type NamedView, partyOfKey, seatsOf } from "../parties.ts";
+import { append } from "./phrases.ts";
 
-/** `stages` has each view on the way, and ends with the last one. */
-export function seatEffects(before: NamedView, stages: readonly NamedView[]): Effect[] {
-  const shares = [before, ...stages].map(sharesOf);
-  const parties = new Set(shares.toReversed().flatMap((each) => each.map(({ party }) => party)));
-  const seats = [...parties].flatMap((party) => {
-    const counts = shares.map((each) => {
-      const { replicas = 0, administrators = 0 } = each.find((share) => share.party === party) ?? {};
-      return [replicas, administrators];
-    });
-    return changesOf(`seats of ${party ?? "keys without a name"}`, counts, ([replicas = 0, keys = 0]) =>
-      replicas + keys === 0 ? "none" : `${counted(replicas, "replica")} and ${counted(keys, "administrator key")}`,
-    );
-  });
-  const numbers = (of: (view: View) => number): number[][] => [before, ...stages].map(({ view }) => [of(view)]);
-  const thresholds = numbers((view) => view.administratorThreshold);
-  return [...seats, ...changesOf("approvals needed for a change", thresholds, String)];
+export function seatEffects(before: NamedView, after: NamedView): Finding[] {
+  const [was, will] = [before, after].map(({ view }) => view.administratorThreshold);
+  return [
+    ...seatsOnlyIn(after, before, "gains"),
+    ...seatsOnlyIn(before, after, "loses"),
+    ...(was === will ? [] : [`approvals needed for a change: ${will} (before: ${was})`]),
+  ].map((text) => ({ code: "SEATS", text }));
 }
 
-/** The change from the first value to the last, and each value on the way that is not between them. */
-function changesOf(what: string, values: readonly number[][], textOf: (value: number[]) => string): Effect[] {
-  const [first = [], last = []] = [values[0], values.at(-1)];
-  const effectOf = (value: number[], partial: boolean): Effect => {
-    return { code: "SEATS", text: `${what}: ${textOf(value)} (before: ${textOf(first)})`, partial };
-  };
-  const isBeyond = (value: number[]): boolean =>
-    value.some((number, at) => (number - (first[at] ?? 0)) * (number - (last[at] ?? 0)) > 0);
-  return [
-    ...(textOf(first) === textOf(last) ? [] : [effectOf(last, false)]),
-    ...values.filter(isBeyond).map((value) => effectOf(value, true)),
-  ];
+function seatsOnlyIn(own: NamedView, other: NamedView, verb: string): string[] {
+  const seatsByHolder = new Map<string, string[]>();
+  const others = new Set(seatsOf(other.view).map(({ role, key }) => role + key));
+  for (const { role, key } of seatsOf(own.view)) {
+    const party = partyOfKey(own.names, key);
+    if (others.has(role + key) && party === partyOfKey(other.names, key)) continue;
+    append(seatsByHolder, party ? `party ${party}` : "an unnamed holder", `${role} (${shownName(null, key)})`);
+  }
+  return [...seatsByHolder].map(([holder, seats]) => `${holder} ${verb}: ${seats.join("; ")}`);
 }

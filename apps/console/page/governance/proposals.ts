@@ -1,5 +1,7 @@
 /** The list of proposals, and the page for one proposal. The console signs nothing; it shows the commands to run. */
+
 import { timeText } from "../../../../client/base/text.ts";
+import { isStandard } from "../../../../client/governance/finding.ts";
 import type { ProposalInfo } from "../../../../client/governance/proposal-info.ts";
 import type { Finding, Review } from "../../../../client/governance/review.ts";
 import type { Named, ProposalLine } from "../../api.ts";
@@ -95,16 +97,22 @@ export function proposalPage(proposal: ProposalInfo, administrators: readonly Na
     review.effects?.length
       ? section(
           "Effect",
-          make("ul", { class: "effects" }, ...review.effects.map(({ text }) => make("li", {}, sentence(text)))),
+          make("ul", { class: "effects" }, ...review.effects.map(({ text }) => make("li", {}, ...effectParts(text)))),
         )
       : null,
     review.keysToConfirm?.length ? section("Keys to confirm with their owner", fields(review.keysToConfirm)) : null,
     noteOf(review.note),
-    isOpen(proposal) ? findings(review) : null,
+    findings(review),
     section("Approvals", ballots(proposal, administrators)),
     section("What is signed", ...signed(proposal)),
     commands.length > 0 ? section("Run on an administrator's machine", ...commands) : null,
   ];
+}
+
+/** Not capitalized, because most effects begin with a name. */
+function effectParts(text: string): Child[] {
+  const [head] = /^[^":]* (?:gains|loses):/.exec(text) ?? [];
+  return head ? [make("strong", {}, head), text.slice(head.length)] : [text];
 }
 
 function findings({ refusals, risks, warnings }: Review): HTMLElement {
@@ -160,7 +168,11 @@ function signed({ id, review, steps, state }: ProposalInfo): Child[] {
       outcome && quiet(outcome),
     );
   });
-  return [common, make("ol", { class: "steps" }, ...items), state === "pending" ? quiet(sharesText(parties)) : null];
+  return [
+    common,
+    make("ol", { class: "steps" }, ...items),
+    state === "pending" && isStandard(review) ? quiet(sharesText(parties)) : null,
+  ];
 }
 
 function sharesText(parties: Review["parties"]): string {
