@@ -30,7 +30,7 @@ export async function signStatementFile(
     const { view, known } = administration;
     const review = await reviewed(signing, statement, path);
     const { number, notAfterMs, steps, effects, warnings, risks, raisesLevelTo: level } = review;
-    const lines = [...steps.flatMap(descriptionLines), ...effectLines(review), validityText(review)];
+    const lines = [...steps.flatMap(descriptionLines), validityText(review), ...effectLines(review)];
     const text =
       linesText(lines) + warningsText(warnings) + linesText(risks.map((risk) => `needs --force: ${risk.text}`));
     const json = { done: false, number, notAfterMs, change: steps[0], effects, warnings, risks };

@@ -37,34 +37,23 @@ export function successionOf({ level, view, names, successors }: AccessState): S
 
 export type ClientPermissions = Permissions & { readonly expiresMs: number | null };
 
-interface RecordSources extends Pick<PermissionSources, "parties" | "sharedPrefixes" | "nameOf"> {
-  recordOf(client: string): ClientRecord | null;
-}
-
-export function permissionsFrom(sources: RecordSources, id: string, { ignoresExpiry = false } = {}): ClientPermissions {
-  const parentOf = (client: string): string | null => sources.recordOf(client)?.parent ?? null;
-  const grantOf: PermissionSources["grantOf"] = (client) => {
-    const record = sources.recordOf(client);
-    if (!record || record.state === "revoked" || (record.state === "expired" && !ignoresExpiry)) return null;
-    return { read: record.read.map(latin1), write: record.write.map(latin1) };
-  };
-  const ends = [id, parentOf(id) ?? id].flatMap((each) => sources.recordOf(each)?.expiresMs ?? []);
-  const expiresMs = ends.length === 0 ? null : Math.min(...ends);
-  return { ...permissionsOf({ ...sources, parentOf, grantOf }, id), expiresMs };
-}
-
-export function permissionsIn(
-  state: AccessState,
-  options = { ignoresExpiry: false },
-): (id: string) => ClientPermissions {
+export function permissionsIn(state: AccessState, { ignoresExpiry = false } = {}): (id: string) => ClientPermissions {
   const { clients, names, rules } = state;
-  const sources: RecordSources = {
+  const sources: PermissionSources = {
     parties: successionOf(state).parties,
     sharedPrefixes: rules.filter(({ shared }) => shared).map(({ prefix }) => prefix),
     nameOf: (id) => names.get(id) ?? null,
-    recordOf: (id) => clients.get(id) ?? null,
+    parentOf: (id) => clients.get(id)?.parent ?? null,
+    grantOf(id) {
+      const record = clients.get(id);
+      if (!record || record.state === "revoked" || (record.state === "expired" && !ignoresExpiry)) return null;
+      return { read: record.read.map(latin1), write: record.write.map(latin1) };
+    },
   };
-  return (id) => permissionsFrom(sources, id, options);
+  return (id) => {
+    const ends = [id, sources.parentOf(id) ?? id].flatMap((each) => clients.get(each)?.expiresMs ?? []);
+    return { ...permissionsOf(sources, id), expiresMs: ends.length === 0 ? null : Math.min(...ends) };
+  };
 }
 
 export function clientListOf(state: AccessState): ClientList {

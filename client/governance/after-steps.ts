@@ -1,6 +1,5 @@
-/** What standard steps do to the state that decides who may do what. A step that cannot be read changes nothing. */
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
-import { assertNever, decoded, QuorateError } from "../../protocol/base/errors.ts";
+import { decoded, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { decodeJointWrite, type JointOperation } from "../../protocol/governance/joint-write.ts";
@@ -38,12 +37,10 @@ export function transitionOf(crypto: Crypto, before: AccessState, steps: readonl
     value === null ? map.delete(key) : map.set(key, value);
 
   const grant = (body: Uint8Array): void => {
-    const { grant: bytes, name } = splitGrant(body);
-    const { keys, read, write, expiresMs } = decodeGrant(bytes);
+    const { keys, read, write, expiresMs } = decodeGrant(splitGrant(body).grant);
     const id = hex(clientIdOf(crypto, publicKeysFrom(keys)));
     const rights = { read: read.map(bytesOf), write: write.map(bytesOf), expiresMs: expiresMs || null };
     clients.set(id, { id, state: "granted", keys, parent: null, ...rights });
-    if (name !== null) names.set(id, name);
   };
   const write = (operation: JointOperation): void => {
     const { from: key } = rangeOf(operation);
@@ -54,44 +51,24 @@ export function transitionOf(crypto: Crypto, before: AccessState, steps: readonl
     const rule = value === null ? null : ruleIn(prefix, value);
     if (typeof rule !== "string") assign(rules, prefix, rule);
   };
-  const take = (step: Step): unknown => {
-    const { type, body } = step;
-    switch (type) {
-      case "grant":
-        return before.open || grant(body);
-      case "revoke": {
-        const whole = partyRevocationIn(step);
-        if (!whole) return clients.delete(hex(body));
-        for (const id of clients.keys())
-          if (partyOfKey(names, id) === whole.party && id !== hex(whole.except ?? "")) clients.delete(id);
-        return null;
-      }
-      case "name": {
-        const { key, name } = decodeNaming(body);
-        return assign(names, hex(key), name || null);
-      }
-      case "apply": {
-        const joint = decodeJointWrite(body);
-        return joint.type === "txn" && joint.operations.forEach(write);
-      }
-      case "upgrade":
-        level = Math.max(level, decodeUpgrade(body));
-        return null;
-      case "reconfigure":
-        view = viewAfter(crypto, view, body);
-        return null;
-      case "invite":
-      case "limit":
-      case "history":
-      case "encryption":
-      case "move":
-      case "list":
-        return null;
-      default:
-        return assertNever(type);
+  const take = ({ type, body }: Step): void => {
+    const whole = partyRevocationIn({ type, body });
+    if (whole) {
+      for (const id of clients.keys())
+        if (partyOfKey(names, id) === whole.party && id !== hex(whole.except ?? "")) clients.delete(id);
+    } else if (type === "revoke") clients.delete(hex(body));
+    else if (type === "grant" && !before.open) grant(body);
+    else if (type === "upgrade") level = Math.max(level, decodeUpgrade(body));
+    else if (type === "reconfigure") view = viewAfter(crypto, view, body);
+    else if (type === "name") {
+      const { key, name } = decodeNaming(body);
+      assign(names, hex(key), name || null);
+    } else if (type === "apply") {
+      const joint = decodeJointWrite(body);
+      if (joint.type === "txn") joint.operations.forEach(write);
     }
   };
-  for (const step of steps) decoded(() => void take(step));
+  for (const step of steps) decoded(() => take(step));
   const sorted = [...rules.values()].sort((a, b) => (a.prefix < b.prefix ? -1 : 1));
   const renamed = keysOfBoth(before.names, names).filter((key) => before.names.get(key) !== names.get(key));
   return { before, after: { ...before, level, view, names, clients, successors, rules: sorted }, renamed };

@@ -24,6 +24,7 @@ import { type ClientRights, namingFault } from "../admin/administration.ts";
 import { encryptionText, historyText, quotedBytes, timeText } from "../base/text.ts";
 import type { Description, DescriptionContext, Field, RightsWords, Words } from "./description.ts";
 import { jointWriteWords } from "./joint-words.ts";
+import { seatsOf } from "./parties.ts";
 import { type Plan, planOf } from "./plan.ts";
 
 export function rightsWords({
@@ -187,10 +188,8 @@ function nameWords(context: DescriptionContext, body: Uint8Array): Words {
   const { names, chain, later = [] } = context;
   const { key, name } = STATEMENTS.name.decode(body);
   const digits = hex(key);
-  const views = [chain.newest, ...later];
-  const member = views.flatMap(({ members }) => members).find(({ signKey }) => hex(signKey) === digits);
-  const administers = views.some(({ administrators }) => administrators.some((each) => hex(each) === digits));
-  const roles = [...(member ? [`replica ${member.id}`] : []), ...(administers ? ["administrator"] : [])];
+  const seats = [chain.newest, ...later].flatMap(seatsOf).filter((seat) => seat.key === digits);
+  const roles = [...new Set(seats.map(({ role }) => role))];
   const role = roles.join(" and ") || "key";
   const present = names.get(digits) ?? name;
   const title =

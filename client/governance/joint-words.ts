@@ -41,11 +41,11 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
   const meanings = operations.map((operation) => meaningOf(context, operation));
   const ranges = operations.map(rangeOf);
   const guarded = guardedBy(conditions, context.present);
-  const unguarded = rangesAtStake(operations)
-    .filter((range) => !guarded.has(idOf(range)))
-    .map(keysText);
-  const unchecked = context.reviews && !context.isOverview ? listUnchecked(write, context.present).map(keysText) : [];
-  const outdated = listOutdated(conditions, context.present).map(keysText);
+  const unguarded = rangesAtStake(operations).filter((range) => !guarded.has(idOf(range)));
+  const unchecked = context.reviews && !context.isOverview ? listUnchecked(write, context.present) : [];
+  const outdated = listOutdated(conditions, context.present);
+  const warn = (found: readonly KeyRange[], textOf: (keys: string) => string): string[] =>
+    found.length === 0 ? [] : [textOf(listed(found.map(keysText)))];
   const others =
     operations.length < 2 ? "" : `, and ${operations.length - 1} more change${operations.length > 2 ? "s" : ""}`;
   const isHidden = operations.length > 1 || operations[0]?.type === "deleteRange";
@@ -56,15 +56,12 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
     fields: [...conditions.map(conditionField), ...operations.flatMap((operation) => fieldsOf(context, operation))],
     notes: meanings.flatMap(({ notes = [] }) => notes),
     warnings: [
-      ...(outdated.length === 0 ? [] : [`this will be refused, because of a later write to ${listed(outdated)}`]),
-      ...(unguarded.length === 0
-        ? []
-        : [`no comparison guards ${listed(unguarded)}, so changes made in the meantime would be overwritten`]),
-      ...(unchecked.length === 0
-        ? []
-        : [
-            `this review has not read ${listed(unchecked)}, so it is unchecked whether the comparisons guard against overwriting`,
-          ]),
+      ...warn(outdated, (keys) => `this will be refused, because of a later write to ${keys}`),
+      ...warn(
+        unguarded,
+        (keys) => `no comparison guards ${keys}, so changes made in the meantime would be overwritten`,
+      ),
+      ...warn(unchecked, (keys) => `this review has not read ${keys}, so the comparisons are unchecked`),
       ...(context.reviews
         ? operations.flatMap((operation) => ruleWarnings(operation, conditions, context.present))
         : []),
@@ -169,9 +166,10 @@ function successorWords(context: DescriptionContext, party: string, successor: s
   if (successor === null) return { title: `delete the successor of ${quotedKey(party)}` };
   const fault = successorFault(party, successor);
   if (fault !== null) return { title: "set an invalid successor", fault };
+  const deleting = `below level ${SINCE.freeDeletions}, if ${successor} deletes many of these keys, quotas can shorten the history of all parties`;
   const notes = [
     `while ${party} is not a party, the keys and leases of its clients belong to ${successor}; no grant changes`,
-    `if ${successor} deletes many of these keys, that counts in its own history, and with quotas can shorten the history of all parties`,
+    ...((context.present?.state?.level ?? 0) < SINCE.freeDeletions ? [deleting] : []),
     ...(partiesIn(context).includes(successor) ? [] : [`there is no party ${successor} now`]),
   ];
   return { title: `make ${successor} the successor of ${party}`, notes };

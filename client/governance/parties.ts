@@ -84,12 +84,9 @@ export function unguardedRemovals(before: View, later: readonly View[]): string[
 /** Warns of replica and administrator keys that would newly lack a name. */
 export function newlyUnnamed(before: NamedView, after: NamedView): string[] {
   const unnamed = ({ view, names }: NamedView): string[] =>
-    [
-      ...view.members.map(({ signKey }) => ["replica's", hex(signKey)] as const),
-      ...view.administrators.map((key) => ["administrator's", hex(key)] as const),
-    ]
-      .filter(([, key]) => !names.has(key))
-      .map(([role, key]) => `the ${role} key ${key} would have no name, so it could belong to any party`);
+    seatsOf(view)
+      .filter(({ key }) => !names.has(key))
+      .map(({ role, key }) => `the key ${key} (${role}) would have no name, so it could belong to any party`);
   const known = new Set(unnamed(before));
   return unnamed(after).filter((text) => !known.has(text));
 }

@@ -106,9 +106,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
     step.type === "apply" && shape?.type !== "single" ? { ...step, warnings: [] } : step,
   );
   const pending = context.pending.filter((other) => other.id !== id);
-  const { effects, keysToConfirm, risks, warnings } = shape
-    ? explain(proposal, { ...context, pending }, { shape, dryRun, described: steps })
-    : UNEXPLAINED;
+  const found = shape ? explain(proposal, { ...context, pending }, { shape, dryRun, described: steps }) : UNEXPLAINED;
   return {
     id,
     number,
@@ -116,8 +114,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
     note: note === "" ? "" : quoted(note),
     dropsOldClients,
     title,
-    effects,
-    keysToConfirm,
+    ...found,
     steps,
     raisesLevelTo: dryRun.raisesLevelTo,
     parties: sharesOf(dryRun),
@@ -127,8 +124,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
       ...invitationRefusals(proposal),
       ...oldClientRefusals(proposal, context),
     ],
-    risks,
-    warnings: [...warnings, ...(context.absence ?? [])],
+    warnings: [...found.warnings, ...(context.absence ?? [])],
   };
 }
 
@@ -334,16 +330,10 @@ function invitationRefusals(proposal: Proposal): Finding[] {
   const joining = reconfigurationsIn(proposal.steps).flatMap(({ change, expected }) =>
     "member" in change ? [encodeInvitation(change.member, expected)] : [],
   );
-  return proposal.steps.flatMap(({ type, body }, index) =>
-    type === "invite" && !joining.some((member) => sameBytes(member, body))
-      ? [
-          {
-            code: "INVITATION",
-            text: `step ${index + 1}: it invites a replica that is not joining, or is for another view`,
-          },
-        ]
-      : [],
-  );
+  return proposal.steps.flatMap(({ type, body }, index) => {
+    const text = `step ${index + 1}: it invites a replica that is not joining, or is for another view`;
+    return type === "invite" && !joining.some((each) => sameBytes(each, body)) ? [{ code: "INVITATION", text }] : [];
+  });
 }
 
 function oldClientRefusals(proposal: Proposal, { chartered }: ReviewContext): Finding[] {

@@ -6,6 +6,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
 import { subjectOf } from "../../protocol/governance/record.ts";
 import type { View } from "../../protocol/ordering/view.ts";
+import type { Finding } from "./finding.ts";
 
 export interface PendingProposal {
   /** The proposal's id, in hex. */
@@ -14,11 +15,6 @@ export interface PendingProposal {
   readonly approvers: readonly Uint8Array[];
   /** True if it cannot be finished, although some of its steps can still run. */
   readonly isVoid?: boolean;
-}
-
-export interface Rivalry {
-  readonly code: "VOIDS" | "UNDONE_BY" | "COMPLETES";
-  readonly text: string;
 }
 
 interface Contest {
@@ -36,7 +32,7 @@ export function proposalText({ id, isVoid }: PendingProposal): string {
   return `the ${isVoid ? "void" : "pending"} proposal ${id.slice(0, SHORT_ID_DIGITS)}`;
 }
 
-export function rivalries(crypto: Crypto, { proposal, others, level, before, later }: Contest): Rivalry[] {
+export function rivalries(crypto: Crypto, { proposal, others, level, before, later }: Contest): Finding[] {
   const global = level !== null && level < SINCE.statementRecord;
   const own = numbered(crypto, proposal);
   return others.flatMap((other) => {
@@ -47,7 +43,7 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
     );
     const undoes = pairs.some(({ mine, theirs }) => mine.subject === theirs.subject && theirs.number > mine.number);
     const which = proposalText(other);
-    const found: Rivalry[] = [];
+    const found: Finding[] = [];
     if (changesView(proposal) && changesView(other.proposal)) {
       found.push({ code: "VOIDS", text: `it voids ${which}, which also changes the view` });
     } else if (voids) {

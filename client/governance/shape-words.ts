@@ -41,10 +41,7 @@ const HALFWAY = {
 export function halfwayText(shape: Shape): string | null {
   if (shape.type !== "party") return HALFWAY[shape.type];
   const { leaves, joins } = shape;
-  return [
-    ...(joins ? [`${joins.name} can read all data and use its rights without being a party`] : []),
-    ...(leaves
-      ? [`${leaves} can keep seats, or rights without a quota, and its keys can pass to an earlier successor`]
-      : []),
-  ].join("; ");
+  const early = `${joins?.name} can read all data and use its rights without being a party`;
+  const late = `${leaves} can keep seats, or rights without a quota, and its keys can pass to an earlier successor`;
+  return [joins && early, leaves && late].filter(Boolean).join("; ");
 }

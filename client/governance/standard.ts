@@ -129,14 +129,9 @@ function withFormerSeats({ chain, names }: Context, view: View, name: string | u
 }
 
 function guessChange(parts: Parts): [Exclude<Shape["type"], "party">, ProposedChange] {
-  const {
-    changes: [change],
-    revoked: [id, ...others],
-    named,
-    grant,
-    levels,
-  } = parts;
-  const name = named[0]?.name;
+  const { changes, revoked, named, grant, levels } = parts;
+  const [[change], [id, ...others]] = [changes, revoked];
+  const name = named[0]?.name || undefined;
   if (change?.type === "administrators") {
     const names = named.filter(({ key }) => change.keys.some((each) => hex(each) === key));
     return ["administrators", { ...change, names }];
@@ -158,12 +153,8 @@ function leaverIn({ changes, revokedParty }: Parts, { view, names }: NamedView):
   return revokedParty ?? leaving.map((key) => partyOfKey(names, hex(key))).find(Boolean) ?? null;
 }
 
-function joinerIn(
-  crypto: Crypto,
-  { changes: [change], named, grant }: Parts,
-  { view, names }: NamedView,
-): Joiner | null {
-  const [, administrator, third] = named;
+function joinerIn(crypto: Crypto, { changes, named, grant }: Parts, { view, names }: NamedView): Joiner | null {
+  const [[change], [, administrator, third]] = [changes, named];
   if (!change || !("member" in change) || !administrator || !third || !isPartyName(third.name)) return null;
   const { name } = third;
   // The party file, which proves that the keys are the party's own, is not in the proposal.

@@ -2,11 +2,10 @@
 
 import { hex } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
-import { shownName } from "../../../protocol/governance/names.ts";
+import { JOINT_WRITER_ID, shownName } from "../../../protocol/governance/names.ts";
 import { ownerNamed } from "../../../protocol/governance/permissions.ts";
 import { OFFER_PREFIX, RuleFinder, SUCCESSOR_PREFIX } from "../../../protocol/governance/rules.ts";
 import { type KeyRange, rangeOfPrefix } from "../../../protocol/store/key-ranges.ts";
-import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import { type AccessState, successionOf } from "../access-state.ts";
 import { keysOfBoth, type Transition } from "../after-steps.ts";
 import type { Finding } from "../finding.ts";
@@ -35,7 +34,8 @@ export interface Contents {
 export function ownersIn(state: AccessState, prefix: string): (writer: string) => Owner {
   const succession = successionOf(state);
   const isOwned = new RuleFinder(state.rules).of(prefix)?.kind === "owned";
-  return (writer) => (isOwned ? ownerNamed(succession, state.names.get(writer) ?? null) : undefined);
+  const nameless = state.level >= SINCE.namelessJointWriter ? JOINT_WRITER_ID : null;
+  return (id) => (isOwned ? ownerNamed(succession, id === nameless ? null : (state.names.get(id) ?? null)) : undefined);
 }
 
 export function ownedPrefixes(...states: AccessState[]): string[] {
@@ -46,8 +46,9 @@ export function ownedPrefixes(...states: AccessState[]): string[] {
 
 function ownerMoves({ before, after }: Transition): Move[] {
   // One writer is enough for those whose names have the same parties. The empty one stands for those without a name.
-  const classOf = (id: string): string => `${partyOfKey(before.names, id) ?? ""} ${partyOfKey(after.names, id) ?? ""}`;
-  const samples = [...new Map(["", ...keysOfBoth(before.names, after.names)].map((id) => [classOf(id), id])).values()];
+  const classOf = (id: string): string => JSON.stringify([partyOfKey(before.names, id), partyOfKey(after.names, id)]);
+  const named = keysOfBoth(before.names, after.names).filter((id) => id !== JOINT_WRITER_ID);
+  const samples = ["", JOINT_WRITER_ID, ...new Map(named.map((id) => [classOf(id), id])).values()];
   return ownedPrefixes(before, after).flatMap((prefix) => {
     const [was, will] = [ownersIn(before, prefix), ownersIn(after, prefix)];
     const moves = samples.map((id) => ({ from: was(id), to: will(id) })).filter(({ from, to }) => from !== to);
@@ -130,7 +131,7 @@ function revivedOffers(transition: Transition, contents: Contents, moves: readon
 
 function storedSuccessors(transition: Transition, contents: Contents): Finding[] {
   if (!activatesSuccessors(transition)) return [];
-  const count = countIn(contents.of(rangeOfPrefix(SUCCESSOR_PREFIX)), "key", (id) => id === hex(JOINT_WRITER));
+  const count = countIn(contents.of(rangeOfPrefix(SUCCESSOR_PREFIX)), "key", (id) => id === JOINT_WRITER_ID);
   const text = `${count} under ${quotedKey(SUCCESSOR_PREFIX)} will name successors, which get the keys of removed parties`;
   return count === null ? [] : [{ code: "SUCCESSOR", text }];
 }

@@ -127,8 +127,7 @@ function captured(operations: readonly JointOperation[], { before }: Known): Fin
   return operations.flatMap((operation) => {
     const { from: key } = rangeOf(operation);
     const owner = operation.type === "put" && ownersIn(before, key)(JOINT_WRITER_ID);
-    return owner
-      ? [{ code: "OWNER", text: `party ${owner} gains: ${quotedKey(key)}, because the joint writer has its name` }]
-      : [];
+    const text = `party ${owner} gains: ${quotedKey(key)}, because the joint writer has its name`;
+    return owner ? [{ code: "OWNER", text }] : [];
   });
 }

@@ -373,3 +373,21 @@ describe("an administrator who is removed by a proposal", () => {
     expect(signers).toEqual([keys.slice(0, 3), keys.slice(1)]);
   });
 });
+
+it("reviews name the steps of a void proposal that can still run, until it expires", async () => {
+  const parties = new Parties();
+  const join = await parties.approved(
+    parties.proposal({ type: "add", member: parties.keys.newMember(4), name: "erin" }),
+    [0, 1],
+  );
+  atOnce(parties, administrators(parties, [0, 1, 2, 3], 2));
+  const other = await parties.approved(parties.proposal(), [0]);
+  expect(await parties.info(join)).toMatchObject({
+    state: "void",
+    review: { warnings: [{ code: "STILL_EXECUTABLE", text: expect.stringMatching(/: 3$/) }] },
+  });
+  const lastEffect = async () => (await parties.info(other)).review.effects?.at(-1)?.text;
+  expect(await lastEffect()).toContain(`the void proposal ${parties.idOf(join).slice(0, 12)}`);
+  parties.nowMs = join.notAfterMs + 1;
+  expect(await lastEffect()).not.toContain("void");
+});

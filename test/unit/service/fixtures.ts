@@ -127,6 +127,13 @@ export class Bench {
     return true;
   }
 
+  /** Starts again from an earlier content of the store. */
+  restore(entries: Iterable<readonly [string, Uint8Array]>, applied: ExecutorOptions["applied"]): void {
+    this.store.clear();
+    for (const [key, value] of entries) this.store.set(key, value);
+    this.executor = this.#start(applied);
+  }
+
   /** Writes what is left, then starts again from what is stored. */
   restart(): void {
     const { applied } = this.executor;

@@ -1,5 +1,6 @@
 // Tier: slow-unit
 /** Offline signing by several administrators with `--sign-only` and `kv sign`, on fake replicas. */
+
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { beforeEach, expect, test } from "vitest";
 import type { Network } from "../../../../client/admin/network.ts";
@@ -8,8 +9,13 @@ import { knownMembers } from "../../../../client/files/known-cluster.ts";
 import { fromHex, hex } from "../../../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL } from "../../../../protocol/base/levels.ts";
 import { type Identity, keyFileText, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
+import { encodeNamedGrant } from "../../../../protocol/governance/party-access.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
-import { decodeSignedStatement } from "../../../../protocol/ordering/administration.ts";
+import {
+  decodeSignedStatement,
+  encodeSignedStatement,
+  signStatement,
+} from "../../../../protocol/ordering/administration.ts";
 import { decodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { LEVEL_2 } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
@@ -61,6 +67,23 @@ test("kv view set-f --sign-only - writes the partly signed change to stdout and 
   expect({ code, err }).toEqual({ code: 0, err: expect.stringContaining("has 1 of the 2 signatures") });
   writeFileSync(order, out);
   expect(await as("bob", "sign", order, "--yes")).toMatchObject({ code: 0, out: "done\n" });
+});
+
+test("kv sign needs --force for a statement that kv does not write alone", async () => {
+  const keys = hex(publicKeysBytes(newIdentity(crypto)));
+  await as("alice", "client", "grant", "--keys", keys, "--read", "a/", "--sign-only", order);
+  const file = JSON.parse(readFileSync(order, "utf8"));
+  const grant = decodeSignedStatement(fromHex(file.signed));
+  const { signKey, signSeed } = cluster.world.administrators[0] as Identity;
+  const named = signStatement(cluster.view.cluster, { ...grant, body: encodeNamedGrant(grant.body, "bob") }, [
+    { signKey, sign: crypto.signer(signSeed) },
+  ]);
+  writeFileSync(order, JSON.stringify({ ...file, signed: hex(encodeSignedStatement(named)) }));
+  expect(await as("alice", "sign", order, "--yes")).toMatchObject({
+    code: 4,
+    err: expect.stringContaining("kv does not write these steps"),
+  });
+  expect(await as("alice", "sign", order, "--yes", "--force")).toMatchObject({ code: 0 });
 });
 
 test("kv client grant and revoke can be signed offline, and kv sign --dry-run shows their content", async () => {

@@ -127,12 +127,15 @@ describe("the summary that kv shows to approvers of a proposal", () => {
     expect(summaryLines(removal, { ...listing("granted"), names: new Map() })[3]).toContain("unnamed clients (1)");
   });
 
-  it("shows a grant of rights first even if 31 revocations precede it, and counts the steps that do not fit", () => {
-    const revoke = steps({ type: "revoke", id });
-    const lines = summaryLines(reviewed([...Array(31).fill(revoke).flat(), ...grant]), null);
-    expect(lines.length).toBe(11);
-    expect(lines[1]).toContain("step 32: grant");
-    expect(lines.slice(-2)).toEqual([
+  it("explains nothing if a grant follows revocations", () => {
+    const lines = summaryLines(reviewed([...steps({ type: "revoke", id }), ...grant]), null);
+    expect(lines).toEqual(["(non-standard steps)", "  read the warning above"]);
+  });
+
+  it("counts the revocations that do not fit", () => {
+    const lines = summaryLines(reviewed(steps({ type: "revoke", id, others: Array(31).fill(id) })), null);
+    expect(lines.length).toBe(12);
+    expect(lines.slice(-3, -1)).toEqual([
       "  after:  no rights",
       "  NOT SHOWN: 29 more of the steps that change rights; review them above",
     ]);

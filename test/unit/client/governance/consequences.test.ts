@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { formatBytes } from "../../../../client/base/text.ts";
 import type { AccessState } from "../../../../client/governance/access-state.ts";
+import { transitionOf } from "../../../../client/governance/after-steps.ts";
 import {
   type ClusterUsage,
   historyWarnings,
@@ -11,7 +12,6 @@ import {
   type UsageSources,
   usageEffects,
 } from "../../../../client/governance/consequences.ts";
-import { PossibleStates } from "../../../../client/governance/effects/possible-states.ts";
 import { predictUsage } from "../../../../client/governance/effects/usage.ts";
 import { OLDER_RELEASE } from "../../../../client/governance/equal-answers.ts";
 import { settleUsage } from "../../../../client/governance/settling.ts";
@@ -155,7 +155,7 @@ describe("the warning about the history", () => {
     const cluster = afterChurn(8);
     const { state } = await readsOf(cluster).reads.access();
     const steps = [encodeStep("name", { key: bytesOf(id("dave")), name: "bob/new" })];
-    const possible = new PossibleStates(crypto, state as AccessState, steps);
+    const possible = transitionOf(crypto, state as AccessState, steps);
     const { warnings } = predictUsage(possible, steps, await usageOf(cluster, { released: true }));
     expect(warnings.map(({ text }) => text)).toEqual([
       expect.stringMatching(/how much data dave .* brings to bob.*history/),

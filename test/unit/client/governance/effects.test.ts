@@ -1,6 +1,8 @@
 // Tier: slow-unit
 /** A review shows the difference that the signed steps make, and warns of a rule whose keys can still change. */
+
 import { describe, expect, test } from "vitest";
+import { summaryLines } from "../../../../cli/proposal/summary.ts";
 import { type Present, readPresent } from "../../../../client/governance/present.ts";
 import { reviewLines } from "../../../../client/governance/review.ts";
 import type { ProposedChange } from "../../../../client/governance/steps.ts";
@@ -12,6 +14,7 @@ import { encodeNamedGrant } from "../../../../protocol/governance/party-access.t
 import type { Step } from "../../../../protocol/governance/proposal.ts";
 import { encodeStep } from "../../../../protocol/governance/statements.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
+import { JOINT_WRITER } from "../../../../protocol/store/stamp.ts";
 import { CLUSTER } from "../../service/fixtures.ts";
 import {
   adding,
@@ -33,7 +36,7 @@ import {
 } from "../../service/rules/fixture.ts";
 import { put, remove, set, txn } from "../../service/store/fixture.ts";
 import { joiningParty, reviewed, steps } from "./named-parties.ts";
-import { readsOf } from "./party-reads.ts";
+import { readsOf, withStatus } from "./party-reads.ts";
 
 function registry(level = LEVEL_NEWEST): Shared {
   const cluster = Shared.with(rule("names/", "owned shared"), { level });
@@ -44,7 +47,7 @@ function registry(level = LEVEL_NEWEST): Shared {
 }
 
 async function proposed(cluster: Shared, ...changes: (ProposedChange | Step)[]) {
-  const sources = readsOf(cluster);
+  const sources = readsOf(cluster, withStatus(cluster));
   const { reads, chain, view } = sources;
   const context = { view, level: cluster.executor.level, names: await reads.names() };
   const stepsWith = (present?: Present) =>
@@ -65,129 +68,116 @@ const naming = (label: string, name: string): Step => encodeStep("name", { key: 
 const ERIN = { file: joiningParty("erin", 4, CLUSTER).file };
 const MOTD = writing({ motd: "hello" });
 
-describe("a proposal that kv would not write shows", () => {
-  const own = { read: [""], write: ["dave/"] };
-  const partly = (text: string) => `if only some steps run: ${text}`;
+const named = (label: string, name: string, rights: Granted): ProposedChange => {
+  return { type: "grant", keys: publicKeysBytes(keyOf(label)), name, ...rights };
+};
 
-  test.each<[string, Step[], string]>([
-    ["an offer", [writing({ motd: "", [offer("names/elm")]: "bob" })], 'bob may take "names/elm" from dave'],
+test.each<[string, Step[]]>([
+  ["a grant that is taken back", [granting("dave", {}), granting("dave", only("dave/"))]],
+  ["a revocation that is taken back", [{ type: "revoke", body: bytesOf(id("dave")) }, granting("dave", {})]],
+  ["a rule that is restored", [writing(rule("names/", null)), writing(rule("names/", "owned shared"))]],
+  ["a named grant without its NAME", [granting("dave/app", only("names/"), "bob/shop")]],
+  ["a grant with two names", [granting("spare", {}, "bob"), naming("spare", "dave/x")]],
+  ["two names for one key", [naming(LONER, "bob"), naming(LONER, "")]],
+  ["a quota among other writes", [writing({ motd: "", ...quota("alice", 0) })]],
+  ["a deleted range with rules", steps({ type: "write", do: [op.deleteRange({ prefix: "." })] })],
+  ["a compaction behind another step", [MOTD, encodeStep("apply", { type: "compact", revision: 3 })]],
+  ["a quota after an upgrade", [encodeStep("upgrade", 7), writing(quota("*", 1))]],
+  ["a step that cannot be read", [{ type: "grant", body: bytesOf("?") }]],
+  ["an unknown reserved key", [writing({ ".quorate/later/x": "" })]],
+])("the review of %s has no title, no effect and one risk", (_, list) => {
+  expect(reviewed(list)).toMatchObject({
+    title: "(non-standard steps)",
+    effects: [],
+    warnings: [],
+    risks: [{ code: "NON_STANDARD" }],
+  });
+});
+
+describe("a review shows", () => {
+  test.each<[string, Step | ProposedChange, string]>([
+    ["an offer", writing({ motd: "", [offer("names/elm")]: "bob" }), 'bob may take "names/elm" from dave'],
     [
-      "a grant that is taken back",
-      [granting("dave", {}), MOTD, granting("dave", own)],
-      partly("dave may write every key, without expiry"),
-    ],
-    [
-      "a revocation that is taken back",
-      [{ type: "revoke", body: bytesOf(id("dave/app")) }, granting("dave/app", only("names/"))],
-      partly('dave/app may no longer read "names/"; write "names/"; act for dave'),
-    ],
-    [
-      "a rule that is restored",
-      [writing(rule("names/", null)), writing(rule("names/", "owned shared"))],
-      partly(
-        'under "names/", any client with write rights may change any key (before: only a key\'s owner may change it)',
-      ),
-    ],
-    [
-      "a name within a grant",
-      [granting("dave/app", only("names/"), "bob/shop")],
+      "the keys that a grant's name moves",
+      named("dave/app", "bob/shop", only("names/")),
       "the keys last written by dave/app, 2 in all, and their quota usage move to bob",
     ],
     [
-      "old rights under a new name, if the grant that narrows them is withheld",
-      [granting(LONER, only("x/")), naming(LONER, "bob/app")],
-      partly("bob/app may read every key; write every key; act for bob, without expiry"),
+      "a client that leaves its parent",
+      granting("dave/app", only("names/")),
+      "dave/app gains: rights of its own, which revoking dave no longer ends",
     ],
     [
       "a successor of a party that has not left",
-      [writing(successor("alice", "dave"))],
+      writing(successor("alice", "dave")),
       "whenever alice is not a party, its keys and leases belong to dave",
     ],
-    ["a name for a key without rights", [naming("spare", "alice")], expect.stringMatching(/will belong to alice/)],
+    ["a name for a key without rights", naming("spare", "alice"), expect.stringMatching(/will be named alice/)],
     [
       "who may take a deleted key",
-      [writing({ "names/elm": null })],
+      writing({ "names/elm": null }),
       'after their deletion, any party may create "names/elm"',
     ],
-    ["a quota among other writes", [writing({ motd: "", ...quota("alice", 0) })], "the quota of alice will be 0 B"],
-    [
-      "a compaction behind another step",
-      [MOTD, encodeStep("apply", { type: "compact", revision: 3 })],
-      "delete the history before revision 3",
-    ],
-    [
-      "a shorter retention behind another step",
-      [MOTD, encodeStep("history", { seconds: 60, changes: 100_000, bytes: 2 ** 26 })],
-      expect.stringMatching(/^keep at most 60 seconds of history/),
-    ],
+    ["a deleted rule", writing(rule("names/", null)), expect.stringMatching(/^under "names.", any client with write/)],
+    ["a deleted default quota", writing(quota("*", null)), expect.stringMatching(/clients may delete the history/)],
     [
       "the last of many prefixes",
-      [granting("spare", only(..."abcdefghijk", "names/"))],
+      granting("spare", only(..."abcdefghijk", "names/")),
       expect.stringMatching(/write "a", .*"k", "names\/"/),
     ],
-  ])("%s", async (_, list, effect) => {
-    expect((await proposed(registry(), ...list)).effects).toContainEqual(effect);
+    [
+      "the history that a compaction deletes",
+      { type: "compact", revision: 3n },
+      expect.stringMatching(/^every party loses: the history from revision \d to 2 /),
+    ],
+  ])("%s", async (_, change, effect) => {
+    expect((await proposed(registry(), change)).effects).toContainEqual(effect);
   });
 
-  test("first, and with a warning, what only a part of it gives", async () => {
-    const { effects, warnings } = await proposed(
-      registry(),
-      granting("spare", only("x/")),
-      granting("dave", {}),
-      granting("dave", own),
-    );
-    expect([effects[0], warnings]).toEqual([
-      expect.stringMatching(/^if only/),
-      expect.stringMatching(/which steps run/),
-    ]);
-  });
-
-  test("a quota that is lowered below the usage and raised again", async () => {
-    const { warnings } = await proposed(registry(), writing(quota("dave", 1)), writing(quota("dave", 2 ** 30)));
-    expect(warnings).toMatch(
-      /^between its steps, or if only some run: dave will use .* of its quota of 1 B, so it can add no data/m,
+  test("old rights under a new name, if the grant that narrows them is withheld", async () => {
+    expect((await proposed(registry(), named(LONER, "bob/app", only("x/")))).warnings).toMatch(
+      /^if only its name changes, bob.app keeps .* gains: read every key; write every key/,
     );
   });
 
-  test("the history that only its first and third step would cut", async () => {
-    const cluster = Shared.with({ ...quota("*", 2 ** 30), ...quota("dave", 2 ** 30) });
-    for (let at = 0; at < 20; at++) cluster.run("dave", put("dave/large", "v".repeat(1_000_000)));
-    const quotas = [quota("dave", null), quota("dave", 2 ** 31), quota("*", 2 ** 23), quota("dave", 2 ** 32)];
-    expect((await proposed(cluster, ...quotas.map(writing))).warnings).toMatch(
-      /only some run: the history .* will lose up to/,
-    );
-  });
-
-  test("a compaction that the name of a key seems to mention", async () => {
-    const list = [
-      writing({ "a; delete the history before revision 3; b": "" }),
-      encodeStep("apply", { type: "compact", revision: 3 }),
-    ];
-    expect((await proposed(registry(), ...list)).effects).toContain("delete the history before revision 3");
-  });
-
-  test("a quota that it sets after it has raised the level from 6", async () => {
-    const cluster = new Shared({ level: 6 });
-    cluster.run("dave", put("dave/a", "v"));
-    const { warnings } = await proposed(cluster, encodeStep("upgrade", 7), writing(quota("*", 1)));
-    expect(warnings).toMatch(/^dave will use .* of its quota of 1 B/m);
-  });
-
-  test("that a leaving party has no quota, if its revocation is withheld", async () => {
+  test("a warning for each limit of the retention that is lowered", async () => {
     const cluster = registry();
-    cluster.apply(quota("dave", 102_400));
-    expect((await proposed(cluster, { type: "removeParty", name: "dave" })).effects).toContain(
-      partly("dave may write without a quota (before: 100.0 KiB)"),
-    );
+    const { most } = cluster.kept;
+    for (const name of ["seconds", "changes", "bytes"] as const) {
+      const warningsAt = async (more: number) =>
+        (await proposed(cluster, encodeStep("history", { ...most, [name]: most[name] + more }))).warnings;
+      expect([await warningsAt(-1), await warningsAt(1)]).toEqual([expect.stringMatching(/^every party loses/), ""]);
+    }
   });
 
-  test("an old offer that a rule makes valid between two steps", async () => {
+  test("a refusal of a compaction to a future revision, and offline that it is unchecked", async () => {
+    const cluster = registry(7);
+    const compact = (ahead: number) =>
+      encodeStep("apply", { type: "compact", revision: Number(cluster.executor.revision) + ahead });
+    expect((await proposed(cluster, compact(0))).review.refusals).toEqual([]);
+    expect((await proposed(cluster, compact(1))).review.refusals[0]?.text).toContain("is in the future");
+    expect(reviewed([compact(1)]).effects).toMatchObject([{ code: "HISTORY_UNKNOWN" }]);
+  });
+
+  test("who owns a joint write while the joint writer's name counts", async () => {
+    const cluster = registry(9);
+    cluster.name(JOINT_WRITER, "bob");
+    const owners = async () => (await proposed(cluster, writing({ "names/new": "" }))).effects.join();
+    expect(await owners()).toContain('party bob gains: "names/new"');
+    cluster.upgrade(10);
+    expect(await owners()).not.toContain("bob");
+  });
+
+  test("that a write will be refused if its key has changed", async () => {
+    const cluster = registry();
+    const { signed } = await proposed(cluster, { type: "write", do: [op.put("names/elm", "x")] });
+    cluster.run("dave", put("names/elm", "later"));
+    expect((await proposed(cluster, ...signed)).warnings).toMatch(/^this will be refused/);
+  });
+
+  test("an old offer that a rule makes valid", async () => {
     const cluster = Shared.with({ ...rule("fees/", "joint shared"), "fees/a": "1", [offer("fees/a")]: "dave" });
-    const { effects } = await proposed(
-      cluster,
-      writing(rule("fees/", "owned shared")),
-      writing(rule("fees/", "joint shared")),
-    );
+    const { effects } = await proposed(cluster, writing(rule("fees/", "owned shared")));
     expect(effects).toContainEqual(expect.stringMatching(/^1 offer of keys under "fees\/" may begin to count/));
   });
 
@@ -210,42 +200,64 @@ describe("a proposal that kv would not write shows", () => {
   });
 
   test("its offers and rules even without a connection", () => {
-    const { effects = [] } = reviewed([writing({ [offer("a")]: "bob", ...rule("b/", null) })]);
-    expect(effects.slice(1).map(({ text }) => text)).toEqual([
+    const effects = [rule("b/", null), { [offer("a")]: "bob" }].flatMap(
+      (each) => reviewed([writing(each)]).effects?.slice(1) ?? [],
+    );
+    expect(effects.map(({ text }) => text)).toEqual([
       'the rule for "b/" will be deleted',
       expect.stringMatching(/^if no rule/),
       'bob may take "a" from any owner',
     ]);
   });
 
-  test.each<[string, Step, number]>([
-    ["a step that cannot be read", { type: "grant", body: bytesOf("?") }, LEVEL_NEWEST],
-    ["an unknown reserved key", writing({ ".quorate/later/x": "" }), LEVEL_NEWEST],
-    ["a level that this release does not know", MOTD, LEVEL_NEWEST + 1],
-  ])("a warning and an effect for %s", (_, step, level) => {
-    const { warnings, effects } = reviewed([step], { level });
+  test("a warning and an effect for a level that this release does not know", () => {
+    const { warnings, effects } = reviewed([MOTD], { level: LEVEL_NEWEST + 1 });
     expect([warnings[0]?.code, effects?.[0]?.code]).toEqual(["UNKNOWN_STEP", "UNKNOWN_STEP"]);
   });
 });
 
-test.each<[string, ProposedChange]>([
-  ["a new party", { type: "addParty", party: ERIN }],
-  ["a removal", { type: "removeParty", name: "dave", successor: "alice" }],
-  ["a replacement", { type: "replaceParty", name: "dave", party: ERIN, successor: "erin" }],
-  ["a new client", { type: "grant", keys: publicKeysBytes(keyOf("spare")), name: "bob/app", ...only("bob/") }],
-])("the proposal that kv writes for %s has no effect that only a part of it causes", async (_, change) => {
-  const { effects } = await proposed(registry(), change);
-  expect(effects.filter((text) => text.startsWith("if only"))).toEqual([]);
+const REPLACE = { type: "replaceParty", name: "dave", party: ERIN, successor: "erin", threshold: 3 } as const;
+const PUT = { type: "write", do: [op.put("names/elm", "x")] } as const;
+
+test.each<[string, ProposedChange, string[]]>([
+  ["an upgrade", { type: "upgrade" }, []],
+  ["a revocation", { type: "revoke", id: hex(id("dave/app")) }, []],
+  ["a put", PUT, []],
+  ["a put with --no-compare", { ...PUT, compare: false }, ["OVERWRITES"]],
+  ["a quota", { type: "quota", party: "*", bytes: 2 ** 30 }, []],
+  ["a joint rule", { type: "rule", prefix: "a/", kind: "joint" }, []],
+  ["an owned rule", { type: "rule", prefix: "a/", kind: "owned" }, []],
+  ["an append rule", { type: "rule", prefix: "a/", kind: "append" }, []],
+  ["a grant", named("spare", "bob/app", only("bob/")), []],
+  ["a removal", { type: "removeParty", name: "dave", successor: "alice", threshold: 2 }, []],
+  ["a new party", { type: "addParty", party: ERIN }, ["NEW_KEYS"]],
+  ["a replacement", REPLACE, ["NEW_KEYS"]],
+])("the proposal that kv writes for %s has no needless warning", async (_, change, codes) => {
+  const { review } = await proposed(registry(LEVEL_NEWEST - 1), change);
+  expect([...review.refusals, ...review.risks, ...review.warnings].map(({ code }) => code)).toEqual(codes);
+});
+
+test("the effects of replacing a party with many clients and prefixes fit in 20 lines, and the summary has them all", async () => {
+  const cluster = registry();
+  cluster.apply(quota("*", 2 ** 30));
+  for (let at = 0; at < 30; at++) {
+    cluster.apply(rule(`dave/${at}/`, "owned"));
+    cluster.tries("dave", adding("dave", `dave/${at}`, only(`dave/${at}/`)), put(`dave/${at}/a`, ""));
+  }
+  const { review, effects } = await proposed(cluster, REPLACE);
+  expect(effects).toContain("each of 31 other clients of dave loses: all rights");
+  expect(reviewLines(review).findLastIndex((line) => line.startsWith("effect"))).toBeLessThan(20);
+  expect(summaryLines(review, null).slice(1, -1)).toEqual(review.effects?.map(({ text }) => `  ${text}`));
 });
 
 describe("the effects listed in a proposal's review", () => {
   test("include, for a party's removal, the clients that it added and the keys that it owns", async () => {
     expect((await proposed(registry(), { type: "removeParty", name: "dave" })).effects).toEqual([
-      "seats of dave: none (before: 0 replicas and 1 administrator key)",
+      "party dave loses: administrator",
       '2 keys under "names/" will no longer belong to dave, and have no owner',
-      "set the administrators' keys: 3 of 3 must sign: view 0 -> 1",
-      'dave may no longer read every key; write "dave/", "names/"; act for dave; add and revoke the clients of dave',
-      'dave/app may no longer read "names/"; write "names/"; act for dave',
+      'dave loses: read every key; write "dave/", "names/"; act for dave; add and revoke the clients of dave',
+      "1 other client of dave loses: all rights",
+      expect.stringMatching(/^if only some steps run: dave can keep/),
     ]);
   });
 
@@ -270,21 +282,7 @@ describe("the effects listed in a proposal's review", () => {
     cluster.grant(LONER, only("x/"));
     const { effects } = await proposed(cluster, { type: "name", names: [{ key: hex(id(LONER)), name: "bob" }] });
     expect(effects).toEqual([
-      'bob may read "names/"; write "names/"; act for bob; add and revoke the clients of bob, without expiry',
-    ]);
-  });
-
-  test("include, for a range deletion, the prefix rule that it deletes", async () => {
-    const { effects } = await proposed(registry(), { type: "write", do: [op.deleteRange({ prefix: "." })] });
-    expect(effects).toEqual([
-      'under "names/", any client with write rights may change any key (before: only a key\'s owner may change it)',
-      expect.stringMatching(/^if no rule, quota or successor is left, clients with all rights may revoke the leases/),
-      'the successors among all keys under "." will be deleted',
-      "without a default quota, clients may delete the history, and those without a party may add data",
-      'the quotas among all keys under "." will be deleted',
-      '2 keys under "names/" will no longer belong to dave',
-      'it deletes all keys under "."',
-      'alice, bob, carol, dave, dave/app may no longer write "names/"',
+      'bob gains: read "names/"; write "names/"; act for bob; add and revoke the clients of bob (without expiry)',
     ]);
   });
 
@@ -309,7 +307,8 @@ describe("the effects listed in a proposal's review", () => {
     );
     expect(head).toEqual(
       expect.arrayContaining([
-        "effect: seats of erin: 1 replica and 1 administrator key (before: none)",
+        expect.stringMatching(/^effect: party erin gains: replica 4 .*; administrator /),
+        "effect: every present client of dave loses: all rights",
         `key to confirm, replica 4 of erin: ${hex(identities.replica.signKey)}`,
         `key to confirm, administrator of erin: ${hex(identities.admin.signKey)}`,
       ]),
@@ -394,7 +393,6 @@ describe("a proposal that adds an `owned` rule to a prefix", () => {
       { type: "write", if: vacuous, do: [op.put(".quorate/rule/new/", "owned")] },
       /no comparison guards the keys/,
     ],
-    ["the rule is `joint` instead", 3, 8, { ...OWNED, kind: "joint" }, /check them afterwards/],
   ])(
     "gets a review warning that existing keys may change unnoticed if %s",
     async (_, count, level, change, expected) => {

@@ -1,30 +1,40 @@
 // Tier: slow-unit
 /**
- * Random proposals run on the real executor: any of their steps, in any order. Whatever a client can do at some stage, and could not do
+ * Standard proposals run on the real executor: every subset of their steps, in every order. Whatever a client can do at some stage, and could not do
  * before, the review must have shown. The facts come from the executor and from trial writes, not from the client's own prediction.
  */
+
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { planOf } from "../../../../client/governance/plan.ts";
+import { isStandard } from "../../../../client/governance/finding.ts";
+import { seatsOf } from "../../../../client/governance/parties.ts";
 import { readPresent } from "../../../../client/governance/present.ts";
 import type { Finding } from "../../../../client/governance/review.ts";
-import { bytesOf, hex, latin1, prefixEnd } from "../../../../protocol/base/bytes.ts";
+import type { ProposedChange } from "../../../../client/governance/steps.ts";
+import { bytesOf, fromHex, hex, latin1, prefixEnd } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import type { JointOperation } from "../../../../protocol/governance/joint-write.ts";
 import { encodeNamedGrant, encodePartyRevocation } from "../../../../protocol/governance/party-access.ts";
+import { signPartyFile } from "../../../../protocol/governance/party-file.ts";
 import type { Step } from "../../../../protocol/governance/proposal.ts";
 import { encodeStep } from "../../../../protocol/governance/statements.ts";
+import { decodeReconfiguration, readyStatement, withReady } from "../../../../protocol/membership/reconfiguration.ts";
+import { decodeUpgrade, encodeSignedStatement, signStatement } from "../../../../protocol/ordering/administration.ts";
+import { decodeBatch, encodeBatch } from "../../../../protocol/ordering/batch.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
-import { type View, viewOf } from "../../../../protocol/ordering/view.ts";
+import { viewOf } from "../../../../protocol/ordering/view.ts";
 import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 import type { Parties } from "../../../../server/service/parties.ts";
 import { SEARCH_MS_MAX, SEED, searched } from "../../../support/soak.ts";
-import { crypto, Reconfigured } from "../../protocol/view-fixture.ts";
+import { addressOf, crypto, memberFrom, Reconfigured } from "../../protocol/view-fixture.ts";
 import { CLUSTER, request } from "../../service/fixtures.ts";
 import {
   adding,
   administratorOf,
   grantOf,
   id,
+  keyOf,
   LONER,
   offer,
   only,
@@ -36,7 +46,7 @@ import {
   successor,
 } from "../../service/rules/fixture.ts";
 import { put } from "../../service/store/fixture.ts";
-import { reviewed } from "./named-parties.ts";
+import { reviewed, steps as written } from "./named-parties.ts";
 import { readsOf } from "./party-reads.ts";
 
 const CLIENTS = ["bob", "dave", "bob/app", "dave/app", "bob/idle", LONER, "spare"];
@@ -93,10 +103,7 @@ const operation = fc.oneof(
     ),
 );
 
-/** A change of the administrators depends on the view before it. Alice stays, because her key signs. */
-type Draft = Step | { readonly administrators: readonly string[] };
-
-const draft = fc.oneof<fc.Arbitrary<Draft>[]>(
+const anyStep = fc.oneof<fc.Arbitrary<Step>[]>(
   fc
     .tuple(client, fc.constantFrom("", "names/", "bob/", "x/"), fc.option(name, { freq: 2 }))
     .map(([label, prefix, given]) => {
@@ -123,25 +130,89 @@ const draft = fc.oneof<fc.Arbitrary<Draft>[]>(
       .array(operation, { minLength: length, maxLength: length })
       .map((operations) => encodeStep("apply", { type: "txn", conditions: [], operations })),
   ),
-  fc.subarray(["bob", "dave", "erin"]).map((administrators) => ({ administrators })),
+  fc
+    .constantFrom(["bob"], ["bob", "carol", "erin"], ["dave", "erin"])
+    .map((others) => written(administering(...others), { view: GENESIS })[0] as Step),
 );
 
-function stepsOf(drafts: readonly Draft[], first: View): Step[] {
-  let view = first;
-  return drafts.flatMap((each) => {
-    if ("type" in each) return [each];
-    const keys = ["alice", ...each.administrators].map(administratorOf).sort(Buffer.compare);
-    if (String(keys) === String(view.administrators)) return [];
-    const [change, expected] = [{ type: "administrators", keys, threshold: 1 } as const, view.digest];
-    view = planOf(crypto, view, change).next;
-    return [encodeStep("reconfigure", { expected, resulting: view.digest, change })];
-  });
+/** Alice stays, because her key signs. */
+function administering(...others: string[]) {
+  return { type: "administrators", keys: ["alice", ...others].map(administratorOf) } as const;
 }
+
+const REPLICA = keyOf("new replica");
+
+function joining(given: string) {
+  const about = {
+    name: given,
+    level: LEVEL_NEWEST,
+    address: addressOf(4),
+    join: { clusterId: hex(CLUSTER), replica: 4 },
+  };
+  return {
+    file: signPartyFile(crypto, about, {
+      replica: REPLICA,
+      admin: keyOf("administrator of erin"),
+      client: keyOf("spare"),
+    }),
+  };
+}
+
+const granting = (label: string, given: string, prefix: string): ProposedChange => ({
+  type: "grant",
+  keys: publicKeysBytes(keyOf(label)),
+  name: given,
+  ...only(prefix),
+});
+const renaming = (named: string | Uint8Array, given: string) => ({ key: hex(named), name: given });
+
+/** `form` is the level whose steps are written, and `level` that of the cluster. */
+const SHAPES: readonly { what: string; change: ProposedChange; form?: number; level?: number }[] = [
+  { what: "a new client", change: granting("spare", "bob", "x/") },
+  { what: "a narrower grant with a name", change: granting(LONER, "bob/x", "x/") },
+  { what: "a grant for another party", change: granting("bob/app", "dave/x", ""), level: 9 },
+  { what: "a grant of release 0.2.0", change: granting("dave", "bob/x", ""), form: 6 },
+  { what: "revocations", change: { type: "revoke", id: hex(id("bob")), others: ["bob/app", LONER].map(id).map(hex) } },
+  { what: "upgrades", change: { type: "upgrade", to: 10 }, level: 7 },
+  {
+    what: "clients' names",
+    change: {
+      type: "name",
+      names: [renaming(id("bob/idle"), "bob/x"), renaming(id("bob"), "dave"), renaming(id("bob/app"), "dave/x")],
+    },
+  },
+  {
+    what: "administrators' names",
+    change: {
+      type: "name",
+      names: [
+        renaming(administratorOf("dave"), "erin"),
+        renaming(administratorOf("bob"), "dave"),
+        renaming(id(LONER), "bob"),
+      ],
+    },
+  },
+  { what: "an offer", change: { type: "write", do: [{ type: "put", key: offer("names/oak"), value: "dave" }] } },
+  { what: "a deleted rule", change: { type: "rule", prefix: "names/", kind: null } },
+  { what: "a new replica", change: { type: "add", member: memberFrom(4, REPLICA), name: "erin" } },
+  { what: "a replaced replica", change: { type: "replace", id: 3, member: memberFrom(4, REPLICA), name: "dave" } },
+  { what: "a replica's new keys", change: { type: "rotateKey", id: 3, ...REPLICA } },
+  {
+    what: "an administrator's new key",
+    change: { ...administering("bob", "carol", "erin"), names: [renaming(administratorOf("erin"), "dave")] },
+  },
+  { what: "a new party", change: { type: "addParty", party: joining("erin") } },
+  { what: "a removal", change: { type: "removeParty", name: "dave", successor: "carol" } },
+  { what: "a removal of release 0.2.0", change: { type: "removeParty", name: "dave" }, form: 6 },
+  { what: "a replacement", change: { type: "replaceParty", name: "dave", party: joining("erin"), successor: "erin" } },
+  { what: "a party's new keys", change: { type: "replaceParty", name: "dave", party: joining("dave") } },
+];
 
 // ---- what clients can do
 
-function populated(): Shared {
-  const cluster = new Shared({}, { view: GENESIS });
+function populated(level: number): Shared {
+  const cluster = new Shared({ level }, { view: GENESIS });
+  for (const { id: at, signKey } of GENESIS.members) cluster.name(latin1(signKey), PARTIES[at] as string);
   for (const each of ["bob", "dave"]) cluster.run(each, adding(each, `${each}/app`, only("names/")));
   // An added client that has lost its name keeps its grant.
   cluster.run("bob", adding("bob", "bob/idle", only("bob/")));
@@ -150,38 +221,51 @@ function populated(): Shared {
   // Before there is a rule, anyone can write an offer for any key.
   cluster.run(LONER, put(offer("names/elm"), "dave"));
   cluster.apply({ ...rule("names/", "owned shared"), ...rule("log/", "append shared"), ...rule("fees/", "joint") });
-  cluster.apply({ ...successor("erin", "dave"), [offer("fees/1")]: "dave" });
+  cluster.apply({ ...successor("erin", "dave"), ...successor("dave", "bob"), [offer("fees/1")]: "dave" });
   cluster.grant("bob", only("bob/"));
   cluster.grant("dave", only("fees/", "log/", "names/"));
   return cluster;
 }
 
-const copy = new Shared({}, { view: GENESIS });
+/** Returns a function that takes the cluster back to its present state. */
+function saved(cluster: Shared): () => void {
+  cluster.write();
+  const [entries, { applied }] = [[...cluster.store], cluster.executor];
+  return () => cluster.restore(entries, applied);
+}
 
 function writableKeys(cluster: Shared, label: string): string[] {
-  cluster.write();
-  copy.store.clear();
-  for (const [entry, value] of cluster.store) copy.store.set(entry, value);
-  copy.executor = cluster.executor;
-  copy.restart();
+  const restore = saved(cluster);
   const commands = KEYS.map((text) => encodeStoreCommand(put(text, "new")));
-  const results = resultsIn(copy.one(request({ client: id(label), session: cluster.nowMs * 1_000 + 999, commands })));
+  const results = resultsIn(
+    cluster.one(request({ client: id(label), session: cluster.nowMs * 1_000 + 999, commands })),
+  );
+  restore();
   expect(results).toHaveLength(KEYS.length);
   return KEYS.filter((_, at) => results[at]?.code === undefined);
 }
 
 function observe(cluster: Shared) {
-  const { rules } = cluster.executor.governed;
-  const { history } = cluster.executor;
-  const parties = cluster.executor.governed.parties as Parties;
-  const clients = CLIENTS.map((label) => {
+  const keys = CLIENTS.map((label) =>
+    (cluster.executor.governed.parties as Parties).rightsOf(id(label), cluster.nowMs)
+      ? writableKeys(cluster, label)
+      : [],
+  );
+  const { history, view, governed } = cluster.executor;
+  const parties = governed.parties as Parties;
+  const clients = CLIENTS.map((label, at) => {
     const rights = parties.rightsOf(id(label), cluster.nowMs);
     const isMain = parties.partyLedBy({ client: id(label), timestampMs: cluster.nowMs }) !== null;
-    const keys = rights ? writableKeys(cluster, label) : [];
-    return { label, rights, party: rights && parties.partyOf(id(label)), isMain, keys };
+    const payer = history?.keysOf?.(id(label)) ? parties.partyOf(id(label)) : null;
+    return { label, rights, party: rights && parties.partyOf(id(label)), isMain, keys: keys[at] ?? [], payer };
   });
-  const kinds = new Map(rules?.rules.map(({ prefix, kind }) => [latin1(prefix), kind]));
-  return { clients, kinds, present: KEYS.filter((text) => history?.authorOf?.(text)) };
+  const kinds = new Map(governed.rules?.rules.map(({ prefix, kind }) => [latin1(prefix), kind]));
+  const seats = seatsOf(view).map(({ role, key: digits }) => ({
+    seat: `${role} (${digits.slice(0, 8)})`,
+    holder: governed.names.get(latin1(fromHex(digits)))?.split("/")[0],
+  }));
+  const threshold = view.administratorThreshold;
+  return { clients, kinds, seats, threshold, present: KEYS.filter((text) => history?.authorOf?.(text)) };
 }
 
 type Observed = ReturnType<typeof observe>;
@@ -200,9 +284,18 @@ function hiddenGains(before: Observed, now: Observed, effects: readonly Finding[
         parts.every((part) => (typeof part === "string" ? effect.text.includes(part) : part.test(effect.text))),
     );
   const covering = (text: string) => `(every key|${[...text, ""].map((_, at) => `"${text.slice(0, at)}"`).join("|")})`;
-  return now.clients.flatMap(({ label, rights, party: acting, isMain, keys }, at) => {
+  const seats = now.seats
+    .filter(({ seat, holder }) => !before.seats.some((was) => was.seat === seat && (!holder || was.holder === holder)))
+    .filter(({ seat, holder = "" }) => !says("SEATS", `${holder} gains:`, seat))
+    .map(({ seat, holder }) => `${holder} has ${seat}`);
+  if (now.threshold !== before.threshold && !says("SEATS", `change: ${now.threshold}`)) seats.push("the threshold");
+  const isDaveGone = !now.seats.some(({ seat, holder }) => holder === "dave" && seat.startsWith("administrator"));
+  const ofClients = now.clients.flatMap(({ label, rights, party: acting, isMain, keys, payer }, at) => {
     const was = before.clients[at] as Observed["clients"][number];
-    const gains = (...parts: (string | RegExp)[]) => says("RIGHTS_GAINED", hex(id(label)).slice(0, 8), ...parts);
+    const digits = hex(id(label)).slice(0, 8);
+    const gains = (...parts: (string | RegExp)[]) =>
+      says("RIGHTS_GAINED", digits, ...parts) || says("PARTIAL_GAINS", digits, ...parts);
+    if (says("HALFWAY", "with all that this name gives") && says("NAME", digits)) return [];
     const had = (right: "read" | "write", text: string) =>
       was.rights?.[right].some((prefix) => text.startsWith(prefix));
     const gainsRight = (right: string, text: string) => new RegExp(`${right} [^;]*${covering(text)}`);
@@ -223,7 +316,8 @@ function hiddenGains(before: Observed, now: Observed, effects: readonly Finding[
         says("OFFER", `${acting} may take "${text}"`) ||
         says("OFFER", under, "begin to count");
       const wasOwn = earlier === "owned" && WRITERS[text]?.split("/")[0] === acting;
-      return isHanded || wasOwn;
+      const isInherited = isDaveGone && acting === "bob" && WRITERS[text] === "dave/app";
+      return isHanded || wasOwn || (isInherited && (says("HALFWAY", "successor") || says("SUCCESSOR", "will name")));
     };
     return [
       ...(["read", "write"] as const).flatMap((right) =>
@@ -238,63 +332,130 @@ function hiddenGains(before: Observed, now: Observed, effects: readonly Finding[
         ? [`lead ${acting}`]
         : []),
       ...keys.filter((text) => !was.keys.includes(text) && !isKeyShown(text)).map((text) => `overwrite ${text}`),
+      ...(payer && payer !== was.payer && !says("USAGE_MOVED", digits, `to ${payer}`) ? [`charge ${payer}`] : []),
     ].map((gain) => `${label} can ${gain}`);
   });
+  return [...seats, ...ofClients];
 }
 
-/** Moving keys also moves their usage, whether or not a rule gives them an owner. */
-function hiddenMoves(
-  before: Shared["executor"]["governed"]["names"]["all"],
-  cluster: Shared,
-  effects: readonly Finding[],
-): string[] {
-  const { history } = cluster.executor;
-  const parties = cluster.executor.governed.parties as Parties;
-  return CLIENTS.flatMap((label) => {
-    const [was, now] = [before.get(id(label))?.split("/")[0], parties.partyOf(id(label))];
-    const isShown = effects.some(
-      ({ code, text }) =>
-        code === "USAGE_MOVED" && text.includes(hex(id(label)).slice(0, 8)) && text.endsWith(`to ${now}`),
-    );
-    // A former party's keys may have counted for its successor already.
-    const counted = was !== undefined && !PARTIES.some((each) => each === was);
-    return now && now !== was && history?.keysOf?.(id(label)) && !isShown && !counted
-      ? [`the keys of ${label} count for ${now}`]
-      : [];
-  });
+// ---- execution
+
+const ALICE = keyOf("administrator of alice");
+const SIGNERS = [{ signKey: ALICE.signKey, sign: crypto.signer(ALICE.signSeed) }];
+
+function execute({ executor, nowMs }: Shared, step: Step, at: number): string {
+  let signed = signStatement(CLUSTER, { ...step, number: 1_000 + at, notAfterMs: nowMs + 1_000 }, SIGNERS);
+  const change = step.type === "reconfigure" ? decodeReconfiguration(step.body).change : {};
+  const { instance } = executor.applied;
+  if ("ready" in change) {
+    const member = memberFrom("member" in change ? 4 : 3, REPLICA);
+    const ready = readyStatement(CLUSTER, { view: executor.view.digest, member, instance, root: CLUSTER });
+    signed = withReady(signed, { instance, root: CLUSTER, signature: crypto.signer(REPLICA.signSeed)(ready) });
+  }
+  const requests = [request({ kind: "administer", commands: [encodeSignedStatement(signed)] }).bytes];
+  const form = {
+    attaches: "ready" in change,
+    upgrades: step.type === "upgrade" && decodeUpgrade(step.body) === executor.level + 1,
+  };
+  const batch = encodeBatch({ instance: instance + 1, timestampMs: nowMs, requests, ...form });
+  return executor.execute(decodeBatch(crypto, batch), CLUSTER).flatMap(resultsIn).map(outcome).join();
 }
+
+async function prepared({ change, level = LEVEL_NEWEST, form = level }: (typeof SHAPES)[number]) {
+  const cluster = populated(level);
+  const [restore, before, sources] = [saved(cluster), observe(cluster), readsOf(cluster)];
+  const context = { level, chain: sources.chain, names: await sources.reads.names() };
+  const review = async (steps: readonly Step[]) => {
+    restore();
+    return reviewed(steps, { ...context, present: await readPresent(sources, { ...context, steps }, {}) });
+  };
+  const steps = written(change, { ...context, view: GENESIS, level: form, clients: await sources.reads.clients() });
+  return { cluster, before, context, steps, review };
+}
+
+function expectShown(before: Observed, now: Observed, findings: readonly Finding[]): void {
+  expect(hiddenGains(before, now, findings), findings.map(({ text }) => text).join("\n")).toEqual([]);
+}
+
+/** The entries that decide rights, without the record and the sessions, which tell the order of execution. */
+function fingerprintOf({ executor: { governed, view, level }, nowMs }: Shared): string {
+  const rights = CLIENTS.map((label) => governed.grants.rightsOf(id(label), nowMs));
+  return JSON.stringify([view.digest, level, [...governed.names.all].sort(), rights]);
+}
+
+it.each(SHAPES)(
+  "no subset or order of the steps for $what gives more than its review shows",
+  async (shape) => {
+    const { cluster, before, steps, review } = await prepared(shape);
+    const { effects = [], warnings, risks, refusals } = await review(steps);
+    expect([isStandard({ risks }), refusals]).toEqual([true, []]);
+    const sent = [...steps.entries()].filter(([, { type }]) => type !== "invite");
+    const seen = new Set<string>();
+    // Orders that reach the same state with the same steps are continued only once.
+    const search = (left: typeof sent): void => {
+      const restore = saved(cluster);
+      for (const [at, step] of left) {
+        const isExecuted = execute(cluster, step, at) === "executed";
+        const rest = left.filter(([other]) => other !== at);
+        const state = `${rest.map(([other]) => other)} ${fingerprintOf(cluster)}`;
+        if (isExecuted && !seen.has(state)) {
+          seen.add(state);
+          expectShown(before, observe(cluster), [...effects, ...warnings]);
+          search(rest);
+        }
+        restore();
+      }
+    };
+    search(sent);
+    expect(sent.map(([at, step]) => execute(cluster, step, at))).toEqual(sent.map(() => "executed"));
+    expectShown(
+      before,
+      observe(cluster),
+      effects.filter(({ code }) => code !== "HALFWAY"),
+    );
+  },
+  SEARCH_MS_MAX,
+);
+
+type Mutation = (steps: Step[]) => Step[];
+
+const mutation = fc.tuple(fc.nat(), fc.nat(), anyStep, name, client).chain(([one, other, step, given, label]) => {
+  const at = (steps: readonly Step[], number = one): number => number % steps.length;
+  const edit =
+    (change: (old: Step) => Step): Mutation =>
+    (steps) =>
+      steps.map((old, index) => (index === at(steps) ? change(old) : old));
+  return fc.constantFrom<Mutation>(
+    edit((old) => ({ ...old, body: old.body.map((byte, index) => byte ^ Number(index === other % old.body.length)) })),
+    edit((old) => (old.type === "name" ? encodeStep("name", { key: old.body.slice(0, 32), name: given }) : step)),
+    edit((old) => (old.type === "name" ? { ...old, body: bytesOf(id(label) + latin1(old.body.slice(32))) } : step)),
+    (steps) => steps.toSpliced(one % (steps.length + 1), 0, step),
+    (steps) => (steps.length > 1 ? steps.toSpliced(at(steps), 1) : [step]),
+    (steps) => steps.toSpliced(at(steps), 1).toSpliced(at(steps, other), 0, steps[at(steps)] as Step),
+  );
+});
 
 it(
-  "a review shows every gain of a right or a key, whichever steps are executed",
+  "a randomly changed proposal is non-standard, or its review shows every gain of a right, key or seat",
   async () => {
-    const sent = fc.shuffledSubarray([0, 1, 2, 3, 4], { minLength: 3 });
-    const gains = { rights: 0, keys: 0 };
-    const property = fc.asyncProperty(fc.array(draft, { minLength: 2, maxLength: 5 }), sent, async (drafts, order) => {
-      const cluster = populated();
-      const sources = readsOf(cluster);
-      const { reads, chain } = sources;
-      const steps = stepsOf(drafts, chain.newest);
-      if (steps.length === 0) return;
-      const context = { level: cluster.executor.level, names: await reads.names() };
-      const present = await readPresent(sources, { ...context, steps }, {});
-      const { effects = [], refusals } = reviewed(steps, { ...context, chain, present });
-      if (refusals.length > 0) return;
-      const [before, names] = [observe(cluster), new Map(cluster.executor.governed.names.all)];
-      for (const at of order.filter((each) => each < steps.length)) {
-        const statement = { ...(steps[at] as Step), number: 1_000 + at, notAfterMs: cluster.nowMs + 1_000 };
-        if (outcome(cluster.submit(cluster.requestOf(statement))) !== "executed") continue;
+    const all = await Promise.all(SHAPES.map(prepared));
+    const counts = { nonStandard: 0, gains: 0 };
+    const orders = fc.shuffledSubarray([0, 1, 2, 3, 4, 5, 6, 7, 8], { minLength: 7 });
+    const mutations = fc.array(mutation, { minLength: 1, maxLength: 2 });
+    const property = fc.asyncProperty(fc.nat(all.length - 1), mutations, orders, async (shape, changes, order) => {
+      const { cluster, before, context, review, steps: original } = all[shape] as (typeof all)[number];
+      const steps = changes.reduce((list, change) => change(list), original);
+      if (!isStandard(reviewed(steps, context))) return void counts.nonStandard++;
+      const { effects = [], warnings, refusals } = await review(steps);
+      for (const at of refusals.length > 0 ? [] : order.filter((each) => each < steps.length)) {
+        if (execute(cluster, steps[at] as Step, at) !== "executed") continue;
         const now = observe(cluster);
-        const hidden = [...hiddenGains(before, now, effects), ...hiddenMoves(names, cluster, effects)];
-        expect(hidden, effects.map(({ text }) => text).join("\n")).toEqual([]);
-        const unexplained = hiddenGains(before, now, []);
-        gains[unexplained.some((text) => text.includes("overwrite")) ? "keys" : "rights"] += Math.min(
-          1,
-          unexplained.length,
-        );
+        expectShown(before, now, [...effects, ...warnings]);
+        counts.gains += Math.min(1, hiddenGains(before, now, []).length);
       }
     });
-    await fc.assert(property, { seed: SEED, numRuns: searched(3_000, 200), endOnFailure: true });
-    expect(Math.min(gains.rights, gains.keys), "stages with each kind of gain").toBeGreaterThan(20);
+    await fc.assert(property, { seed: SEED, numRuns: searched(8_000, 500), endOnFailure: true });
+    expect(Math.min(counts.nonStandard, counts.gains)).toBeGreaterThan(50);
   },
   SEARCH_MS_MAX,
 );

@@ -60,12 +60,13 @@ it("the review of a proposed write warns of keys that no comparison guards, even
   );
 });
 
-it("a proposal's title says that it changes rules or quotas, even if only a later operation or range deletion does", () => {
+it("a step's title says that it changes rules or quotas, even if only a later operation or range deletion does", () => {
   const title = (...operations: Parameters<typeof op.put>[] | never[]) =>
-    reviewed(steps({ type: "write", do: operations.map(([key, value]) => op.put(key, value as string)) })).title;
+    reviewed(steps({ type: "write", do: operations.map(([key, value]) => op.put(key, value as string)) })).steps[0]
+      ?.title;
   expect(title(["a", "1"], [".quorate/quota/bob", "0"])).toBe('put "a", and 1 more change, including rules or quotas');
   const range = steps({ type: "write", do: [op.put("a", "1"), op.deleteRange({ prefix: "." })] });
-  expect(reviewed(range).title).toContain("including rules or quotas");
+  expect(reviewed(range).steps[0]?.title).toContain("including rules or quotas");
 });
 
 it("the reviews of two proposed transactions differ even if only an unused comparison operand differs", () => {
@@ -151,7 +152,7 @@ it("a proposal's review warns if a joining party reuses the name of a former par
   expect(warnings.map(({ text }) => text)).toContainEqual(expect.stringContaining("the name erin was used before"));
 });
 
-it("a proposal's title summarizes a change of parties and mentions every additional step", () => {
+it("a proposal's title summarizes a change of parties unless it has an additional step", () => {
   const replace = { type: "replaceParty", name: "dave", party: joiningParty("erin") } as const;
   const title = (change: ProposedChange, ...more: ProposedChange[]) =>
     reviewed([change, ...more].flatMap((each) => steps(each))).title;
@@ -159,9 +160,11 @@ it("a proposal's title summarizes a change of parties and mentions every additio
   expect(title({ ...replace, party: joiningParty("dave") })).toBe("dave replaces its keys");
   expect(title({ type: "addParty", party: joiningParty("erin") })).toBe("erin joins (then f = 1, 4 of 5 must sign)");
   expect(title({ ...replace, threshold: 1 })).toBe("erin replaces dave (then f = 1, 1 of 4 must sign)");
-  expect(title({ ...replace, party: { ...replace.party, clients: "all" } })).toBe("erin replaces dave; also grant");
-  expect(title(replace, { type: "revoke", id: appId })).toBe("erin replaces dave; also revocation");
-  expect(title(replace, { type: "compact", revision: 1n })).toBe("erin replaces dave; also joint write");
+  expect(title({ ...replace, party: { ...replace.party, clients: "all" } })).toBe(
+    "erin replaces dave, and may write every key",
+  );
+  expect(title(replace, { type: "revoke", id: appId })).toBe("(non-standard steps)");
+  expect(title(replace, { type: "compact", revision: 1n })).toBe("(non-standard steps)");
 });
 
 it.each([

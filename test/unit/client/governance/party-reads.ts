@@ -2,7 +2,7 @@
 import type { MemberAnswer, MemberRequest } from "../../../../client/admin/member-requests.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { GovernanceReads } from "../../../../client/governance/reads.ts";
-import { EMPTY } from "../../../../protocol/base/bytes.ts";
+import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import { type Member, viewOf } from "../../../../protocol/ordering/view.ts";
 import { readHandlers } from "../../../../server/governance/reads.ts";
@@ -51,4 +51,21 @@ export function readsOf(cluster: Shared, answering: Answering = (_, __, answer) 
   const clock = { ...systemClock(), after, monotonicMs: () => nowMs };
   const reads = new GovernanceReads({ crypto, clock, timeoutMs: 20_000, members: { ask }, session });
   return { chain, view, reads, crypto, members: { ask }, known: () => session.known };
+}
+
+/** Also answers `/status`, with the revision and the history. */
+export function withStatus(cluster: Shared): Answering {
+  return (replica, path, answer) => {
+    if (path !== "/status") return answer();
+    const history = { ...cluster.kept, oldest: "1" };
+    const position = { view: 0, regency: 0, leader: 0, decided: 0, executed: 0, historyDigest: "" };
+    const status = {
+      ...position,
+      replica,
+      cluster: "0".repeat(64),
+      revision: String(cluster.executor.revision),
+      history,
+    };
+    return { problem: null, status: 200, body: utf8(JSON.stringify(status)) };
+  };
 }

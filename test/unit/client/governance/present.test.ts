@@ -79,12 +79,12 @@ it.each([
 );
 
 it.each([
-  ["a key", compare("k").modRevision("=", 99n), op.put("k", "joint"), true],
-  ["a rule's prefix", compare({ prefix: "n/" }).modRevision("<", 99n), op.put(".quorate/rule/n/", "owned"), true],
-  ["an absent key", compare("k").missing(), op.put("k", "joint"), false],
-])("an offline review says whether it can judge the comparison of %s", (_, condition, operation, warns) => {
+  ["a key", compare("k").modRevision("=", 99n), op.put("k", "joint")],
+  ["a rule's prefix", compare({ prefix: "n/" }).modRevision("<", 99n), op.put(".quorate/rule/n/", "owned")],
+  ["an absent key", compare("k").missing(), op.put("k", "joint")],
+])("an offline review says that it cannot judge the comparison of %s", (_, condition, operation) => {
   const lines = reviewLines(reviewed([jointStep({ type: "write", if: [condition], do: [operation] })]));
-  expect(lines.join("\n").includes("has not read")).toBe(warns);
+  expect(lines.join("\n")).toContain("has not read");
 });
 
 it("more offers than leave room for comparisons of their keys are proposed with a warning", async () => {

@@ -118,11 +118,9 @@ describe("the review text of a proposal", () => {
     ]);
   });
 
-  it("has a title that also mentions the steps after a harmless first step", () => {
+  it("does not take its title from a harmless first step", () => {
     const takeOver = steps({ type: "administrators", keys: [stranger.signKey], threshold: 1 });
-    expect(reviewed([...limit, ...grant, ...takeOver]).title).toBe(
-      "allow at most 9 clients; also grant, change of members or administrators",
-    );
+    expect(reviewed([...limit, ...grant, ...takeOver]).title).toBe("(non-standard steps)");
   });
 });
 
@@ -262,11 +260,11 @@ describe("the review of a proposal that concentrates power in one party", () => 
     expect(codes(reviewed(naming(administrators[3] as Uint8Array, "")).risks)).toEqual(["UNNAMED_KEY"]);
   });
 
-  it("reports the risk even if a later step, which the submitter could omit, removes the extra key", () => {
+  it("reports a risk even if a later step, which the submitter could omit, removes the extra key", () => {
     const back = steps({ type: "administrators", keys: administrators }, { view: after(view, second[0] as Step) });
     const review = reviewed([...naming(stranger.signKey, "dave"), ...second, ...back]);
     expect(review.parties.map(({ administrators: count }) => count)).toEqual([1, 1, 1, 1]);
-    expect(codes(review.risks)).toEqual(["PARTY_POWER"]);
+    expect(codes(review.risks)).toEqual(["NON_STANDARD"]);
   });
 
   it("cannot detect a party that joins under a second name, so it shows the new keys in full", () => {
