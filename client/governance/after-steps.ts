@@ -1,3 +1,4 @@
+/** What standard steps do to the state that decides who may do what. A step that cannot be read changes nothing. */
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { decoded, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";

@@ -474,7 +474,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: an invitation is for the replica that joins",
     foundBy: "test/unit/client/governance/review.test.ts",
     file: "client/governance/review.ts",
-    find: "!joining.some((member) => sameBytes(member, body))",
+    find: "!joining.some((each) => sameBytes(each, body))",
     replace: "joining.length === 0",
   },
   {

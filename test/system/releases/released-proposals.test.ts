@@ -18,7 +18,7 @@ const SINGLE: Commands = [
   [5, "client revoke CLIENT"],
   [5, "client limit 500"],
   [5, "client encryption required --yes"],
-  [5, "retention set --seconds 86400"],
+  [5, "retention set --seconds 86400 --changes 200000 --bytes 268435456"],
   [5, "view add new/join.json --yes"],
   [5, "view set-f 0 --yes"],
   [5, "view set-address 1 --host 127.0.0.2 --yes"],

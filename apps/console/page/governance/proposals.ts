@@ -109,7 +109,6 @@ export function proposalPage(proposal: ProposalInfo, administrators: readonly Na
   ];
 }
 
-/** Not capitalized, because most effects begin with a name. */
 function effectParts(text: string): Child[] {
   const [head] = /^[^":]* (?:gains|loses):/.exec(text) ?? [];
   return head ? [make("strong", {}, head), text.slice(head.length)] : [text];

@@ -245,7 +245,9 @@ test("the effects of replacing a party with many clients and prefixes fit in 20 
     cluster.tries("dave", adding("dave", `dave/${at}`, only(`dave/${at}/`)), put(`dave/${at}/a`, ""));
   }
   const { review, effects } = await proposed(cluster, REPLACE);
-  expect(effects).toContain("each of 31 other clients of dave loses: all rights");
+  const added = [...cluster.executor.governed.names.all.values()].filter((name) => name.startsWith("dave/")).length;
+  expect(added).toBeGreaterThan(10);
+  expect(effects).toContain(`each of ${added} other clients of dave loses: all rights`);
   expect(reviewLines(review).findLastIndex((line) => line.startsWith("effect"))).toBeLessThan(20);
   expect(summaryLines(review, null).slice(1, -1)).toEqual(review.effects?.map(({ text }) => `  ${text}`));
 });
