@@ -1,5 +1,5 @@
 // Tier: external, soak only
-/** Every kind of proposal and `--sign-only` file that a released `kv` writes is standard. The first release has neither. */
+/** The proposals and `--sign-only` files that a released `kv` writes are standard. The first release has neither. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -19,7 +19,7 @@ const SINGLE: Commands = [
   [5, "client limit 500"],
   [5, "client encryption required --yes"],
   [5, "retention set --seconds 86400 --changes 200000 --bytes 268435456"],
-  [5, "view add new/join.json --yes"],
+  [6, "view add new/join.json --yes"],
   [5, "view set-f 0 --yes"],
   [5, "view set-address 1 --host 127.0.0.2 --yes"],
   [5, "view set-administrators admin.key --threshold 1 --yes"],
