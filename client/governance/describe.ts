@@ -20,10 +20,11 @@ import { moveFault } from "../../protocol/ordering/move.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { prefixOf } from "../../protocol/store/key-ranges.ts";
-import type { ClientRights } from "../admin/administration.ts";
+import { type ClientRights, namingFault } from "../admin/administration.ts";
 import { encryptionText, historyText, quotedBytes, timeText } from "../base/text.ts";
 import type { Description, DescriptionContext, Field, RightsWords, Words } from "./description.ts";
 import { jointWriteWords } from "./joint-words.ts";
+import { seatsOf } from "./parties.ts";
 import { type Plan, planOf } from "./plan.ts";
 
 export function rightsWords({
@@ -187,10 +188,8 @@ function nameWords(context: DescriptionContext, body: Uint8Array): Words {
   const { names, chain, later = [] } = context;
   const { key, name } = STATEMENTS.name.decode(body);
   const digits = hex(key);
-  const views = [chain.newest, ...later];
-  const member = views.flatMap(({ members }) => members).find(({ signKey }) => hex(signKey) === digits);
-  const administers = views.some(({ administrators }) => administrators.some((each) => hex(each) === digits));
-  const roles = [...(member ? [`replica ${member.id}`] : []), ...(administers ? ["administrator"] : [])];
+  const seats = [chain.newest, ...later].flatMap(seatsOf).filter((seat) => seat.key === digits);
+  const roles = [...new Set(seats.map(({ role }) => role))];
   const role = roles.join(" and ") || "key";
   const present = names.get(digits) ?? name;
   const title =
@@ -198,10 +197,13 @@ function nameWords(context: DescriptionContext, body: Uint8Array): Words {
       ? `delete the name of ${role} ${whoIs(names, key)}`
       : `name ${role}: ${shownName(name, digits)}${present === name ? "" : `, whose name is ${present} now`}`;
   const notes = roles.length === 0 && isPartyName(name) ? [`from level ${SINCE.rules} on, ${MAIN_CLIENT}`] : [];
-  return { title, fields: [field("key", digits)], notes };
+  return { title, fields: [field("key", digits)], notes, fault: namingFault(digits, name) };
 }
 
-function viewNamed({ chain, later = [] }: DescriptionContext, digest: Digest): View | undefined {
+export function viewNamed(
+  { chain, later = [] }: Pick<DescriptionContext, "chain" | "later">,
+  digest: Digest,
+): View | undefined {
   for (let id = chain.newest.id; id >= 0; id--) if (chain.of(id)?.digest === digest) return chain.of(id);
   return later.find((view) => view.digest === digest);
 }

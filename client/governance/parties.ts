@@ -26,6 +26,15 @@ export function partyOfKey(names: NamedView["names"], key: string): string | nul
   return name === undefined ? null : partyOf(name);
 }
 
+export function seatsOf({ members, administrators }: View): { role: string; key: string }[] {
+  return [
+    ...members.map(({ id, signKey }) => ({ role: `replica ${id}`, key: hex(signKey) })),
+    ...administrators.map((key) => ({ role: "administrator", key: hex(key) })),
+  ];
+}
+
+export const seatKeysOf = (view: View): string[] => seatsOf(view).map(({ key }) => key);
+
 /** Sorted by name; keys without a name come last. */
 export function sharesOf({ view, names }: NamedView): PartyShare[] {
   const replicas = view.members.map(({ signKey }) => partyOfKey(names, hex(signKey)));
@@ -53,7 +62,8 @@ export function concentrations(before: NamedView, after: NamedView): string[] {
       found.push(`${party} would have ${administrators} administrators' keys`);
     }
     if (replicas - most(after.view) > Math.max(0, was.replicas - most(before.view))) {
-      found.push(`${party} would have ${replicas} of the replicas, but the cluster tolerates only ${f} faulty ones`);
+      const who = f === 0 && replicas === 1 ? "a single party" : party;
+      found.push(`${who} would have ${replicas} of the replicas, but the cluster tolerates only ${f} faulty ones`);
     }
     return found;
   });
@@ -75,22 +85,17 @@ export function unguardedRemovals(before: View, later: readonly View[]): string[
 /** Warns of replica and administrator keys that would newly lack a name. */
 export function newlyUnnamed(before: NamedView, after: NamedView): string[] {
   const unnamed = ({ view, names }: NamedView): string[] =>
-    [
-      ...view.members.map(({ signKey }) => ["replica's", hex(signKey)] as const),
-      ...view.administrators.map((key) => ["administrator's", hex(key)] as const),
-    ]
-      .filter(([, key]) => !names.has(key))
-      .map(([role, key]) => `the ${role} key ${key} would have no name, so it could belong to any party`);
+    seatsOf(view)
+      .filter(({ key }) => !names.has(key))
+      .map(({ role, key }) => `the key ${key} (${role}) would have no name, so it could belong to any party`);
   const known = new Set(unnamed(before));
   return unnamed(after).filter((text) => !known.has(text));
 }
 
 /** Warns of new keys, whose file could have been swapped in transit. */
 export function newKeys(before: NamedView, after: NamedView): string[] {
-  const keys = ({ view }: NamedView): string[] =>
-    [...view.members.map(({ signKey }) => signKey), ...view.administrators].map(hex);
-  const known = new Set(keys(before));
-  if (keys(after).every((key) => known.has(key))) return [];
+  const known = new Set(seatKeysOf(before.view));
+  if (seatKeysOf(after.view).every((key) => known.has(key))) return [];
   return ["confirm the new keys with their owner, over a channel that the proposer does not control"];
 }
 

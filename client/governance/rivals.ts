@@ -6,17 +6,15 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
 import { subjectOf } from "../../protocol/governance/record.ts";
 import type { View } from "../../protocol/ordering/view.ts";
+import type { Finding } from "./finding.ts";
 
 export interface PendingProposal {
   /** The proposal's id, in hex. */
   readonly id: string;
   readonly proposal: Proposal;
   readonly approvers: readonly Uint8Array[];
-}
-
-export interface Rivalry {
-  readonly code: "VOIDS" | "UNDONE_BY" | "COMPLETES";
-  readonly text: string;
+  /** True if it cannot be finished, although some of its steps can still run. */
+  readonly isVoid?: boolean;
 }
 
 interface Contest {
@@ -30,7 +28,11 @@ interface Contest {
 
 export const SHORT_ID_DIGITS = 12;
 
-export function rivalries(crypto: Crypto, { proposal, others, level, before, later }: Contest): Rivalry[] {
+export function proposalText({ id, isVoid }: PendingProposal): string {
+  return `the ${isVoid ? "void" : "pending"} proposal ${id.slice(0, SHORT_ID_DIGITS)}`;
+}
+
+export function rivalries(crypto: Crypto, { proposal, others, level, before, later }: Contest): Finding[] {
   const global = level !== null && level < SINCE.statementRecord;
   const own = numbered(crypto, proposal);
   return others.flatMap((other) => {
@@ -40,8 +42,8 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
       ({ mine, theirs }) => (global || mine.subject === theirs.subject) && theirs.number <= mine.number,
     );
     const undoes = pairs.some(({ mine, theirs }) => mine.subject === theirs.subject && theirs.number > mine.number);
-    const which = `the pending proposal ${other.id.slice(0, SHORT_ID_DIGITS)}`;
-    const found: Rivalry[] = [];
+    const which = proposalText(other);
+    const found: Finding[] = [];
     if (changesView(proposal) && changesView(other.proposal)) {
       found.push({ code: "VOIDS", text: `it voids ${which}, which also changes the view` });
     } else if (voids) {
@@ -53,9 +55,12 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
     if (undoes)
       found.push({ code: "UNDONE_BY", text: `${which} is a later change to the same subject, and could undo it` });
     if (!isApproved(other, before) && later.some((view) => isApproved(other, view))) {
-      found.push({ code: "COMPLETES", text: `afterwards ${which} has enough approvals, and anyone can finish it` });
+      found.push({
+        code: "COMPLETES",
+        text: `afterwards ${which} has enough approvals, and anyone can ${other.isVoid ? "send its remaining steps" : "finish it"}`,
+      });
     }
-    return found;
+    return found.filter(({ code }) => code !== "VOIDS" || !other.isVoid);
   });
 }
 
