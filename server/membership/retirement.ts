@@ -17,6 +17,7 @@ interface Leaving {
   readonly halted: boolean;
   readonly readiness: { readonly draining: boolean };
   readonly core: { statusOf(replica: ReplicaId): unknown };
+  send(to: ReplicaId, message: Message): void;
   leave(ending: { readonly type: "retired" }): void;
 }
 
@@ -55,8 +56,10 @@ export function formerMembers(chain: ViewChain, view: View): Member[] {
 export function retireWhenDone(replica: Leaving, view: View, clock: Clock): void {
   clock.at(clock.nowUs() + INTERVAL_US, () => {
     if (replica.halted || replica.readiness.draining) return;
-    const arrived = view.members.filter(({ id }) => replica.core.statusOf(id) !== undefined);
-    if (arrived.length >= view.reachable) replica.leave({ type: "retired" });
+    const awaited = view.members.filter(({ id }) => replica.core.statusOf(id) === undefined);
+    // Neither this replica nor a joiner sends STATUS, so nothing else may tell the successor of an only member about the view.
+    for (const { id } of awaited) replica.send(id, { type: "FETCH_LINKS", view: view.id, regency: 0 });
+    if (view.n - awaited.length >= view.reachable) replica.leave({ type: "retired" });
     else retireWhenDone(replica, view, clock);
   });
 }

@@ -116,7 +116,7 @@ export class Views {
    * Handles the view information in a message; `mine` is this replica's view. Returns the answer, and whether the chain grew.
    * - View links are verified and added.
    * - Any other message of the view `mine` gets no answer.
-   * - A sender that asks for view links, or is in an older view than the newest known, gets them.
+   * - A sender that names an older view than the newest known, as FETCH_LINKS does, gets the view links.
    * - A sender in an unknown view is asked for them.
    */
   receive(
@@ -126,9 +126,7 @@ export class Views {
   ): { readonly answer: Message | null; readonly longer: boolean } {
     if (message.type === "LINKS") return { answer: null, longer: this.#follow(from, message) };
     if (message.view === mine) return { answer: null, longer: false };
-    const asked = message.type === "FETCH_LINKS";
-    const answer = asked ? this.#serve(from, message.view) : this.#answerTo(from, message.view, mine);
-    return { answer, longer: false };
+    return { answer: this.#answerTo(from, message.view, mine), longer: false };
   }
 
   #answerTo(from: ReplicaId, viewId: number, mine: number): Message | null {

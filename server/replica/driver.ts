@@ -136,7 +136,7 @@ export class Driver {
     const failed = this.#failed.bind(this);
     const leave = this.leave.bind(this);
     const place = this.place.bind(this);
-    const send = this.#send.bind(this);
+    const send = this.send.bind(this);
     const broadcast = this.#broadcast.bind(this);
     const shutdown = new Shutdown(parts, { core, space, input, save: () => this.#save(), close: () => this.#close() });
     const readiness = new Readiness(parts, { core, space, shutdown, foundingUpgrade });
@@ -387,7 +387,7 @@ export class Driver {
 
   // ---- messages that do not come from the core; they are sent in the next turn
 
-  #send(to: ReplicaId, message: Message): void {
+  send(to: ReplicaId, message: Message): void {
     this.#audience.send(to, message);
     this.schedule();
   }

@@ -228,15 +228,15 @@ export class MembersRun {
     const world = this.#world;
     const views = { load: () => encodeChain(world.chain), save: () => undefined };
     const timeoutMs = PATIENCE_US / 1_000;
-    const stalled = (): never => {
-      throw this.#stall("a client");
+    const stalled = (error: unknown): never => {
+      throw this.#stall(`a client (${error})`);
     };
     // Connecting fails at once while a needed member still has its key of the previous view.
     const untilUs = world.nowUs + PATIENCE_US;
     const connect = (): Promise<Kv<string>> =>
       world
         .connect("writer", 0, undefined, { views, timeoutMs })
-        .catch(() => (world.nowUs < untilUs ? world.scheduler.sleep(SECOND_US).then(connect) : stalled()));
+        .catch((error) => (world.nowUs < untilUs ? world.scheduler.sleep(SECOND_US).then(connect) : stalled(error)));
     const kv = await connect();
     const found = Number((await kv.get("k").catch(stalled))?.value ?? 0);
     if (found !== this.#written) throw new Violation("durability", `write ${this.#written} is lost`);
