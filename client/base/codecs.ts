@@ -2,13 +2,16 @@
 import { isBytes, sameBytes, textOf, utf8 as utf8Bytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { sameValue } from "./same-value.ts";
+import { emitWarning } from "./warning.ts";
 
-/**
- * Turns values into bytes and back. `decode(encode(value))` must equal `value`. A write decodes its bytes first, and fails with
- * INVALID_ARGUMENT if `decode` rejects them, or if reading and writing the value would keep changing it.
- */
+/** Turns values into bytes and back. */
 export interface Codec<T> {
   readonly name: string;
+  /**
+   * Decode the bytes of each write first. The write then fails with INVALID_ARGUMENT if `decode` rejects them, or if reading and writing
+   * the value would keep changing it. Not for a codec that adds the time, or cannot decode. False by default.
+   */
+  readonly checkRoundTrip?: boolean | undefined;
   /** @throws QuorateError INVALID_ARGUMENT when this is not a value of the codec. */
   encode(value: T): Uint8Array;
   /** @throws QuorateError DECODE_FAILED when the bytes do not encode such a value. */
@@ -77,8 +80,9 @@ export const bytes: Codec<Uint8Array> = {
 };
 
 /**
- * JSON. With a schema, values are checked when they are written and when they are read. A write fails if the schema rejects the value's
- * JSON form, or would transform it a second time. Without a schema, nothing checks that values have type `T`.
+ * JSON. With a schema, values are checked when they are written and when they are read. The first write also warns if the schema
+ * cannot read the value's JSON form. With `checkRoundTrip`, every such write fails, and so does one that the schema would transform a
+ * second time. Without a schema, nothing checks that values have type `T`.
  *
  * @example
  * ```ts
@@ -87,11 +91,16 @@ export const bytes: Codec<Uint8Array> = {
  * ```
  * @throws QuorateError INVALID_ARGUMENT (encoding), DECODE_FAILED (decoding)
  */
-export function json<T>(schema?: StandardSchema<T>): Codec<T> {
+export function json<T>(
+  schema?: StandardSchema<T>,
+  options?: { readonly checkRoundTrip?: boolean | undefined },
+): Codec<T> {
   const checked = (value: unknown, code: "INVALID_ARGUMENT" | "DECODE_FAILED"): T => {
     if (!schema) return value as T;
     const result = schema["~standard"].validate(value);
     if ("then" in result) {
+      // Zod also returns a promise if a transform throws.
+      result.then(undefined, () => {});
       throw new QuorateError("INVALID_ARGUMENT", "the schema is asynchronous; use a synchronous one");
     }
     if (result.issues) {
@@ -103,10 +112,18 @@ export function json<T>(schema?: StandardSchema<T>): Codec<T> {
     name: "json",
     encode(value) {
       const text = jsonOf(checked(value, "INVALID_ARGUMENT"));
-      if (!schema) return utf8Bytes(text);
-      const read = jsonOf(readBack(() => checked(JSON.parse(text), "DECODE_FAILED")));
-      // The second transform may also undo the first.
-      if (!sameJson(read, text) && !sameJson(read, jsonOf(value))) throw changesAgain("schema");
+      if (schema && options?.checkRoundTrip) {
+        const read = jsonOf(readBack(() => checked(JSON.parse(text), "DECODE_FAILED")));
+        // The second transform may also undo the first.
+        if (!sameJson(read, text) && !sameJson(read, jsonOf(value))) throw changesAgain("schema");
+      } else if (schema && !triedSchemas.has(schema)) {
+        triedSchemas.add(schema);
+        try {
+          checked(JSON.parse(text), "DECODE_FAILED");
+        } catch (error) {
+          emitWarning(`json(schema) writes a value that its schema cannot read back: ${reasonOf(error)}`);
+        }
+      }
       return utf8Bytes(text);
     },
     decode(raw) {
@@ -121,7 +138,7 @@ export function json<T>(schema?: StandardSchema<T>): Codec<T> {
       return checked(value, "DECODE_FAILED");
     },
   };
-  selfChecking.add(codec);
+  builtIn.add(codec);
   return codec;
 }
 
@@ -140,42 +157,46 @@ function sameJson(a: string, b: string): boolean {
   return a === b || sameValue(JSON.parse(a), JSON.parse(b));
 }
 
-/** The codecs whose `encode` returns only bytes that they read back. */
-const selfChecking = new WeakSet<object>([utf8, bytes]);
+const builtIn = new WeakSet<object>([utf8, bytes]);
+/** By schema, because a program may call `json(schema)` for each write. */
+const triedSchemas = new WeakSet<object>();
 
-/**
- * Encodes a value that will be stored. The codec may normalize it once, and its bytes may differ each time, as with encryption.
- * @throws QuorateError INVALID_ARGUMENT if the codec cannot read the bytes, or each round trip changes the value
- */
+/** Encodes a value that will be stored. @throws QuorateError INVALID_ARGUMENT */
 export function storedBytes<T>(codec: Codec<T>, value: T): Uint8Array {
   const stored = codec.encode(value);
-  if (selfChecking.has(codec)) return stored;
-  if (!isBytes(stored)) throw new QuorateError("INVALID_ARGUMENT", "the codec's encode() must return a Uint8Array");
-  // Copies, because a codec may decode in place, or reuse its buffer.
+  if (builtIn.has(codec)) return stored;
+  // JavaScript programs also return other arrays of bytes.
+  if (typeof stored !== "object" || typeof stored?.length !== "number")
+    throw new QuorateError("INVALID_ARGUMENT", "the codec's encode() must return a Uint8Array");
+  // A copy, because a codec may reuse its buffer.
   const kept = new Uint8Array(stored);
+  if (codec.checkRoundTrip) checkRoundTrip(codec, value, kept);
+  return kept;
+}
+
+/** The codec may normalize the value once, and its bytes may differ each time, as with encryption. */
+function checkRoundTrip<T>(codec: Codec<T>, value: T, kept: Uint8Array): void {
+  // A copy, because a codec may decode in place.
   const read = readBack(() => codec.decode(new Uint8Array(kept)));
-  if (sameValue(read, value)) return kept;
+  if (sameValue(read, value)) return;
   let again: Uint8Array;
   try {
     again = new Uint8Array(codec.encode(read));
   } catch {
     // What the codec reads cannot be written again, so no round trip can change it.
-    return kept;
+    return;
   }
-  if (
-    sameBytes(again, kept) ||
-    sameValue(
-      read,
-      readBack(() => codec.decode(again)),
-    )
-  )
-    return kept;
-  throw changesAgain("codec");
+  if (sameBytes(again, kept)) return;
+  const readAgain = readBack(() => codec.decode(again));
+  if (!sameValue(read, readAgain)) throw changesAgain("codec");
 }
 
 function readBack<T>(decode: () => T): T {
   try {
-    return decode();
+    const read = decode();
+    if (!(read instanceof Promise)) return read;
+    read.catch(() => {});
+    throw new Error("checkRoundTrip needs a synchronous decode()");
   } catch (cause) {
     const message = `the value could not be read back after encoding, so it was not written: ${reasonOf(cause)}`;
     throw new QuorateError("INVALID_ARGUMENT", message, {}, cause);

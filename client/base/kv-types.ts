@@ -140,7 +140,8 @@ export interface EntryOptions extends StampOptions, InvalidOptions {
  * The options `O`, or those of another method, in which the option `K` has another type. `owner` is a flag in reads and an id in
  * `Kv.revokeLease`, and a lock's `lease` cannot be an id.
  */
-export type Shared<O, K extends string = "owner"> = O | Omit<O, K>;
+// biome-ignore lint/suspicious/noExplicitAny: no other type accepts the other method's option, and lets a wrapper read it as that of `O`.
+export type Shared<O, K extends string = "owner"> = O | (Omit<O, K> & { readonly [P in K]?: any });
 
 /** Options of `Kv.get` and `Kv.getMany`. A skipped entry is returned as null. */
 export interface GetOptions extends PastOptions, EntryOptions {}

@@ -181,6 +181,8 @@ class Locks {
   }
 
   async #newWaiter({ prefix, lease: given, waits }: LockRequest, signal: AbortSignal): Promise<Waiter> {
+    if (typeof given === "string")
+      throw new QuorateError("INVALID_ARGUMENT", "a lock needs a Lease from kv.lease(), not its id");
     const count = given ? (placesOf.get(given) ?? 0) + 1 : 1;
     const room = KEY_BYTES_MAX - `/0123456789abcdef-${count}`.length;
     if (prefix.length - 1 > room) {

@@ -429,7 +429,7 @@ export const BUGS: readonly Mutation[] = [
   {
     name: "a-write-skips-reading-back",
     breaks: "durability",
-    rule: "codecs: a write stores only what its codec reads back",
+    rule: "codecs: with checkRoundTrip, a write stores only what its codec reads back",
     foundBy: "test/unit/client/base/codecs.test.ts",
     file: "client/commands/scope.ts",
     find: "storedBytes(this.codec, value)",
@@ -438,7 +438,7 @@ export const BUGS: readonly Mutation[] = [
   {
     name: "a-schema-transforms-twice",
     breaks: "safety",
-    rule: "codecs: a round trip does not change a value again",
+    rule: "codecs: with checkRoundTrip, a round trip does not change a value again",
     foundBy: "test/unit/client/base/codecs.test.ts",
     file: "client/base/codecs.ts",
     find: 'throw changesAgain("schema");',

@@ -161,12 +161,20 @@ class Comparison {
     if (takes(now) < old.parameters.length) return [`${path}() has fewer parameters`];
     const parameters = old.parameters.flatMap(({ name }, at) => {
       const types = { old: old.getTypeParameterAtPosition(at), now: now.getTypeParameterAtPosition(at) };
-      return this.breaks({ ...types, maker: OTHER[maker], path: `${path}(${name})` });
+      const pair = { ...types, maker: OTHER[maker], path: `${path}(${name})` };
+      return [...this.breaks(pair), ...(name === "options" ? this.#unreadable(pair) : [])];
     });
     return [
       ...parameters,
       ...this.breaks({ old: old.getReturnType(), now: now.getReturnType(), maker, path: `${path}()` }),
     ];
+  }
+
+  /** A wrapper or test double reads its options, and sees only the properties that all members of a union have. */
+  #unreadable({ old, now, path }: Pair): string[] {
+    const [before, after] = [this.#checker.getNonNullableType(old), this.#checker.getNonNullableType(now)];
+    const hidden = after.isUnion() ? before.getProperties().filter(({ name }) => !after.getProperty(name)) : [];
+    return hidden.map(({ name }) => `${path}.${name} cannot be read`);
   }
 
   #propertiesOf(type: ts.Type): Map<string, ts.Symbol> {

@@ -103,12 +103,14 @@ test("the API compatibility checker (typeBreaks) reports breaking type changes a
     export interface Result { a: string; b: number; c: "x"; d: string }
     export declare class Made { #private; constructor(a: string); call(options: Options): Promise<Result[]> }
     export declare function grown(a: string): void;
+    export declare function wrapped(options: { a?: string }): void;
     export declare const removed: number;`;
   const now = `
     export interface Options { a: string | number; b: number; c?: "x"; d: string; e?: string }
     export interface Result { a: string | null; c: "x" | "y"; d: number; e: string }
     export declare class Made { #private; constructor(a: string, b: number); call(options: Options): Promise<Result[]> }
-    export declare function grown(a: string, b?: number): void;`;
+    export declare function grown(a: string, b?: number): void;
+    export declare function wrapped(options: { a?: string } | { b?: string }): void;`;
   const entries = [declared("old.d.ts", old), declared("now.d.ts", now)] as const;
   expect(typeBreaks(programOf(entries), ...entries)).toEqual([
     "Made() needs more arguments",
@@ -119,5 +121,6 @@ test("the API compatibility checker (typeBreaks) reports breaking type changes a
     "Result.b is gone",
     "Result.d was string, is number",
     "removed is gone",
+    "wrapped(options).a cannot be read",
   ]);
 });

@@ -1,32 +1,40 @@
-/** A write stores only what its codec reads back, and what a further round trip leaves unchanged. */
-import { describe, expect, test } from "vitest";
+/** With `checkRoundTrip`, a write stores only what its codec reads back, and what a further round trip leaves unchanged. */
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
-import { type Codec, json, storedBytes, utf8 } from "../../../../client/base/codecs.ts";
+import { type Codec, json, type StandardSchema, storedBytes, utf8 } from "../../../../client/base/codecs.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
 import { awaitResult, connectedToStore, errorOf } from "../fixture.ts";
 
 const stored = (codec: Codec<unknown>, value: unknown): string => utf8.decode(storedBytes(codec, value));
 const own = (encode: (value: never) => string, decode: (text: string) => unknown): Codec<unknown> => ({
   name: "own",
+  checkRoundTrip: true,
   encode: (value) => utf8.encode(encode(value as never)),
   decode: (raw) => decode(utf8.decode(raw)),
 });
-const numbers = (transform: (value: number) => number): Codec<number> => json(z.number().transform(transform));
+const strict = <T>(schema: StandardSchema<T>): Codec<T> => json(schema, { checkRoundTrip: true });
+const numbers = (transform: (value: number) => number): Codec<number> => strict(z.number().transform(transform));
 const CENTS = numbers((euros) => euros * 100);
-const ADDRESS: Codec<string> = { ...utf8, decode: (raw) => z.ipv4().parse(utf8.decode(raw)) };
+const ADDRESS: Codec<string> = { ...utf8, checkRoundTrip: true, decode: (raw) => z.ipv4().parse(utf8.decode(raw)) };
 const cyclic: unknown[] = [];
 cyclic.push(cyclic);
 
-describe("the bytes that a write stores", () => {
+describe("the bytes that a write with checkRoundTrip stores", () => {
   test.each<[string, Codec<unknown>, unknown, string]>([
-    ["a Date that the schema cannot read", json(z.object({ at: z.date() })), { at: new Date(0) }, "read back"],
-    ["a Map that the schema cannot read", json(z.map(z.string(), z.number())), new Map([["a", 1]]), "read back"],
-    ["a transform to another type", json(z.string().transform((text) => text.length)), "abc", "read back"],
+    ["a Date that the schema cannot read", strict(z.object({ at: z.date() })), { at: new Date(0) }, "read back"],
+    ["a Map that the schema cannot read", strict(z.map(z.string(), z.number())), new Map([["a", 1]]), "read back"],
+    ["a transform to another type", strict(z.string().transform((text) => text.length)), "abc", "read back"],
     ["a value that its own decode rejects", ADDRESS, "elm", "read back"],
     ["a transform that would run twice", CENTS, 2, "each round trip"],
     ["a transform that settles only later", numbers((value) => Math.min(value * 100, 10_000)), 2, "each round trip"],
-    ["a value that reads as the schema's fallback", json(z.date().catch(new Date(0))), new Date(5), "each round trip"],
+    [
+      "a value that reads as the schema's fallback",
+      strict(z.date().catch(new Date(0))),
+      new Date(5),
+      "each round trip",
+    ],
     ["a decode that encode does not reverse", own(String, (text) => Number(text) * 100), 2, "each round trip"],
+    ["an asynchronous decode", own(String, () => Promise.reject(new Error("no key"))), "a", "synchronous"],
     ["a bigint", json(), { revision: 7n }, "BigInt"],
     ["a cycle", json(), cyclic, "circular"],
     ["text instead of bytes", { ...utf8, encode: (text) => text as never }, "a", "Uint8Array"],
@@ -37,9 +45,9 @@ describe("the bytes that a write stores", () => {
 
   test.each<[string, Codec<unknown>, unknown, string]>([
     ["plain JSON", json(), { b: [1, null], a: new Date(0) }, '{"b":[1,null],"a":"1970-01-01T00:00:00.000Z"}'],
-    ["defaults and unknown keys", json(z.object({ a: z.number().default(1) })), { b: 2 }, '{"a":1}'],
-    ["a coerced Date", json(z.coerce.date()), new Date(0), '"1970-01-01T00:00:00.000Z"'],
-    ["a normalizing transform", json(z.string().trim().toLowerCase()), " Ada ", '"ada"'],
+    ["defaults and unknown keys", strict(z.object({ a: z.number().default(1) })), { b: 2 }, '{"a":1}'],
+    ["a coerced Date", strict(z.coerce.date()), new Date(0), '"1970-01-01T00:00:00.000Z"'],
+    ["a normalizing transform", strict(z.string().trim().toLowerCase()), " Ada ", '"ada"'],
     ["a transform that undoes itself", numbers((value) => -value), 2, "-2"],
     ["a codec that rounds", own((value: number) => value.toFixed(1), Number), 1.26, "1.3"],
     [
@@ -69,6 +77,7 @@ describe("the bytes that a write stores", () => {
     const flipped = (raw: Uint8Array): Uint8Array => raw.reverse();
     const codec: Codec<string> = {
       name: "own",
+      checkRoundTrip: true,
       encode: (text) => flipped(utf8.encode(text)),
       decode: (raw) => utf8.decode(flipped(raw)),
     };
@@ -105,7 +114,34 @@ test("a stored value reads through the schema's transform, and update() does not
 });
 
 test("a value that is nested 3,000 levels deep passes the check of a custom codec", () => {
-  const codec = { ...json(), name: "own" };
+  const codec = { ...json(), name: "own", checkRoundTrip: true };
   const deep = Array.from({ length: 3_000 }).reduce((next) => ({ next }), null);
   expect(storedBytes(codec, deep)).toEqual(new Uint8Array(codec.encode(deep)));
 });
+
+test("by default, a write encodes once and does not decode", () => {
+  const codec = { name: "own", encode: vi.fn(utf8.encode), decode: vi.fn() };
+  expect(stored(codec, "a")).toBe("a");
+  expect([codec.encode.mock.calls.length, codec.decode.mock.calls.length]).toEqual([1, 0]);
+  expect(stored({ ...codec, encode: () => [97] as never }, "a")).toBe("a");
+});
+
+test.each<[string, z.ZodType, unknown, string, number]>([
+  ["transforms again", z.number().transform((euros) => euros * 100), 2, "200", 0],
+  ["removes a required field", z.object({ password: z.string() }).transform(() => ({})), { password: "a" }, "{}", 1],
+  ["throws on its own result", z.any().transform((form) => form.password.length), { password: "a" }, "1", 1],
+])(
+  "by default, a schema that %s writes every value, and only its first write is read back",
+  (_, inner, value, text, warnings) => {
+    const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
+    onTestFinished(() => warn.mockRestore());
+    let validations = 0;
+    const validate = (each: unknown) => {
+      validations++;
+      return inner["~standard"].validate(each);
+    };
+    const schema = { "~standard": { validate } };
+    for (let count = 0; count < 3; count++) expect(stored(json(schema), value)).toBe(text);
+    expect([validations, warn.mock.calls.length]).toEqual([4, warnings]);
+  },
+);
