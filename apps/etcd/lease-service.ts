@@ -7,6 +7,7 @@ import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits
 import type { StoreResultOf } from "../../protocol/store/store-commands.ts";
 import type { StreamCall } from "./calls.ts";
 import { codeOf, leaseTooLong } from "./errors.ts";
+import { foreignLease, isForeign, type LeaseTime } from "./foreign-leases.ts";
 import type { Header } from "./messages.ts";
 import { leaseBytes, leaseNumber, numberOf } from "./numbers.ts";
 import { as, type CallOptions, type Store } from "./store.ts";
@@ -89,19 +90,29 @@ export class LeaseService {
 
   async leaseTimeToLive({ ID, keys: withKeys }: LeaseId & { readonly keys: boolean }): Promise<TimeToLive> {
     const header = await this.#store.newestHeader();
-    const id = leaseBytes(ID);
-    const keys: Uint8Array[] = [];
     try {
-      for (let after: Uint8Array | null = null; ; after = keys.at(-1) ?? null) {
-        const page = as("lease", await this.#store.repeat({ type: "lease", id, keys: withKeys, after }));
-        for (const key of page.keys) keys.push(key);
-        if (page.more && page.keys.length > 0) continue;
-        const { seconds, leftMs } = page.lease;
-        return { header, ID, TTL: Math.floor(leftMs / 1_000), grantedTTL: seconds, keys };
-      }
+      const { seconds, leftMs, keys } = await this.#timeOf(ID, withKeys);
+      return { header, ID, TTL: Math.floor(leftMs / 1_000), grantedTTL: seconds, keys };
     } catch (error) {
       if (codeOf(error) !== "LEASE_NOT_FOUND") throw error;
       return { header, ID, TTL: -1, grantedTTL: 0, keys: [] };
+    }
+  }
+
+  async #timeOf(ID: Long, withKeys: boolean): Promise<LeaseTime> {
+    const keys: Uint8Array[] = [];
+    for (;;) {
+      const result = await this.#store.repeat({
+        type: "lease",
+        id: leaseBytes(ID),
+        keys: withKeys,
+        after: keys.at(-1) ?? null,
+      });
+      const foreign = isForeign(result) && (await foreignLease(this.#store, ID, withKeys));
+      if (foreign) return foreign;
+      const page = as("lease", result);
+      for (const key of page.keys) keys.push(key);
+      if (!page.more || page.keys.length === 0) return { ...page.lease, keys };
     }
   }
 

@@ -133,6 +133,11 @@ export class Store {
     return as("pageAt", await this.read({ type: "rangeAt", ...page }, options)).revision;
   }
 
+  /** @throws QuorateError LEVEL_TOO_LOW below level 7, and others */
+  async readablePrefixes(): Promise<readonly Uint8Array[]> {
+    return (await this.#kv.whoami()).read;
+  }
+
   /** The key must exist at `revision`. @throws QuorateError ABORTED, and others */
   waitUntilDeleted(key: Uint8Array, revision: number, signal: AbortSignal): Promise<void> {
     return waitUntilDeleted(this.#commands, key, BigInt(revision), signal);

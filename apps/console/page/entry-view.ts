@@ -18,7 +18,6 @@ import { OFFER_PREFIX } from "../../../protocol/governance/rules.ts";
 import { button, make, patch, set, time, write } from "./dom.ts";
 import { editsOf } from "./edits.ts";
 import { formattedJson } from "./formatted-json.ts";
-import { leaseLeftMs } from "./lease-time.ts";
 import type { Store } from "./store.ts";
 import { bytesIn, charactersOf, LABELS, lineOf, type Shown, shownValue, sizeText } from "./value-text.ts";
 import { VersionsView } from "./versions-view.ts";
@@ -290,11 +289,12 @@ export class EntryView {
   }
 
   async #showLease(lease: string | null): Promise<void> {
-    if (lease === null) return;
+    if (lease === null || this.#key === null) return;
     const about = `Lease ${lease}: the key is deleted when it ends.`;
     write(this.#lease, about);
     set(this.#lease, "hidden", false);
-    const leftMs = await leaseLeftMs(this.#store.kv, lease);
+    const entry = await this.#store.kv.get(this.#key, { timeLeft: true }).catch(() => null);
+    const leftMs = entry?.modRevision === this.#base.revision ? (entry.timeLeftMs ?? null) : null;
     if (leftMs === null || this.#base.lease !== lease) return;
     this.#lease.replaceChildren(`${about} Unless it is renewed: `, time(Date.now() + leftMs));
   }

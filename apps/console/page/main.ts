@@ -131,7 +131,7 @@ class Page {
       location.hash = "#verify";
       this.#verify.add(files);
     });
-    write(byId("name"), `cluster ${cluster.cluster.clusterId.slice(0, 8)}`);
+    write(byId("name"), `cluster id ${cluster.cluster.clusterId.slice(0, 8)}`);
     addEventListener("hashchange", () => this.#route());
     addEventListener("beforeunload", (event) => this.#keys?.unsaved && event.preventDefault());
     document.addEventListener("visibilitychange", () => void (document.hidden || this.#look()));

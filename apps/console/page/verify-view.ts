@@ -100,7 +100,7 @@ export class VerifyView {
       trust,
       files.map(({ bytes }) => bytes),
     );
-    const against = `Checked against the cluster ${fingerprintOf(trust)}, whose newest known view is ${trust.chain.newest.id}.`;
+    const against = `Checked against the cluster with the fingerprint ${fingerprintOf(trust)}, whose newest known view is ${trust.chain.newest.id}.`;
     const check = ++this.#checks;
     const show = (names: ReadonlyMap<string, string>): void => {
       if (check === this.#checks) this.#results.replaceChildren(...resultsOf(judged, files, names), quiet(against));

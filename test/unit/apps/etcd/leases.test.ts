@@ -1,10 +1,18 @@
 /** The etcd Lease, Lock, Election and Maintenance services (docs/reference/etcd.md), over the real key-value service. */
+
 import Long from "long";
 import { expect, test } from "vitest";
 import { LeaseService } from "../../../../apps/etcd/lease-service.ts";
+import { leaseNumber } from "../../../../apps/etcd/numbers.ts";
+import { as, Store } from "../../../../apps/etcd/store.ts";
+import { systemClock } from "../../../../client/base/clock.ts";
+import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { LEVEL_6 } from "../../../support/levels.ts";
 import { awaitResult, opened } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
+import { clientOf } from "../../service/rules/direct-client.ts";
+import { Shared } from "../../service/rules/fixture.ts";
 import { type ApiServer, base64, startApiServer } from "./fixture.ts";
 
 const grant = (apiServer: ApiServer, request: object) => apiServer.call("etcdserverpb.Lease/LeaseGrant", request);
@@ -59,6 +67,7 @@ test("the etcd Lock service does not give a revoked lease's former owner the loc
   await former.call("etcdserverpb.Lease/LeaseRevoke", { ID: 16 });
   await grant(owner, { ID: 16, TTL: 60 });
   expect(await lock(owner)).toMatchObject({ key: "l/10" });
+  expect(await timeToLive(former, 16)).toMatchObject({ TTL: -1 });
   await expect(lock(former)).rejects.toThrow("etcdserver: requested lease not found");
 });
 
@@ -123,3 +132,34 @@ test("the etcd API server reports itself as the only member, and answers hash, s
   }
   expect(await apiServer.call("grpc.health.v1.Health/Check")).toEqual({ status: 1 });
 });
+
+test.for(["shareLease", "grantLease"] as const)(
+  "LeaseTimeToLive shows another client's lease from %s to the readers of its keys",
+  async (type) => {
+    const cluster = new Shared({ level: LEVEL_NEWEST });
+    cluster.grant("reader", { read: ["a/"], write: [] });
+    cluster.grant("stranger", { read: ["c/"], write: [] });
+    const storeOf = (label: string): Store => {
+      const kv = Object.defineProperty(clientOf(cluster, label), "view", { value: { cluster: "c".repeat(32) } });
+      return new Store(kv, async () => kv, systemClock());
+    };
+    const owner = storeOf("alice");
+    const { id } = as(
+      type === "shareLease" ? "leaseShared" : "leaseGranted",
+      await owner.repeat({ type, id: null, seconds: 600 }),
+    );
+    for (const key of ["a/1", "b/1"])
+      await owner.repeat({ type: "set", key: utf8(key), value: utf8(""), lease: id, ifRevision: null });
+    const ask = (label: string, keys: boolean) =>
+      new LeaseService(storeOf(label)).leaseTimeToLive({ ID: leaseNumber(id), keys }).then(
+        ({ TTL, keys }) => [TTL, ...keys.map((key) => latin1(key))],
+        ({ code }) => [code],
+      );
+    const entry = await clientOf(cluster, "reader").get("a/1", { timeLeft: true });
+    const seconds = Math.floor(Number(entry?.timeLeftMs) / 1_000);
+    for (const label of ["bob", "reader"]) expect(await ask(label, false)).toEqual([seconds]);
+    expect(await ask("bob", true)).toEqual([seconds, "a/1", "b/1"]);
+    expect(await ask("reader", true)).toEqual([seconds, "a/1"]);
+    expect(await ask("stranger", true)).toEqual([type === "shareLease" ? -1 : "NOT_PERMITTED"]);
+  },
+);
