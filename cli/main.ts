@@ -3,6 +3,7 @@
 import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
 import { isolateLookups } from "../files/dial-options.ts";
 import { systemCause } from "../files/system-cause.ts";
+import { completeStdoutWrites } from "../files/whole-stdout.ts";
 import { DIAL_EACH_ADDRESS } from "../protocol/gateway/dialling.ts";
 import { exactArguments } from "./input/exact-arguments.ts";
 import { isPartlyRead } from "./input/shared-input.ts";
@@ -15,12 +16,15 @@ const outliveStdout = (): void => {
   isService = true;
 };
 
-process.stdout.on("error", (error: NodeJS.ErrnoException) => {
+function onStdoutError(error: NodeJS.ErrnoException): void {
   if (error.code === "EPIPE" && isService) return;
   if (error.code === "EPIPE") process.exit(EXIT.OK);
   process.stderr.write(`kv: cannot write to stdout ${systemCause(error)}\n`);
   process.exit(EXIT.USAGE);
-});
+}
+
+completeStdoutWrites(onStdoutError);
+process.stdout.on("error", onStdoutError);
 process.stderr.on("error", () => {});
 
 setDefaultAutoSelectFamilyAttemptTimeout(DIAL_EACH_ADDRESS.autoSelectFamilyAttemptTimeout);
@@ -34,7 +38,11 @@ void run(exactArguments(process.argv.slice(2)), {
   env,
   outliveStdout,
 }).then((exitCode) => {
-  stdout.write("", () => process.exit(exitCode));
+  stdout.write("", (error?: NodeJS.ErrnoException | null) => {
+    // This runs before the stream emits the error of an earlier write.
+    if (error?.syscall && error.code !== "EPIPE") onStdoutError(error);
+    process.exit(exitCode);
+  });
   // A stalled reader must not keep an interrupted process alive.
   if (wasInterrupted()) setTimeout(() => process.exit(exitCode), 1_000);
 });

@@ -9,6 +9,7 @@ const CAUSES: Readonly<Record<string, string>> = {
   EROFS: "its file system is mounted read-only",
   ENOSPC: "the disk is full",
   EDQUOT: "the disk quota is exceeded",
+  EFBIG: "the file has reached the size limit of this process or its file system",
   EMFILE: "this process has too many open files; raise the limit with ulimit -n",
   ENFILE: "the system has too many open files",
   ENOMEM: "the system is out of memory",

@@ -10,7 +10,9 @@
 
 import { Command, CommanderError } from "commander";
 import { collectLessOften } from "../files/garbage-limit.ts";
+import { systemCause } from "../files/system-cause.ts";
 import { BUILD, versionText } from "../files/version.ts";
+import { completeStdoutWrites } from "../files/whole-stdout.ts";
 import { QuorateError } from "../protocol/base/errors.ts";
 import { reachedAt } from "../protocol/membership/address-list.ts";
 import { memberOf, type View } from "../protocol/ordering/view.ts";
@@ -142,7 +144,13 @@ async function main(argv: readonly string[]): Promise<number> {
   }
 }
 
-void main(process.argv.slice(2)).then((code) => process.exit(code));
+let lostOutput = false;
+completeStdoutWrites((error) => {
+  if (!lostOutput) process.stderr.write(`kv-server: cannot write to stdout ${systemCause(error)}\n`);
+  lostOutput = true;
+});
+// A replica does not depend on its ready line, and must not be restarted because of it.
+void main(process.argv.slice(2)).then((code) => process.exit(code === 0 && lostOutput && !served ? 1 : code));
 
 /** Whether a replica has run in this process. Only then does build/start-program.ts cache the compiled code. */
 export function isTypical(): boolean {

@@ -70,7 +70,7 @@ function requireCluster(crypto: Crypto, directory: string, files: { found: Clust
   const why =
     found.id === expected.id
       ? `was made with another cluster file (${editsOf(files.found, files.expected)})`
-      : `is the archive of cluster ${shortId(found.id)}, not of ${shortId(expected.id)}`;
+      : `is the archive of cluster id ${shortId(found.id)}, not of ${shortId(expected.id)}`;
   throw new QuorateError(
     "CLUSTER_MISMATCH",
     `${directory} ${why}; choose another directory, or select its cluster with --cluster`,

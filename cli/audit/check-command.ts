@@ -148,7 +148,7 @@ function textOf(archive: Archive, report: Report): string {
   const { stretches, findings, remarks, receipts, changes, statements } = report;
   const trust = known ? "from --cluster" : "taken from the archive, not verified; use --cluster";
   const rows = [
-    ["cluster", `${fingerprintOf(clusterOf(archive.crypto, tail.clusterFile))} (${trust})`],
+    ["fingerprint", `${fingerprintOf(clusterOf(archive.crypto, tail.clusterFile))} (${trust})`],
     ["view", `${viewsOf(archive).newest.id} (the newest known locally)`],
     ...stretches.map((stretch) => ["executed", stretchText(stretch)]),
     ["changes", `${changes} to keys, ${statements} by administrators`],

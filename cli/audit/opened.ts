@@ -1,14 +1,17 @@
 /** Opens an archive for reading, with the views stored next to the given cluster file. Works offline. */
+import { lstatSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Archive, logName, logNumbers, tailOf, type Visitor, walk } from "../../apps/audit/index.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { type Globals, namedCluster } from "../input/globals.ts";
-import { inScratchFolder } from "../local/scratch-folder.ts";
+import { inScratchSpace } from "../local/scratch-space.ts";
 import { damagedViewsText } from "../snapshot/text.ts";
-import { knownViews, roomBeside } from "../snapshot/verified.ts";
+import { knownViews } from "../snapshot/verified.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
+
+const EMPTY_STATE_BYTES = 1024 * 1024;
 
 /** @throws CommandExit (usage) */
 export function refuseCrashMode({ mode }: ClusterFile): void {
@@ -40,6 +43,13 @@ export async function openArchive(globals: Globals, directory: string): Promise<
 }
 
 export async function visit(archive: Archive, visitor: Visitor): Promise<void> {
-  const room = roomBeside(join(archive.directory, logName(1)));
-  await inScratchFolder(room, (folder) => walk(archive, folder, visitor));
+  const { directory } = archive;
+  const sizeOf = (name: string): number => lstatSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0;
+  const bytes = readdirSync(directory).reduce((sum, name) => sum + 2 * sizeOf(name), EMPTY_STATE_BYTES);
+  await inScratchSpace(directory, bytes, (folder, commit) => {
+    // The visitor prints as it goes, so the walk cannot start again elsewhere. Only a write reveals an exceeded disk quota.
+    writeFileSync(join(folder, "probe"), "x");
+    commit();
+    return walk(archive, folder, visitor);
+  });
 }

@@ -42,7 +42,7 @@ type Copy = (kv: BytesKv, arrival: Arrival) => Promise<Imported>;
 
 export function importCommand(io: Io): Command {
   const leased =
-    "how to import keys that have a lease: copy the lease (default with --from-etcd), skip them (default for files), or make them permanent";
+    "how to import keys that have a lease: copy the lease (default with --from-etcd), skip them (default for files), make them permanent, or give them the TTL of --ttl";
   return new Command("import")
     .description("import keys from a file or from a running etcd cluster")
     .argument(
@@ -77,8 +77,8 @@ export function importCommand(io: Io): Command {
           "to repeat an import. --timeout limits each put (default: 15s).\n" +
           "To migrate from etcd, stop its writers and run: kv import --from-etcd 127.0.0.1:2379\n" +
           "Before writing etcd data, the import raises the cluster's revision above etcd's and deletes the cluster's history. A watch\n" +
-          "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights and level 6. A regular file is\n" +
-          "checked to its end first, so that a truncated one does not cost the history.",
+          "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights and level 6. The history is kept\n" +
+          "if the input is incomplete or has no key to import, so the input is read to its end first; a pipe must fit in memory.",
         json:
           '{"imported":60000,"repeated":0,"seconds":12.3,"recordsPerSecond":4878,"leftOut":0}; --from-etcd adds ' +
           '"etcdRevision":"70211","leases":2,"equal":60000; "incomplete":true if the source has keys that the import could not see',
@@ -93,6 +93,8 @@ export function importCommand(io: Io): Command {
       const format = requireFormat(globals, ["simple", "json"]);
       const { fromEtcd, keepRevision = false, leasedKeys = fromEtcd === undefined ? "skip" : "lease" } = options;
       if (file !== undefined && fromEtcd !== undefined) throw usageError("specify a file or --from-etcd, not both");
+      if (leasedKeys === "ttl" && options.ttl === undefined)
+        throw usageError("--leased-keys ttl needs a file and --ttl");
       const copy =
         fromEtcd === undefined
           ? await fileCopy(file, options, { globals, io })
@@ -121,21 +123,22 @@ async function fileCopy(
     throw usageError("--prefix and the options that begin with --etcd- need --from-etcd");
   }
   if (leasedKeys === "lease")
-    throw usageError("a file does not contain the TTLs of its leases; use --leased-keys skip or permanent");
+    throw usageError("a file does not contain the TTLs of its leases; use --leased-keys skip, permanent or ttl");
   if (leasedKeys === "permanent" && (options.ttl ?? options.keepTtl) !== undefined)
-    throw usageError("--leased-keys permanent cannot be used together with --ttl or --keep-ttl");
+    throw usageError(
+      "--leased-keys permanent cannot be used together with --ttl or --keep-ttl; use --leased-keys ttl --ttl TIME",
+    );
   // A file is opened first, so that a wrong one is diagnosed even without a cluster. Stdin is read last, so that a
   // wrong cluster file is reported at once.
-  const { checkEtcdFile, openSource } = await import("../import/sources.ts");
-  const source = await openSource(io, globals, file);
-  if (!options.keepRevision) await checkEtcdFile(file);
+  const { openSource } = await import("../import/sources.ts");
+  const source = await openSource(io, globals, file, { checksEtcd: !options.keepRevision });
   return (kv, arrival) => {
-    const { expectRevision: onEtcdRevision, checkExtent: onExtent, note, omit } = arrival;
+    const { expectRevision: onEtcdRevision, checkExtent: onExtent, spareHistory: onPartial, note, omit } = arrival;
     const target: ImportTarget = {
       put: (key, value) => kv.put(key, value, expiryOf(options)),
       outcome: (...request) => kv.outcome(...request),
     };
-    return source.read({ onEtcdRevision, onExtent, note, omit }, (groups) =>
+    return source({ onPartial, onEtcdRevision, onExtent, note, omit }, (groups) =>
       importRecords(target, arrival.withoutLeases(groups), progressOn(io, { label: "imported", unit: "records" })),
     );
   };
@@ -191,7 +194,7 @@ export function exportCommand(io: Io): Command {
           "All records are read at one revision, even while clients are writing. Below level 2 (kv status shows the level), the file may\n" +
           "contain only some of the concurrent writes, so stop the writers first.\n" +
           'Output has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
-          'A key with a lease also has a "lease" field; kv import skips such keys unless you pass --leased-keys permanent.\n' +
+          'A key with a lease also has a "lease" field; kv import skips such keys unless you pass --leased-keys permanent or ttl.\n' +
           'The first record also has "version":{"exportOf":PREFIX}, and the last "version":{"exportedKeys":COUNT,"keysSum":SUM}. By these marks, kv restore\n' +
           "recognizes a file that is cut short or covers another prefix. An export without keys is empty.",
         examples: [

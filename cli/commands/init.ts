@@ -298,7 +298,7 @@ async function restoreCluster(
   const old = await foundable(io, { file, path, old: namedCluster(globalsOf(command)) }, accepted);
   const { clusterFile, standing, instance, root, sha256, level } = old.summary;
   const kind = standing === "unproven" ? "an unproven" : "a valid";
-  writeErr(io, `kv: ${file} is ${kind} snapshot of cluster ${clusterFile.clusterId} at instance ${instance}\n`);
+  writeErr(io, `kv: ${file} is ${kind} snapshot of cluster id ${clusterFile.clusterId} at instance ${instance}\n`);
   writeErr(io, warningsText(file, old.summary, old.known));
   const given = <K extends "clients" | "faultModel">(name: K): InitOptions[K] | undefined =>
     command.getOptionValueSource(name) === "cli" ? options[name] : undefined;

@@ -15,7 +15,7 @@ import type { Extent } from "./extent.ts";
 import { NamedKeys } from "./named-keys.ts";
 import type { RecordGroup } from "./records.ts";
 
-export const LEASED_KEYS = ["lease", "skip", "permanent"] as const;
+export const LEASED_KEYS = ["lease", "skip", "permanent", "ttl"] as const;
 
 export interface ArrivalOptions {
   readonly leasedKeys: (typeof LEASED_KEYS)[number];
@@ -29,6 +29,8 @@ export interface ArrivalOptions {
  */
 const REVISION_STEP = 1_000_000_000;
 const READS_IN_FLIGHT_MAX = 64;
+
+const nullBelowLevel = (error: QuorateError) => (error.code === "LEVEL_TOO_LOW" ? null : Promise.reject(error));
 
 export function emptyingWarning(command: "import" | "restore", firstKey: string): string {
   return `the ${command} is about to overwrite values with empty ones, beginning with ${firstKey}`;
@@ -50,6 +52,7 @@ export class Arrival {
   #etcdRevision = 0;
   #checksEmptyValues = true;
   #sawValue = false;
+  #sawRecord = false;
 
   constructor(kv: BytesKv, io: Io, { leasedKeys, keepRevision, yes = false }: ArrivalOptions) {
     this.#yes = yes;
@@ -72,19 +75,40 @@ export class Arrival {
 
   readonly checkExtent = (extent: Extent): void => {
     const gap = extent.gapIn("");
-    if (gap !== null && extent.hasAddedRecords) this.note(`warning: ${gap}`);
-    else if (gap !== null) this.omit(gap);
+    if (gap !== null) this.omit(gap);
+    const mixture = extent.mixtureIn("");
+    if (mixture !== null) this.note(`warning: ${mixture}`);
   };
 
   readonly expectRevision = (etcdRevision: number): void => {
     this.#etcdRevision = Math.max(this.#etcdRevision, etcdRevision);
   };
 
+  /** Call if the source turns out to lack keys. The revision is then raised only if that deletes no history. */
+  readonly spareHistory = async (why: string): Promise<void> => {
+    if (!(await this.risksHistory())) return;
+    this.#begin = Number.POSITIVE_INFINITY;
+    this.note(`${why}, so the cluster keeps its history, and its revision is not raised above etcd's`);
+  };
+
+  async risksHistory(): Promise<boolean> {
+    if (this.#begin > 0) return false;
+    return (await this.#kv.historyState().catch(nullBelowLevel))?.revision !== 0n;
+  }
+
+  /** Call at the end of the source. @throws QuorateError */
+  async finish(): Promise<void> {
+    if (!this.#sawRecord && this.#etcdRevision > 0) await this.spareHistory("there is no key to import");
+    await this.#beginAbove(this.#etcdRevision);
+  }
+
   /**
    * Call before writing. The warning comes first, because raising the revision deletes the history.
    * @throws QuorateError, CommandExit
    */
   async prepareFor(records: readonly KeyValue[]): Promise<void> {
+    if (records.length === 0) return;
+    this.#sawRecord = true;
     const empty = records.filter(({ value }) => value.length === 0);
     this.#sawValue ||= empty.length < records.length;
     for (let at = 0; at < empty.length && this.#checksEmptyValues; at += READS_IN_FLIGHT_MAX)
@@ -133,23 +157,22 @@ export class Arrival {
     const isReserved = ({ key }: T): boolean =>
       isPolicyOrSuccessorKey(latin1(key)) || latin1(key).startsWith(OFFER_PREFIX);
     for (const { key } of records.filter(isReserved)) found.add(key);
-    const below = (error: QuorateError) => (error.code === "LEVEL_TOO_LOW" ? null : Promise.reject(error));
-    if (found.count > 0) this.#hasPolicy ??= (await this.#kv.whoami().catch(below))?.hasPolicy === true;
+    if (found.count > 0) this.#hasPolicy ??= (await this.#kv.whoami().catch(nullBelowLevel))?.hasPolicy === true;
     return this.#hasPolicy ? records.filter((record) => !isReserved(record)) : records;
   }
 
-  /** Leaves out the records that have a lease, or makes them permanent. */
+  /** Leaves out the records that have a lease, or drops their lease. */
   async *withoutLeases(groups: AsyncIterable<RecordGroup>): AsyncGenerator<RecordGroup> {
     for await (const { records, share } of groups) {
       const kept = (await this.withoutPolicy(records)).flatMap(({ key, value, lease }) => {
-        if (lease === undefined || this.leasedKeys === "permanent") return { key, value };
+        if (lease === undefined || this.leasedKeys !== "skip") return { key, value };
         this.leftOut.add(key);
         return [];
       });
-      if (kept.length > 0) await this.prepareFor(kept);
+      await this.prepareFor(kept);
       yield { records: kept, share };
     }
-    await this.prepareFor([]);
+    await this.finish();
   }
 
   tellLeftOut(): void {
@@ -159,7 +182,7 @@ export class Arrival {
     const why =
       this.leasedKeys === "lease"
         ? "whose lease has ended in etcd"
-        : "with a lease; --leased-keys permanent imports such keys without their lease";
+        : "with a lease; --leased-keys permanent imports such keys without their lease, and --leased-keys ttl --ttl TIME those of a file with a new TTL";
     this.note(`skipped ${this.leftOut} ${why}`);
   }
 }

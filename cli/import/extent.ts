@@ -3,7 +3,8 @@
  *
  * The first record of an export has `"version":{"exportOf":PREFIX}`, and the last has `"version":{"exportedKeys":COUNT,"keysSum":SUM}`. Every
  * released `kv import` ignores that field, but rejects other lines and new fields. SUM adds up hashes of the prefix and of each key, so the order
- * of the lines does not matter, and exports may be concatenated.
+ * of the lines does not matter, and exports may be concatenated. A file that lacks no records, but has other keys, is *edited*, and counts
+ * as one without marks.
  */
 import { createHash } from "node:crypto";
 import { bytesField, bytesOf, latin1 } from "../../protocol/base/bytes.ts";
@@ -14,6 +15,9 @@ import { NamedKeys } from "./named-keys.ts";
 
 const SUM_BYTES = 6;
 
+export const MIXTURE = "so the result may be a mixture of several states";
+
+const overlap = (a: string, b: string): boolean => a.startsWith(b) || b.startsWith(a);
 const addSums = (a: number, b: number): number => (a + b) % 2 ** (8 * SUM_BYTES);
 
 function hashOf(what: "prefix" | "key", bytes: Uint8Array): number {
@@ -48,6 +52,7 @@ export class Extent {
   #statedSum = 0;
   #sum = 0;
   #hasChanges = false;
+  #endsBeforeStart = false;
 
   /** @throws LineError if the line has a damaged mark */
   add(fields: Fields): void {
@@ -66,6 +71,7 @@ export class Extent {
     if (exportedKeys === undefined) return;
     if (!Number.isSafeInteger(exportedKeys) || (exportedKeys as number) < 1)
       throw new LineError("exportedKeys is not a positive integer");
+    this.#endsBeforeStart ||= !this.isOpen;
     this.#ends++;
     this.#exported += exportedKeys as number;
     this.#statedSum = addSums(this.#statedSum, Number(keysSum));
@@ -82,11 +88,20 @@ export class Extent {
   }
 
   get isMarked(): boolean {
-    return this.#ends > 0;
+    return this.#ends > 0 && this.#sum === this.#statedSum;
   }
 
-  get hasAddedRecords(): boolean {
-    return !this.isOpen && this.#records > this.#exported;
+  get #isEdited(): boolean {
+    return this.#ends > 0 && !this.isMarked;
+  }
+
+  /** Why the keys with this prefix may come from more than one state, or null. */
+  mixtureIn(prefix: string): string | null {
+    const sorted = this.#prefixes.filter((each) => this.#isEdited || overlap(each, prefix)).sort();
+    if (sorted.some((each, at) => sorted[at + 1]?.startsWith(each)))
+      return `the file has exports that overlap, ${MIXTURE}`;
+    const hasOthers = this.#isEdited && !this.isOpen && (this.#endsBeforeStart || this.#records > this.#exported);
+    return hasOthers ? `the file has other keys than those that were exported, ${MIXTURE}` : null;
   }
 
   /** Why the file may lack keys with this prefix that were meant to be in it, or null. */
@@ -95,10 +110,10 @@ export class Extent {
     if (this.#prefixes.length < this.#ends) return "the first line of the export is missing";
     if (this.#records < this.#exported)
       return `the file has only ${this.#records} of the ${this.#exported} keys that were exported`;
-    if (this.isMarked && this.#sum !== this.#statedSum) return "the file has other keys than those that were exported";
+    if (this.#endsBeforeStart && this.#records > this.#exported)
+      return "the file has the end of one export and the beginning of another";
     const folders = new NamedKeys("folder");
-    for (const folder of this.#folders)
-      if (folder.startsWith(prefix) || prefix.startsWith(folder)) folders.add(bytesOf(folder));
+    for (const folder of this.#folders) if (overlap(folder, prefix)) folders.add(bytesOf(folder));
     return folders.count > 0 ? `kv list does not print the keys in ${folders}; kv export includes them` : null;
   }
 
@@ -106,7 +121,7 @@ export class Extent {
   limitIn(prefix: string): string | null {
     if (this.#hasChanges) return "the file is from kv history or kv watch, so it has only keys that changed";
     const exported = canonicalPrefixes(this.#prefixes);
-    if (exported.length === 0 || covers(exported, rangeOfPrefix(prefix))) return null;
+    if (this.#isEdited || exported.length === 0 || covers(exported, rangeOfPrefix(prefix))) return null;
     return `the export covers only ${exported.map((each) => printable(bytesOf(each))).join(" and ")}`;
   }
 }

@@ -6,7 +6,6 @@ import { systemCause } from "../../files/system-cause.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { compressionOf } from "../../protocol/config/compression.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
-import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
 import {
   checkedRecord,
   decodedPieces,
@@ -39,29 +38,20 @@ export interface FileEvents {
   readonly omit: (text: string) => void;
   /** Called at the end of a file of JSON lines. */
   readonly onExtent?: (extent: Extent) => void;
+  /** Called if the source is proven to have all keys of the cluster. */
+  readonly onProven?: () => void;
+  /** Called before the first record, if a check has found the output of etcdctl damaged or incomplete. */
+  readonly onPartial?: (why: string) => Promise<void>;
 }
 
 export type Reader = (events: FileEvents) => AsyncIterable<RecordGroup>;
 
-export const FROM_SNAPSHOT =
-  "create a cluster from it with: kv init --from-snapshot FILE (parties: kv party found --from-snapshot FILE)";
-
 const HEAD_BYTES = 64;
-/** File types that cannot be imported: an offset, the magic bytes there, and advice. */
-const SNAPSHOTS = [
-  [
-    16,
-    "\xed\xda\x0c\xed",
-    "this is an etcd snapshot, which only etcd can read. Run: etcdutl snapshot restore FILE --data-dir restored " +
-      "(up to etcd 3.4: etcdctl instead of etcdutl; for a copy of member/snap/db add --skip-hash-check); then: etcd --data-dir restored; " +
-      "and while it runs: kv import --from-etcd 127.0.0.1:2379",
-  ],
-  [
-    0,
-    SNAPSHOT_MAGIC,
-    `this is a Quorate snapshot, which kv import and kv restore read only from a regular file; specify one, or ${FROM_SNAPSHOT}`,
-  ],
-] as const;
+const ETCD_SNAPSHOT = { at: 16, magic: "\xed\xda\x0c\xed" };
+const ETCD_SNAPSHOT_ADVICE =
+  "this is an etcd snapshot, which only etcd can read. Run: etcdutl snapshot restore FILE --data-dir restored " +
+  "(up to etcd 3.4: etcdctl instead of etcdutl; for a copy of member/snap/db add --skip-hash-check); then: etcd --data-dir restored; " +
+  "and while it runs: kv import --from-etcd 127.0.0.1:2379";
 
 function compressionAdvice(begin: Uint8Array): string | null {
   const format = compressionOf(begin);
@@ -70,8 +60,8 @@ function compressionAdvice(begin: Uint8Array): string | null {
   return `this file is compressed with ${format.name}; use: ${format.unpack} FILE | kv import - (or kv restore -)${format.name === "gzip" ? consul : ""}`;
 }
 
-/** Detects a file's format from its first bytes. @throws CommandExit (usage) for a snapshot */
-export async function readerOf({ stream, bytesTotal }: ImportFile): Promise<Reader> {
+/** Reads the first bytes, which stay in the stream of the result. @throws CommandExit (usage) for a format that cannot be read */
+export async function peeked({ stream, bytesTotal }: ImportFile): Promise<ImportFile & { readonly begin: Uint8Array }> {
   const pieces = stream[Symbol.asyncIterator]();
   let head = Buffer.alloc(0);
   while (head.length < HEAD_BYTES) {
@@ -80,7 +70,9 @@ export async function readerOf({ stream, bytesTotal }: ImportFile): Promise<Read
     head = Buffer.concat([head, Buffer.from(value)]);
   }
   const begin = head.subarray(0, HEAD_BYTES);
-  const advice = SNAPSHOTS.find(([at, bytes]) => latin1(begin).startsWith(bytes, at))?.[2] ?? compressionAdvice(begin);
+  const advice = latin1(begin).startsWith(ETCD_SNAPSHOT.magic, ETCD_SNAPSHOT.at)
+    ? ETCD_SNAPSHOT_ADVICE
+    : compressionAdvice(begin);
   if (advice !== null) {
     await pieces.return?.();
     throw usageError(advice);
@@ -93,10 +85,18 @@ export async function readerOf({ stream, bytesTotal }: ImportFile): Promise<Read
       await pieces.return?.();
     }
   }
-  const file = { stream: whole(), bytesTotal };
-  const text = fileText(begin);
-  if (/^\s*\[\s*[{\]]/.test(text)) return (events) => consulRecords(file, events);
-  if (/^\s*\{\s*"(header|kvs|count)"/.test(text)) return (events) => etcdRecords(file, events);
+  return { stream: whole(), bytesTotal, begin };
+}
+
+export function isFromEtcdctl(begin: Uint8Array): boolean {
+  return /^\s*\{\s*"(header|kvs|count)"/.test(fileText(begin));
+}
+
+/** Detects a file's format from its first bytes. @throws CommandExit (usage) */
+export async function readerOf(input: ImportFile): Promise<Reader> {
+  const file = await peeked(input);
+  if (/^\s*\[\s*[{\]]/.test(fileText(file.begin))) return (events) => consulRecords(file, events);
+  if (isFromEtcdctl(file.begin)) return (events) => etcdRecords(file, events);
   return (events) => lineRecords(file, events);
 }
 
@@ -130,7 +130,9 @@ async function* lineRecords(file: ImportFile, { note, onExtent }: FileEvents): A
     extent.add(fields);
     if (isListing || !("modRevision" in fields) || "type" in fields) return;
     isListing = true;
-    note("kv range, list and get do not print leases, so all these keys become permanent; kv export includes them");
+    note(
+      "kv range, list and get do not print leases, so all these keys become permanent unless kv import gets --ttl; kv export includes them",
+    );
   };
   try {
     for await (const { lines, bytesRead } of lineGroups(file.stream)) {

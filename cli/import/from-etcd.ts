@@ -99,15 +99,20 @@ function wantedFor({ key, value, lease }: EtcdEntry, { arrival, leases }: Begun)
 }
 
 async function* recordsOf(begun: Begun): AsyncGenerator<RecordGroup> {
-  const { etcd, bounds, revision, count, arrival, leases } = begun;
+  const { count, arrival, leases } = begun;
+  const isCopied = ({ lease }: EtcdEntry): boolean => lease === undefined || arrival.leasedKeys !== "skip";
   const queued: (ImportRecord & { readonly createRevision: number })[] = [];
+  // The first write deletes the history, so find out before it whether etcd's keys can all be copied.
+  if (await arrival.risksHistory())
+    for await (const page of wholePages(begun)) page.filter(isCopied).forEach(requireFit);
   let read = 0;
-  for await (const page of etcd.pages(bounds, revision)) {
+  for await (const page of wholePages(begun)) {
+    const entries = await arrival.withoutPolicy(page);
     // Raise the revision first: if that fails, nothing is written, not even a lease.
-    await arrival.prepareFor(page.filter((entry) => entry.lease === undefined || arrival.leasedKeys !== "skip"));
+    await arrival.prepareFor(entries.filter(isCopied));
     if (arrival.leasedKeys === "lease") await leases.copy(page.flatMap(({ lease }) => lease ?? []));
     const records: ImportRecord[] = [];
-    for (const entry of await arrival.withoutPolicy(page)) {
+    for (const entry of entries) {
       const record = wantedFor(entry, begun);
       if (!record) {
         arrival.leftOut.add(entry.key);
@@ -129,12 +134,20 @@ async function* recordsOf(begun: Begun): AsyncGenerator<RecordGroup> {
     read += page.length;
     yield { records, share: read / Math.max(1, count) };
   }
-  if (read < count) {
-    const todo = "import again, from an etcd member instead of a proxy";
-    throw new CommandExit(EXIT.REFUSED, `etcd counted ${count} keys, but sent only ${read}; ${todo}`);
-  }
-  await arrival.prepareFor([]);
+  await arrival.finish();
   yield { records: queued.sort((a, b) => a.createRevision - b.createRevision), share: 1 };
+}
+
+/** @throws CommandExit after the last page, if keys are missing */
+async function* wholePages({ etcd, bounds, revision, count }: Begun): AsyncGenerator<readonly EtcdEntry[]> {
+  let read = 0;
+  for await (const page of etcd.pages(bounds, revision)) {
+    read += page.length;
+    yield page;
+  }
+  if (read >= count) return;
+  const todo = "import again, from an etcd member instead of a proxy";
+  throw new CommandExit(EXIT.REFUSED, `etcd counted ${count} keys, but sent only ${read}; ${todo}`);
 }
 
 function requireFit(record: KeyValue): void {

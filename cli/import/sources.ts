@@ -1,5 +1,6 @@
 /** Opens what `kv import` and `kv restore` read: a snapshot of this cluster, a file with records, or stdin. */
-import { closeSync, openSync, readSync, statSync } from "node:fs";
+import { closeSync, openSync, readSync } from "node:fs";
+import { Readable } from "node:stream";
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
@@ -7,75 +8,96 @@ import type { VerifiedSnapshot } from "../../server/snapshot/verify.ts";
 import { chooseCluster, type Globals } from "../input/globals.ts";
 import { type KeyValue, LineError } from "../input/jsonl.ts";
 import { isPipe, isStdin } from "../input/piped-files.ts";
+import { withCopy } from "../snapshot/source.ts";
 import { doubtAbout, warningsText } from "../snapshot/text.ts";
 import { knownViews, withVerified } from "../snapshot/verified.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
-import { type FileEvents, FROM_SNAPSHOT, openFile, readerOf } from "./files.ts";
+import { type FileEvents, type ImportFile, isFromEtcdctl, openFile, peeked, readerOf } from "./files.ts";
 import type { RecordGroup } from "./records.ts";
 
 const GROUP_BYTES = 64 * 1024;
+const FROM_SNAPSHOT =
+  "create a cluster from it with: kv init --from-snapshot FILE (parties: kv party found --from-snapshot FILE)";
 
-export interface Source {
-  /** True if the source is proven to have all keys of the cluster. */
-  readonly isProven: boolean;
-  /** The groups can be read until `use` resolves. They throw LineError at an invalid record. */
-  read<T>(events: FileEvents, use: (groups: AsyncIterable<RecordGroup>) => Promise<T>): Promise<T>;
+/** The groups can be read until `use` resolves. They throw LineError at an invalid record. */
+export type Source = <T>(events: FileEvents, use: (groups: AsyncIterable<RecordGroup>) => Promise<T>) => Promise<T>;
+
+interface SourceOptions {
+  /** Keys without this latin1 prefix may be left out. */
+  readonly prefix?: string;
+  /** Read the output of etcdctl to its end first, because importing its first record deletes the cluster's history. */
+  readonly checksEtcd?: boolean;
 }
 
-/**
- * Needs no connection, and leaves stdin to `read`. Keys without the latin1 `prefix` may be left out.
- * @throws CommandExit (usage), QuorateError
- */
-export async function openSource(io: Io, globals: Globals, file: string, prefix = ""): Promise<Source> {
-  if (isSnapshot(file)) return await openSnapshot(io, globals, file, prefix);
-  const opened = isStdin(file) ? null : await readerOf(openFile(file));
-  return {
-    isProven: false,
-    async read(events, use) {
-      const reader = opened ?? (await readerOf({ stream: io.stdin, bytesTotal: null }));
-      return await use(reader(events));
+/** Needs no connection, and leaves stdin unread until the source is called. @throws CommandExit (usage), QuorateError */
+export async function openSource(
+  io: Io,
+  globals: Globals,
+  file: string,
+  { prefix = "", checksEtcd = false }: SourceOptions,
+): Promise<Source> {
+  if (isSnapshot(file)) return await openSnapshot(io, globals, { file, prefix });
+  const open = async (unread: ImportFile): Promise<Source> => {
+    const input = await peeked(unread);
+    if (latin1(input.begin).startsWith(SNAPSHOT_MAGIC))
+      return await openSnapshot(io, globals, { file, prefix, pipe: input.stream });
+    if (checksEtcd && isFromEtcdctl(input.begin)) return await openCheckedEtcd(file, input);
+    const reader = await readerOf(input);
+    return (events, use) => use(reader(events));
+  };
+  if (!isStdin(file)) return await open(openFile(file));
+  return async (events, use) => (await open({ stream: io.stdin, bytesTotal: null }))(events, use);
+}
+
+/** Input that can be read only once is kept in memory, as it was by etcdctl. @throws CommandExit (usage) for a damaged regular file */
+async function openCheckedEtcd(file: string, input: ImportFile): Promise<Source> {
+  const kept = input.bytesTotal === null ? await Readable.from(input.stream).toArray() : null;
+  const again = (): ImportFile => (kept ? { stream: Readable.from(kept), bytesTotal: null } : openFile(file));
+  let [raisesRevision, isWhole] = [false, true];
+  const check: FileEvents = {
+    note() {},
+    onEtcdRevision(revision) {
+      raisesRevision ||= revision > 0;
+    },
+    omit() {
+      isWhole = false;
     },
   };
-}
-
-/**
- * Reads a file of etcdctl to its end, because importing its first record deletes the cluster's history. Skips other formats, and input
- * that can be read only once.
- * @throws CommandExit (usage)
- */
-export async function checkEtcdFile(file: string): Promise<void> {
-  if (isStdin(file) || !statSync(file).isFile() || isSnapshot(file)) return;
-  const reader = await readerOf(openFile(file));
-  let raisesRevision = false;
-  const onEtcdRevision = (revision: number): void => {
-    raisesRevision ||= revision > 0;
-  };
   try {
-    for await (const { records } of reader({ onEtcdRevision, note() {}, omit() {} }))
-      if (records.length > 0 && !raisesRevision) return;
+    for await (const _ of (await readerOf(kept ? again() : input))(check));
   } catch (error) {
     if (!(error instanceof LineError)) throw error;
-    if (raisesRevision)
+    if (raisesRevision && !kept)
       throw usageError(`${error.message} (nothing was imported; kv import - < FILE imports the records before it)`);
+    isWhole = false;
   }
+  return async (events, use) => {
+    if (raisesRevision && !isWhole) await events.onPartial?.("the input is incomplete");
+    return await use((await readerOf(again()))(events));
+  };
 }
 
-async function openSnapshot(io: Io, globals: Globals, file: string, prefix: string): Promise<Source> {
+async function openSnapshot(
+  io: Io,
+  globals: Globals,
+  { file, prefix, pipe }: { readonly file: string; readonly prefix: string; readonly pipe?: ImportFile["stream"] },
+): Promise<Source> {
   const known = await (async () => await knownViews(chooseCluster(globals)))().catch((error: unknown) => {
     if (!(error instanceof QuorateError) || error.code !== "CONFIG_MISSING") throw error;
     throw new QuorateError(error.code, `${error.message}. ${file} is a snapshot; ${FROM_SNAPSHOT}`, error.detail);
   });
-  return {
-    isProven: true,
-    read: (_, use) =>
-      withVerified(io, { file, known }, ({ summary, contents }) => {
+  return (events, use) => {
+    const read = (path: string) =>
+      withVerified(io, { file: path, known }, ({ summary, contents }) => {
         const doubt = summary.standing === "unproven" && doubtAbout(file, summary);
         if (doubt)
           throw new CommandExit(EXIT.REFUSED, `${doubt}; to trust it anyway, use the output of kv snapshot dump`);
         writeErr(io, warningsText(file, summary, known));
+        events.onProven?.();
         return use(snapshotRecords(contents, prefix));
-      }),
+      });
+    return pipe ? withCopy(pipe, read) : read(file);
   };
 }
 

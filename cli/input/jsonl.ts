@@ -24,10 +24,32 @@ export const LINE_BYTES_MAX = 10 * 1024 * 1024;
 export type LineRecord = KeyValue & { readonly revision?: number; readonly isDeletion?: true };
 
 /** Fields that `kv` prints with an entry, and an import ignores. */
-const PASSED_OVER = ["createRevision", "modRevision", "revision", "version", "timeMs", "writer", "writerName", "owner"];
+const PASSED_OVER = [
+  "createRevision",
+  "modRevision",
+  "revision",
+  "version",
+  "timeMs",
+  "writer",
+  "writerName",
+  "owner",
+  "timeLeftMs",
+  "valueHash",
+];
 const KNOWN = new Set(["type", "key", "keyBase64", "value", "valueBase64", "lease", ...PASSED_OVER]);
-/** The lines of `kv snapshot dump`, `kv list` and `kv watch` that are not entries. */
-const OTHER_TYPES: readonly unknown[] = ["setting", "member", "administrator", "client", "name", "folder", "progress"];
+/** The lines of `kv snapshot dump`, `kv list`, `kv watch` and `kv audit log` that are not entries. */
+const OTHER_TYPES: readonly unknown[] = [
+  "setting",
+  "member",
+  "administrator",
+  "client",
+  "name",
+  "folder",
+  "progress",
+  "statement",
+  "add-client",
+  "revoke-client",
+];
 
 export const UNCHANGED_ETCD = "import the unchanged output of etcdctl get -w json";
 

@@ -4,6 +4,7 @@ import { readLimited } from "../../files/read-limited.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
+import { refuseProtectedFile } from "./protected-files.ts";
 
 /** Like `readLimited`, but also reads stdin. */
 export function readInput(path: string, bytesMax?: number): Buffer {
@@ -35,6 +36,7 @@ export function outputName(path: string): string {
 
 /** After a file has gone to stdout, the command's messages go to stderr. @throws CommandExit (usage) */
 export function writeOutput(io: Io, path: string, text: string): void {
+  if (!isStdout(path)) refuseProtectedFile(path);
   try {
     if (isStdout(path)) (io.takeStdout?.() ?? io.stdout).write(text);
     else writeFileSync(path, text);

@@ -16,7 +16,7 @@ export function refoundingLines(refounding: Refounding): string[] {
   const { file, summary, keptClients, inCharter } = refounding;
   const { clusterFile, view, timestampMs, sha256 } = summary;
   const lines = [
-    `snapshot     ${file} of cluster ${clusterFile.clusterId.slice(0, 8)}, view ${view.id}, dated ${timeText(timestampMs)}`,
+    `snapshot     ${file} of cluster id ${clusterFile.clusterId.slice(0, 8)}, view ${view.id}, dated ${timeText(timestampMs)}`,
     `${INDENT}${sizeText(summary)}`,
     `${INDENT}sha256 ${hex(sha256)}`,
     ...proofLines(refounding),

@@ -59,7 +59,7 @@ export async function verifyFiles(io: Io, { paths, cluster, format, current, evi
     await writeOut(io, "\n");
   } else {
     const against = rowsText(`checked against ${cluster.path}`, [
-      ["cluster", fingerprintOf({ genesis })],
+      ["fingerprint", fingerprintOf({ genesis })],
       ["known", ...knowledgeLines(known)],
     ]);
     const blocks = [...blocksOf(shown, { verdicts, contradictions }, names), against];

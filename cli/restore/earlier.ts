@@ -7,7 +7,7 @@ import { isPolicyKey } from "../../protocol/governance/rules.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { emptyingWarning, INERT_POLICY } from "../import/arrival.ts";
-import { Extent } from "../import/extent.ts";
+import { Extent, MIXTURE } from "../import/extent.ts";
 import type { FileEvents } from "../import/files.ts";
 import { NamedKeys } from "../import/named-keys.ts";
 import { openSource } from "../import/sources.ts";
@@ -21,6 +21,8 @@ export interface Earlier {
   readonly values: EarlierValues;
   /** Why the source may lack keys with the prefix, or null. */
   readonly lack: string | null;
+  /** Why the values may come from more than one state, or null. */
+  readonly mixture: string | null;
   /** A marked file states its range and its end, but its values may have been edited. */
   readonly trust: "proven" | "marked" | "none";
   /** The source is from etcdctl and all its values are empty, as with `--keys-only`. */
@@ -31,7 +33,7 @@ export async function earlierRevision(kv: BytesKv, prefix: Uint8Array, revision:
   const values: EarlierValues = new Map();
   for await (const { key, value, lease } of entriesWithLeases(kv, { prefix, revision }))
     values.set(latin1(key), lease ? null : value);
-  return { values, lack: null, trust: "proven", isKeysOnly: false };
+  return { values, lack: null, mixture: null, trust: "proven", isKeysOnly: false };
 }
 
 /** @throws CommandExit, QuorateError SNAPSHOT_INVALID */
@@ -42,11 +44,21 @@ export async function earlierFile(
 ): Promise<Earlier> {
   const start = latin1(prefix);
   const values: EarlierValues = new Map();
-  const seen = { extent: new Extent(), omitted: null as string | null, isEtcd: false, hasValue: false };
+  const seen = {
+    extent: new Extent(),
+    omitted: null as string | null,
+    isEtcd: false,
+    hasValue: false,
+    isProven: false,
+  };
+  const repeated = new NamedKeys();
   const events: FileEvents = {
     note: (text) => writeErr(io, `kv: ${text}\n`),
     onEtcdRevision() {
       seen.isEtcd = true;
+    },
+    onProven() {
+      seen.isProven = true;
     },
     onExtent(extent) {
       seen.extent = extent;
@@ -56,30 +68,34 @@ export async function earlierFile(
       seen.omitted = text;
     },
   };
-  const source = await openSource(io, globals, file, start);
+  const source = await openSource(io, globals, file, { prefix: start });
   try {
-    await source.read(events, async (groups) => {
+    await source(events, async (groups) => {
       for await (const { records } of groups) {
         for (const { key, value, lease } of records) {
           seen.hasValue ||= value.length > 0;
-          if (latin1(key).startsWith(start)) values.set(latin1(key), lease ? null : value);
+          const name = latin1(key);
+          if (!name.startsWith(start)) continue;
+          if (values.has(name)) repeated.add(key);
+          values.set(name, lease ? null : value);
         }
       }
     });
   } catch (error) {
     throw error instanceof LineError ? usageError(`${error.message}; nothing was changed`) : error;
   }
-  const { extent, omitted, isEtcd, hasValue } = seen;
+  const { extent, omitted, isEtcd, hasValue, isProven } = seen;
   return {
     values,
     lack: omitted ?? extent.gapIn(start) ?? extent.limitIn(start),
-    trust: source.isProven ? "proven" : extent.isMarked ? "marked" : "none",
+    mixture: extent.mixtureIn(start) ?? (repeated.count > 0 ? `the file repeats ${repeated}, ${MIXTURE}` : null),
+    trust: isProven ? "proven" : extent.isMarked ? "marked" : "none",
     isKeysOnly: isEtcd && !hasValue,
   };
 }
 
 /** Returns the warnings about changes that may rest on a wrong source. @throws CommandExit (usage) if they would destroy data */
-export function judgeSource({ lack, trust, isKeysOnly }: Earlier, changes: readonly Change[]): string[] {
+export function judgeSource({ lack, mixture, trust, isKeysOnly }: Earlier, changes: readonly Change[]): string[] {
   const [deleted, emptied] = [new NamedKeys(), new NamedKeys()];
   for (const { key, value, present } of changes) {
     if (!value) deleted.add(key);
@@ -93,7 +109,7 @@ export function judgeSource({ lack, trust, isKeysOnly }: Earlier, changes: reado
     const todo = "write the file without --keys-only, or use kv import if the values are meant to be empty";
     throw usageError(`the restore would empty ${emptied}, so nothing was changed; ${todo}`);
   }
-  const warnings = lack === null ? [] : [lack];
+  const warnings = [lack, mixture].filter((text) => text !== null);
   if (changes.some(({ key, value }) => value && isPolicyKey(latin1(key)))) warnings.push(`restored ${INERT_POLICY}`);
   if (trust === "none" && deleted.count > 0) {
     const why = "the file does not say that it has all keys with the prefix, as one from kv export does";

@@ -1,11 +1,11 @@
 /** Where a snapshot goes. Every destination gets only a complete snapshot, and a pipe or device is never replaced. */
-import { createReadStream, createWriteStream, readFileSync, realpathSync, type Stats, statSync } from "node:fs";
+import { createReadStream, createWriteStream, realpathSync, type Stats, statSync } from "node:fs";
 import { rename } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { pipeline } from "node:stream/promises";
-import { fileText } from "../../protocol/config/file-text.ts";
+import { refuseProtectedFile } from "../input/protected-files.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
+import { inTmpdir } from "../local/scratch-space.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 
@@ -17,7 +17,6 @@ export type Destination =
 
 /** Paths under /dev and /proc are written in place, not replaced. */
 const SYSTEM_FOLDERS = /^\/(?:dev|proc)\//;
-const KEY_FILE_BYTES_MAX = 4_096;
 
 /** Checked before the snapshot is fetched, which may take long. @throws CommandExit (usage) */
 export function destinationAt(path: string, { stdout }: Pick<Io, "stdout">): Destination {
@@ -36,19 +35,9 @@ export function destinationAt(path: string, { stdout }: Pick<Io, "stdout">): Des
     throw usageError(`${path} is a directory; specify a file in it, like ${join(path, "backup.qsnap")}`);
   }
   if (stat.isSocket()) throw usageError(`${path} is a socket; specify a file or a pipe, or - for stdout`);
-  if (isKeyFile(path, stat))
-    throw usageError(`${path} holds a private key, so it will not be overwritten; choose another file`);
+  refuseProtectedFile(path);
   if (!stat.isFile() || SYSTEM_FOLDERS.test(resolve(path))) return { type: "pipe", path };
   return { type: "file", path: realpathSync(path) };
-}
-
-function isKeyFile(path: string, stat: Stats): boolean {
-  if (!stat.isFile() || stat.size === 0 || stat.size > KEY_FILE_BYTES_MAX) return false;
-  try {
-    return "signSeed" in JSON.parse(fileText(readFileSync(path)));
-  } catch {
-    return false;
-  }
 }
 
 function statOf(path: string): Stats | undefined {
@@ -57,13 +46,14 @@ function statOf(path: string): Stats | undefined {
 
 /** `save` writes a temporary file, which is then moved or copied to the destination. */
 export async function deliver<T>(io: Io, to: Destination, save: (file: string) => Promise<T>): Promise<T> {
-  const beside = to.type === "file" ? dirname(resolve(to.path)) : tmpdir();
-  return await inScratchFolder(beside, async (folder) => {
+  const saveIn = async (folder: string, commit?: () => void): Promise<T> => {
     const file = join(folder, "snapshot");
     const saved = await save(file);
+    commit?.();
     if (to.type === "file") await rename(file, to.path);
     else if (to.type === "pipe") await pipeline(createReadStream(file), createWriteStream(to.path));
     else for await (const chunk of createReadStream(file)) await writeOut(io, chunk as Uint8Array);
     return saved;
-  });
+  };
+  return await (to.type === "file" ? inScratchFolder(dirname(resolve(to.path)), saveIn) : inTmpdir(saveIn));
 }

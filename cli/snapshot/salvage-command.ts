@@ -1,6 +1,5 @@
 /** Implements `kv snapshot salvage`: checks its arguments, writes the file, and reports what is proven. */
 import { existsSync, realpathSync, statSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { dirname, resolve, sep } from "node:path";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { loadServerConfig, type ServerConfig } from "../../server/config.ts";
@@ -57,8 +56,8 @@ function refuseHarmful(destination: Destination, { dataDir }: ServerConfig): voi
 /** Rewords storage errors, whose messages assume a running replica. */
 function explained(error: unknown, destination: Destination, { dataDir }: ServerConfig): unknown {
   const { code, message } = error as NodeJS.ErrnoException;
-  if (code === "ENOSPC" || code === "EDQUOT" || code === "STORAGE_FULL") {
-    const folder = destination.type === "file" ? dirname(resolve(destination.path)) : tmpdir();
+  if (destination.type === "file" && (code === "ENOSPC" || code === "EDQUOT" || code === "STORAGE_FULL")) {
+    const folder = dirname(resolve(destination.path));
     const todo = `it needs up to three times the size of ${dataDir}; free some space, or specify a file on another disk`;
     return new QuorateError("STORAGE_FAILED", `the disk that holds ${folder} is full: ${todo}`, {}, error);
   }

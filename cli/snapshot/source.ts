@@ -1,13 +1,11 @@
 /** Opens a snapshot. It is read several times, so one from a pipe is first copied into a temporary file. */
 import { createReadStream, createWriteStream } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
-import { systemCause } from "../../files/system-cause.ts";
 import { COMPRESSION_HEAD_BYTES } from "../../protocol/config/compression.ts";
 import { requireMagic } from "../../server/snapshot/file.ts";
 import { isPipe, isStdin } from "../input/piped-files.ts";
-import { inScratchFolder } from "../local/scratch-folder.ts";
+import { inTmpdir } from "../local/scratch-space.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 
@@ -16,15 +14,15 @@ export async function withSnapshotFile<T>(io: Io, name: string, use: (path: stri
   if (!isPipe(name)) return await use(name);
   if (isStdin(name) && io.stdin.isTTY)
     throw usageError("a snapshot cannot be read from a terminal; specify a file, or use a pipe");
-  return await inScratchFolder(tmpdir(), async (folder) => {
+  return await withCopy(isStdin(name) ? io.stdin : createReadStream(name), use);
+}
+
+/** @throws CommandExit (usage); QuorateError SNAPSHOT_INVALID, STORAGE_FAILED */
+export function withCopy<T>(pipe: AsyncIterable<Uint8Array | string>, use: (path: string) => Promise<T>): Promise<T> {
+  return inTmpdir(async (folder, commit) => {
     const path = join(folder, "snapshot");
-    try {
-      await pipeline(isStdin(name) ? io.stdin : createReadStream(name), checked, createWriteStream(path));
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).syscall === undefined) throw error;
-      const todo = "specify a file instead, or set TMPDIR to a directory with enough space";
-      throw usageError(`cannot copy the snapshot from the pipe to ${tmpdir()} ${systemCause(error)}; ${todo}`);
-    }
+    await pipeline(pipe, checked, createWriteStream(path));
+    commit();
     return await use(path);
   });
 }

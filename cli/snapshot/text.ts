@@ -58,7 +58,7 @@ export function verifiedText(path: string, summary: SnapshotSummary, known: Know
   const named = signedBy.some(({ name }) => name !== null);
   return [
     `${path} is ${VERDICTS[standing]}`,
-    `cluster    ${clusterFile.clusterId} (${trust})`,
+    `cluster id ${clusterFile.clusterId} (${trust})`,
     `view       ${viewText(summary)}`,
     `time       ${instance === 0 ? "none: nothing was executed" : timeText(summary.timestampMs)}`,
     `instance   ${instance}`,

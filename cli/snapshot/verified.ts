@@ -1,6 +1,5 @@
 /** Verifies a snapshot file offline, against the specified cluster file and the views stored with it. */
-import { accessSync, constants, existsSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { knownChain, viewsOf } from "../../client/files/known-cluster.ts";
@@ -10,7 +9,7 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { decodeChain, type ViewChain } from "../../protocol/membership/view-chain.ts";
 import { type VerifiedSnapshot, verifySnapshot } from "../../server/snapshot/verify.ts";
 import { isPipe } from "../input/piped-files.ts";
-import { inScratchFolder } from "../local/scratch-folder.ts";
+import { inScratchSpace } from "../local/scratch-space.ts";
 import type { Io } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";
 import { formatBytes } from "../terminal/text.ts";
@@ -44,7 +43,8 @@ export async function withVerified<T>(
 ): Promise<T> {
   if (isPipe(file)) return await withSnapshotFile(io, file, (path) => withVerified(io, { file: path, known }, use));
   const line = lineOn(io);
-  return await inScratchFolder(roomBeside(file), async (scratchParent) => {
+  const bytes = existsSync(file) ? 2 * statSync(file).size : 0;
+  return await inScratchSpace(dirname(resolve(file)), bytes, async (scratchParent, commit) => {
     const snapshot = await verifySnapshot({
       file,
       crypto: nodeCrypto,
@@ -53,21 +53,11 @@ export async function withVerified<T>(
       scratchParent,
       onProgress: ({ bytes }) => line.draw(() => `verifying · ${formatBytes(bytes)}`),
     }).finally(() => line.erase());
+    commit();
     try {
       return await use(snapshot);
     } finally {
       await snapshot.state.close();
     }
   });
-}
-
-/** The directory for large temporary files: the file's own if it is writable, else the system's. */
-export function roomBeside(file: string): string {
-  const folder = dirname(resolve(file));
-  try {
-    accessSync(folder, constants.W_OK);
-    return folder;
-  } catch {
-    return tmpdir();
-  }
 }

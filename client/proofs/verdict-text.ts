@@ -20,8 +20,9 @@ export interface Block {
 const LABEL_WIDTH = 11;
 
 export function rowsText(headline: string, rows: readonly Row[]): string {
+  const width = rows.reduce((most, [label]) => Math.max(most, label.length + 1), LABEL_WIDTH);
   const lines = rows.flatMap(([label, ...texts]) =>
-    texts.map((text, at) => (at === 0 ? label : "").padEnd(LABEL_WIDTH) + text),
+    texts.map((text, at) => (at === 0 ? label : "").padEnd(width) + text),
   );
   return [headline, ...lines, ""].join("\n");
 }

@@ -144,7 +144,7 @@ export async function withOrigin(
   const { summary, state } = snapshot;
   try {
     if (!isOrigin(summary, origin)) {
-      const why = `is not the snapshot ${origin.snapshot.slice(0, 8)}… of cluster ${origin.clusterId.slice(0, 8)} that`;
+      const why = `is not the snapshot ${origin.snapshot.slice(0, 8)}… of cluster id ${origin.clusterId.slice(0, 8)} that`;
       const found = `it has SHA-256 ${hex(summary.sha256)}`;
       throw new QuorateError(
         "SNAPSHOT_INVALID",

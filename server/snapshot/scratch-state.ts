@@ -24,7 +24,12 @@ async function written(folder: string, writing: Promise<void>): Promise<void> {
       .split(": ")
       .at(-1);
     const todo = "verifying a snapshot needs as much free space as the file's size";
-    throw new QuorateError("STORAGE_FAILED", `${folder} cannot be written (${reason}); ${todo}`, {}, cause);
+    throw new QuorateError(
+      "STORAGE_FAILED",
+      `${folder} cannot be written (${reason}); ${todo}`,
+      { store: "scratch" },
+      cause,
+    );
   }
 }
 

@@ -238,7 +238,7 @@ function clusterIn(bytes: Uint8Array, options: SnapshotOptions): { clusterFile: 
       throw snapshotInvalid(
         expected.id === cluster.id
           ? `the specified cluster file differs from the one in the snapshot: ${editsOf(clusterFile, options.clusterFile)}`
-          : `it belongs to cluster ${shortId(cluster.id)}, not to ${shortId(expected.id)} as originally founded`,
+          : `it belongs to cluster id ${shortId(cluster.id)}, not to ${shortId(expected.id)} as originally founded`,
       );
     }
     return { clusterFile: options.clusterFile, cluster: expected };

@@ -1,4 +1,4 @@
-/** Planted bugs in `kv export` and `kv restore`. */
+/** Planted bugs in `kv export`, `kv import`, `kv restore` and output files. */
 import type { Mutation } from "../mutation.ts";
 
 const FILES = "test/unit/cli/commands/restore.test.ts";
@@ -40,5 +40,32 @@ export const BUGS: readonly Mutation[] = [
     file: "cli/restore/standing.ts",
     find: "if (owner === this.party) return null;",
     replace: "if (owner !== null) return null;",
+  },
+  {
+    name: "restore-mixes-states-silently",
+    breaks: "durability",
+    rule: "decision 107: a file with two states of a prefix gets a warning",
+    foundBy: FILES,
+    file: "cli/restore/earlier.ts",
+    find: "[lack, mixture]",
+    replace: "[lack]",
+  },
+  {
+    name: "partial-import-deletes-history",
+    breaks: "durability",
+    rule: "an import of incomplete input, or of no keys, keeps the history",
+    foundBy: "test/unit/cli/commands/import.test.ts",
+    file: "cli/import/arrival.ts",
+    find: "if (!(await this.risksHistory())) return;",
+    replace: "if (await this.risksHistory()) return;",
+  },
+  {
+    name: "output-replaces-a-key",
+    breaks: "durability",
+    rule: "no output replaces a key, a cluster file or a node's configuration",
+    foundBy: "test/unit/cli/input/protected-files.test.ts",
+    file: "cli/input/piped-files.ts",
+    find: "if (!isStdout(path)) refuse",
+    replace: "if (isStdout(path)) refuse",
   },
 ];

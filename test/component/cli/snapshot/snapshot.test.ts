@@ -351,7 +351,7 @@ describe("founding a cluster from a snapshot", () => {
       await kv(found("new"), { env: { KV_CLUSTER: other } }),
     ]) {
       expect(ran).toMatchObject({ code: 2, out: "" });
-      expect(ran.err).toMatch(/it belongs to cluster [0-9a-f]+, not to [0-9a-f]+/);
+      expect(ran.err).toMatch(/it belongs to cluster id [0-9a-f]+, not to [0-9a-f]+/);
     }
     expect((await kv(found("new", "--cluster", folder.in("none")))).err).toMatch(/none does not exist/);
     expect(existsSync(folder.in("new"))).toBe(false);

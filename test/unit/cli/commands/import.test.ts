@@ -1,5 +1,6 @@
 // Tier: slow-unit
 /** `kv import` with the files of other programs and with a stand-in for etcd, on fake replicas with the real service. */
+
 import { writeFileSync } from "node:fs";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import type { EtcdEntry } from "../../../../apps/etcd/client.ts";
@@ -14,6 +15,7 @@ import { copyEtcd, type EtcdSource } from "../../../../cli/import/from-etcd.ts";
 import { type ImportTarget, importRecords } from "../../../../cli/import/records.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { LEVEL_4 } from "../../../support/levels.ts";
 import { testIo } from "../streams.ts";
 import { newCluster } from "./fake-cluster.ts";
@@ -113,6 +115,21 @@ describe("kv import of files from etcdctl and Consul", () => {
     expect([await listed(), (await kv("get own --revision 1")).out.trim()]).toEqual(["own\tnew\n", "old"]);
     writeFileSync(file, JSON.stringify(etcdctl));
     expect(JSON.parse((await kv(`import ${file} -o json`)).out).imported).toBe(2);
+  });
+
+  test.for([
+    ["has no keys", JSON.stringify({ header: etcdctl.header }), 0, 0],
+    ["is from etcdctl del", JSON.stringify({ header: etcdctl.header, deleted: 1 }), 0, 0],
+    ["has only leased keys", JSON.stringify({ ...etcdctl, kvs: kvs.slice(2), count: 1 }), 0, 0],
+    ["lacks keys", JSON.stringify({ ...etcdctl, count: 9 }), 0, 2],
+    ["is truncated", JSON.stringify(etcdctl).slice(0, -20), 2, 2],
+  ] as const)("keeps the history if stdin %s", async ([, file, code, imported]) => {
+    const { kv } = newCluster();
+    for (const value of ["old", "new"]) await kv(`put own ${value}`);
+    expect(await kv("import -", file)).toMatchObject({ code, err: expect.stringContaining("keeps its history") });
+    expect([(await kv("get own --revision 1")).out, Number((await kv("count")).out)]).toEqual(["old\n", 1 + imported]);
+    await kv("import -", JSON.stringify(etcdctl));
+    expect((await kv("get own --revision 1")).err).toContain("COMPACTED");
   });
 
   test("reads the keys of an etcdctl file that arrives one byte at a time", async () => {
@@ -224,7 +241,7 @@ describe("kv import of files from etcdctl and Consul", () => {
       2,
       "data other than a list of records",
     ],
-    ["rejects a Quorate snapshot and points to kv init --from-snapshot", "QSNAP1", 2, "kv init --from-snapshot"],
+    ["rejects a truncated Quorate snapshot", "QSNAP1", 2, "SNAPSHOT_INVALID"],
     ["rejects a gzip file and points to gunzip", Buffer.from("1f8b08", "hex"), 2, "gunzip"],
   ] as const)("%s", async ([, file, code, text]) => {
     expect(await newCluster().kv("import -", file)).toMatchObject({ code, err: expect.stringContaining(text) });
@@ -419,6 +436,22 @@ describe("kv import --from-etcd", () => {
     await expect(copy()).rejects.toThrow(text);
   });
 
+  test.for([
+    ["has no keys", 0, [], "copied"],
+    ["sends too few keys", 9, entries, "sent only 5"],
+    ["has a key that is too long", 2, [entry("a", 2), entry("b".repeat(5_000), 3)], "shorten this one"],
+  ] as const)("keeps the history if etcd %s", async ([, count, sent, outcome]) => {
+    const { kv, copy } = await moving("skip", entries, {
+      count: async () => ({ count, revision: 6, cluster: "0123456789abcdef" }),
+      async *pages() {
+        for (const each of sent) yield [each];
+      },
+    });
+    for (const value of ["old", "new"]) await kv(`put own ${value}`);
+    expect(await copy().then(() => "copied", String)).toContain(outcome);
+    expect((await kv("get own --revision 1")).out).toBe("old\n");
+  });
+
   /** Fails after `answers` answers. */
   function member(url: string, answers: number, cluster = "01"): Endpoint {
     let left = answers;
@@ -466,4 +499,21 @@ test("kv import warns that leases are lost if its input is the output of kv rang
   await kv("put a 1");
   const { out } = await kv("range -o json");
   expect(await kv("import -", out)).toMatchObject({ code: 0, err: expect.stringContaining("do not print leases") });
+});
+
+test("kv import --leased-keys ttl gives expiring keys a new TTL", async () => {
+  const { kv } = newCluster(LEVEL_NEWEST);
+  await kv("put a 1 --ttl 600");
+  const { out } = await kv("export");
+  expect((await kv("import - --ttl 1h", out)).err).toContain("--leased-keys ttl");
+  expect(await kv("import - --leased-keys ttl", out)).toMatchObject({ code: 2 });
+  expect(await kv("import - --leased-keys ttl --ttl 1h", out)).toMatchObject({ code: 0, err: "" });
+  expect(JSON.parse((await kv("get a --time-left -o json")).out).timeLeftMs).toBeGreaterThan(3_000_000);
+});
+
+test("kv import reads the lines of kv audit log, and the entries of kv verify", async () => {
+  const { kv, listed } = newCluster();
+  const others = ["statement", "add-client", "revoke-client"].map((type) => ({ type, instance: 1 }));
+  const lines = [...others, { type: "put", key: "a", value: "1", valueHash: "00" }].map((line) => JSON.stringify(line));
+  expect([(await kv("import -", lines.join("\n"))).code, await listed()]).toEqual([0, "a\t1\n"]);
 });

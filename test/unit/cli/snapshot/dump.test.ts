@@ -1,7 +1,9 @@
 /** `kv snapshot dump`: everything that a new cluster could inherit, in lines that two parties can compare. */
+
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
-import { beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { earlierFile } from "../../../../cli/restore/earlier.ts";
 import { bytesOf, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
@@ -10,7 +12,7 @@ import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { encodeClientEncryption, encodeClientLimit } from "../../../../protocol/ordering/settings.ts";
 import { foundingEntries } from "../../../../server/service/founding-entries.ts";
 import { LEVEL_6 } from "../../../support/levels.ts";
-import { folderPerTest, kv } from "../streams.ts";
+import { folderPerTest, kv, testIo } from "../streams.ts";
 import { History, Keys, START_MS } from "./histories.ts";
 
 const folder = folderPerTest();
@@ -126,4 +128,24 @@ test("kv snapshot dump prints nothing from a truncated snapshot", async () => {
   const path = folder.in("s.qsnap");
   writeFileSync(path, readFileSync(path).subarray(0, -1));
   expect(await kv(["snapshot", "dump", path])).toMatchObject({ code: 2, out: "" });
+});
+
+test("kv restore reads a snapshot from stdin as a proven source", async () => {
+  await dump(start.put("a", "1"));
+  const io = testIo({ stdin: readFileSync(folder.in("s.qsnap")) });
+  const earlier = await earlierFile(
+    io,
+    { cluster: keys.clusterPath, output: "simple" },
+    { file: "-", prefix: utf8("a"), keepNew: false },
+  );
+  expect([earlier.trust, [...earlier.values.keys()]]).toEqual(["proven", ["a"]]);
+});
+
+test("kv snapshot verify needs TMPDIR only for a pipe, and then names it", async () => {
+  await dump(start.put("a", "1"));
+  vi.stubEnv("TMPDIR", folder.in("missing"));
+  onTestFinished(() => void vi.unstubAllEnvs());
+  expect((await kv(["snapshot", "verify", folder.in("s.qsnap")])).out).toContain(`cluster id ${hex(keys.cluster.id)}`);
+  const piped = await kv(["snapshot", "verify", "-"], { stdin: readFileSync(folder.in("s.qsnap")) });
+  expect(piped).toMatchObject({ code: 2, err: expect.stringContaining("set TMPDIR") });
 });
