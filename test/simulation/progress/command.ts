@@ -38,6 +38,8 @@ const OPTIONS = {
 
 const SEED_MAX = 1_000_000_000;
 const PROGRESS_MS = 60_000;
+/** A flood by two faulty members takes minutes of real time. */
+const SILENCE_MS = 900_000;
 
 class Results {
   exit = 0;
@@ -102,6 +104,7 @@ export async function runProgress(args: readonly string[]): Promise<number> {
       script: worker.script,
       execArgv: NODE_OPTIONS,
       processes,
+      silenceMs: SILENCE_MS,
       take() {
         const plan = results.exit > 0 && !values["keep-going"] ? null : next();
         return plan && forced(plan);
