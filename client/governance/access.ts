@@ -8,7 +8,7 @@ import { decodeNaming, partyOf, shownName } from "../../protocol/governance/name
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
-import { type NamedView, partyOfKey, sharesOf } from "./parties.ts";
+import { administeringParties, type NamedView, partyOfKey, sharesOf } from "./parties.ts";
 import { type PendingProposal, proposalText } from "./rivals.ts";
 
 /** Keys and client ids are in hexadecimal digits. */
@@ -38,7 +38,7 @@ export function namedClientsIn(crypto: Crypto, steps: readonly Step[]): string[]
   return steps.flatMap((step) => accessChangeOf(crypto, step) ?? []).flatMap((each) => ("key" in each ? each.key : []));
 }
 
-interface Reviewed {
+export interface Reviewed {
   readonly steps: readonly Step[];
   readonly before: NamedView;
   readonly after: NamedView;
@@ -87,11 +87,9 @@ function returningNames(before: NamedView, after: NamedView): string[] {
 
 /** Warns if a party would lose its last named administrator key, and so cease to exist, when the submitter skips a NAME step. */
 function unnamedSuccessors(before: NamedView, after: NamedView): string[] {
-  const administering = ({ view, names }: NamedView) =>
-    view.administrators.flatMap((key) => partyOfKey(names, hex(key)) ?? []);
-  const certain = administering({ view: after.view, names: before.names });
-  return administering(before)
-    .filter((party) => administering(after).includes(party) && !certain.includes(party))
+  const certain = administeringParties(after.view, before.names);
+  return administeringParties(before.view, before.names)
+    .filter((party) => administeringParties(after.view, after.names).includes(party) && !certain.includes(party))
     .map(
       (party) =>
         `if the step that names the new administrator key of ${party} is skipped, ${party} loses its keys and added clients until that key is named; to prevent this, name it first with kv name set`,

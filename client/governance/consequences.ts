@@ -216,9 +216,10 @@ function unknownUsageWarnings(usage: ClusterUsage, before: Stage, after: Stage):
 /** What a new rule, or another kind of rule, means for the `leased` keys under its prefix. */
 export function leasedKeysText(
   level: number,
-  { kind, leased }: { readonly kind: RuleKind; readonly leased: number },
+  { kind, leased, more }: { readonly kind: RuleKind; readonly leased: number; readonly more: boolean },
 ): string {
-  const have = `${leased} of them ${leased === 1 ? "has" : "have"} a lease`;
+  const counted = `${leased} of them ${leased === 1 ? "has" : "have"} a lease`;
+  const have = more ? "they are too many to check, so any of them may have a lease" : counted;
   const outcome =
     kind === "owned"
       ? "such a key still expires if its owner holds the lease, and is otherwise rewritten without it"

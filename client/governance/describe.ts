@@ -11,7 +11,7 @@ import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
 import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
 import { clientIdOf, type PublicKeys, publicKeysFrom } from "../../protocol/crypto/identity.ts";
-import { isPartyName, shownName } from "../../protocol/governance/names.ts";
+import { isPartyName, partyOf, shownName } from "../../protocol/governance/names.ts";
 import { type PartyRevocation, partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import { STATEMENTS } from "../../protocol/governance/statements.ts";
 import type { Address, Change, Ready, Reconfiguration } from "../../protocol/membership/reconfiguration.ts";
@@ -27,16 +27,17 @@ import { jointWriteWords } from "./joint-words.ts";
 import { seatsOf } from "./parties.ts";
 import { type Plan, planOf } from "./plan.ts";
 
+function prefixWords(prefixes: readonly Uint8Array[]): string[] {
+  if (prefixes.length === 0) return ["nothing"];
+  return prefixes.map((prefix) => (prefix.length === 0 ? "every key" : quotedBytes(prefix)));
+}
+
 export function rightsWords({
   read,
   write,
   expiresMs,
 }: Pick<ClientRights, "read" | "write" | "expiresMs">): RightsWords {
-  const words = (prefixes: readonly Uint8Array[]): string[] =>
-    prefixes.length === 0
-      ? ["nothing"]
-      : prefixes.map((prefix) => (prefix.length === 0 ? "every key" : quotedBytes(prefix)));
-  return { read: words(read), write: words(write), expires: expiresMs ? timeText(expiresMs) : "never" };
+  return { read: prefixWords(read), write: prefixWords(write), expires: expiresMs ? timeText(expiresMs) : "never" };
 }
 
 export function describeStatement(
@@ -163,9 +164,7 @@ function grantWords({ crypto, names, present }: DescriptionContext, body: Uint8A
     const prefixes = (before?.[right] ?? []).filter(
       (prefix) => prefixOf({ read, write }[right], latin1(prefix)) === null,
     );
-    return prefixes.length === 0
-      ? []
-      : [`${right} ${rightsWords({ read: prefixes, write: [], expiresMs: null }).read.join(", ")}`];
+    return prefixes.length === 0 ? [] : [`${right} ${prefixWords(prefixes).join(", ")}`];
   });
   return {
     warnings: lost.length === 0 ? [] : [`the grant replaces the client's rights, and removes: ${lost.join("; ")}`],
@@ -197,6 +196,8 @@ function nameWords(context: DescriptionContext, body: Uint8Array): Words {
       ? `delete the name of ${role} ${whoIs(names, key)}`
       : `name ${role}: ${shownName(name, digits)}${present === name ? "" : `, whose name is ${present} now`}`;
   const notes = roles.length === 0 && isPartyName(name) ? [`from level ${SINCE.rules} on, ${MAIN_CLIENT}`] : [];
+  if (name !== "" && context.present?.state?.clients.has(digits))
+    notes.push(`if ${partyOf(name)} was removed or replaced after this step was made, it can also revoke the client`);
   return { title, fields: [field("key", digits)], notes, fault: namingFault(digits, name) };
 }
 

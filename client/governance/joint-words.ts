@@ -19,7 +19,8 @@ import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../pro
 import { formatBytes, quotedBytes } from "../base/text.ts";
 import { rangeOf } from "./after-steps.ts";
 import type { DescriptionContext, Field, Words } from "./description.ts";
-import { quotedKey } from "./effects/phrases.ts";
+import { counted, quotedKey } from "./effects/phrases.ts";
+import { administeringParties } from "./parties.ts";
 import { guardedBy, idOf, listOutdated, listUnchecked, rangesAtStake, reachesPolicy } from "./present.ts";
 import { leaseWarnings, ruleWarnings } from "./rule-warnings.ts";
 
@@ -46,8 +47,7 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
   const outdated = listOutdated(conditions, context.present);
   const warn = (found: readonly KeyRange[], textOf: (keys: string) => string): string[] =>
     found.length === 0 ? [] : [textOf(listed(found.map(keysText)))];
-  const others =
-    operations.length < 2 ? "" : `, and ${operations.length - 1} more change${operations.length > 2 ? "s" : ""}`;
+  const others = operations.length < 2 ? "" : `, and ${counted(operations.length - 1, "more change")}`;
   const isHidden = operations.length > 1 || operations[0]?.type === "deleteRange";
   const ofPolicy = isHidden && ranges.some(reachesPolicy) ? ", including rules or quotas" : "";
   const isRepeated = new Set(ranges.map(idOf)).size < ranges.length;
@@ -162,30 +162,26 @@ function ruleWords(context: DescriptionContext, prefix: string, value: string | 
   };
 }
 
-function successorWords(context: DescriptionContext, party: string, successor: string | null): Words {
+function successorWords({ present, names, chain }: DescriptionContext, party: string, successor: string | null): Words {
   if (successor === null) return { title: `delete the successor of ${quotedKey(party)}` };
   const fault = successorFault(party, successor);
   if (fault !== null) return { title: "set an invalid successor", fault };
+  const parties = administeringParties(chain.newest, names);
   const deleting = `below level ${SINCE.freeDeletions}, if ${successor} deletes many of these keys, quotas can shorten the history of all parties`;
   const notes = [
     `while ${party} is not a party, the keys and leases of its clients belong to ${successor}; no grant changes`,
-    ...((context.present?.state?.level ?? 0) < SINCE.freeDeletions ? [deleting] : []),
-    ...(partiesIn(context).includes(successor) ? [] : [`there is no party ${successor} now`]),
+    ...((present?.state?.level ?? 0) < SINCE.freeDeletions ? [deleting] : []),
+    ...(parties.includes(successor) ? [] : [`there is no party ${successor} now`]),
   ];
   return { title: `make ${successor} the successor of ${party}`, notes };
 }
 
-function partiesIn({ names, chain }: DescriptionContext): string[] {
-  return chain.newest.administrators.map((key) => partyOf(names.get(hex(key)) ?? ""));
-}
-
-function quotaWords(context: DescriptionContext, party: string, value: string | null): Words {
-  const { present, names } = context;
+function quotaWords({ present, names, chain }: DescriptionContext, party: string, value: string | null): Words {
   const bytes = quotaIn(party, value ?? "0");
   if (typeof bytes === "string") return { title: `change an invalid quota`, fault: value === null ? null : bytes };
   const which = party === EVERY_PARTY ? "the default quota" : `the quota of ${party}`;
   if (value === null) return { title: `delete ${which}` };
-  const parties = partiesIn(context);
+  const parties = administeringParties(chain.newest, names);
   const strangers = (present?.clients ?? [])
     .filter(({ id, write }) => write.length > 0 && !parties.includes(partyOf(names.get(id) ?? "?")))
     .map(({ id }) => shownName(names.get(id), id));

@@ -21,9 +21,13 @@ export interface NamedView {
   readonly names: ReadonlyMap<string, string>;
 }
 
-export function partyOfKey(names: NamedView["names"], key: string): string | null {
+export function partyOfKey(names: Pick<NamedView["names"], "get">, key: string): string | null {
   const name = names.get(key);
   return name === undefined ? null : partyOf(name);
+}
+
+export function administeringParties(view: View, names: Pick<NamedView["names"], "get">): string[] {
+  return view.administrators.flatMap((key) => partyOfKey(names, hex(key)) ?? []);
 }
 
 export function seatsOf({ members, administrators }: View): { role: string; key: string }[] {

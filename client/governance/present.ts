@@ -18,6 +18,7 @@ import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-
 import type { CallOptions } from "../base/kv-types.ts";
 import { namedClientsIn } from "./access.ts";
 import type { Access } from "./access-reads.ts";
+import type { AccessState } from "./access-state.ts";
 import { rangeOf, transitionOf } from "./after-steps.ts";
 import { type ClusterUsage, readUsage, type UsageSources } from "./consequences.ts";
 import { type PresentHistory, readHistory } from "./effects/history.ts";
@@ -68,11 +69,7 @@ export function asUnknown(error: unknown): null {
 /** Undefined if no step concerns keys, clients or the history. */
 export async function readPresent(
   sources: PresentSources,
-  {
-    steps,
-    level,
-    names,
-  }: { readonly steps: readonly Step[]; readonly level: number; readonly names: ReadonlyMap<string, string> },
+  { steps, level, names }: Pick<AccessState, "level" | "names"> & { readonly steps: readonly Step[] },
   wait: CallOptions,
 ): Promise<Present | undefined> {
   if (!steps.some(concernsAccess) && !steps.some(concernsHistory)) return undefined;

@@ -53,10 +53,10 @@ export function leaseWarnings(
   const todo = `to set an owned rule, ${JOINT_FIRST}; for other writes under a joint rule, use --no-compare`;
   const ruled = operations.flatMap((operation) => {
     const rule = ruleSetBy(operation);
-    const leased = rule && present?.of(rangeOfPrefix(rule.prefix))?.leased;
-    if (!leased || present.state?.rules.some(({ prefix, kind }) => prefix === rule.prefix && kind === rule.kind))
-      return [];
-    const text = leasedKeysText(present.state?.level ?? SINCE.rules, { kind: rule.kind, leased });
+    const found = rule && present?.of(rangeOfPrefix(rule.prefix));
+    if (!rule || !(found?.leased || found?.more)) return [];
+    if (present?.state?.rules.some(({ prefix, kind }) => prefix === rule.prefix && kind === rule.kind)) return [];
+    const text = leasedKeysText(present?.state?.level ?? SINCE.rules, { ...found, kind: rule.kind });
     return [`the rule covers the keys under ${quotedKey(rule.prefix)}, and ${text}`];
   });
   return [

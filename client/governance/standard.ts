@@ -12,7 +12,7 @@ import { isPartyName } from "../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import { partyGrant } from "../../protocol/governance/party-file.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
-import { OFFER_PREFIX, RESERVED_PREFIX } from "../../protocol/governance/rules.ts";
+import { isPolicyOrSuccessorKey, OFFER_PREFIX, RESERVED_PREFIX } from "../../protocol/governance/rules.ts";
 import { STATEMENTS } from "../../protocol/governance/statements.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { KEY_COUNT_TARGET, RELATIONS } from "../../protocol/store/store-commands.ts";
@@ -67,7 +67,8 @@ function isPlainWrite(write: JointWrite): boolean {
   const { conditions, operations } = write;
   const isPlain = (operation: JointOperation): boolean => {
     const range = rangeOf(operation);
-    if (reachesPolicy(range)) return operations.length === 1 && operation.type !== "deleteRange";
+    if (reachesPolicy(range) || isPolicyOrSuccessorKey(range.from))
+      return operations.length === 1 && operation.type !== "deleteRange";
     return operation.type !== "put" || !range.from.startsWith(RESERVED_PREFIX) || range.from.startsWith(OFFER_PREFIX);
   };
   const isKnown = conditions.every(({ target, relation }) => target <= KEY_COUNT_TARGET && relation < RELATIONS.length);
@@ -158,7 +159,9 @@ function joinerIn(crypto: Crypto, { changes, named, grant }: Parts, { view, name
   if (!change || !("member" in change) || !administrator || !third || !isPartyName(third.name)) return null;
   const { name } = third;
   // The party file, which proves that the keys are the party's own, is not in the proposal.
-  if (named.some(({ key }) => (names.has(key) ? names.get(key) !== name : seatKeysOf(view).includes(key)))) return null;
+  const holderOf = (key: string): string => partyOfKey(names, key) ?? key;
+  const seated = new Set(seatKeysOf(view).map(holderOf));
+  if (named.some(({ key }) => holderOf(key) !== name && seated.has(holderOf(key)))) return null;
   const client = grant && publicKeysFrom(grant.keys);
   return {
     name,

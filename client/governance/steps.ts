@@ -41,7 +41,7 @@ import {
 } from "../admin/administration.ts";
 import type { HistoryLimits } from "../base/kv-types.ts";
 import { type JointChange, jointStep } from "./joint-steps.ts";
-import { partyOfKey, seatKeysOf } from "./parties.ts";
+import { administeringParties, partyOfKey, seatKeysOf } from "./parties.ts";
 import { planOf } from "./plan.ts";
 import type { Present } from "./present.ts";
 
@@ -274,9 +274,7 @@ export function partySteps(crypto: Crypto, context: StepContext, change: PartyCh
 /** @throws QuorateError INVALID_ARGUMENT */
 function successorSteps({ view, names }: StepContext, { leaves, joins, successor }: PartyChange): Step[] {
   if (leaves === null || successor === undefined) return [];
-  const others = [...view.administrators.map((key) => partyOfKey(names, hex(key))), joins?.name].filter(
-    (party) => party && party !== leaves,
-  );
+  const others = [...administeringParties(view, names), joins?.name].filter((party) => party && party !== leaves);
   if (others.length === 0) throw invalid("the successor must be another party, but no other administrator has a name");
   if (!others.includes(successor))
     throw invalid(`the successor must be one of the other parties: ${[...new Set(others)].sort().join(", ")}`);

@@ -1,12 +1,14 @@
 /** What a standard proposal changes: one difference between now and its end (protocol section 11, "The effect"). */
+import { hex } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
 import type { Step } from "../../../protocol/governance/proposal.ts";
+import type { Reviewed } from "../access.ts";
 import { transitionOf } from "../after-steps.ts";
 import type { Description, Field } from "../description.ts";
 import type { Finding } from "../finding.ts";
-import { type NamedView, seatKeysOf, seatsOf } from "../parties.ts";
+import { seatKeysOf, seatsOf } from "../parties.ts";
 import { concernsAccess, concernsHistory, jointWriteIn, operationsIn, type Present } from "../present.ts";
 import { halfwayText } from "../shape-words.ts";
 import type { Shape } from "../standard.ts";
@@ -20,14 +22,10 @@ import { writeEffects } from "./writes.ts";
 
 export const EFFECTS_UNKNOWN = "EFFECTS_UNKNOWN";
 
-interface Proposed {
+interface Proposed extends Reviewed {
   readonly shape: Shape;
-  readonly steps: readonly Step[];
   /** One for each step. */
   readonly described: readonly Description[];
-  readonly before: NamedView;
-  readonly after: NamedView;
-  readonly level: number | null;
   readonly present: Present | null | undefined;
 }
 
@@ -106,13 +104,15 @@ function signedRights({ shape, described, after }: Proposed): Finding[] {
     : [...gains, { code: "RIGHTS_LOST", text: `${who} of ${shape.leaves} loses: all rights` }];
 }
 
-/** The keys that the proposal would trust for the first time. */
-export function keysToConfirm({ described, before, after: { view, names }, present }: Proposed): Field[] {
-  const known = new Set([...seatKeysOf(before.view), ...(present?.clients ?? []).map(({ id }) => id)]);
+/** The keys that the proposal would trust for the first time, or as a client with another name. */
+export function keysToConfirm({ shape, described, before, after: { view, names }, present }: Proposed): Field[] {
+  const staying = (present?.clients ?? []).filter(({ id }) => before.names.get(id) === names.get(id));
+  const known = new Set([...seatKeysOf(before.view), ...staying.map(({ id }) => id)]);
   const granted = described.flatMap(({ access }) =>
-    access && "client" in access && access.rights ? [{ role: "client", key: access.client }] : [],
+    access && "client" in access && access.rights ? access.client : [],
   );
-  return [...seatsOf(view), ...granted]
+  const clients = shape.type === "party" && shape.joins ? [hex(shape.joins.client)] : granted;
+  return [...seatsOf(view), ...clients.map((key) => ({ role: "client", key }))]
     .filter(({ key }) => !known.has(key))
     .map(({ role, key }) => ({ label: names.has(key) ? `${role} of ${names.get(key)}` : role, value: key }));
 }

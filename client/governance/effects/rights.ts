@@ -120,12 +120,14 @@ export function keptRightsWarnings({ before, after, renamed }: Transition): Find
 
 /** A name matters even where it gives no right yet: a grant may follow, its party may join, and in an open cluster no grant is needed. */
 export function nameEffects({ before, after, renamed }: Transition): Finding[] {
-  const [seats, has] = [seatKeysOf(after.view), permissionsIn(after)];
+  // The key of a new seat may really be a client's id.
+  const [seats, has] = [seatKeysOf((before.open ? before : after).view), permissionsIn(after)];
   return renamed
     .filter((key) => before.names.has(key) || !(seats.includes(key) || (has(key).rights && has(key).party)))
     .map((key) => {
       const outcome = after.names.has(key) ? `will be named ${after.names.get(key)}` : "will have no name";
-      return { code: "NAME", text: `key ${shownName(before.names.get(key), key)} ${outcome}` };
+      const acts = before.open && has(key).party ? `, so a client with this id acts for ${has(key).party}` : "";
+      return { code: "NAME", text: `key ${shownName(before.names.get(key), key)} ${outcome}${acts}` };
     });
 }
 

@@ -546,7 +546,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: a standard join names only new keys",
     foundBy: "test/unit/client/governance/standard.test.ts",
     file: "client/governance/standard.ts",
-    find: "names.get(key) !== name",
+    find: "holderOf(key) !== name",
     replace: "false",
   },
   {

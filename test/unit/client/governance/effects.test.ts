@@ -10,12 +10,15 @@ import { compare, op } from "../../../../client/kv/operations.ts";
 import { bytesOf, hex, latin1 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
-import { encodeNamedGrant } from "../../../../protocol/governance/party-access.ts";
+import { encodeNamedGrant, encodePartyRevocation } from "../../../../protocol/governance/party-access.ts";
 import type { Step } from "../../../../protocol/governance/proposal.ts";
+import { PRESENT_KEYS_MAX } from "../../../../protocol/governance/reads.ts";
 import { encodeStep } from "../../../../protocol/governance/statements.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { JOINT_WRITER } from "../../../../protocol/store/stamp.ts";
+import { memberFrom } from "../../protocol/view-fixture.ts";
 import { CLUSTER } from "../../service/fixtures.ts";
+import { idOf } from "../../service/record-fixture.ts";
 import {
   adding,
   type Granted,
@@ -81,6 +84,16 @@ test.each<[string, Step[]]>([
   ["two names for one key", [naming(LONER, "bob"), naming(LONER, "")]],
   ["a quota among other writes", [writing({ motd: "", ...quota("alice", 0) })]],
   ["a deleted range with rules", steps({ type: "write", do: [op.deleteRange({ prefix: "." })] })],
+  [
+    "an empty range that seems to delete a rule",
+    [
+      encodeStep("apply", {
+        type: "txn",
+        conditions: [],
+        operations: [{ type: "deleteRange", from: bytesOf(".quorate/rule/names/"), to: bytesOf(".") }],
+      }),
+    ],
+  ],
   ["a compaction behind another step", [MOTD, encodeStep("apply", { type: "compact", revision: 3 })]],
   ["a quota after an upgrade", [encodeStep("upgrade", 7), writing(quota("*", 1))]],
   ["a step that cannot be read", [{ type: "grant", body: bytesOf("?") }]],
@@ -401,4 +414,60 @@ describe("a proposal that adds an `owned` rule to a prefix", () => {
       expect((await proposed(withKeys(count, level), change)).warnings).toMatch(expected);
     },
   );
+});
+
+describe("a name for an existing client", () => {
+  const execute = (cluster: Shared, { type, body }: Step) => outcome(cluster.submit(cluster.signed(type, body)));
+
+  test.each([
+    ["", "own"],
+    ["", "none"],
+    ["guest", "own"],
+    ["erin/trial", "own"],
+  ] as const)(
+    "a join whose client is named %j and gets %s rights is standard, and lists that key to confirm",
+    async (name, clients) => {
+      const cluster = registry();
+      const { file, identities } = joiningParty("erin", 4, CLUSTER);
+      const client = idOf(identities.client);
+      execute(
+        cluster,
+        encodeStep("grant", { ...grantOf("spare", only("erin/")), keys: publicKeysBytes(identities.client) }),
+      );
+      cluster.name(client, name);
+      const { review } = await proposed(cluster, { type: "addParty", party: { file, clients } });
+      expect(review.risks).toEqual([]);
+      expect(review.keysToConfirm).toContainEqual({ label: "client of erin", value: hex(client) });
+    },
+  );
+
+  test("in an open cluster, the review shows that the name of a new replica's key also applies to a client", async () => {
+    const cluster = new Shared({}, { clients: "open" });
+    cluster.apply(rule("names/", "owned"));
+    cluster.run("bob", put("names/elm", ""));
+    const member = { ...memberFrom(4, keyOf("replica")), signKey: bytesOf(id("spare")) };
+    const { signed, effects } = await proposed(cluster, { type: "replace", id: 1, member, name: "bob" });
+    execute(cluster, signed.at(-1) as Step);
+    expect(cluster.tries("spare", put("names/elm", "taken"))).toEqual(["written"]);
+    expect(effects.join()).toContain("a client with this id acts for bob");
+  });
+
+  test("the review notes that a name older than its party's new keys revokes the client", async () => {
+    const cluster = registry();
+    execute(cluster, { type: "revoke", body: encodePartyRevocation({ party: "dave", except: id("dave") }) });
+    cluster.run("dave", adding("dave", "dave/new", only("names/")));
+    const step = naming("dave/new", "dave/shop");
+    const { review } = await proposed(cluster, step);
+    execute(cluster, step);
+    expect(cluster.tries("dave/new", put("names/ash", ""))).toEqual(["request NOT_PERMITTED"]);
+    expect(reviewLines(review).join()).toContain("can also revoke the client");
+  });
+});
+
+test("the review of a rule says that the leases of the keys beyond its limit are unchecked", async () => {
+  const cluster = registry();
+  for (let from = 0; from <= PRESENT_KEYS_MAX; from += 500)
+    cluster.submit(cluster.requestBy(LONER, ...Array.from({ length: 500 }, (_, at) => put(`log/${from + at}`, ""))));
+  const { warnings } = await proposed(cluster, { type: "rule", prefix: "log/", kind: "append" });
+  expect(warnings).toContain("any of them may have a lease");
 });
