@@ -302,6 +302,12 @@ export class SimulatedDisk {
     this.#media.delete("state");
   }
 
+  /** The journal lacks its copy of the view links, like one of release 0.5.0. */
+  loseViews(): void {
+    const journal = this.#media.get("journal");
+    if (journal) journal.views = null;
+  }
+
   #copyOf({ media, marked, keptHistory }: Contents): Contents {
     return { media: new Map([...media].map(([path, medium]) => [path, medium.copy()])), marked, keptHistory };
   }

@@ -55,6 +55,7 @@ it.each([
     // 4. X loses its state store, and with it the link. It reaches only B, which is still in view 0.
     x.crash({ keep: "all", linger: false });
     x.disk.loseState();
+    x.disk.loseViews();
     cut(world, x.number, a.number);
     healAgain();
     healClient();

@@ -62,6 +62,7 @@ describe("recovery after a membership (view) change", () => {
     const { world, machine } = await afterViewChange();
     await crashAfterJournaling(world, machine, { type: "regency", view: 1, regency: 1 });
     machine.disk.loseState();
+    machine.disk.loseViews();
     const others = world.machines.filter((other) => other !== machine);
     for (const other of others) other.pause();
     machine.start();
@@ -78,6 +79,7 @@ it("a replica that is stopped cleanly while it replays the end of a view abstain
   machine.stop(0);
   await runUntil(world, 20, () => machine.state === "down");
   machine.disk.loseState();
+  machine.disk.loseViews();
   world.onEffects = (at, effects) => {
     if (at === machine && effects.some(({ type }) => type === "decide")) machine.stop(0);
   };

@@ -428,6 +428,7 @@ describe("membership (view) changes under load", () => {
     const end = world.decided;
     last.crash({ keep: "all", linger: false });
     last.disk.loseState();
+    last.disk.loseViews();
     last.start();
     const views: number[] = [];
     const there = (): boolean => {
