@@ -205,11 +205,13 @@ describe("kv status", () => {
       { peers: [false, false, true].map((connected) => ({ connected })) },
       "2 of 4 replicas reach enough others",
     ],
-  ])("reports a quorum if one of four replicas has %s, and none if two do", async (_what, trouble, why) => {
+  ])("reports a quorum if one of four replicas has %s, and none if two do", async (what, trouble, why) => {
     answer = (replica) => good(replica, replica === 3 ? trouble : {});
     expect(await status()).toMatchObject({ code: 0, err: "" });
     answer = (replica) => good(replica, replica >= 2 ? trouble : {});
-    expect(await status()).toMatchObject({ code: 3, err: `kv: no quorum: ${why}, 3 are needed\n` });
+    const { code, err } = await status();
+    const wayOut = what === "a lost disk" ? [expect.stringMatching(/lost their journals.*kv snapshot save/)] : [];
+    expect([code, ...err.split("\n")]).toEqual([3, `kv: no quorum: ${why}, 3 are needed`, ...wayOut, ""]);
   });
 
   test("reports a replica that is not running or that answers with another replica's id", async () => {
