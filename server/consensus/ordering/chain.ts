@@ -23,7 +23,7 @@ import { excusedUs, fetchRetryUs } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { InputOf } from "../state/contract.ts";
 import type { Milestones } from "../state/milestones.ts";
-import { decidedRecord, learnedRecord } from "../state/records.ts";
+import { instanceRecord } from "../state/records.ts";
 import type { Regency } from "../state/regency.ts";
 import type { Start } from "../state/restart.ts";
 import {
@@ -378,7 +378,7 @@ export class Chain {
     const record: LastRecord = { digest: candidate.digest, certification: null, certified: true, durable: false };
     running.lastRecord = record;
     const place = { view: this.#context.view.id, regency: this.#regency.number };
-    const journaled = certificate ? learnedRecord(candidate, certificate) : decidedRecord(place, candidate);
+    const journaled = instanceRecord(certificate ?? place, candidate, certificate);
     this.#context.journal([journaled], () => this.#onDecisionJournaled(running, record, certificate));
   }
 

@@ -15,7 +15,7 @@ import { assert } from "../../../protocol/base/errors.ts";
 import { writeStatement } from "../../../protocol/ordering/messages.ts";
 import { leaderOf } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "../state/context.ts";
-import { acceptMessage, acceptRecord, writeChecks } from "../state/records.ts";
+import { acceptMessage, certificateOf, instanceRecord, writeChecks } from "../state/records.ts";
 import type {
   BatchProposal,
   Candidate,
@@ -195,7 +195,7 @@ export class Voting {
     const place = { view: this.#context.view.id, regency: round.regency };
     const lastRecord: LastRecord = { digest: candidate.digest, certification, certified: true, durable: false };
     running.lastRecord = lastRecord;
-    this.#context.journal([acceptRecord(place, candidate, certification.votes)], () => {
+    this.#context.journal([instanceRecord(place, candidate, certificateOf(place, certification))], () => {
       certification.journaled = true;
       lastRecord.durable = true;
       this.#chain.journaled(running);

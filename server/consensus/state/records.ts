@@ -9,7 +9,6 @@ import {
 import type { CoreContext } from "./context.ts";
 import type { CoreRecord, SignatureCheck } from "./contract.ts";
 import type { Candidate, Certification } from "./running-instance.ts";
-import type { Vote } from "./votes.ts";
 
 interface ViewAndRegency {
   readonly view: number;
@@ -24,30 +23,13 @@ export function certificateOf(
   return { view, regency, instance, digest, votes: signed };
 }
 
-/** The record that must be on disk before the ACCEPT is sent. */
-export function acceptRecord(
+/** With a certificate, even a peer's, this is an *accept record*. Without one, it states only that the batch is decided. */
+export function instanceRecord(
   { view, regency }: ViewAndRegency,
-  candidate: Candidate,
-  votes: readonly Vote[],
+  { digest, batchDigest, bytes, batch: { instance } }: Candidate,
+  certificate: Certificate | null,
 ): CoreRecord {
-  const { digest, batchDigest, bytes, batch } = candidate;
-  const { instance } = batch;
-  const certificate = certificateOf({ view, regency }, { instance, digest, votes });
   return { type: "instance", view, regency, instance, digest, batchDigest, batch: bytes, certificate };
-}
-
-/** A record without a certificate: it states only that the batch is decided. */
-export function decidedRecord({ view, regency }: ViewAndRegency, candidate: Candidate): CoreRecord {
-  const { digest, batchDigest, bytes, batch } = candidate;
-  const { instance } = batch;
-  return { type: "instance", view, regency, instance, digest, batchDigest, batch: bytes, certificate: null };
-}
-
-/** A decided batch with a valid certificate from a peer is equivalent to a local accept record. */
-export function learnedRecord(candidate: Candidate, certificate: Certificate): CoreRecord {
-  const { digest, batchDigest, bytes, batch } = candidate;
-  const { view, regency } = certificate;
-  return { type: "instance", view, regency, instance: batch.instance, digest, batchDigest, batch: bytes, certificate };
 }
 
 export function acceptMessage(

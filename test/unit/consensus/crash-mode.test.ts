@@ -5,7 +5,7 @@
 
 import { describe, expect, it } from "vitest";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
-import { acceptRecord } from "../../../server/consensus/state/records.ts";
+import { certificateOf, instanceRecord } from "../../../server/consensus/state/records.ts";
 import { decidedInstance } from "../../../server/consensus/state/restart.ts";
 import { keepersOf, selected, stopDataChecks } from "../../../server/consensus/state/selection.ts";
 import { CoreCluster, copyOfDisk, type SimulatedReplica } from "../../simulation/core-cluster.ts";
@@ -342,7 +342,8 @@ describe("leader change in crash mode", () => {
   it("a STOPDATA that reports an accepted batch without signed votes is valid, unlike in Byzantine mode", () => {
     const place = { view: 0, regency: 0 };
     const candidate = { digest: GENESIS, batchDigest: GENESIS, bytes: new Uint8Array(), batch: { instance: 1 } };
-    const made = acceptRecord(place, candidate as never, []);
+    const votes = { instance: candidate.batch.instance, digest: candidate.digest, votes: [] };
+    const made = instanceRecord(place, candidate as never, certificateOf(place, votes));
     const certificate = made.type === "instance" ? made.certificate : null;
     if (!certificate) throw new Error("no accept record");
     const data = { replica: 0, record: certificate, signature: new Uint8Array(64) };
