@@ -11,7 +11,7 @@ import type { Request } from "../../protocol/ordering/request.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { OpenStorage, Storage } from "../../storage/base/contract.ts";
 import type { ConsensusOptions } from "../consensus/state/contract.ts";
-import type { Start } from "../consensus/state/restart.ts";
+import type { Start } from "../consensus/agreement/restart.ts";
 import type { Gateway, TimedLinks } from "../network/base/contract.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";

@@ -3,7 +3,7 @@
  * write that records it may fail, and the peer may be gone later, so the next stage writes the record first.
  */
 import type { Storage } from "../../storage/base/contract.ts";
-import { UNBOUNDED } from "../consensus/state/restart.ts";
+import { UNBOUNDED } from "../consensus/agreement/restart.ts";
 import type { LastingAlarms } from "../health/lasting-alarms.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 

@@ -17,7 +17,7 @@ import { copyStores } from "../../storage/directory/copy.ts";
 import { openStorage } from "../../storage/directory/on-disk.ts";
 import { historySegment } from "../archive/log-server.ts";
 import type { ServerConfig } from "../config.ts";
-import { decidedInstance } from "../consensus/state/restart.ts";
+import { decidedInstance } from "../consensus/agreement/restart.ts";
 import { Views } from "../membership/views.ts";
 import { loadExecutor } from "../replica/load.ts";
 import { replay } from "../replica/recover.ts";

@@ -2,7 +2,7 @@
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { Journal } from "../../storage/base/contract.ts";
-import { type Forgotten, forgottenFrom } from "../consensus/state/restart.ts";
+import { type Forgotten, forgottenFrom } from "../consensus/agreement/restart.ts";
 
 /**
  * Returns what the replica has still forgotten in `view`, where recovery normally starts over. But a view with f = 0 may need every member to

@@ -10,7 +10,7 @@ import type { Request } from "../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Storage } from "../../storage/base/contract.ts";
 import type { ConsensusOptions } from "../consensus/state/contract.ts";
-import type { Start } from "../consensus/state/restart.ts";
+import type { Start } from "../consensus/agreement/restart.ts";
 import type { Views } from "../membership/views.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";

@@ -6,7 +6,7 @@
  */
 
 import { decidedBy, type Link } from "../../protocol/membership/view-chain.ts";
-import type { Ordering } from "../consensus/ordering/ordering.ts";
+import type { Ordering } from "../consensus/agreement/ordering.ts";
 import type { CoreContext } from "../consensus/state/context.ts";
 import type { Listener } from "../consensus/state/listener.ts";
 import type { CatchUp } from "../recovery/catch-up.ts";

@@ -13,7 +13,7 @@ import { certificateChecks, isVerified } from "../../protocol/ordering/certifica
 import type { Certificate } from "../../protocol/ordering/messages.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { InstanceRecord, Journal, JournalSummary, Storage } from "../../storage/base/contract.ts";
-import { decidedInstance, regenciesIn, type Start, startOf } from "../consensus/state/restart.ts";
+import { decidedInstance, regenciesIn, type Start, startOf } from "../consensus/agreement/restart.ts";
 import type { Executor } from "../service/executor.ts";
 import { type IndexUse, type LoadOptions, loadWithSavedIndex } from "./load.ts";
 import { settledFrom } from "./settled.ts";

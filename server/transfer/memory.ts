@@ -8,8 +8,8 @@ import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Storage } from "../../storage/base/contract.ts";
-import { regenciesIn } from "../consensus/state/restart.ts";
-import { isNewer } from "../consensus/state/selection.ts";
+import { regenciesIn } from "../consensus/agreement/restart.ts";
+import { isNewer } from "../consensus/agreement/selection.ts";
 import { acceptedIn } from "../replica/recover.ts";
 
 export type Memory = (asker: ReplicaId) => MessageOf<"OFFER">;

@@ -12,7 +12,7 @@ import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
 import { encodeEnvelope, type Request } from "../../protocol/ordering/request.ts";
 import { faultsTolerated, type Mode, type View, viewOf } from "../../protocol/ordering/view.ts";
 import type { Authentication, CoreRecord, JournaledInstance } from "../../server/consensus/state/contract.ts";
-import { decidedInstance, type Forgotten, type Start, startOf } from "../../server/consensus/state/restart.ts";
+import { decidedInstance, type Forgotten, type Start, startOf } from "../../server/consensus/agreement/restart.ts";
 import { Core } from "../../server/replica/core.ts";
 import { UNMEASURED_LINKS } from "../support/core-options.ts";
 import { fastCrypto, fastPublicKey } from "./fast-crypto.ts";

@@ -8,7 +8,7 @@
 import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
-import { allowsEarly } from "../../server/consensus/ordering/proposal.ts";
+import { allowsEarly } from "../../server/consensus/agreement/proposal.ts";
 import { AgreementChecker } from "./checkers/agreement.ts";
 import type { RunObserver } from "./checkers/events.ts";
 import { Stall } from "./contract.ts";

@@ -12,7 +12,7 @@ import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { SMALL_BYTES } from "../deadlines/timing.ts";
-import type { Ordering } from "../ordering/ordering.ts";
+import type { Ordering } from "../agreement/ordering.ts";
 import { PUSHED_BYTES_MAX } from "../queue/confirmation.ts";
 import { keepNewest } from "../queue/holders.ts";
 import type { PendingRequest, RequestQueue } from "../queue/request-queue.ts";

@@ -19,7 +19,7 @@ import { decodeEnvelope, decodeRequest, type Request } from "../../../protocol/o
 import { spaceReportIn } from "../../../protocol/ordering/space-report.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
-import type { Ordering } from "../ordering/ordering.ts";
+import type { Ordering } from "../agreement/ordering.ts";
 import type { PendingRequest } from "../queue/client-queue.ts";
 import { type Holders, keepNewest } from "../queue/holders.ts";
 import type { Source } from "../queue/quotas.ts";

@@ -11,7 +11,7 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
-import type { Ordering } from "../ordering/ordering.ts";
+import type { Ordering } from "../agreement/ordering.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Vouching } from "./vouching.ts";
 

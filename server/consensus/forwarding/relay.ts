@@ -7,12 +7,12 @@
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
-import type { Ordering } from "../ordering/ordering.ts";
+import type { Ordering } from "../agreement/ordering.ts";
 import type { PendingRequest } from "../queue/client-queue.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
-import type { Regency } from "../state/regency.ts";
+import type { Regency } from "../agreement/regency.ts";
 import type { Forwarding } from "./forwarding.ts";
 import { forwardedBytes } from "./turns.ts";
 

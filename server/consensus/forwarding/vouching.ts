@@ -13,12 +13,12 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { Ordering } from "../ordering/ordering.ts";
+import type { Ordering } from "../agreement/ordering.ts";
 import { type Holders, keepNewest } from "../queue/holders.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
-import type { BatchProposal } from "../state/running-instance.ts";
+import type { BatchProposal } from "../agreement/running-instance.ts";
 
 /** After a member sends an ASK, it is notified of newly authenticated requests for this long. */
 const ASK_LASTS_US = 1_000_000;

@@ -11,7 +11,7 @@ import type { Reason } from "../deadlines/reasons.ts";
 import { SLOWNESS_KEPT_TIMES, TIMES_T } from "../deadlines/timing.ts";
 import type { Caution } from "../forwarding/caution.ts";
 import type { Vouching } from "../forwarding/vouching.ts";
-import type { Ordering } from "../ordering/ordering.ts";
+import type { Ordering } from "../agreement/ordering.ts";
 import type { WakeTime } from "../ordering/wake-time.ts";
 import { fetchTimeUs } from "../queue/confirmation.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
@@ -19,11 +19,11 @@ import { diskAllowanceUs, distanceAllowanceUs, transferOf } from "../state/allow
 import type { CoreContext } from "../state/context.ts";
 import { KEPT_TIMES, SLOWNESS_US_MAX } from "../state/journal-writes.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
-import type { Regency } from "../state/regency.ts";
+import type { Regency } from "../agreement/regency.ts";
 import { Inclusion } from "../suspicion/inclusion.ts";
 import type { Suspicion, Waiting } from "../suspicion/suspicion.ts";
 import type { PreVote } from "./pre-vote.ts";
-import type { Synchronization } from "./synchronization.ts";
+import type { Synchronization } from "../agreement/synchronization.ts";
 
 export interface Watched {
   readonly queue: RequestQueue;

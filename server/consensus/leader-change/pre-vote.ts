@@ -15,8 +15,8 @@ import { TIMES_T } from "../deadlines/timing.ts";
 import { ALIVE_HEARTBEATS } from "../ordering/elapsed-time.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
-import type { Regency } from "../state/regency.ts";
-import type { Synchronization } from "./synchronization.ts";
+import type { Regency } from "../agreement/regency.ts";
+import type { Synchronization } from "../agreement/synchronization.ts";
 
 export interface PreVoteParts {
   readonly regency: Pick<Regency, "number">;

@@ -8,9 +8,9 @@ import type { RequestQueue } from "../queue/request-queue.ts";
 import { diskAllowanceUs, roundTripUs, transferOf } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance } from "../state/listener.ts";
-import type { RunningInstance } from "../state/running-instance.ts";
+import type { RunningInstance } from "../agreement/running-instance.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
-import type { Chain } from "./chain.ts";
+import type { Chain } from "../agreement/chain.ts";
 
 export class LeaderDelays {
   readonly #context: CoreContext;

@@ -9,7 +9,7 @@
  */
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "../state/context.ts";
-import type { Chain } from "./chain.ts";
+import type { Chain } from "../agreement/chain.ts";
 
 const BYTES_MIN = 64 * 1024;
 /** An attempt fails if it takes longer than this fraction of the normal duration. */

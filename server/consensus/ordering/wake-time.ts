@@ -16,7 +16,7 @@
  */
 import type { CoreContext } from "../state/context.ts";
 import { ALIVE_HEARTBEATS } from "./elapsed-time.ts";
-import type { Ordering } from "./ordering.ts";
+import type { Ordering } from "../agreement/ordering.ts";
 
 /** Later times need no timer yet, because every heartbeat triggers a tick. They could also overflow a timer. */
 const TIMER_MS_MAX = 60_000;

@@ -9,7 +9,7 @@ import { SMALL_BYTES } from "../deadlines/timing.ts";
 import type { CoreContext } from "./context.ts";
 import { SLOWNESS_US_MAX } from "./journal-writes.ts";
 import { lowerMedian } from "./median.ts";
-import { BATCH_FETCH_RETRY_US, type Candidate, type RunningInstance } from "./running-instance.ts";
+import { BATCH_FETCH_RETRY_US, type Candidate, type RunningInstance } from "../agreement/running-instance.ts";
 
 /** Disk syncs allowed per instance: a write may wait for the previous one, and a quorum's disks vary in speed. */
 const SYNCS = 3;

@@ -30,7 +30,7 @@ import type {
 import { JournalWrites } from "./journal-writes.ts";
 import { Repeats } from "./link-budget.ts";
 import type { Listener } from "./listener.ts";
-import { SentVotes } from "./sent-votes.ts";
+import { SentVotes } from "../agreement/sent-votes.ts";
 
 /** The only messages that a non-member may send. */
 const OBSERVERS_SAY: ReadonlySet<Message["type"]> = new Set(["FETCH_BATCH", "FETCH_HISTORY", "FETCH_OFFER", "BATCH"]);

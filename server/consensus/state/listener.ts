@@ -7,7 +7,7 @@ import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { Progress } from "../../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Reason } from "../deadlines/reasons.ts";
-import type { BatchProposal } from "./running-instance.ts";
+import type { BatchProposal } from "../agreement/running-instance.ts";
 
 /** A decided instance, as a measurement of the leader that proposed it. */
 export interface LedInstance {

@@ -79,7 +79,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "availability",
     rule: "5: a new leader waits only briefly for one source of the selected batch",
     foundBy: "test/simulation/tests/longest-wait.test.ts",
-    file: "server/consensus/ordering/chain.ts",
+    file: "server/consensus/agreement/chain.ts",
     find: "this.acting === self && nowUs - atUs",
     replace: "false && nowUs - atUs",
   },

@@ -1,7 +1,7 @@
 /** Bugs of replicas that have forgotten something. Those with a seed also have a directed test, which the search must not need. */
 import type { Mutation } from "../mutation.ts";
 
-const RECOVERY = "server/consensus/ordering/vote-recovery.ts";
+const RECOVERY = "server/consensus/agreement/vote-recovery.ts";
 
 export const BUGS: readonly Mutation[] = [
   {
@@ -18,12 +18,12 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "4, restart rules: a clean stop permits no SYNC in its regency",
     foundBy: { suite: "recovery", seed: 13 },
-    file: "server/consensus/ordering/permission.ts",
+    file: "server/consensus/agreement/permission.ts",
     find: "Math.max(this.#startRegency, this.#voteRecovery.recoveredIn)",
     replace: "Math.max(this.#forgetful ? this.#startRegency : 0, this.#voteRecovery.recoveredIn)",
     also: [
       {
-        file: "server/consensus/leader-change/stop-data-collector.ts",
+        file: "server/consensus/agreement/stop-data-collector.ts",
         find: "this.#onGathered = onGathered;",
         replace: "this.#onGathered = onGathered; this.begin();",
       },
@@ -105,7 +105,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "durability",
     rule: "4.3: a certificate does not replace an accept record whose batch was decided meanwhile",
     foundBy: "test/unit/consensus/ordering/late-certificate.test.ts",
-    file: "server/consensus/ordering/voting.ts",
+    file: "server/consensus/agreement/voting.ts",
     find: "running === this.#chain.running && running.lastRecord",
     replace: "running.lastRecord",
   },
@@ -141,7 +141,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "4.4: only the ACCEPTs of members count, also after a restart",
     foundBy: "test/unit/consensus/ordering/forgetting.test.ts",
-    file: "server/consensus/ordering/own-messages.ts",
+    file: "server/consensus/agreement/own-messages.ts",
     find: "this.#context.observes || ",
     replace: "",
   },

@@ -131,7 +131,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "9.9: below level 6, a proposal with QBT4 is invalid",
     foundBy: "test/unit/consensus/ordering/elapsed-time.test.ts",
-    file: "server/consensus/ordering/proposal.ts",
+    file: "server/consensus/agreement/proposal.ts",
     find: "< SINCE.elapsedTime",
     replace: "< 0",
   },

@@ -5,7 +5,7 @@
 import { encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Certificate, Message, StopData } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import { selected, synchronizerOf } from "../../../server/consensus/state/selection.ts";
+import { selected, synchronizerOf } from "../../../server/consensus/agreement/selection.ts";
 import type { Outgoing } from "../contract.ts";
 import type { KnownBatch } from "./guild.ts";
 import { type Liar, sendTo, someOf, type Tactic } from "./tactic.ts";

@@ -2,7 +2,7 @@
 /** A replica that loses data after a view change must not contradict its votes in the new view (protocol sections 4 and 7). */
 
 import { describe, expect, it } from "vitest";
-import type { Forgotten } from "../../../server/consensus/state/restart.ts";
+import type { Forgotten } from "../../../server/consensus/agreement/restart.ts";
 import type { JournalRecord, Storage } from "../../../storage/base/contract.ts";
 import { Administrator, addressAt } from "../administration.ts";
 import type { Machine } from "../machine.ts";

@@ -5,9 +5,9 @@
 
 import { describe, expect, it } from "vitest";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
-import { certificateOf, instanceRecord } from "../../../server/consensus/state/records.ts";
-import { decidedInstance } from "../../../server/consensus/state/restart.ts";
-import { keepersOf, selected, stopDataChecks } from "../../../server/consensus/state/selection.ts";
+import { certificateOf, instanceRecord } from "../../../server/consensus/agreement/records.ts";
+import { decidedInstance } from "../../../server/consensus/agreement/restart.ts";
+import { keepersOf, selected, stopDataChecks } from "../../../server/consensus/agreement/selection.ts";
 import { CoreCluster, copyOfDisk, type SimulatedReplica } from "../../simulation/core-cluster.ts";
 import { coreView, GENESIS } from "../../simulation/core-replica.ts";
 import { searched } from "../../support/soak.ts";

@@ -171,7 +171,7 @@ describe("source code layering", () => {
     expect(imports(text)).toEqual(["./a.ts", "../b.ts", "./c.ts", "./d.ts", "./e.ts"]);
     expect(violations('import { x } from "../../storage/base/contract.ts";', "client/kv/kv.ts")).toHaveLength(1);
     expect(
-      violations('import { x } from "../../ports/clock.ts";', "server/consensus/ordering/ordering.ts"),
+      violations('import { x } from "../../ports/clock.ts";', "server/consensus/agreement/ordering.ts"),
     ).toHaveLength(1);
     expect(violations('import { x } from "../apps/etcd/store.ts";', "cli/main.ts")).toHaveLength(1);
     expect(violations('import { x } from "../etcd/index.ts";', "apps/mirror/routes.ts")).toHaveLength(1);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
-import { Stops } from "../../../../server/consensus/leader-change/synchronization.ts";
+import { Stops } from "../../../../server/consensus/agreement/synchronization.ts";
 import { coreView } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
 

@@ -9,7 +9,7 @@ import {
   historyDigest,
 } from "../../../../protocol/ordering/batch.ts";
 import type { Message, MessageOf } from "../../../../protocol/ordering/messages.ts";
-import { Permission } from "../../../../server/consensus/ordering/permission.ts";
+import { Permission } from "../../../../server/consensus/agreement/permission.ts";
 import {
   CLUSTER,
   type ClusterOptions,

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { type Equivocation, type MessageOf, writeStatement } from "../../../../protocol/ordering/messages.ts";
-import { CHECKS_PER_WINDOW, REPORTED_PAUSE_US } from "../../../../server/consensus/ordering/equivocations.ts";
+import { CHECKS_PER_WINDOW, REPORTED_PAUSE_US } from "../../../../server/consensus/agreement/equivocations.ts";
 import { possibleOnFullDisk } from "../../../../server/replica/full-disk.ts";
 import { CLUSTER, CoreCluster, type SimulatedReplica, signerOf } from "../../../simulation/core-cluster.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";

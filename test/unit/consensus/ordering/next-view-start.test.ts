@@ -1,6 +1,6 @@
 /** What a start in a later view remembers of the ones before (protocol sections 4 and 7). */
 import { describe, expect, it } from "vitest";
-import { forgottenFrom, startInView } from "../../../../server/consensus/state/restart.ts";
+import { forgottenFrom, startInView } from "../../../../server/consensus/agreement/restart.ts";
 import { GENESIS } from "../../../simulation/core-replica.ts";
 
 const LAST = { instance: 9, digest: GENESIS, timestampMs: 0 };

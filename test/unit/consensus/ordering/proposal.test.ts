@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { isRejection } from "../../../../protocol/base/errors.ts";
 import { encodeBatch, hashBatch } from "../../../../protocol/ordering/batch.ts";
 import { decodeRequest, encodeRequest, type Request } from "../../../../protocol/ordering/request.ts";
-import { candidateOf } from "../../../../server/consensus/ordering/proposal.ts";
+import { candidateOf } from "../../../../server/consensus/agreement/proposal.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import type { CoreContext } from "../../../../server/consensus/state/context.ts";
 import { CLUSTER, ENVELOPE, GENESIS } from "../../../simulation/core-cluster.ts";

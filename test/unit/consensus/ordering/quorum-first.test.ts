@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import type { Chain } from "../../../../server/consensus/ordering/chain.ts";
+import type { Chain } from "../../../../server/consensus/agreement/chain.ts";
 import { QuorumFirst } from "../../../../server/consensus/ordering/quorum-first.ts";
 import type { CoreContext } from "../../../../server/consensus/state/context.ts";
 

@@ -13,7 +13,7 @@ import {
   selected,
   stopDataChecks,
   synchronizerOf,
-} from "../../../../server/consensus/state/selection.ts";
+} from "../../../../server/consensus/agreement/selection.ts";
 import { signerOf } from "../../../simulation/core-cluster.ts";
 import { coreView } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";

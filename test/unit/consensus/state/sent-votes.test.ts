@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
-import { SentVotes } from "../../../../server/consensus/state/sent-votes.ts";
+import { SentVotes } from "../../../../server/consensus/agreement/sent-votes.ts";
 
 type Type = "PROPOSE" | "WRITE" | "ACCEPT" | "SIGNED_ACCEPT" | "SYNC";
 

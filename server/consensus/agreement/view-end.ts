@@ -13,8 +13,8 @@ import type { Link } from "../../../protocol/membership/view-chain.ts";
 import { acceptStatement, type MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "../state/context.ts";
-import type { Candidate } from "../state/running-instance.ts";
-import { VoteBox } from "../state/votes.ts";
+import type { Candidate } from "./running-instance.ts";
+import { VoteBox } from "./votes.ts";
 
 type SignedAccept = MessageOf<"SIGNED_ACCEPT">;
 

@@ -15,7 +15,7 @@ import { assert } from "../../../protocol/base/errors.ts";
 import { writeStatement } from "../../../protocol/ordering/messages.ts";
 import { leaderOf } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "../state/context.ts";
-import { acceptMessage, certificateOf, instanceRecord, writeChecks } from "../state/records.ts";
+import { acceptMessage, certificateOf, instanceRecord, writeChecks } from "./records.ts";
 import type {
   BatchProposal,
   Candidate,
@@ -23,7 +23,7 @@ import type {
   LastRecord,
   RunningInstance,
   VotingRound,
-} from "../state/running-instance.ts";
+} from "./running-instance.ts";
 import type { Chain } from "./chain.ts";
 import type { OwnMessages } from "./own-messages.ts";
 import type { Permission } from "./permission.ts";

@@ -6,14 +6,14 @@ import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import { roundTripUs } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
-import type { Regency } from "../state/regency.ts";
-import { Batching, type Taken } from "./batching.ts";
-import { type Capacity, capacityOf } from "./capacity.ts";
+import type { Regency } from "./regency.ts";
+import { Batching, type Taken } from "../ordering/batching.ts";
+import { type Capacity, capacityOf } from "../ordering/capacity.ts";
 import type { Chain } from "./chain.ts";
 import type { OwnMessages } from "./own-messages.ts";
 import type { Permission } from "./permission.ts";
 import { trustedProposal } from "./proposal.ts";
-import { QuorumFirst } from "./quorum-first.ts";
+import { QuorumFirst } from "../ordering/quorum-first.ts";
 
 interface ProposerParts {
   readonly queue: RequestQueue;

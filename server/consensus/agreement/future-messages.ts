@@ -5,7 +5,7 @@
 import { FUTURE_BYTES_PER_SENDER_MAX, FUTURE_MESSAGES_PER_SENDER_MAX } from "../../../protocol/base/limits.ts";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { Accept } from "../state/running-instance.ts";
+import type { Accept } from "./running-instance.ts";
 
 export type OrderingMessage = MessageOf<"PROPOSE"> | MessageOf<"WRITE"> | Accept;
 

@@ -18,10 +18,10 @@ import { type MessageOf, writeStatement } from "../../../protocol/ordering/messa
 import { memberOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
-import type { Milestones } from "../state/milestones.ts";
-import { type Regency, reachFrom } from "../state/regency.ts";
-import { type Forgotten, type Start, UNBOUNDED } from "../state/restart.ts";
-import { isNewer } from "../state/selection.ts";
+import type { Milestones } from "./milestones.ts";
+import { type Regency, reachFrom } from "./regency.ts";
+import { type Forgotten, type Start, UNBOUNDED } from "./restart.ts";
+import { isNewer } from "./selection.ts";
 import { viewAfter } from "./proposal.ts";
 
 type Offer = MessageOf<"OFFER">;

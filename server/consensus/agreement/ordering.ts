@@ -20,23 +20,23 @@ import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
-import type { Milestones } from "../state/milestones.ts";
-import { certificateOf } from "../state/records.ts";
-import type { Regency } from "../state/regency.ts";
-import type { Start } from "../state/restart.ts";
+import type { Milestones } from "./milestones.ts";
+import { certificateOf } from "./records.ts";
+import type { Regency } from "./regency.ts";
+import type { Start } from "./restart.ts";
 import {
   type BatchProposal,
   type Candidate,
   type Certification,
   type RunningInstance,
   VotingRound,
-} from "../state/running-instance.ts";
-import type { VoteBox } from "../state/votes.ts";
+} from "./running-instance.ts";
+import type { VoteBox } from "./votes.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
 import { Chain } from "./chain.ts";
 import { Equivocations } from "./equivocations.ts";
 import { FutureMessages, type OrderingMessage } from "./future-messages.ts";
-import { LeaderDelays } from "./leader-delays.ts";
+import { LeaderDelays } from "../ordering/leader-delays.ts";
 import { OwnMessages } from "./own-messages.ts";
 import { Permission } from "./permission.ts";
 import {

@@ -17,11 +17,11 @@ import {
   stopDataStatement,
 } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { Ordering } from "../ordering/ordering.ts";
+import type { Ordering } from "./ordering.ts";
 import { roundTripUs } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
-import type { Regency } from "../state/regency.ts";
-import { checkable, keepersOf, selected, synchronizerOf } from "../state/selection.ts";
+import type { Regency } from "./regency.ts";
+import { checkable, keepersOf, selected, synchronizerOf } from "./selection.ts";
 
 /** Minimum interval between SYNCs sent to one member, and between SYNCs for higher regencies accepted from one member. */
 export const SYNC_INTERVAL_US = 200_000;

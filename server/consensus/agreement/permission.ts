@@ -20,9 +20,9 @@
 
 import { SINCE } from "../../../protocol/base/levels.ts";
 import type { CoreContext } from "../state/context.ts";
-import type { Regency } from "../state/regency.ts";
-import type { Start } from "../state/restart.ts";
-import type { RunningInstance, VotingRound } from "../state/running-instance.ts";
+import type { Regency } from "./regency.ts";
+import type { Start } from "./restart.ts";
+import type { RunningInstance, VotingRound } from "./running-instance.ts";
 import type { Chain } from "./chain.ts";
 import { allowsEarly } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";

@@ -22,10 +22,10 @@ import type { RequestQueue } from "../queue/request-queue.ts";
 import { excusedUs, fetchRetryUs } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { InputOf } from "../state/contract.ts";
-import type { Milestones } from "../state/milestones.ts";
-import { instanceRecord } from "../state/records.ts";
-import type { Regency } from "../state/regency.ts";
-import type { Start } from "../state/restart.ts";
+import type { Milestones } from "./milestones.ts";
+import { instanceRecord } from "./records.ts";
+import type { Regency } from "./regency.ts";
+import type { Start } from "./restart.ts";
 import {
   BATCH_FETCH_RETRY_US,
   type BatchFetch,
@@ -34,10 +34,10 @@ import {
   type LastRecord,
   nextFetch,
   RunningInstance,
-} from "../state/running-instance.ts";
-import { synchronizerOf } from "../state/selection.ts";
-import { AgreedTime } from "./agreed-time.ts";
-import { ElapsedTime } from "./elapsed-time.ts";
+} from "./running-instance.ts";
+import { synchronizerOf } from "./selection.ts";
+import { AgreedTime } from "../ordering/agreed-time.ts";
+import { ElapsedTime } from "../ordering/elapsed-time.ts";
 import { allowsEarly, candidateOf, type Known, viewAfter } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
 

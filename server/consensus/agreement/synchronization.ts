@@ -19,13 +19,13 @@ import { type Message, type MessageOf, statusStatement } from "../../../protocol
 import { memberOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import type { Caution } from "../forwarding/caution.ts";
-import type { Ordering } from "../ordering/ordering.ts";
+import type { Ordering } from "./ordering.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
-import { type Regency, reachFrom } from "../state/regency.ts";
-import type { Start } from "../state/restart.ts";
-import { checkable, selected, synchronizerOf } from "../state/selection.ts";
+import { type Regency, reachFrom } from "./regency.ts";
+import type { Start } from "./restart.ts";
+import { checkable, selected, synchronizerOf } from "./selection.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
 import {
   type HistorySource,

@@ -4,15 +4,15 @@
  *
  * Invariant: no peer gets the same answer more often than a correct replica would ask for it, because answers are large.
  */
-import type { Digest } from "../../protocol/base/bytes.ts";
-import type { MessageOf } from "../../protocol/ordering/messages.ts";
-import type { ReplicaId } from "../../protocol/ordering/view.ts";
-import type { Synchronization } from "./leader-change/synchronization.ts";
-import type { Ordering } from "./ordering/ordering.ts";
-import type { VoteRecovery } from "./ordering/vote-recovery.ts";
-import type { CoreContext } from "./state/context.ts";
-import type { OfferFacts } from "./state/contract.ts";
-import { BATCH_FETCH_RETRY_US } from "./state/running-instance.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import type { MessageOf } from "../../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { Synchronization } from "./synchronization.ts";
+import type { Ordering } from "./ordering.ts";
+import type { VoteRecovery } from "./vote-recovery.ts";
+import type { CoreContext } from "../state/context.ts";
+import type { OfferFacts } from "../state/contract.ts";
+import { BATCH_FETCH_RETRY_US } from "./running-instance.ts";
 
 const OFFER_INTERVAL_US = 100_000;
 

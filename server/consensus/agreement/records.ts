@@ -6,8 +6,8 @@ import {
   statusStatement,
   writeStatement,
 } from "../../../protocol/ordering/messages.ts";
-import type { CoreContext } from "./context.ts";
-import type { CoreRecord, SignatureCheck } from "./contract.ts";
+import type { CoreContext } from "../state/context.ts";
+import type { CoreRecord, SignatureCheck } from "../state/contract.ts";
 import type { Candidate, Certification } from "./running-instance.ts";
 
 interface ViewAndRegency {

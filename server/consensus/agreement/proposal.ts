@@ -29,7 +29,7 @@ import type { View } from "../../../protocol/ordering/view.ts";
 import { isSigned, type RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { SignatureCheck } from "../state/contract.ts";
-import type { BatchProposal, Candidate } from "../state/running-instance.ts";
+import type { BatchProposal, Candidate } from "./running-instance.ts";
 
 const COMPARED_BYTES_MIN = 16 * 1024;
 
