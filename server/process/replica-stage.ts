@@ -5,8 +5,8 @@
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { Storage } from "../../storage/base/contract.ts";
-import type { ConsensusOptions } from "../consensus/state/contract.ts";
 import { type Forgotten, regenciesIn, type Start, startInView } from "../consensus/agreement/restart.ts";
+import type { ConsensusOptions } from "../consensus/state/contract.ts";
 import type { DiskWatch } from "../health/disk-watch.ts";
 import type { Stage } from "../health/host-view.ts";
 import { removalsUpTo, retireWhenDone } from "../membership/retirement.ts";

@@ -75,13 +75,11 @@ export interface CatchUpContext {
   emit(effect: CatchUpEffect): void;
 }
 
-/** The part of the decided history (consensus/ordering/chain.ts) that catch-up needs. */
+/** The part of the decided history (consensus/agreement/chain.ts) that catch-up needs. */
 export interface CatchUpChain {
   readonly lastDecided: HistoryPoint;
   readonly durableUpTo: number;
   readonly executionLags: boolean;
-  /** True if the next batch is already in transit. */
-  awaitsBatch?(): boolean;
   learn(batches: readonly ProvenBatch[], certificate: Certificate | null): void;
 }
 
@@ -98,6 +96,8 @@ export class CatchUp {
   readonly #context: CatchUpContext;
   readonly #regency: { readonly number: number };
   readonly #chain: CatchUpChain;
+  /** True if the next batch is already in transit. */
+  readonly #awaitsBatch: () => boolean;
   readonly #claims: Claims;
   readonly #requests: LogRequests;
   readonly #lag: Lag;
@@ -121,10 +121,16 @@ export class CatchUp {
   #beyondReach = false;
   readonly #others: OtherHistories;
 
-  constructor(context: CatchUpContext, regency: { readonly number: number }, chain: CatchUpChain) {
+  constructor(
+    context: CatchUpContext,
+    regency: { readonly number: number },
+    chain: CatchUpChain,
+    awaitsBatch = (): boolean => false,
+  ) {
     this.#context = context;
     this.#regency = regency;
     this.#chain = chain;
+    this.#awaitsBatch = awaitsBatch;
     this.#requests = new LogRequests({
       linkBytesPerSMin: context.linkBytesPerSMin,
       nowUs: () => context.nowUs,
@@ -298,7 +304,7 @@ export class CatchUp {
     if (gap <= 0 || this.#chain.executionLags || this.#isBeyondReach(instance)) return;
     if (this.#awaitsClaims(instance, nowUs)) return;
     const votesMayClose = gap <= SMALL_GAP && nowUs - this.#movedUs < SMALL_GAP_WAIT_US;
-    if (!overdue && (votesMayClose || this.#chain.awaitsBatch?.())) return;
+    if (!overdue && (votesMayClose || this.#awaitsBatch())) return;
     for (;;) {
       const { from, to } = this.#nextWanted(instance);
       if (from > instance + AHEAD_MAX || (from > instance + 1 && this.#waitingBytes > WAITING_BYTES_MAX)) return;

@@ -18,6 +18,14 @@ import { holdsUpgrade } from "../../protocol/ordering/batch.ts";
 import { type MessageFor, ROUTES } from "../../protocol/ordering/message-routes.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId } from "../../protocol/ordering/view.ts";
+import { Milestones } from "../consensus/agreement/milestones.ts";
+import { Ordering } from "../consensus/agreement/ordering.ts";
+import { statusMessage } from "../consensus/agreement/records.ts";
+import { Regency } from "../consensus/agreement/regency.ts";
+import type { Forgotten, Start } from "../consensus/agreement/restart.ts";
+import { Serving } from "../consensus/agreement/serving.ts";
+import { Synchronization } from "../consensus/agreement/synchronization.ts";
+import { VoteRecovery } from "../consensus/agreement/vote-recovery.ts";
 import { Caution } from "../consensus/forwarding/caution.ts";
 import { Forwarding } from "../consensus/forwarding/forwarding.ts";
 import { Relay } from "../consensus/forwarding/relay.ts";
@@ -26,21 +34,17 @@ import { LeaderCrash } from "../consensus/leader-change/leader-crash.ts";
 import { LeaderMove } from "../consensus/leader-change/leader-move.ts";
 import { LeaderWatch } from "../consensus/leader-change/leader-watch.ts";
 import { PreVote } from "../consensus/leader-change/pre-vote.ts";
-import { Synchronization } from "../consensus/agreement/synchronization.ts";
 import type { AgreedTime } from "../consensus/ordering/agreed-time.ts";
+import { BatchFetcher } from "../consensus/ordering/batch-fetcher.ts";
 import type { ElapsedTime } from "../consensus/ordering/elapsed-time.ts";
-import { Ordering } from "../consensus/agreement/ordering.ts";
-import { VoteRecovery } from "../consensus/agreement/vote-recovery.ts";
+import { LeaderDelays } from "../consensus/ordering/leader-delays.ts";
+import { OrderingPolicy } from "../consensus/ordering/ordering-policy.ts";
+import { QuorumFirst } from "../consensus/ordering/quorum-first.ts";
 import { WakeTime } from "../consensus/ordering/wake-time.ts";
 import { Holders } from "../consensus/queue/holders.ts";
 import { RequestQueue } from "../consensus/queue/request-queue.ts";
-import { Serving } from "../consensus/agreement/serving.ts";
 import { type ContextOptions, CoreContext } from "../consensus/state/context.ts";
 import type { Effect, Input, OfferFacts } from "../consensus/state/contract.ts";
-import { Milestones } from "../consensus/agreement/milestones.ts";
-import { statusMessage } from "../consensus/agreement/records.ts";
-import { Regency } from "../consensus/agreement/regency.ts";
-import type { Forgotten, Start } from "../consensus/agreement/restart.ts";
 import { LeaderRecord } from "../consensus/suspicion/leader-record.ts";
 import { Suspicion } from "../consensus/suspicion/suspicion.ts";
 import { CatchUp } from "../recovery/catch-up.ts";
@@ -77,7 +81,9 @@ export class Core {
   readonly queue: RequestQueue;
   readonly #context: CoreContext;
   readonly #regency: Regency;
+  readonly #policy: OrderingPolicy;
   readonly #ordering: Ordering;
+  readonly #fetcher: BatchFetcher;
   readonly #synchronization: Synchronization;
   readonly #suspicion: Suspicion;
   readonly #leaderWatch: LeaderWatch;
@@ -114,14 +120,15 @@ export class Core {
     const regency = new Regency(start);
     const milestones = new Milestones(start);
     const voteRecovery = new VoteRecovery(context, milestones, regency, start);
-    const ordering = new Ordering(context, queue, regency, milestones, voteRecovery, suspicion, start);
+    const policy = new OrderingPolicy(context, queue, suspicion.timeout, start);
+    const ordering = new Ordering(context, policy, regency, milestones, voteRecovery, start);
     const holders = new Holders(context.view);
     const vouching = new Vouching(context, queue, holders, ordering);
     const caution = new Caution(context, queue, vouching, options.cautiousUntilUs);
-    const catchUp = new CatchUp(context, regency, ordering.chain);
-    ordering.chain.logSourceOf = (instance) => catchUp.sourceOf(instance);
-    const wakeTime = new WakeTime(context, ordering, catchUp);
-    const synchronization = new Synchronization(context, queue, regency, ordering, caution, catchUp, suspicion, start);
+    const catchUp = new CatchUp(context, regency, ordering.chain, () => this.#fetcher.awaitsBatch());
+    this.#fetcher = new BatchFetcher(context, regency, ordering.chain, catchUp);
+    const wakeTime = new WakeTime(context, ordering, policy, catchUp);
+    const synchronization = new Synchronization(context, policy, regency, ordering, catchUp, start);
     this.#forwarding = new Forwarding(context, queue, holders, ordering, vouching, suspicion, catchUp);
     this.#preVote = new PreVote(context, { regency, ordering, synchronization });
     this.#leaderCrash = new LeaderCrash(context, ordering);
@@ -138,12 +145,13 @@ export class Core {
     });
     this.#leaderMove = new LeaderMove(context, { regency, chain: ordering.chain, synchronization, catchUp });
     this.#relay = new Relay(context, queue, regency, ordering, this.#forwarding);
-    this.#serving = new Serving(context, ordering, voteRecovery, synchronization);
+    this.#serving = new Serving(context, policy, ordering, voteRecovery, synchronization);
     this.#provenEnd = new ProvenEnd(context, ordering, catchUp);
     this.#context = context;
     this.#suspicion = suspicion;
     this.#regency = regency;
     this.#voteRecovery = voteRecovery;
+    this.#policy = policy;
     this.#ordering = ordering;
     this.#vouching = vouching;
     this.#caution = caution;
@@ -155,6 +163,10 @@ export class Core {
     context.listeners = [
       voteRecovery,
       catchUp,
+      policy,
+      this.#fetcher,
+      new QuorumFirst(context, ordering.chain, queue),
+      new LeaderDelays(context, queue, ordering.chain, suspicion),
       ordering,
       this.#forwarding,
       this.#relay,
@@ -208,11 +220,11 @@ export class Core {
   }
 
   get time(): AgreedTime {
-    return this.#ordering.chain.agreedTime;
+    return this.#policy.agreedTime;
   }
 
   get elapsedTime(): ElapsedTime {
-    return this.#ordering.chain.elapsedTime;
+    return this.#policy.elapsedTime;
   }
 
   get lastDecided(): number {
@@ -248,7 +260,7 @@ export class Core {
 
   /** True if this replica, as leader, advises clients to send small requests to all replicas. */
   get wantsDirect(): boolean {
-    return this.#ordering.proposer.wantsDirect;
+    return this.#policy.wantsDirect;
   }
 
   /** True if this replica has voted in the running instance. Until the decision, ticks have nothing to do unless a timer is due. */
@@ -302,7 +314,8 @@ export class Core {
         this.#context.verified(input.ticket, input.valid);
         return;
       case "executed":
-        if (this.#ordering.chain.executed(input)) {
+        this.#policy.executed(input);
+        if (this.#ordering.chain.executed(input.instance)) {
           // Replay the messages for later instances, which were buffered until this UPGRADE was executed.
           this.#ordering.regencyOpened();
           this.#synchronization.progress();
@@ -375,7 +388,7 @@ export class Core {
       case "PROPOSE":
         // Arm the timers here, because the driver may skip the tick (see `voting`).
         this.#wakeForTimers();
-        this.#ordering.chain.proposalArrived(from, message);
+        this.#fetcher.proposalArrived(from, message);
         return this.#ordering.receive(from, message);
       case "SIGNED_ACCEPT":
         return this.#ordering.receive(from, message);
@@ -405,7 +418,7 @@ export class Core {
       case "BATCH":
         return this.#onBatch(message);
       case "HISTORY":
-        this.#ordering.chain.onHistory(message);
+        this.#fetcher.onHistory(message);
         return this.#catchUp.onHistory(from, message);
       case "SUSPECT":
         this.#preVote.onSuspect(from, message);
@@ -442,7 +455,7 @@ export class Core {
   }
 
   #onBatch(message: MessageOf<"BATCH">): Rejection | null {
-    const rejection = this.#ordering.chain.onBatch(message);
+    const rejection = this.#fetcher.onBatch(message);
     if (!rejection) this.#synchronization.progress();
     return rejection;
   }
@@ -475,7 +488,7 @@ export class Core {
       this.#statusInstance = this.lastDecided;
       this.#context.broadcast(this.#status());
       if (due) this.#caution.heartbeat();
-      if (due && this.#catchUp.abstainingUntil > this.lastDecided) this.#ordering.proposer.wantEmptyBatch();
+      if (due && this.#catchUp.abstainingUntil > this.lastDecided) this.#policy.batching.wantEmpty();
     }
     if (this.#context.clocks.isDue(nowUs)) this.#context.tellClock(this.#regency.durable);
     if (this.#timersDue) this.#timers();

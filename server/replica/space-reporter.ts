@@ -15,8 +15,8 @@ import {
   requestStatement,
 } from "../../protocol/ordering/request.ts";
 import { encodeSpaceReport } from "../../protocol/ordering/space-report.ts";
-import type { InputOf } from "../consensus/state/contract.ts";
 import type { Forgotten } from "../consensus/agreement/restart.ts";
+import type { InputOf } from "../consensus/state/contract.ts";
 import type { Space } from "../requests/space.ts";
 import type { ReplicaParts } from "./contract.ts";
 

@@ -15,8 +15,8 @@ import { decodeMessage, encodeMessage, type Message } from "../../protocol/order
 import type { Request } from "../../protocol/ordering/request.ts";
 import { spaceReportIn } from "../../protocol/ordering/space-report.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import type { ConsensusOptions, Effect, SignatureCheck } from "../../server/consensus/state/contract.ts";
 import type { Start } from "../../server/consensus/agreement/restart.ts";
+import type { ConsensusOptions, Effect, SignatureCheck } from "../../server/consensus/state/contract.ts";
 import { RoundTrips } from "../../server/health/round-trips.ts";
 import type { Gateway, TimedLinks } from "../../server/network/base/contract.ts";
 import { VOCABULARY } from "../../server/network/links/vocabulary.ts";

@@ -11,34 +11,21 @@
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
-import { levelUnknown, SINCE } from "../../../protocol/base/levels.ts";
+import { levelUnknown } from "../../../protocol/base/levels.ts";
 import type { Position } from "../../../protocol/base/position.ts";
-import { type BatchDigests, decodeBatch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
+import { type BatchDigests, decodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Certificate, MessageOf } from "../../../protocol/ordering/messages.ts";
-import { PACED_BATCH_BYTES_MIN } from "../../../protocol/ordering/progress.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { RequestQueue } from "../queue/request-queue.ts";
-import { excusedUs, fetchRetryUs } from "../state/allowance.ts";
-import type { CoreContext } from "../state/context.ts";
-import type { InputOf } from "../state/contract.ts";
+import type { AgreementContext } from "./context.ts";
 import type { Milestones } from "./milestones.ts";
+import type { Policy } from "./policy.ts";
+import { candidateOf, type Known, viewAfter } from "./proposal.ts";
 import { instanceRecord } from "./records.ts";
 import type { Regency } from "./regency.ts";
 import type { Start } from "./restart.ts";
-import {
-  BATCH_FETCH_RETRY_US,
-  type BatchFetch,
-  type BatchProposal,
-  type Candidate,
-  type LastRecord,
-  nextFetch,
-  RunningInstance,
-} from "./running-instance.ts";
+import { type BatchProposal, type Candidate, type LastRecord, RunningInstance } from "./running-instance.ts";
 import { synchronizerOf } from "./selection.ts";
-import { AgreedTime } from "../ordering/agreed-time.ts";
-import { ElapsedTime } from "../ordering/elapsed-time.ts";
-import { allowsEarly, candidateOf, type Known, viewAfter } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
 
 /** A batch that a peer's log proves to be decided. */
@@ -58,29 +45,21 @@ export interface ChainPort {
 }
 
 export class Chain {
-  readonly #context: CoreContext;
-  readonly #queue: RequestQueue;
+  readonly #context: AgreementContext;
+  readonly #policy: Policy;
   readonly #regency: Regency;
   readonly #milestones: Milestones;
   readonly #viewEnd: ViewEnd;
   readonly #port: ChainPort;
-  /** The last journaled instance at startup. The next batches may predate the restart, and so have old timestamps. */
-  readonly #journaledAtStart: number;
   #running: RunningInstance;
   #previous: RunningInstance | null;
-  readonly #lastBatch: LastBatch;
-  readonly agreedTime: AgreedTime;
-  readonly elapsedTime: ElapsedTime;
-  /** The member whose log is being fetched for an instance. Set once catch-up is constructed. */
-  logSourceOf: (instance: number) => ReplicaId | null = () => null;
-  /** The instance of each member's last large PROPOSE. These arrive in order. */
-  readonly #lastProposed = new Map<ReplicaId, number>();
-  #executionUs = 0;
+  /** The last decided batch, if the state came from a checkpoint and a SYNC needed it. */
+  #lastBatch: Candidate | null = null;
   #upgradedAt = 0;
 
   constructor(
-    context: CoreContext,
-    queue: RequestQueue,
+    context: AgreementContext,
+    policy: Policy,
     regency: Regency,
     milestones: Milestones,
     viewEnd: ViewEnd,
@@ -88,22 +67,17 @@ export class Chain {
     port: ChainPort,
   ) {
     this.#context = context;
-    this.#queue = queue;
+    this.#policy = policy;
     this.#regency = regency;
     this.#milestones = milestones;
     this.#viewEnd = viewEnd;
     this.#port = port;
-    this.#journaledAtStart = start.newest?.instance ?? 0;
     this.#running = new RunningInstance({
       instance: start.lastDecided.instance + 1,
       regency: start.regency,
       sinceUs: 0,
-      sinceWallMs: start.lastDecided.timestampMs,
     });
     this.#previous = this.#previousOf(start);
-    this.#lastBatch = new LastBatch(context, queue);
-    this.agreedTime = new AgreedTime(context, start.lastDecided.timestampMs);
-    this.elapsedTime = new ElapsedTime(context);
   }
 
   get running(): RunningInstance {
@@ -141,11 +115,6 @@ export class Chain {
     return this.#milestones.executedUpTo;
   }
 
-  /** Execution time of the last batch, an estimate of how long the leader is busy before its next proposal. */
-  get executionUs(): number {
-    return this.#executionUs;
-  }
-
   get settled(): boolean {
     return this.#milestones.settled;
   }
@@ -157,23 +126,22 @@ export class Chain {
 
   /** True while execution is too far behind, or an UPGRADE is not executed yet. No proposals or WRITEs are sent meanwhile. */
   get executionLags(): boolean {
-    return this.upgrading || this.#milestones.executionLag > this.#context.options.executionLagMax;
+    return this.upgrading || this.#milestones.executionLag > this.#policy.executionLagMax();
   }
 
-  isTimely({ sinceWallMs }: RunningInstance, { candidate }: BatchProposal): boolean {
-    if (!this.elapsedTime.allows(candidate.batch, this.lastDecided.timestampMs)) return false;
-    return this.agreedTime.allows(candidate.batch.timestampMs, { sinceWallMs, leader: this.leader });
+  isTimely({ candidate }: BatchProposal): boolean {
+    return this.#policy.isTimely(candidate.batch, this.leader);
   }
 
   /** Restores the last instance decided before startup, because a SYNC may refer to it. */
   #previousOf({ lastRecord, lastDecided, regency }: Start): RunningInstance | null {
     if (!lastRecord) return null;
-    const { instance, timestampMs } = lastDecided;
+    const { instance } = lastDecided;
     const { digest, batchDigest, batch: bytes } = lastRecord;
     const { crypto, view } = this.#context;
     const batch = decodeBatch(crypto, bytes);
     const next = viewAfter(crypto, view, batch);
-    const previous = new RunningInstance({ instance, regency, sinceUs: 0, sinceWallMs: timestampMs });
+    const previous = new RunningInstance({ instance, regency, sinceUs: 0 });
     previous.candidates.set(digest, { digest, batchDigest, bytes, batch, next, votable: true });
     previous.lastRecord = { digest, certification: null, certified: true, durable: true };
     return previous;
@@ -182,7 +150,7 @@ export class Chain {
   // ---- batches
 
   candidateOf(bytes: Uint8Array, known?: Known): Candidate | Rejection {
-    return candidateOf(this.#context, this.#queue, this.#milestones.lastDecided, bytes, known);
+    return candidateOf(this.#context, this.#policy, this.#milestones.lastDecided, bytes, known);
   }
 
   /** Keeps a well-formed batch as a candidate of the running instance. */
@@ -196,78 +164,16 @@ export class Chain {
     for (const running of [this.#running, this.#previous]) {
       if (running?.instance === instance) return running.candidates.get(digest) ?? null;
     }
-    return instance === this.lastDecided.instance ? this.#lastBatch.find(digest) : null;
+    return instance === this.lastDecided.instance && this.#lastBatch?.digest === digest ? this.#lastBatch : null;
   }
 
-  /** Fetches the batch of the running or last decided instance, asking `sources` in turn. */
   fetchBatch(instance: number, digest: Digest, sources: readonly ReplicaId[]): void {
-    const running = this.#running;
-    const regency = this.#regency.number;
-    const { lastDecided } = this;
-    if (instance === lastDecided.instance && digest === lastDecided.digest) {
-      this.#lastBatch.ask(lastDecided, regency, sources);
-    }
-    if (running.instance !== instance) return;
-    const { nowUs, self, view } = this.#context;
-    running.lacksBatch = true;
-    if (this.#awaitsProposal() || this.#awaitsLog()) {
-      this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
-      return;
-    }
-    // Ask idle members first, because the leader's answer would queue behind its proposals, also while packet loss pauses them.
-    const paused = running.round.arrival === null ? null : this.acting;
-    const isBusy = (id: ReplicaId): number =>
-      Number(id === paused || this.#context.arrivals.delivers(id, "PROPOSE", nowUs));
-    const idleFirst = sources.toSorted((a, b) => isBusy(a) - isBusy(b));
-    const retryUs = fetchRetryUs(this.#context);
-    const next = nextFetch(running.fetch, { digest, sources: idleFirst, self, nowUs, retryUs }, (fetch) =>
-      this.#isArriving(fetch),
-    );
-    if (!next) return;
-    running.fetch = next;
-    this.#context.send(next.source, { type: "FETCH_BATCH", view: view.id, regency, instance, digest });
-    this.#context.emit({ type: "wake", atUs: nowUs + retryUs });
+    if (this.#running.instance === instance) this.#running.lacksBatch = true;
+    this.#context.tell((part) => part.onBatchMissing?.(instance, digest, sources));
   }
 
-  proposalArrived(from: ReplicaId, { instance, batch }: MessageOf<"PROPOSE">): void {
-    if (batch.length < PACED_BATCH_BYTES_MIN) return;
-    this.#lastProposed.set(from, instance);
-    this.#context.arrivals.completed(from, "PROPOSE");
-  }
-
-  /**
-   * True if the running instance's batch seems to be in transit, so that catching up would fetch a second copy. The bytes
-   * are unchecked, so the catch-up deadline overrides this (recovery/lag.ts).
-   */
-  awaitsBatch(): boolean {
-    const { fetch } = this.#running;
-    return this.#awaitsProposal() || (fetch !== null && this.#isArriving(fetch));
-  }
-
-  /** Everybody waits for the acting leader, so its source gets only the time in which a whole site sends the largest request. */
-  #isArriving({ source, atUs }: BatchFetch): boolean {
-    const { arrivals, nowUs, self, view } = this.#context;
-    if (this.acting === self && nowUs - atUs >= arrivals.transferUsMax / (view.n - 1)) return false;
-    return arrivals.delivers(source, "BATCH", atUs);
-  }
-
-  #awaitsProposal(): boolean {
-    const { instance, round } = this.#running;
-    const { arrivals, nowUs } = this.#context;
-    if (round.proposal || (this.#lastProposed.get(this.acting) ?? 0) >= instance) return false;
-    return arrivals.delivers(this.acting, this.#regency.isSynced ? "PROPOSE" : "SYNC", round.arrival?.sinceUs ?? nowUs);
-  }
-
-  #awaitsLog(): boolean {
-    const { instance, sinceUs } = this.#running;
-    const source = this.logSourceOf(instance);
-    return source !== null && this.#context.arrivals.delivers(source, "HISTORY", sinceUs);
-  }
-
-  /** Any replica may send the batch, because its digest proves it. */
-  onBatch(message: MessageOf<"BATCH">): Rejection | null {
-    const { instance, fetch } = this.#running;
-    if (message.instance !== instance || fetch?.digest !== message.digest) return null;
+  /** Takes a batch of the running instance. Any replica may send it, because its digest proves it. */
+  supply(message: MessageOf<"BATCH">): Rejection | null {
     const candidate = this.candidateOf(message.batch);
     if (isRejection(candidate)) return candidate;
     if (candidate.digest !== message.digest) return reject("ignore", "BATCH_DIGEST");
@@ -276,9 +182,15 @@ export class Chain {
     return null;
   }
 
-  /** The message may contain the last decided batch, which a SYNC may need. */
-  onHistory(message: MessageOf<"HISTORY">): void {
-    if (this.#lastBatch.onHistory(message, this.lastDecided)) this.#context.tell((part) => part.onBatches?.());
+  /** Takes the last decided batch. False unless it hashes to the decided digest, together with the history digest before it. */
+  supplyLast(bytes: Uint8Array, previous: Digest): boolean {
+    const { instance, digest } = this.lastDecided;
+    const below: Position = { instance: instance - 1, digest: previous, timestampMs: 0 };
+    const candidate = candidateOf(this.#context, this.#policy, below, bytes);
+    if (isRejection(candidate) || candidate.digest !== digest) return false;
+    this.#lastBatch = candidate;
+    this.#context.tell((part) => part.onBatches?.());
+    return true;
   }
 
   /** `certificate`, if given, came from a peer with the batch and is verified. */
@@ -293,13 +205,9 @@ export class Chain {
       return;
     }
     if (upgrade !== undefined) this.#upgradedAt = instance;
-    const { digest: below, timestampMs: lastMs } = this.#milestones.lastDecided;
-    this.#milestones.decide({ instance, digest, timestampMs }, batch.requests);
-    const leader = leaderOf(this.#context.view, this.#regency.number, instance);
-    this.agreedTime.decided(timestampMs, this.#movesTime(leader) ? leader : null);
-    const excusedMs = excusedUs(this.#context, decided, candidate) / 1_000;
-    this.elapsedTime.decided(elapsedMsOf(batch, lastMs), { own: leader === this.#context.self, excusedMs });
-    this.#queue.decided(batch.requests, this.#context.nowUs);
+    const below = this.lastDecided.digest;
+    this.#milestones.decide({ instance, digest, timestampMs });
+    this.#context.tell((part) => part.onDecision?.(decided, candidate));
     // The driver executes the batch only after the `durable` effect.
     const { proposal } = decided.round;
     const envelopes = proposal?.candidate.digest === digest ? proposal.envelopes : [];
@@ -309,30 +217,9 @@ export class Chain {
       instance: instance + 1,
       regency: this.#regency.number,
       sinceUs: this.#context.nowUs,
-      sinceWallMs: this.#proposableSinceMs(decided, timestampMs),
     });
     this.#journalDecided(decided, candidate, certificate);
     this.#port.onDecided(decided, candidate, below);
-  }
-
-  /**
-   * The earliest wall-clock time at which the next batch may have been proposed. A pipelined proposal may be as old as the WRITE phase of
-   * the decided instance.
-   */
-  #proposableSinceMs({ instance, round: { proposal } }: RunningInstance, timestampMs: number): number {
-    const { nowUs, wallMs, view, level } = this.#context;
-    const early = allowsEarly(view) && level() >= SINCE.earlyProposals;
-    if (instance <= this.#journaledAtStart + (early ? 1 : 0)) return timestampMs;
-    return early && proposal ? wallMs - (nowUs - proposal.sinceUs) / 1_000 : wallMs;
-  }
-
-  /**
-   * Whether this leader must keep advancing agreed time when agreed time is ahead of the clocks. Only the first release is exempt; it sends
-   * no CLOCK messages and runs only at level 0.
-   */
-  #movesTime(leader: ReplicaId): boolean {
-    const { self, clocks, level } = this.#context;
-    return leader === self || clocks.tells(leader) || level() >= SINCE.leaderMovesTime;
   }
 
   /**
@@ -359,10 +246,8 @@ export class Chain {
   }
 
   /** True if the instance was an UPGRADE. */
-  executed({ instance, tookUs, ...batch }: InputOf<"executed">): boolean {
-    this.#executionUs = tookUs;
-    const requests = this.#milestones.executed(instance);
-    this.#queue.executed({ requests, ...batch }, this.#context.nowUs);
+  executed(instance: number): boolean {
+    this.#milestones.executed(instance);
     this.#port.progress();
     return instance === this.#upgradedAt;
   }
@@ -408,49 +293,5 @@ export class Chain {
     const candidate = running.candidates.get(digest);
     if (!candidate || running.instance > this.#milestones.lastDecided.instance) return;
     this.#journalDecided(running, candidate, null);
-  }
-}
-
-/**
- * Fetches the last decided batch, which a replica lacks if its state came from a checkpoint, and which a SYNC may have
- * to carry (protocol section 5). Together with the preceding history digest, the batch must hash to the decided digest.
- */
-class LastBatch {
-  readonly #context: CoreContext;
-  readonly #queue: RequestQueue;
-  #candidate: Candidate | null = null;
-  #fetch: BatchFetch | null = null;
-
-  constructor(context: CoreContext, queue: RequestQueue) {
-    this.#context = context;
-    this.#queue = queue;
-  }
-
-  find(digest: Digest): Candidate | null {
-    return this.#candidate?.digest === digest ? this.#candidate : null;
-  }
-
-  ask({ instance, digest }: Position, regency: number, sources: readonly ReplicaId[]): void {
-    const { nowUs, self, view, arrivals } = this.#context;
-    const isArriving = ({ source, atUs }: BatchFetch): boolean => arrivals.delivers(source, "HISTORY", atUs);
-    const retryUs = fetchRetryUs(this.#context);
-    const next = nextFetch(this.#fetch, { digest, sources, self, nowUs, retryUs }, isArriving);
-    if (!next) return;
-    this.#fetch = next;
-    this.#context.send(next.source, { type: "FETCH_HISTORY", view: view.id, regency, from: instance, to: instance });
-    this.#context.emit({ type: "wake", atUs: nowUs + retryUs });
-  }
-
-  /** True if the answer contained the batch. */
-  onHistory(message: MessageOf<"HISTORY">, last: Position): boolean {
-    const { instance, digest } = last;
-    const [bytes] = message.batches;
-    if (this.#fetch?.digest !== digest || message.from !== instance || !bytes) return false;
-    const below: Position = { instance: instance - 1, digest: message.previous, timestampMs: 0 };
-    const candidate = candidateOf(this.#context, this.#queue, below, bytes);
-    if (isRejection(candidate) || candidate.digest !== digest) return false;
-    this.#candidate = candidate;
-    this.#fetch = null;
-    return true;
   }
 }

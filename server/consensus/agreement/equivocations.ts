@@ -10,7 +10,7 @@
 import { sameBytes } from "../../../protocol/base/bytes.ts";
 import { type MessageOf, writeStatement } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { CoreContext } from "../state/context.ts";
+import type { AgreementContext } from "./context.ts";
 
 type Write = MessageOf<"WRITE">;
 
@@ -29,10 +29,10 @@ interface Voter {
 }
 
 export class Equivocations {
-  readonly #context: CoreContext;
+  readonly #context: AgreementContext;
   readonly #voters = new Map<ReplicaId, Voter>();
 
-  constructor(context: CoreContext) {
+  constructor(context: AgreementContext) {
     this.#context = context;
     for (const { id } of context.view.members) {
       this.#voters.set(id, { kept: [undefined, undefined], verified: null, checksLeft: 0, windowEndUs: 0 });

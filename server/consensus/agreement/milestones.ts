@@ -8,7 +8,6 @@
 import { assert } from "../../../protocol/base/errors.ts";
 import type { Position } from "../../../protocol/base/position.ts";
 import type { Certificate } from "../../../protocol/ordering/messages.ts";
-import type { Request } from "../../../protocol/ordering/request.ts";
 import type { Start } from "./restart.ts";
 import { isNewer } from "./selection.ts";
 
@@ -16,8 +15,6 @@ export class Milestones {
   #decided: Position;
   #durableUpTo: number;
   #executedUpTo: number;
-  readonly #executing = new Map<number, readonly Request[]>();
-
   #newestAccepted: Certificate | null;
   #certifiedUpTo = 0;
 
@@ -67,11 +64,10 @@ export class Milestones {
     if (isDecided) this.#certifiedUpTo = Math.max(this.#certifiedUpTo, certificate.instance);
   }
 
-  decide(position: Position, requests: readonly Request[]): void {
+  decide(position: Position): void {
     assert(position.instance === this.#decided.instance + 1, "decisions are in order");
     this.#decided = position;
     if (this.#newestAccepted?.digest === position.digest) this.#certifiedUpTo = position.instance;
-    this.#executing.set(position.instance, requests);
   }
 
   /** Covers earlier instances too, because journal writes complete in order. False if nothing is new. */
@@ -82,13 +78,9 @@ export class Milestones {
     return true;
   }
 
-  executed(instance: number): readonly Request[] {
-    const requests = this.#executing.get(instance);
-    assert(requests, "executed: an instance that was not decided");
+  executed(instance: number): void {
     assert(instance === this.#executedUpTo + 1, "execution is in order");
     assert(instance <= this.#durableUpTo, "a batch is executed only after it is in the journal");
-    this.#executing.delete(instance);
     this.#executedUpTo = instance;
-    return requests;
   }
 }

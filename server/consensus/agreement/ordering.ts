@@ -15,12 +15,18 @@ import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { assert, isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
 import type { Link } from "../../../protocol/membership/view-chain.ts";
 import type { Certificate, MessageOf } from "../../../protocol/ordering/messages.ts";
-import type { Progress } from "../../../protocol/ordering/progress.ts";
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { RequestQueue } from "../queue/request-queue.ts";
-import type { CoreContext } from "../state/context.ts";
-import type { Listener } from "../state/listener.ts";
+import { Chain } from "./chain.ts";
+import type { AgreementContext } from "./context.ts";
+import { Equivocations } from "./equivocations.ts";
+import { FutureMessages, type OrderingMessage } from "./future-messages.ts";
+import type { AgreementListener } from "./listener.ts";
 import type { Milestones } from "./milestones.ts";
+import { OwnMessages } from "./own-messages.ts";
+import { Permission } from "./permission.ts";
+import type { Policy } from "./policy.ts";
+import { approved, examine, examineAgain, proposalFault, trustedProposal, unprovenClients } from "./proposal.ts";
+import { Proposer } from "./proposer.ts";
 import { certificateOf } from "./records.ts";
 import type { Regency } from "./regency.ts";
 import type { Start } from "./restart.ts";
@@ -31,37 +37,19 @@ import {
   type RunningInstance,
   VotingRound,
 } from "./running-instance.ts";
-import type { VoteBox } from "./votes.ts";
-import type { Suspicion } from "../suspicion/suspicion.ts";
-import { Chain } from "./chain.ts";
-import { Equivocations } from "./equivocations.ts";
-import { FutureMessages, type OrderingMessage } from "./future-messages.ts";
-import { LeaderDelays } from "../ordering/leader-delays.ts";
-import { OwnMessages } from "./own-messages.ts";
-import { Permission } from "./permission.ts";
-import {
-  approved,
-  examine,
-  examineAgain,
-  lacksSignature,
-  proposalFault,
-  trustedProposal,
-  unprovenClients,
-} from "./proposal.ts";
-import { Proposer } from "./proposer.ts";
 import { ViewEnd } from "./view-end.ts";
 import type { VoteRecovery } from "./vote-recovery.ts";
+import type { VoteBox } from "./votes.ts";
 import { Voting } from "./voting.ts";
 
 /** A proposal undecided after this time may be blocked on a member that still needs an ACCEPT for the previous instance. */
 const STUCK_US = 10_000;
 
-export class Ordering implements Listener {
-  readonly #context: CoreContext;
-  readonly #queue: RequestQueue;
+export class Ordering implements AgreementListener {
+  readonly #context: AgreementContext;
+  readonly #policy: Policy;
   readonly #regency: Regency;
   readonly #milestones: Milestones;
-  readonly #delays: LeaderDelays;
   readonly #future = new FutureMessages();
   readonly #viewEnd: ViewEnd;
   readonly #own: OwnMessages;
@@ -74,31 +62,29 @@ export class Ordering implements Listener {
   #revoting = false;
 
   constructor(
-    context: CoreContext,
-    queue: RequestQueue,
+    context: AgreementContext,
+    policy: Policy,
     regency: Regency,
     milestones: Milestones,
     voteRecovery: VoteRecovery,
-    suspicion: Suspicion,
     start: Start,
   ) {
     this.#context = context;
-    this.#queue = queue;
+    this.#policy = policy;
     this.#regency = regency;
     this.#milestones = milestones;
     this.#equivocations = new Equivocations(context);
     const progress = () => this.progress();
     this.#viewEnd = new ViewEnd(context, progress);
-    this.chain = new Chain(context, queue, regency, milestones, this.#viewEnd, start, {
+    this.chain = new Chain(context, policy, regency, milestones, this.#viewEnd, start, {
       progress,
       onDecided: (decided, candidate, below) => this.#onDecided(decided, candidate, below),
       onLearned: (certificate) => this.#onAccepted(certificate, true),
     });
-    this.#delays = new LeaderDelays(context, queue, this.chain, suspicion);
     this.permission = new Permission(context, regency, this.chain, this.#viewEnd, voteRecovery, start);
     this.#own = new OwnMessages(context, this.chain, this.#viewEnd, this.permission, voteRecovery);
     const { chain, permission } = this;
-    this.proposer = new Proposer(context, { queue, regency, chain, permission, own: this.#own, progress });
+    this.proposer = new Proposer(context, { policy, regency, chain, permission, own: this.#own, progress });
     this.#voting = new Voting(
       context,
       this.chain,
@@ -140,9 +126,7 @@ export class Ordering implements Listener {
   /** True while the vote is withheld, because a request is not authenticated yet or the timestamp is out of range. */
   get holding(): boolean {
     const { proposal, phase } = this.#running.round;
-    return (
-      proposal !== null && phase === "proposed" && !approved(proposal, this.chain.isTimely(this.#running, proposal))
-    );
+    return proposal !== null && phase === "proposed" && !approved(proposal, this.chain.isTimely(proposal));
   }
 
   get ending(): boolean {
@@ -184,12 +168,10 @@ export class Ordering implements Listener {
 
   // ---- regencies
 
-  onRegency(failed: ReplicaId): void {
+  onRegency(): void {
     this.#running.round = new VotingRound(this.#regency.number);
     this.#revoting = false;
     this.#own.regencyInstalled();
-    this.#queue.proposalsDropped({ led: failed === this.#context.self });
-    this.proposer.onRegency();
   }
 
   onAllowed(): void {
@@ -269,14 +251,6 @@ export class Ordering implements Listener {
     return null;
   }
 
-  onProgress(from: ReplicaId, { type, bytes }: Progress): void {
-    const { round } = this.#running;
-    if (from !== this.acting || round.proposal || (type !== "PROPOSE" && type !== "SYNC")) return;
-    round.arrival ??= { sinceUs: this.#context.nowUs, lastUs: 0, bytes: 0 };
-    round.arrival.lastUs = this.#context.nowUs;
-    round.arrival.bytes += bytes;
-  }
-
   /**
    * Counts a member's claim to have decided the running instance as its ACCEPT (section 4.4). A faulty member could just as well have
    * sent the ACCEPT.
@@ -337,23 +311,15 @@ export class Ordering implements Listener {
       return reject("ignore", invalid?.code ?? "PROPOSE_INVALID");
     }
     this.#running.candidates.set(candidate.digest, candidate);
-    const waitingSinceUs = this.#delays.waitingSinceUs(
-      candidate.batch.requests,
-      this.#context.nowUs,
-      this.#running.sinceUs,
-    );
-    round.executionUs = this.chain.executionUs;
-    const proposal = examine(this.#context, this.#queue, message, { candidate, envelopes }, () => {
+    const proposal = examine(this.#context, this.#policy, message, { candidate, envelopes }, () => {
       this.#context.tell((part) => part.onExamined?.(proposal));
       this.progress();
     });
     round.proposal = proposal;
-    this.#delays.reportProposal(waitingSinceUs);
-    if (this.#context.view.faultModel === "malicious" && lacksSignature(proposal))
-      this.#context.emit({ type: "misbehaved", replica: this.acting, code: "PROPOSE_UNSIGNED" });
+    this.#context.tell((part) => part.onProposal?.(proposal));
     this.#context.tell((part) => part.onExamined?.(proposal));
     if (this.holding && !round.proposal.verifying) {
-      const reason = this.chain.isTimely(this.#running, round.proposal) ? "HELD_UNPROVEN" : "HELD_DRIFT";
+      const reason = this.chain.isTimely(round.proposal) ? "HELD_UNPROVEN" : "HELD_DRIFT";
       this.#context.emit({ type: "suspect", leader: this.acting, reason });
     }
     this.progress();
@@ -440,14 +406,9 @@ export class Ordering implements Listener {
     if (candidate.next) this.#viewEnd.decided(candidate, below);
     this.#own.decided(decided);
     this.#revoting = false;
-    this.proposer.onDecided(batch);
     this.#own.resumeSent();
     this.#own.resumeEarly();
-    const led = this.#delays.measureInstance(decided, batch);
-    this.#context.tell((part) => part.onDecided?.(led, batch));
-    const { view } = this.#context;
-    if (leaderOf(view, this.#regency.number, batch.instance) !== this.chain.leader)
-      this.#context.tell((part) => part.onHandedOver?.());
+    this.#context.tell((part) => part.onNextInstance?.(decided, batch));
     this.#future.dropBelow(batch.instance);
     this.#replay();
   }
@@ -467,9 +428,8 @@ export class Ordering implements Listener {
 
   /** Retries a fetch, or re-examines a held proposal: time has passed, or a client's keys may be known now. */
   onTimers(): void {
-    this.proposer.onTimers();
     const { proposal, phase } = this.#running.round;
-    if (proposal && phase === "proposed") examineAgain(this.#context, this.#queue, proposal);
+    if (proposal && phase === "proposed") examineAgain(this.#policy, proposal);
     else if (!this.#running.lacksBatch) return;
     this.progress();
   }

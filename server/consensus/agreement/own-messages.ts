@@ -14,19 +14,19 @@ import { assert, isRejection } from "../../../protocol/base/errors.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { CoreContext } from "../state/context.ts";
-import { acceptMessage } from "./records.ts";
-import type { Start } from "./restart.ts";
-import type { Accept, RunningInstance } from "./running-instance.ts";
 import type { Chain } from "./chain.ts";
+import type { AgreementContext } from "./context.ts";
 import { isOrderingMessage, type OrderingMessage } from "./future-messages.ts";
 import type { Permission } from "./permission.ts";
 import { trustedProposal } from "./proposal.ts";
+import { acceptMessage } from "./records.ts";
+import type { Start } from "./restart.ts";
+import type { Accept, RunningInstance } from "./running-instance.ts";
 import type { ViewEnd } from "./view-end.ts";
 import type { VoteRecovery } from "./vote-recovery.ts";
 
 export class OwnMessages {
-  readonly #context: CoreContext;
+  readonly #context: AgreementContext;
   readonly #chain: Chain;
   readonly #viewEnd: ViewEnd;
   readonly #permission: Permission;
@@ -40,7 +40,7 @@ export class OwnMessages {
   #early: { readonly message: MessageOf<"PROPOSE">; readonly requests: readonly Request[] } | null = null;
 
   constructor(
-    context: CoreContext,
+    context: AgreementContext,
     chain: Chain,
     viewEnd: ViewEnd,
     permission: Permission,

@@ -19,17 +19,17 @@
  */
 
 import { SINCE } from "../../../protocol/base/levels.ts";
-import type { CoreContext } from "../state/context.ts";
+import type { Chain } from "./chain.ts";
+import type { AgreementContext } from "./context.ts";
+import { allowsEarly } from "./proposal.ts";
 import type { Regency } from "./regency.ts";
 import type { Start } from "./restart.ts";
 import type { RunningInstance, VotingRound } from "./running-instance.ts";
-import type { Chain } from "./chain.ts";
-import { allowsEarly } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
 import type { VoteRecovery } from "./vote-recovery.ts";
 
 export class Permission {
-  readonly #context: CoreContext;
+  readonly #context: AgreementContext;
   readonly #regency: Regency;
   readonly #chain: Chain;
   readonly #viewEnd: ViewEnd;
@@ -42,7 +42,7 @@ export class Permission {
   #started: boolean;
 
   constructor(
-    context: CoreContext,
+    context: AgreementContext,
     regency: Regency,
     chain: Chain,
     viewEnd: ViewEnd,

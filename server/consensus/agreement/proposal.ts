@@ -23,12 +23,12 @@ import {
   decodeBatch,
   historyDigest,
 } from "../../../protocol/ordering/batch.ts";
+import type { SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { decodeRequest, type Request, requestKey } from "../../../protocol/ordering/request.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
-import { isSigned, type RequestQueue } from "../queue/request-queue.ts";
-import type { CoreContext } from "../state/context.ts";
-import type { SignatureCheck } from "../state/contract.ts";
+import type { AgreementContext } from "./context.ts";
+import type { Policy } from "./policy.ts";
 import type { BatchProposal, Candidate } from "./running-instance.ts";
 
 const COMPARED_BYTES_MIN = 16 * 1024;
@@ -42,8 +42,8 @@ export interface Known {
 
 /** `position` is the instance before the batch. Pending requests are not parsed again. */
 export function candidateOf(
-  context: CoreContext,
-  queue: RequestQueue,
+  context: AgreementContext,
+  policy: Pick<Policy, "lookUp" | "guessDigest">,
   position: Position,
   bytes: Uint8Array,
   { own, digests }: Known = {},
@@ -51,10 +51,10 @@ export function candidateOf(
   const { crypto, cluster } = context;
   const instance = position.instance + 1;
   const parse = (request: Uint8Array, index: number): Request => {
-    const known = own?.[index] ?? pendingCopy(queue, request);
+    const known = own?.[index] ?? pendingCopy(policy, request);
     if (known) return known;
     const digest = digests?.requests.get(index) ?? crypto.sha256(request);
-    return queue.authentic(digest)?.request ?? decodeRequest(crypto, request, digest);
+    return policy.lookUp(digest)?.request ?? decodeRequest(crypto, request, digest);
   };
   const batch = decoded(() => decodeBatch(crypto, bytes, parse));
   if (isRejection(batch)) return batch;
@@ -68,13 +68,14 @@ export function candidateOf(
 }
 
 /** Comparing a large request's bytes is much faster than hashing them again. */
-function pendingCopy(queue: RequestQueue, bytes: Uint8Array): Request | undefined {
+function pendingCopy(policy: Pick<Policy, "lookUp" | "guessDigest">, bytes: Uint8Array): Request | undefined {
   if (bytes.length < COMPARED_BYTES_MIN) return undefined;
-  const pending = queue.find(requestKey(bytes))?.request;
+  const guess = policy.guessDigest(requestKey(bytes));
+  const pending = guess && policy.lookUp(guess)?.request;
   return pending && sameBytes(pending.bytes, bytes) ? pending : undefined;
 }
 
-function isSignedUpgrade({ crypto, cluster, view }: CoreContext, { requests }: Batch): boolean {
+function isSignedUpgrade({ crypto, cluster, view }: AgreementContext, { requests }: Batch): boolean {
   const request = requests[0];
   const upgrade = request && upgradeIn(request);
   return upgrade != null && isAdministered(crypto, cluster, upgrade.signed, administratorsOf(view));
@@ -88,7 +89,7 @@ export function viewAfter(crypto: Crypto, view: View, batch: Batch): View | null
 
 /** Why the proposal is invalid, or null; all correct replicas agree. Do not call while `Chain.upgrading`: the level is unknown then. */
 export function proposalFault(
-  context: CoreContext,
+  context: AgreementContext,
   position: Position,
   candidate: Candidate,
   envelopes: readonly Uint8Array[],
@@ -117,7 +118,7 @@ export function allowsEarly(view: View): boolean {
 
 /** A proposal that needs no checks: this replica's own batch, or one that a SYNC selected. */
 export function trustedProposal(
-  context: CoreContext,
+  context: AgreementContext,
   message: MessageOf<"PROPOSE"> | null,
   candidate: Candidate,
 ): BatchProposal {
@@ -132,8 +133,8 @@ export function trustedProposal(
  * an UPGRADE.
  */
 export function examine(
-  context: CoreContext,
-  queue: RequestQueue,
+  context: AgreementContext,
+  policy: Policy,
   message: MessageOf<"PROPOSE"> | null,
   offered: { readonly candidate: Candidate; readonly envelopes: readonly Uint8Array[] },
   then: () => void,
@@ -144,8 +145,8 @@ export function examine(
   const checked: Digest[] = [];
   const questionable = context.view.mode === "cft" ? [] : candidate.batch.requests;
   questionable.forEach((request, index) => {
-    if (candidate.batch.upgrade !== undefined || queue.authentic(request.digest)) return;
-    const verdict = context.authenticate(request, envelopes[index] as Uint8Array);
+    if (candidate.batch.upgrade !== undefined || policy.lookUp(request.digest)) return;
+    const verdict = policy.authenticate(request, envelopes[index] as Uint8Array);
     if (verdict === "authentic") return;
     unproven.add(request.digest);
     if (verdict === "unproven") return;
@@ -172,25 +173,15 @@ export function approved(proposal: BatchProposal, timely: boolean): boolean {
 }
 
 /** Rechecks the unproven requests, because their clients' keys may be known by now. */
-export function examineAgain(context: CoreContext, queue: RequestQueue, proposal: BatchProposal): void {
+export function examineAgain(policy: Policy, proposal: BatchProposal): void {
   const { envelopes, candidate, unproven } = proposal;
   candidate.batch.requests.forEach((request, index) => {
     if (!unproven.has(request.digest)) return;
-    const known = queue.authentic(request.digest) !== undefined;
-    if (known || context.authenticate(request, envelopes[index] as Uint8Array) === "authentic") {
+    const known = policy.lookUp(request.digest) !== undefined;
+    if (known || policy.authenticate(request, envelopes[index] as Uint8Array) === "authentic") {
       unproven.delete(request.digest);
     }
   });
-}
-
-/**
- * Whether an unauthenticated request has no signature, which proves the leader faulty if clients must sign. Call before counting
- * other members' HAVEs.
- */
-export function lacksSignature({ candidate, envelopes, unproven }: BatchProposal): boolean {
-  return candidate.batch.requests.some(
-    ({ digest }, index) => unproven.has(digest) && !isSigned(envelopes[index] as Uint8Array),
-  );
 }
 
 export function unprovenClients({ candidate, unproven }: BatchProposal): readonly Digest[] {

@@ -1,22 +1,29 @@
-/** The leader's side of the normal case (protocol section 4): proposes a batch when batching.ts wants one and permission.ts allows it. */
+/** The leader's side of the normal case (protocol section 4): proposes a batch when policy wants one and permission.ts allows it. */
 
+import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { assert, isRejection } from "../../../protocol/base/errors.ts";
-import { type Batch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
+import { attachesReady, reconfigures, upgradeIn } from "../../../protocol/ordering/administration.ts";
+import { type Batch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
-import type { RequestQueue } from "../queue/request-queue.ts";
-import { roundTripUs } from "../state/allowance.ts";
-import type { CoreContext } from "../state/context.ts";
-import type { Regency } from "./regency.ts";
-import { Batching, type Taken } from "../ordering/batching.ts";
-import { type Capacity, capacityOf } from "../ordering/capacity.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
 import type { Chain } from "./chain.ts";
+import type { AgreementContext } from "./context.ts";
 import type { OwnMessages } from "./own-messages.ts";
 import type { Permission } from "./permission.ts";
+import type { AuthenticRequest, Policy } from "./policy.ts";
 import { trustedProposal } from "./proposal.ts";
-import { QuorumFirst } from "../ordering/quorum-first.ts";
+import type { Regency } from "./regency.ts";
+
+/** `envelopes` are in the order of `requests`. */
+interface OwnBatch {
+  readonly batch: Uint8Array;
+  readonly requests: readonly Request[];
+  readonly envelopes: Uint8Array[];
+}
 
 interface ProposerParts {
-  readonly queue: RequestQueue;
+  readonly policy: Policy;
   readonly regency: Regency;
   readonly chain: Chain;
   readonly permission: Permission;
@@ -25,33 +32,22 @@ interface ProposerParts {
 }
 
 export class Proposer {
-  readonly #context: CoreContext;
-  readonly #queue: RequestQueue;
+  readonly #context: AgreementContext;
+  readonly #policy: Policy;
   readonly #regency: Regency;
   readonly #chain: Chain;
   readonly #permission: Permission;
   readonly #own: OwnMessages;
   readonly #progress: () => void;
-  readonly #capacity: Capacity;
-  readonly #batching: Batching;
-  readonly #quorumFirst: QuorumFirst;
-  readonly #roundTripUs = (): number => roundTripUs(this.#context);
 
-  constructor(context: CoreContext, parts: ProposerParts) {
+  constructor(context: AgreementContext, parts: ProposerParts) {
     this.#context = context;
-    this.#queue = parts.queue;
+    this.#policy = parts.policy;
     this.#regency = parts.regency;
     this.#chain = parts.chain;
     this.#permission = parts.permission;
     this.#own = parts.own;
     this.#progress = parts.progress;
-    this.#capacity = capacityOf(context);
-    this.#batching = new Batching(parts.queue, context, context.foundingUpgrade, this.#capacity);
-    this.#quorumFirst = new QuorumFirst(context, parts.chain);
-  }
-
-  get wantsDirect(): boolean {
-    return this.#batching.distance.wantsDirect(this.#roundTripUs);
   }
 
   propose(): void {
@@ -61,13 +57,8 @@ export class Proposer {
       if (this.wantsEarly) this.#proposeEarly(round.proposal.candidate.batch);
       return;
     }
-    const { nowUs, view } = this.#context;
-    const dueUs = this.#batching.due(nowUs, sinceUs, this.#context.level());
-    if (dueUs === null) return;
-    if (dueUs > 0) {
-      this.#context.emit({ type: "wake", atUs: dueUs });
-      return;
-    }
+    if (!this.#policy.isBatchDue(sinceUs)) return;
+    const { view } = this.#context;
     assert(this.#chain.settled, "a proposal follows the journal record of the previous decision");
     const { batch, requests, envelopes } = this.freeBatch();
     const regency = this.#regency.number;
@@ -75,7 +66,7 @@ export class Proposer {
     const candidate = this.#chain.addCandidate(batch, requests);
     assert(!isRejection(candidate), "a proposal of our own is malformed");
     round.proposal = trustedProposal(this.#context, message, candidate);
-    if (this.#queue.waiting === 0) this.#quorumFirst.proposing(batch.length, this.#capacity.windowBytes());
+    this.#context.tell((part) => part.onProposing?.(batch.length));
     this.#context.broadcast(message);
     this.#progress();
   }
@@ -83,55 +74,46 @@ export class Proposer {
   /** True if a waiting request would now be proposed for the instance after the running one. */
   get wantsEarly(): boolean {
     return (
-      this.#permission.mayProposeEarly(this.#chain.running) && !this.#own.proposedEarly && this.#batching.wantsEarly
+      this.#permission.mayProposeEarly(this.#chain.running) && !this.#own.proposedEarly && this.#policy.wantsEarly()
     );
   }
 
   /** Proposes the next instance while `running` is undecided. Followers buffer the message until they decide `running`. */
   #proposeEarly(running: Batch): void {
-    const { nowUs, level, view } = this.#context;
-    const { agreedTime, elapsedTime, lastDecided } = this.#chain;
-    if (this.#queue.readyUs(nowUs) !== nowUs) return;
+    if (!this.#policy.isEarlyBatchDue()) return;
+    const { view } = this.#context;
     assert(this.#chain.running.lastRecord?.durable, "an early proposal follows the leader's accept record");
     const instance = running.instance + 1;
-    const timestampMs = Math.max(running.timestampMs, agreedTime.next());
-    const elapsedMs = elapsedTime.next(elapsedMsOf(running, lastDecided.timestampMs));
-    const { batch, requests, envelopes } = this.#batching.takeEarly(
-      { instance, timestampMs, elapsedMs },
-      nowUs,
-      level(),
-    );
+    const { batch, requests, envelopes } = this.#build(running);
     const regency = this.#regency.number;
     this.#own.sendEarly({ type: "PROPOSE", view: view.id, regency, instance, batch, envelopes }, requests);
   }
 
-  freeBatch(): Taken {
-    const { instance } = this.#chain.running;
-    const { nowUs, level } = this.#context;
-    const { agreedTime, elapsedTime } = this.#chain;
-    return this.#batching.take(
-      { instance, timestampMs: agreedTime.next(), elapsedMs: elapsedTime.next() },
-      nowUs,
-      level(),
-    );
+  freeBatch(): OwnBatch {
+    return this.#build(null);
   }
 
-  /** Requests an empty batch, for a member that abstains until more is decided or for the service (wake-time.ts). */
-  wantEmptyBatch(): void {
-    this.#batching.wantEmpty();
+  #build(undecided: Batch | null): OwnBatch {
+    const plan = this.#policy.planBatch(undecided);
+    const before = undecided ?? this.#chain.lastDecided;
+    const level = this.#context.level();
+    const upgrade = this.#context.foundingUpgrade();
+    // An UPGRADE carries its own signatures, and needs no envelope.
+    const found = upgrade ? [{ request: upgrade, envelope: EMPTY }] : this.#lookUp(plan.digests);
+    const requests = found.map(({ request }) => request);
+    const batch = encodeBatch({
+      instance: before.instance + 1,
+      timestampMs: Math.max(before.timestampMs, plan.timestampMs),
+      elapsedMs: level >= SINCE.elapsedTime ? plan.elapsedMs : undefined,
+      requests: requests.map((request) => request.bytes),
+      upgrades: requests.some((request) => upgradeIn(request) !== null),
+      attaches: level >= SINCE.joinByProposal && requests.some(attachesReady),
+      outlined: !upgrade && level >= SINCE.outlinedBatches && !requests.some(reconfigures),
+    });
+    return { batch, requests, envelopes: found.map(({ envelope }) => envelope) };
   }
 
-  onRegency(): void {
-    this.#batching.forget();
-    this.#quorumFirst.end();
-  }
-
-  onDecided(batch: Batch): void {
-    this.#batching.decided(batch.requests, this.#context.nowUs);
-    this.#quorumFirst.decided();
-  }
-
-  onTimers(): void {
-    this.#quorumFirst.onTimers();
+  #lookUp(digests: readonly Digest[]): AuthenticRequest[] {
+    return digests.map((digest) => this.#policy.lookUp(digest)).filter((found) => found !== undefined);
   }
 }

@@ -1,13 +1,14 @@
 /** Builds the core's journal records and messages. */
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import type { SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import {
   type Certificate,
   type MessageOf,
   statusStatement,
   writeStatement,
 } from "../../../protocol/ordering/messages.ts";
-import type { CoreContext } from "../state/context.ts";
-import type { CoreRecord, SignatureCheck } from "../state/contract.ts";
+import type { AgreementContext } from "./context.ts";
+import type { CoreRecord } from "./effects.ts";
 import type { Candidate, Certification } from "./running-instance.ts";
 
 interface ViewAndRegency {
@@ -41,7 +42,7 @@ export function acceptMessage(
 }
 
 export function statusMessage(
-  { view, cluster, signer }: CoreContext,
+  { view, cluster, signer }: AgreementContext,
   at: Pick<MessageOf<"STATUS">, "regency" | "decided" | "digest" | "abstainingUntil">,
 ): MessageOf<"STATUS"> {
   const statement = { view: view.id, ...at };
@@ -49,7 +50,7 @@ export function statusMessage(
 }
 
 export function writeChecks(
-  context: CoreContext,
+  context: AgreementContext,
   place: ViewAndRegency & { readonly instance: number; readonly digest: Digest },
   votes: readonly { readonly replica: number; readonly signature: Uint8Array }[],
 ): SignatureCheck[] {

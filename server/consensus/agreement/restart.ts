@@ -4,7 +4,7 @@
 import { assert, isRejection } from "../../../protocol/base/errors.ts";
 import type { Position } from "../../../protocol/base/position.ts";
 import { type Certificate, decodeMessage, type Message } from "../../../protocol/ordering/messages.ts";
-import type { JournaledInstance } from "../state/contract.ts";
+import type { JournaledInstance } from "./effects.ts";
 import { isNewer } from "./selection.ts";
 
 /**

@@ -3,7 +3,7 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
-import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
+import type { View } from "../../../protocol/ordering/view.ts";
 import { type Vote, VoteBox } from "./votes.ts";
 
 /** A batch that this instance may decide, with its history digest h(i). */
@@ -54,6 +54,7 @@ export class VotingRound {
   readonly writes = new VoteBox();
   readonly accepts = new VoteBox();
   proposal: BatchProposal | null = null;
+  /** Measurements for the deadlines. Agreement reads neither this field nor the next. */
   arrival: { readonly sinceUs: number; lastUs: number; bytes: number } | null = null;
   executionUs = 0;
   /** The leader proposed an invalid batch, so its further proposals are ignored. */
@@ -90,48 +91,19 @@ export interface LastRecord {
   durable: boolean;
 }
 
-/** `asked` is the attempt number, starting at 0, and selects the source. */
-export interface BatchFetch {
-  readonly digest: Digest;
-  readonly asked: number;
-  readonly source: ReplicaId;
-  readonly atUs: number;
-}
-
-export const BATCH_FETCH_RETRY_US = 200_000;
-
-/** Asks the sources in turn. Null while an answer may still come. */
-export function nextFetch(
-  last: BatchFetch | null,
-  wanted: { digest: Digest; sources: readonly ReplicaId[]; self: ReplicaId; nowUs: number; retryUs: number },
-  isArriving: (fetch: BatchFetch) => boolean,
-): BatchFetch | null {
-  const { digest, self, nowUs, retryUs } = wanted;
-  const current = last?.digest === digest ? last : null;
-  if (current && (nowUs - current.atUs < retryUs || isArriving(current))) return null;
-  const sources = wanted.sources.filter((source) => source !== self);
-  const asked = current ? current.asked + 1 : 0;
-  const source = sources[asked % sources.length];
-  return source === undefined ? null : { digest, asked, source, atUs: nowUs };
-}
-
 export class RunningInstance {
   readonly instance: number;
   /** When the instance could first have been proposed, on the monotonic clock. */
   readonly sinceUs: number;
-  /** The same time on the wall clock, allowing for an early proposal. The previous batch's timestamp if it may predate a restart. */
-  readonly sinceWallMs: number;
   readonly candidates = new Map<Digest, Candidate>();
   round: VotingRound;
   lastRecord: LastRecord | null = null;
-  fetch: BatchFetch | null = null;
   /** Others have voted for a batch that is missing here. */
   lacksBatch = false;
 
-  constructor(options: { instance: number; regency: number; sinceUs: number; sinceWallMs: number }) {
+  constructor(options: { instance: number; regency: number; sinceUs: number }) {
     this.instance = options.instance;
     this.sinceUs = options.sinceUs;
-    this.sinceWallMs = options.sinceWallMs;
     this.round = new VotingRound(options.regency);
   }
 }

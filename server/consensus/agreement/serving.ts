@@ -7,25 +7,33 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { Synchronization } from "./synchronization.ts";
+import type { AgreementContext } from "./context.ts";
+import type { OfferFacts } from "./effects.ts";
 import type { Ordering } from "./ordering.ts";
+import type { Policy } from "./policy.ts";
+import type { Synchronization } from "./synchronization.ts";
 import type { VoteRecovery } from "./vote-recovery.ts";
-import type { CoreContext } from "../state/context.ts";
-import type { OfferFacts } from "../state/contract.ts";
-import { BATCH_FETCH_RETRY_US } from "./running-instance.ts";
 
 const OFFER_INTERVAL_US = 100_000;
 
 export class Serving {
-  readonly #context: CoreContext;
+  readonly #context: AgreementContext;
+  readonly #policy: Policy;
   readonly #ordering: Ordering;
   readonly #voteRecovery: VoteRecovery;
   readonly #synchronization: Synchronization;
   readonly #offeredUs = new Map<ReplicaId, number>();
   readonly #served = new Map<ReplicaId, { readonly digest: Digest; readonly atUs: number }>();
 
-  constructor(context: CoreContext, ordering: Ordering, voteRecovery: VoteRecovery, synchronization: Synchronization) {
+  constructor(
+    context: AgreementContext,
+    policy: Policy,
+    ordering: Ordering,
+    voteRecovery: VoteRecovery,
+    synchronization: Synchronization,
+  ) {
     this.#context = context;
+    this.#policy = policy;
     this.#ordering = ordering;
     this.#voteRecovery = voteRecovery;
     this.#synchronization = synchronization;
@@ -57,10 +65,9 @@ export class Serving {
   }
 
   #mayServe(to: ReplicaId, digest: Digest, bytes: number): boolean {
-    const { nowUs, repeats } = this.#context;
+    const { nowUs } = this.#context;
     const last = this.#served.get(to);
-    if (last?.digest === digest && nowUs - last.atUs < BATCH_FETCH_RETRY_US / 2) return false;
-    if (last?.digest === digest && !repeats.tryAnswer(to, bytes, last.atUs)) return false;
+    if (last?.digest === digest && !this.#policy.mayRepeat("BATCH", to, bytes, last.atUs)) return false;
     this.#served.set(to, { digest, atUs: nowUs });
     return true;
   }

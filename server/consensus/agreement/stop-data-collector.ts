@@ -6,7 +6,7 @@
  * 2. None is sent if another one may have been sent before a restart (`Permission.maySync`).
  * 3. None is sent once votes show that the regency has had a SYNC, which a disk that was restored unnoticed can hide.
  */
-import type { Digest } from "../../../protocol/base/bytes.ts";
+
 import { assert, type Rejection, reject } from "../../../protocol/base/errors.ts";
 import { isSmallOrder } from "../../../protocol/crypto/ed25519.ts";
 import {
@@ -17,9 +17,9 @@ import {
   stopDataStatement,
 } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { AgreementContext } from "./context.ts";
 import type { Ordering } from "./ordering.ts";
-import { roundTripUs } from "../state/allowance.ts";
-import type { CoreContext } from "../state/context.ts";
+import type { HistorySource, Policy } from "./policy.ts";
 import type { Regency } from "./regency.ts";
 import { checkable, keepersOf, selected, synchronizerOf } from "./selection.ts";
 
@@ -34,14 +34,6 @@ export interface VerifiedSync {
   readonly envelopes: readonly Uint8Array[];
 }
 
-export interface HistorySource {
-  /** Reports that a verified certificate proves the history up to this instance. */
-  anchor(anchor: { readonly instance: number; readonly digest: Digest; readonly batchDigest: Digest }): void;
-  /** Reports that `sources` have all batches below `instance`. */
-  historyAt(instance: number, sources: readonly ReplicaId[]): void;
-  abstains(member: ReplicaId): boolean;
-}
-
 interface Gathered {
   readonly stopData: Map<ReplicaId, StopData>;
   readonly verifying: Set<ReplicaId>;
@@ -51,7 +43,7 @@ interface Gathered {
 }
 
 /** This replica's STOPDATA. Null if it is not a member, or may have lost an accept record. */
-export function ownStopData(context: CoreContext, regency: Regency, ordering: Ordering): StopData | null {
+export function ownStopData(context: AgreementContext, regency: Regency, ordering: Ordering): StopData | null {
   const { view, self, cluster, signer } = context;
   if (!ordering.permission.mayTestify) return null;
   const record = ordering.chain.newestAccepted;
@@ -63,7 +55,8 @@ export function ownStopData(context: CoreContext, regency: Regency, ordering: Or
 }
 
 export class StopDataCollector {
-  readonly #context: CoreContext;
+  readonly #context: AgreementContext;
+  readonly #policy: Policy;
   readonly #regency: Regency;
   readonly #ordering: Ordering;
   readonly #history: HistorySource;
@@ -77,13 +70,15 @@ export class StopDataCollector {
   readonly #syncSentUs = new Map<ReplicaId, number>();
 
   constructor(
-    context: CoreContext,
+    context: AgreementContext,
+    policy: Policy,
     regency: Regency,
     ordering: Ordering,
     history: HistorySource,
     onGathered: () => void,
   ) {
     this.#context = context;
+    this.#policy = policy;
     this.#regency = regency;
     this.#ordering = ordering;
     this.#history = history;
@@ -125,7 +120,7 @@ export class StopDataCollector {
       return null;
     }
     // The SYNC was lost in a restart, and one follower cannot change the leader. A decision in this regency serves it instead.
-    if (view.mode === "cft" && this.#regency.isSynced) this.#ordering.proposer.wantEmptyBatch();
+    if (view.mode === "cft" && this.#regency.isSynced) this.#context.tell((part) => part.onDecisionWanted?.());
     const gathered = this.#gathered;
     if (!gathered || gathered.stopData.has(from) || gathered.verifying.has(from)) return null;
     const data: StopData = { replica: from, record, signature };
@@ -147,11 +142,8 @@ export class StopDataCollector {
 
   /** Resends the SYNC to a member that installed the regency late. */
   #repeatSync(to: ReplicaId, sync: MessageOf<"SYNC">): void {
-    const { nowUs, repeats } = this.#context;
-    const sentUs = this.#syncSentUs.get(to) ?? 0;
-    if (nowUs - sentUs < SYNC_INTERVAL_US + roundTripUs(this.#context)) return;
-    if (!repeats.tryAnswer(to, this.#syncBytes, sentUs)) return;
-    this.#syncSentUs.set(to, nowUs);
+    if (!this.#policy.mayRepeat("SYNC", to, this.#syncBytes, this.#syncSentUs.get(to) ?? 0)) return;
+    this.#syncSentUs.set(to, this.#context.nowUs);
     this.#context.send(to, sync);
   }
 

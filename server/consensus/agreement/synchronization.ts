@@ -17,35 +17,24 @@ import { STOP_CLIENTS_MAX } from "../../../protocol/base/limits.ts";
 import { batchDigestOf } from "../../../protocol/ordering/batch.ts";
 import { type Message, type MessageOf, statusStatement } from "../../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
-import { TIMES_T } from "../deadlines/timing.ts";
-import type { Caution } from "../forwarding/caution.ts";
+import type { AgreementContext } from "./context.ts";
+import type { AgreementListener } from "./listener.ts";
 import type { Ordering } from "./ordering.ts";
-import type { RequestQueue } from "../queue/request-queue.ts";
-import type { CoreContext } from "../state/context.ts";
-import type { Listener } from "../state/listener.ts";
+import type { HistorySource, Policy } from "./policy.ts";
 import { type Regency, reachFrom } from "./regency.ts";
 import type { Start } from "./restart.ts";
 import { checkable, selected, synchronizerOf } from "./selection.ts";
-import type { Suspicion } from "../suspicion/suspicion.ts";
-import {
-  type HistorySource,
-  ownStopData,
-  StopDataCollector,
-  SYNC_INTERVAL_US,
-  type VerifiedSync,
-} from "./stop-data-collector.ts";
+import { ownStopData, StopDataCollector, SYNC_INTERVAL_US, type VerifiedSync } from "./stop-data-collector.ts";
 
 /** SYNCs are costly to verify, so a member that sent an invalid one is ignored for this long. */
 const INVALID_SYNC_PAUSE_US = 1_000_000;
 
-export class Synchronization implements Listener {
-  readonly #context: CoreContext;
+export class Synchronization implements AgreementListener {
+  readonly #context: AgreementContext;
   readonly #regency: Regency;
   readonly #ordering: Ordering;
-  readonly #queue: RequestQueue;
-  readonly #caution: Caution;
+  readonly #policy: Policy;
   readonly #history: HistorySource;
-  readonly #suspicion: Suspicion;
   readonly #stops = new Stops();
   #wanted = 0;
   /** The highest requested regency that is recorded on disk. */
@@ -60,24 +49,20 @@ export class Synchronization implements Listener {
   #checkingStatuses = false;
 
   constructor(
-    context: CoreContext,
-    queue: RequestQueue,
+    context: AgreementContext,
+    policy: Policy,
     regency: Regency,
     ordering: Ordering,
-    caution: Caution,
     history: HistorySource,
-    suspicion: Suspicion,
     start: Pick<Start, "wanted">,
   ) {
     this.#askedFor = start.wanted;
     this.#context = context;
     this.#regency = regency;
     this.#ordering = ordering;
-    this.#queue = queue;
-    this.#caution = caution;
+    this.#policy = policy;
     this.#history = history;
-    this.#suspicion = suspicion;
-    this.#collector = new StopDataCollector(context, regency, ordering, history, () => this.progress());
+    this.#collector = new StopDataCollector(context, policy, regency, ordering, history, () => this.progress());
   }
 
   get wanted(): number {
@@ -180,7 +165,7 @@ export class Synchronization implements Listener {
   #countStops(): void {
     const { view } = this.#context;
     for (const client of this.#stops.namedBy(view.weakQuorum, { above: this.#regency.number })) {
-      if (this.#queue.mustSign(client)) this.#context.emit({ type: "mustSign", client });
+      this.#context.tell((part) => part.onClientNamed?.(client));
     }
     this.#want(this.#stops.reached(view.weakQuorum));
     const installable = this.#stops.reached(view.quorum);
@@ -192,7 +177,7 @@ export class Synchronization implements Listener {
   #install(number: number): void {
     if (number <= this.#regency.number) return;
     const failed = this.#ordering.acting;
-    if (this.#ordering.unprovenClients.length > 0) this.#caution.begin();
+    if (this.#ordering.unprovenClients.length > 0) this.#context.tell((part) => part.onUnprovenChange?.());
     this.#regency.install(number);
     this.#checkCause();
     this.#wanted = Math.max(this.#wanted, number);
@@ -206,11 +191,10 @@ export class Synchronization implements Listener {
     });
   }
 
-  /**
-   * Enters cautious mode if requests that only some replicas can authenticate caused this leader change (caution.ts). Late STOPs count too.
-   */
+  /** Late STOPs count too. */
   #checkCause(): void {
-    if (this.#stops.naming(this.#regency.number) >= this.#context.view.weakQuorum) this.#caution.begin();
+    if (this.#stops.naming(this.#regency.number) >= this.#context.view.weakQuorum)
+      this.#context.tell((part) => part.onUnprovenChange?.());
   }
 
   #onDisk(): void {
@@ -376,13 +360,12 @@ export class Synchronization implements Listener {
 
   /** Resends messages that may have been lost. A synchronizer abandons a selected batch that it cannot fetch. */
   onTimers(): void {
-    const leaderTimeoutUs = this.#suspicion.timeout.doubledUs;
-    const againUs = leaderTimeoutUs * TIMES_T.stopAgain;
+    const againUs = this.#policy.timeoutUs("stopAgain");
     const { nowUs } = this.#context;
     if (this.#wanted > this.#regency.number && nowUs - this.#stopSentUs >= againUs) this.#sendStop();
     if (!this.#regency.journaled || this.#regency.isSynced) return;
     if (this.#synchronizer === this.#context.self) {
-      this.#collector.giveUpSelection(leaderTimeoutUs * TIMES_T.selection);
+      this.#collector.giveUpSelection(this.#policy.timeoutUs("selection"));
       this.progress();
     } else if (nowUs - this.#stopDataSentUs >= againUs && !this.#hasSync) this.#sendStopData();
   }

@@ -12,7 +12,7 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Link } from "../../../protocol/membership/view-chain.ts";
 import { acceptStatement, type MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { CoreContext } from "../state/context.ts";
+import type { AgreementContext } from "./context.ts";
 import type { Candidate } from "./running-instance.ts";
 import { VoteBox } from "./votes.ts";
 
@@ -24,7 +24,7 @@ const REGENCIES_MAX = 8;
 const NONE = new VoteBox();
 
 export class ViewEnd {
-  readonly #context: CoreContext;
+  readonly #context: AgreementContext;
   readonly #progress: () => void;
   /** The ACCEPTs of `#instance`, by regency. */
   readonly #received = new Map<number, VoteBox>();
@@ -34,7 +34,7 @@ export class ViewEnd {
   #last: { readonly candidate: Candidate; readonly previous: Digest } | null = null;
   #proven = false;
 
-  constructor(context: CoreContext, progress: () => void) {
+  constructor(context: AgreementContext, progress: () => void) {
     this.#context = context;
     this.#progress = progress;
   }

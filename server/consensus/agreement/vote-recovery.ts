@@ -12,17 +12,16 @@
  */
 
 import { EMPTY } from "../../../protocol/base/bytes.ts";
-import type { Batch } from "../../../protocol/ordering/batch.ts";
 import { certificateChecks, type SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import { type MessageOf, writeStatement } from "../../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { CoreContext } from "../state/context.ts";
-import type { Listener } from "../state/listener.ts";
+import type { AgreementContext } from "./context.ts";
+import type { AgreementListener } from "./listener.ts";
 import type { Milestones } from "./milestones.ts";
 import { type Regency, reachFrom } from "./regency.ts";
 import { type Forgotten, type Start, UNBOUNDED } from "./restart.ts";
+import type { Candidate } from "./running-instance.ts";
 import { isNewer } from "./selection.ts";
-import { viewAfter } from "./proposal.ts";
 
 type Offer = MessageOf<"OFFER">;
 type WrittenVote = NonNullable<Offer["yourWrite"]>;
@@ -40,8 +39,8 @@ interface Testimony {
   readonly write: WrittenVote | null;
 }
 
-export class VoteRecovery implements Listener {
-  readonly #context: CoreContext;
+export class VoteRecovery implements AgreementListener {
+  readonly #context: AgreementContext;
   readonly #milestones: Reached;
   readonly #regency: Pick<Regency, "number">;
   readonly #consulted: number;
@@ -56,13 +55,12 @@ export class VoteRecovery implements Listener {
   #bound: { readonly until: number; readonly sinceUs: number } | null = null;
   #heard: boolean;
   #over = false;
-  /** Only known while the journal is lost. */
   #endDecided = false;
   #recoveredIn = 0;
   #journaling = false;
   #askedUs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: CoreContext, milestones: Reached, regency: Pick<Regency, "number">, start: Start) {
+  constructor(context: AgreementContext, milestones: Reached, regency: Pick<Regency, "number">, start: Start) {
     this.#context = context;
     this.#milestones = milestones;
     this.#regency = regency;
@@ -136,8 +134,8 @@ export class VoteRecovery implements Listener {
     this.#horizon = { instance: Math.max(horizon.instance, instance), regency: Math.max(horizon.regency, regency) };
   }
 
-  onDecided(_: unknown, batch: Batch): void {
-    if (this.#forgotten && viewAfter(this.#context.crypto, this.#context.view, batch)) this.#endDecided = true;
+  onDecision(_: unknown, { next }: Candidate): void {
+    if (next) this.#endDecided = true;
   }
 
   onViewLink(): void {

@@ -14,7 +14,11 @@ import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
 import { writeStatement } from "../../../protocol/ordering/messages.ts";
 import { leaderOf } from "../../../protocol/ordering/view.ts";
-import type { CoreContext } from "../state/context.ts";
+import type { Chain } from "./chain.ts";
+import type { AgreementContext } from "./context.ts";
+import type { OwnMessages } from "./own-messages.ts";
+import type { Permission } from "./permission.ts";
+import { approved } from "./proposal.ts";
 import { acceptMessage, certificateOf, instanceRecord, writeChecks } from "./records.ts";
 import type {
   BatchProposal,
@@ -24,17 +28,13 @@ import type {
   RunningInstance,
   VotingRound,
 } from "./running-instance.ts";
-import type { Chain } from "./chain.ts";
-import type { OwnMessages } from "./own-messages.ts";
-import type { Permission } from "./permission.ts";
-import { approved } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
 
 /** Runs after the verification and after the journal write. The instance or regency may be over by then. */
 export type CertificationEnded = (running: RunningInstance, round: VotingRound, certification: Certification) => void;
 
 export class Voting {
-  readonly #context: CoreContext;
+  readonly #context: AgreementContext;
   readonly #chain: Chain;
   readonly #viewEnd: ViewEnd;
   readonly #permission: Permission;
@@ -42,7 +42,7 @@ export class Voting {
   readonly #onCertificationEnded: CertificationEnded;
 
   constructor(
-    context: CoreContext,
+    context: AgreementContext,
     chain: Chain,
     viewEnd: ViewEnd,
     permission: Permission,
@@ -62,7 +62,7 @@ export class Voting {
     const { proposal } = round;
     if (!proposal || round.ownWrite || !this.#permission.mayWrite(running)) return;
     const { digest, votable } = proposal.candidate;
-    if (!votable || !this.#endorsed(proposal, round.writes.count(digest), running)) return;
+    if (!votable || !this.#endorsed(proposal, round.writes.count(digest))) return;
     this.#assertFollowsJournal(running);
     assert(!this.#chain.upgrading, "no WRITE is sent before a decided UPGRADE is executed");
     const { self, signer, cluster } = this.#context;
@@ -85,9 +85,9 @@ export class Voting {
   }
 
   /** If W members vote for the proposal, at least one correct member has checked it. */
-  #endorsed(proposal: BatchProposal, votes: number, running: RunningInstance): boolean {
+  #endorsed(proposal: BatchProposal, votes: number): boolean {
     const vouched = votes >= this.#context.view.weakQuorum;
-    return vouched || approved(proposal, this.#chain.isTimely(running, proposal));
+    return vouched || approved(proposal, this.#chain.isTimely(proposal));
   }
 
   /**
@@ -98,7 +98,7 @@ export class Voting {
     const { round, instance } = running;
     const { proposal } = round;
     if (!proposal || round.certification || !this.#permission.mayAdopt(running)) return;
-    if (!proposal.candidate.votable || !this.#endorsed(proposal, this.#followersOf(running, proposal), running)) return;
+    if (!proposal.candidate.votable || !this.#endorsed(proposal, this.#followersOf(running, proposal))) return;
     const { candidate } = proposal;
     const { digest } = candidate;
     const certification: Certification = { instance, digest, votes: [], verified: true, journaled: false };

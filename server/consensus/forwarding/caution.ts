@@ -10,6 +10,7 @@
  * 3. Each replica decides alone whether it is cautious. Agreement does not depend on it.
  */
 
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
@@ -60,6 +61,14 @@ export class Caution implements Listener {
     this.#sinceUs = nowUs;
     this.#vouching.ask();
     this.#queue.demandMembers(view.witnesses);
+  }
+
+  onUnprovenChange(): void {
+    this.begin();
+  }
+
+  onClientNamed(client: Digest): void {
+    if (this.#queue.mustSign(client)) this.#context.emit({ type: "mustSign", client });
   }
 
   onTimers(): void {

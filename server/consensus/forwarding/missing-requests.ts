@@ -10,8 +10,8 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import { TIMES_T } from "../deadlines/timing.ts";
 import type { Ordering } from "../agreement/ordering.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Vouching } from "./vouching.ts";
 

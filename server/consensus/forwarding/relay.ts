@@ -6,13 +6,13 @@
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import { TIMES_T } from "../deadlines/timing.ts";
 import type { Ordering } from "../agreement/ordering.ts";
+import type { Regency } from "../agreement/regency.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
 import type { PendingRequest } from "../queue/client-queue.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
-import type { Regency } from "../agreement/regency.ts";
 import type { Forwarding } from "./forwarding.ts";
 import { forwardedBytes } from "./turns.ts";
 
@@ -47,9 +47,9 @@ export class Relay implements Listener {
   }
 
   onDecided(): void {
-    const { previous, executionUs } = this.#ordering.chain;
+    const { previous } = this.#ordering.chain;
     const begun = previous?.round.arrival ?? previous?.round.proposal;
-    if (begun) this.#instanceUs = this.#context.nowUs - begun.sinceUs + executionUs;
+    if (begun) this.#instanceUs = this.#context.nowUs - begun.sinceUs + this.#context.executionUs;
   }
 
   arrived({ session, key }: PendingRequest["request"]): void {

@@ -10,15 +10,15 @@
  * 4. While no proposal is held and no replica is cautious, vouching causes no messages.
  */
 
-import type { Digest } from "../../../protocol/base/bytes.ts";
+import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Ordering } from "../agreement/ordering.ts";
+import type { BatchProposal } from "../agreement/running-instance.ts";
 import { type Holders, keepNewest } from "../queue/holders.ts";
-import type { RequestQueue } from "../queue/request-queue.ts";
+import { isSigned, type RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
-import type { BatchProposal } from "../agreement/running-instance.ts";
 
 /** After a member sends an ASK, it is notified of newly authenticated requests for this long. */
 const ASK_LASTS_US = 1_000_000;
@@ -88,6 +88,13 @@ export class Vouching implements Listener {
       this.#holders.add(from, "named", digest);
       if (this.#holders.count(digest) >= view.weakQuorum) this.#ordering.markProven(digest);
     }
+  }
+
+  /** Where clients must sign, an unauthenticated request without a signature proves the leader faulty, whoever vouches for it. */
+  onProposal({ candidate, envelopes, unproven }: BatchProposal): void {
+    if (this.#context.view.faultModel !== "malicious") return;
+    if (candidate.batch.requests.some(({ digest }, at) => unproven.has(digest) && !isSigned(envelopes[at] ?? EMPTY)))
+      this.#context.emit({ type: "misbehaved", replica: this.#ordering.acting, code: "PROPOSE_UNSIGNED" });
   }
 
   /** Requests for which others vouch already count as proven. The members are asked about the rest. */

@@ -10,11 +10,11 @@
  */
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Chain } from "../agreement/chain.ts";
+import type { Regency } from "../agreement/regency.ts";
+import type { Synchronization } from "../agreement/synchronization.ts";
 import { ALIVE_HEARTBEATS } from "../ordering/elapsed-time.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
-import type { Regency } from "../agreement/regency.ts";
-import type { Synchronization } from "../agreement/synchronization.ts";
 
 /** Maximum lag in instances. A distant member's STATUS can be hundreds behind when the others are close together and busy. */
 const LAG_MAX = 1_000;

@@ -4,6 +4,9 @@
  */
 
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { Ordering } from "../agreement/ordering.ts";
+import type { Regency } from "../agreement/regency.ts";
+import type { Synchronization } from "../agreement/synchronization.ts";
 import { Backstop } from "../deadlines/backstop.ts";
 import type { Allowance } from "../deadlines/decision.ts";
 import { cutOff, type Period } from "../deadlines/period.ts";
@@ -11,7 +14,6 @@ import type { Reason } from "../deadlines/reasons.ts";
 import { SLOWNESS_KEPT_TIMES, TIMES_T } from "../deadlines/timing.ts";
 import type { Caution } from "../forwarding/caution.ts";
 import type { Vouching } from "../forwarding/vouching.ts";
-import type { Ordering } from "../agreement/ordering.ts";
 import type { WakeTime } from "../ordering/wake-time.ts";
 import { fetchTimeUs } from "../queue/confirmation.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
@@ -19,11 +21,9 @@ import { diskAllowanceUs, distanceAllowanceUs, transferOf } from "../state/allow
 import type { CoreContext } from "../state/context.ts";
 import { KEPT_TIMES, SLOWNESS_US_MAX } from "../state/journal-writes.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
-import type { Regency } from "../agreement/regency.ts";
 import { Inclusion } from "../suspicion/inclusion.ts";
 import type { Suspicion, Waiting } from "../suspicion/suspicion.ts";
 import type { PreVote } from "./pre-vote.ts";
-import type { Synchronization } from "../agreement/synchronization.ts";
 
 export interface Watched {
   readonly queue: RequestQueue;

@@ -10,13 +10,13 @@
  */
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { Regency } from "../agreement/regency.ts";
+import type { Synchronization } from "../agreement/synchronization.ts";
 import type { Reason } from "../deadlines/reasons.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import { ALIVE_HEARTBEATS } from "../ordering/elapsed-time.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
-import type { Regency } from "../agreement/regency.ts";
-import type { Synchronization } from "../agreement/synchronization.ts";
 
 export interface PreVoteParts {
   readonly regency: Pick<Regency, "number">;

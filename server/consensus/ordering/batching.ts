@@ -4,16 +4,15 @@
  * (leader-record.ts). On high-latency links it waits only if the clients form a closed loop (closed-loop.ts).
  */
 
-import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { RESULTS_PACE } from "../../../protocol/base/limits.ts";
-import { attachesReady, reconfigures, upgradeIn } from "../../../protocol/ordering/administration.ts";
-import { BATCH_REQUEST_HEADER_BYTES, type Batch, encodeBatch } from "../../../protocol/ordering/batch.ts";
+import { BATCH_REQUEST_HEADER_BYTES } from "../../../protocol/ordering/batch.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import type { Priority } from "../queue/batch-filling.ts";
-import { costOf } from "../queue/client-queue.ts";
+import { costOf, type PendingRequest } from "../queue/client-queue.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { ConsensusOptions } from "../state/contract.ts";
@@ -40,8 +39,6 @@ const BULK_BYTES_MIN = 64 * 1024;
 const LINK_BOUND_TIMES = 4;
 /** If links are the bottleneck, waiting leaves them idle. This wait is enough for a nearby client. */
 const LINK_BOUND_WAIT_US = 2_000;
-
-type BatchPosition = Pick<Batch, "instance" | "timestampMs" | "elapsedMs">;
 
 interface BatchingContext
   extends Pick<CoreContext, "options" | "requestTimeoutUs" | "priorityBytesMax" | "linkBytesPerSMin"> {
@@ -100,6 +97,7 @@ export class Batching {
     this.#waitInstancesMax = rotation > 0 ? WAIT_INSTANCES_MIN : WAIT_INSTANCES_MAX;
   }
 
+  /** For a member that abstains until more is decided, or for the service (wake-time.ts). */
   wantEmpty(): void {
     this.#emptyWanted = true;
   }
@@ -199,49 +197,35 @@ export class Batching {
     if (this.#backUs.length > RETURNS_KEPT) this.#backUs.shift();
   }
 
-  take(at: BatchPosition, nowUs: number, level: number): Taken {
+  take(timestampMs: number, nowUs: number): PendingRequest[] {
     this.#proposedUs = nowUs;
     this.#closedLoop?.proposed();
     this.#measureReturn(nowUs);
     const waitInstances = this.#waitInstances + (this.#returning.back(nowUs) ? WAIT_STEP : -WAIT_STEP);
     this.#waitInstances = Math.min(Math.max(waitInstances, WAIT_INSTANCES_MIN), this.#waitInstancesMax);
-    return this.#fill(at, nowUs, level);
+    return this.#fill(timestampMs, nowUs);
   }
 
-  takeEarly(at: BatchPosition, nowUs: number, level: number): Taken {
+  takeEarly(timestampMs: number, nowUs: number): PendingRequest[] {
     this.#proposedEarlyUs = nowUs;
-    return this.#fill(at, nowUs, level);
+    return this.#fill(timestampMs, nowUs);
   }
 
-  #fill(at: BatchPosition, nowUs: number, level: number): Taken {
+  #fill(timestampMs: number, nowUs: number): PendingRequest[] {
     this.#emptyWanted = false;
-    const upgrade = this.#foundingUpgrade();
-    if (upgrade) {
-      // An UPGRADE carries its own signatures, and needs no envelope.
-      const batch = encodeBatch({ ...at, requests: [upgrade.bytes], upgrades: true });
-      return { batch, requests: [upgrade], envelopes: [EMPTY] };
-    }
+    if (this.#foundingUpgrade()) return [];
     const windowBytes = this.#capacity.windowBytes();
     this.#loopLimits.batchBytesMax = Math.min(this.#options.batchBytesMax, windowBytes);
-    const entries = this.#queue.take({
+    return this.#queue.take({
       requestsMax: this.#options.batchRequestsMax,
       bytesMax: Math.min(this.#options.batchBytesMax, BATCH_WINDOWS * windowBytes),
       sharedBytes:
         (this.distance.far || this.#linkBound) && Number.isFinite(windowBytes) ? SHARED_WINDOWS * windowBytes : 0,
       overheadBytes: BATCH_REQUEST_HEADER_BYTES,
       nowUs,
-      timestampMs: at.timestampMs,
+      timestampMs,
       priority: this.#priority,
     });
-    const requests = entries.map((entry) => entry.request);
-    const batch = encodeBatch({
-      requests: requests.map((request) => request.bytes),
-      upgrades: requests.some((request) => upgradeIn(request) !== null),
-      attaches: level >= SINCE.joinByProposal && requests.some(attachesReady),
-      outlined: level >= SINCE.outlinedBatches && !requests.some(reconfigures),
-      ...at,
-    });
-    return { batch, requests, envelopes: entries.map((entry) => entry.envelope) };
   }
 }
 
@@ -303,11 +287,4 @@ class Returning {
 
 function most(count: number): number {
   return Math.ceil((count * FILL_PERCENT) / 100);
-}
-
-/** `envelopes` are in the order of `requests`. */
-export interface Taken {
-  readonly batch: Uint8Array;
-  readonly requests: readonly Request[];
-  readonly envelopes: Uint8Array[];
 }

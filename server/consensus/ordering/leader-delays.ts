@@ -2,17 +2,17 @@
 
 import type { Batch } from "../../../protocol/ordering/batch.ts";
 import { leaderOf } from "../../../protocol/ordering/view.ts";
+import type { Chain } from "../agreement/chain.ts";
+import type { BatchProposal, RunningInstance } from "../agreement/running-instance.ts";
 import { overlapUs } from "../deadlines/period.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import { diskAllowanceUs, roundTripUs, transferOf } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
-import type { LedInstance } from "../state/listener.ts";
-import type { RunningInstance } from "../agreement/running-instance.ts";
+import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
-import type { Chain } from "../agreement/chain.ts";
 
-export class LeaderDelays {
+export class LeaderDelays implements Listener {
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #chain: Chain;
@@ -26,12 +26,13 @@ export class LeaderDelays {
     this.#suspicion = suspicion;
   }
 
-  /** Reports the delay of the proposal that has just arrived. */
-  reportProposal(waitingSinceUs: number | null): void {
+  onProposal({ candidate }: BatchProposal): void {
+    const { nowUs, executionUs } = this.#context;
+    const { running, previous } = this.#chain;
+    running.round.executionUs = executionUs;
+    const waitingSinceUs = this.#waitingSinceUs(candidate.batch.requests, nowUs, running.sinceUs);
     // In crash mode no leader delays on purpose, and followers decide a round trip before it can propose again.
     if (waitingSinceUs === null || this.#context.view.mode !== "bft") return;
-    const { nowUs } = this.#context;
-    const { running, previous } = this.#chain;
     const sinceUs = Math.max(waitingSinceUs, running.sinceUs) + running.round.executionUs;
     // The last instance's votes show how long messages take, the PROPOSE too.
     const votingUs = running.sinceUs - (previous?.round.proposal?.sinceUs ?? running.sinceUs);
@@ -41,17 +42,24 @@ export class LeaderDelays {
     this.#suspicion.proposedAfter(Math.max(0, nowUs - sinceUs - excusedUs));
   }
 
-  waitingSinceUs(requests: Batch["requests"], proposedUs: number, idleSinceUs: number): number | null {
+  onNextInstance(decided: RunningInstance, batch: Batch): void {
+    const led = this.#measureInstance(decided, batch);
+    this.#context.tell((part) => part.onDecided?.(led, batch));
+    if (leaderOf(this.#context.view, this.#chain.running.round.regency, batch.instance) !== this.#chain.leader)
+      this.#context.tell((part) => part.onHandedOver?.());
+  }
+
+  #waitingSinceUs(requests: Batch["requests"], proposedUs: number, idleSinceUs: number): number | null {
     const doubtUs = this.#context.requestTimeoutUs * TIMES_T.doubt;
     const { fetchUs } = this.#context;
     return this.#queue.waitingSinceUs(requests, { nowUs: proposedUs, doubtUs, fetchUs }, idleSinceUs);
   }
 
-  measureInstance(decided: RunningInstance, { requests }: Batch): LedInstance | null {
+  #measureInstance(decided: RunningInstance, { requests }: Batch): LedInstance | null {
     const { round, sinceUs, instance } = decided;
     const { proposal, regency, executionUs } = round;
     if (!proposal?.message || proposal.candidate.batch.instance !== instance) return null;
-    const waitingUs = this.waitingSinceUs(requests, proposal.sinceUs, sinceUs);
+    const waitingUs = this.#waitingSinceUs(requests, proposal.sinceUs, sinceUs);
     return {
       leader: leaderOf(this.#context.view, regency, instance),
       startedUs: waitingUs === null ? null : Math.max(waitingUs, sinceUs) + executionUs,

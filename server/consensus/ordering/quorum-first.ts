@@ -7,9 +7,13 @@
  * 1. Every member gets at least the minimum rate, so none suspects the leader or fetches the batch.
  * 2. A failed attempt costs less than one instance, and doubles the number of batches until the next.
  */
+
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { CoreContext } from "../state/context.ts";
 import type { Chain } from "../agreement/chain.ts";
+import type { RequestQueue } from "../queue/request-queue.ts";
+import type { CoreContext } from "../state/context.ts";
+import type { Listener } from "../state/listener.ts";
+import { type Capacity, capacityOf } from "./capacity.ts";
 
 const BYTES_MIN = 64 * 1024;
 /** An attempt fails if it takes longer than this fraction of the normal duration. */
@@ -28,23 +32,26 @@ interface Sending {
   grantedUs: number;
 }
 
-export class QuorumFirst {
+export class QuorumFirst implements Listener {
   readonly #context: CoreContext;
   readonly #chain: Chain;
+  readonly #queue: Pick<RequestQueue, "waiting">;
+  readonly #capacity: Capacity;
   #sending: Sending | null = null;
   #ordinaryUsPerByte = 0;
   #ordinaryBatches = 1;
   #attempts = 0;
   #backoffBatches = BACKOFF_BATCHES_MIN;
 
-  constructor(context: CoreContext, chain: Chain) {
+  constructor(context: CoreContext, chain: Chain, queue: Pick<RequestQueue, "waiting">) {
     this.#context = context;
     this.#chain = chain;
+    this.#queue = queue;
+    this.#capacity = capacityOf(context);
   }
 
-  /** Call before sending the PROPOSE. `windowBytes` is the send window of the links to a quorum. */
-  proposing(bytes: number, windowBytes: number): void {
-    if (bytes < Math.max(BYTES_MIN, windowBytes / 2)) return;
+  onProposing(bytes: number): void {
+    if (this.#queue.waiting > 0 || bytes < BYTES_MIN || bytes < this.#capacity.windowBytes() / 2) return;
     const { nowUs } = this.#context;
     const throttled = this.#ordinaryBatches > 0 ? [] : this.#spareMembers(bytes);
     this.#sending = { bytes, sinceUs: nowUs, throttled, grantedUs: nowUs - LEAD_US };
@@ -54,21 +61,25 @@ export class QuorumFirst {
   onTimers(): void {
     const sending = this.#sending;
     if (!sending || sending.throttled.length === 0) return;
-    if (this.#isLate(sending)) this.end();
+    if (this.#isLate(sending)) this.#end();
     else this.#grant(sending);
   }
 
-  decided(): void {
+  onNextInstance(): void {
     const sending = this.#sending;
     if (sending?.throttled.length === 0) {
       this.#ordinaryUsPerByte = (this.#context.nowUs - sending.sinceUs) / sending.bytes;
       this.#ordinaryBatches = Math.max(0, this.#ordinaryBatches - 1);
       this.#attempts = 0;
     }
-    this.end();
+    this.#end();
   }
 
-  end(): void {
+  onRegency(): void {
+    this.#end();
+  }
+
+  #end(): void {
     const sending = this.#sending;
     this.#sending = null;
     if (!sending || sending.throttled.length === 0) return;

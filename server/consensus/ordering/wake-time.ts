@@ -14,9 +14,11 @@
  * 6. A cluster with a charter wants its first batch as soon as Q members are alive, because instance 0 has no checkpoint
  *    for a joining replica or a snapshot. A leader that proposed earlier would find its timestamp too old.
  */
+
+import type { Ordering } from "../agreement/ordering.ts";
 import type { CoreContext } from "../state/context.ts";
 import { ALIVE_HEARTBEATS } from "./elapsed-time.ts";
-import type { Ordering } from "../agreement/ordering.ts";
+import type { OrderingPolicy } from "./ordering-policy.ts";
 
 /** Later times need no timer yet, because every heartbeat triggers a tick. They could also overflow a timer. */
 const TIMER_MS_MAX = 60_000;
@@ -29,15 +31,17 @@ export interface Heights {
 export class WakeTime {
   readonly #context: CoreContext;
   readonly #ordering: Ordering;
+  readonly #policy: OrderingPolicy;
   readonly #heights: Heights;
   #instance = 0;
   #lookedUs = 0;
   /** How long Q members have waited for the batch after `#instance`. */
   #waitedUs = 0;
 
-  constructor(context: CoreContext, ordering: Ordering, heights: Heights) {
+  constructor(context: CoreContext, ordering: Ordering, policy: OrderingPolicy, heights: Heights) {
     this.#context = context;
     this.#ordering = ordering;
+    this.#policy = policy;
     this.#heights = heights;
   }
 
@@ -53,7 +57,7 @@ export class WakeTime {
     if (chain.leader !== this.#context.self || proposal) return null;
     const wantedMs = this.#wantedMs;
     if (wantedMs === null) return null;
-    return chain.elapsedTime.lags ? 0 : chain.agreedTime.msUntil(wantedMs);
+    return this.#policy.elapsedTime.lags ? 0 : this.#policy.agreedTime.msUntil(wantedMs);
   }
 
   #quorumAt(instance: number): boolean {
@@ -64,9 +68,9 @@ export class WakeTime {
 
   /** Runs before `Proposer.propose`. */
   tick(): void {
-    this.#ordering.chain.elapsedTime.look(this.#quorumAt(Number.POSITIVE_INFINITY));
+    this.#policy.elapsedTime.look(this.#quorumAt(Number.POSITIVE_INFINITY));
     const leftMs = this.#leftMs;
-    if (leftMs === 0) this.#ordering.proposer.wantEmptyBatch();
+    if (leftMs === 0) this.#policy.batching.wantEmpty();
     else this.#wakeIn(leftMs);
   }
 
@@ -83,7 +87,8 @@ export class WakeTime {
   /** Must run regularly, because it measures the time between two calls. */
   lateSinceUs(): number | null {
     const { nowUs } = this.#context;
-    const { lastDecided, agreedTime, elapsedTime } = this.#ordering.chain;
+    const { lastDecided } = this.#ordering.chain;
+    const { agreedTime, elapsedTime } = this.#policy;
     const wantedMs = this.#wantedMs;
     if (lastDecided.instance !== this.#instance) this.#waitedUs = 0;
     else if (wantedMs !== null && this.#quorumAt(lastDecided.instance)) this.#waitedUs += nowUs - this.#lookedUs;

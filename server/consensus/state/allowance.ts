@@ -4,13 +4,14 @@
  */
 import { standsAlone } from "../../../protocol/ordering/administration.ts";
 import { leaderOf } from "../../../protocol/ordering/view.ts";
+import type { Candidate, RunningInstance } from "../agreement/running-instance.ts";
 import { overlapUs, type Period } from "../deadlines/period.ts";
 import { SMALL_BYTES } from "../deadlines/timing.ts";
 import type { CoreContext } from "./context.ts";
 import { SLOWNESS_US_MAX } from "./journal-writes.ts";
 import { lowerMedian } from "./median.ts";
-import { BATCH_FETCH_RETRY_US, type Candidate, type RunningInstance } from "../agreement/running-instance.ts";
 
+export const BATCH_FETCH_RETRY_US = 200_000;
 /** Disk syncs allowed per instance: a write may wait for the previous one, and a quorum's disks vary in speed. */
 const SYNCS = 3;
 /** Round trips allowed per instance: its own messages, and two consecutive retransmission timeouts of TCP. */

@@ -4,44 +4,25 @@
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import type { QuorateError } from "../../../protocol/base/errors.ts";
 import type { Link } from "../../../protocol/membership/view-chain.ts";
-import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import type { MessageFor } from "../../../protocol/ordering/message-routes.ts";
-import type { Certificate, Equivocation, Message, MessageOf } from "../../../protocol/ordering/messages.ts";
+import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Progress } from "../../../protocol/ordering/progress.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type {
+  AgreementEffect,
+  CoreRecord,
+  Decision,
+  JournaledInstance,
+  OfferFacts,
+  Ticket,
+} from "../agreement/effects.ts";
+import type { Authentication } from "../agreement/policy.ts";
+import type { Reason } from "../deadlines/reasons.ts";
 
-export type { SignatureCheck };
-
-/** Links an asynchronous effect to the input that completes it. */
-export type Ticket = number;
-
-/** Duplicates the storage layer's record type, which the core may not import. */
-export interface JournaledInstance {
-  readonly view: number;
-  readonly instance: number;
-  readonly regency: number;
-  readonly digest: Digest;
-  readonly batchDigest: Digest;
-  readonly batch: Uint8Array;
-  /** Null if the record states only that the batch is decided. */
-  readonly certificate: Certificate | null;
-}
-
-export type CoreRecord =
-  | ({ readonly type: "instance" } & JournaledInstance)
-  /** Written before anything is sent in this regency. */
-  | { readonly type: "regency"; readonly view: number; readonly regency: number }
-  /** Written before the STOP is sent. A replica that lost its journal asks its peers for this regency (vote-recovery.ts). */
-  | { readonly type: "wanted"; readonly view: number; readonly regency: number }
-  /** Erases the clean-stop record. */
-  | { readonly type: "started" }
-  /** The journal is lost or stale (restart.ts). */
-  | { readonly type: "forgotten"; readonly until: number | null; readonly regency: number }
-  | { readonly type: "remembered" };
+export type { Authentication, CoreRecord, Decision, JournaledInstance, OfferFacts, SignatureCheck, Ticket };
 
 /** The cost of one batch's work and results, by client (debts.ts). */
 export type ResultCosts = ReadonlyMap<Digest, number>;
@@ -90,31 +71,9 @@ export type Input =
 
 export type InputOf<T extends Input["type"]> = Extract<Input, { readonly type: T }>;
 
-export interface Decision {
-  readonly instance: number;
-  readonly digest: Digest;
-  readonly batch: Batch;
-  /** The envelopes that the leader proposed. Empty if the batch came without a proposal. */
-  readonly envelopes: readonly Uint8Array[];
-}
-
 export type Effect =
-  | { readonly type: "send"; readonly to: ReplicaId; readonly message: Message }
-  | { readonly type: "broadcast"; readonly message: Message }
+  | AgreementEffect
   | { readonly type: "throttle"; readonly peer: ReplicaId; readonly bytes: number | null }
-  /** One synced write, answered by `journaled`. */
-  | { readonly type: "journal"; readonly ticket: Ticket; readonly records: readonly CoreRecord[] }
-  /** Answered by `verified`, in the order of the checks. */
-  | { readonly type: "verify"; readonly ticket: Ticket; readonly checks: readonly SignatureCheck[] }
-  /** Execute in order, but only after `durable` has reached this instance. Answered by `executed`. */
-  | { readonly type: "decide"; readonly decision: Decision }
-  /** The journal has all decisions up to this instance, so they may be executed and answered. */
-  | { readonly type: "durable"; readonly instance: number }
-  /** Send a HISTORY, which is empty if the log lacks the batches. */
-  | { readonly type: "serveHistory"; readonly to: ReplicaId; readonly from: number; readonly upTo: number }
-  | { readonly type: "serveBatch"; readonly to: ReplicaId; readonly instance: number; readonly digest: Digest }
-  /** Send an OFFER. `facts` is the part that the core knows. */
-  | { readonly type: "offer"; readonly to: ReplicaId; readonly rootsFrom: number; readonly facts: OfferFacts }
   | { readonly type: "serveImage"; readonly to: ReplicaId; readonly message: ImageRequest }
   /** A ROOT message, whose signature is not verified yet. */
   | { readonly type: "root"; readonly from: ReplicaId; readonly message: MessageOf<"ROOT"> }
@@ -129,25 +88,14 @@ export type Effect =
     }
   /** A quorum of other replicas has decided a different history. */
   | { readonly type: "otherHistory"; readonly instance: number; readonly replicas: readonly ReplicaId[] }
-  | { readonly type: "forgotten"; readonly reason: string }
-  /** Vote recovery is complete. */
-  | { readonly type: "remembered" }
-  /** An UPGRADE to a level that this release does not support was decided. The replica stops before executing it. */
-  | { readonly type: "levelUnknown"; readonly error: QuorateError }
-  /** Nothing more is decided in this view. */
-  | { readonly type: "viewLink"; readonly link: Link }
   /** Check whether this member, which has no link, has crashed. Answered by `refused` if it has. */
   | { readonly type: "probe"; readonly peer: ReplicaId }
-  | { readonly type: "suspect"; readonly leader: ReplicaId; readonly reason: string }
+  | { readonly type: "suspect"; readonly leader: ReplicaId; readonly reason: Reason }
   | { readonly type: "regency"; readonly regency: number; readonly leader: ReplicaId }
   /** Administrators just chose this leader. If `hindrance` is set, this replica does not request the leader change. */
   | { readonly type: "move"; readonly leader: ReplicaId; readonly hindrance: "silent" | "behind" | null }
   /** W members could not authenticate this client, so only its signed requests count from now on. */
   | { readonly type: "mustSign"; readonly client: Digest }
-  /** A member sent a message that no correct replica would send. */
-  | { readonly type: "misbehaved"; readonly replica: ReplicaId; readonly code: string }
-  /** A member signed two conflicting WRITEs. Both signatures are verified. */
-  | { readonly type: "equivocated"; readonly equivocation: Equivocation }
   /** Send a `tick` no later than this. */
   | { readonly type: "wake"; readonly atUs: number }
   /**
@@ -157,10 +105,6 @@ export type Effect =
   | { readonly type: "stopping"; readonly messages: readonly Message[] | null };
 
 export type ImageRequest = MessageOf<"FETCH_MANIFEST"> | MessageOf<"FETCH_CHUNK">;
-export type OfferFacts = Pick<MessageOf<"OFFER">, "view" | "regency" | "wanted" | "decided" | "newest" | "yourWrite">;
-
-/** What the envelope alone (MACs or signature) shows about a request's origin. */
-export type Authentication = "authentic" | "unproven" | SignatureCheck;
 
 /** Must be a pure function. */
 export type Authenticate = (request: Request, envelope: Uint8Array) => Authentication;

@@ -79,8 +79,8 @@ export const BUGS: readonly Mutation[] = [
     breaks: "availability",
     rule: "5: a new leader waits only briefly for one source of the selected batch",
     foundBy: "test/simulation/tests/longest-wait.test.ts",
-    file: "server/consensus/agreement/chain.ts",
-    find: "this.acting === self && nowUs - atUs",
+    file: "server/consensus/ordering/batch-fetcher.ts",
+    find: "this.#chain.acting === self && nowUs - atUs",
     replace: "false && nowUs - atUs",
   },
   {

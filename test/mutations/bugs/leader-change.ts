@@ -83,7 +83,11 @@ export const BUGS: readonly Mutation[] = [
     find: "if (!record) return [own];",
     replace: "if (!record) return [];",
     also: [
-      { file: "server/consensus/agreement/selection.ts", find: "? [own, ...certificate] : null;", replace: "?? [own];" },
+      {
+        file: "server/consensus/agreement/selection.ts",
+        find: "? [own, ...certificate] : null;",
+        replace: "?? [own];",
+      },
     ],
   },
   {
@@ -256,8 +260,8 @@ export const BUGS: readonly Mutation[] = [
     breaks: "availability",
     rule: "5: a synchronizer whose state came with a checkpoint fetches the batch it never had",
     foundBy: "test/unit/consensus/leader-change/installed-synchronizer.test.ts",
-    file: "server/consensus/agreement/chain.ts",
-    find: "(this.#lastBatch.onHistory(message, this.lastDecided))",
+    file: "server/consensus/ordering/batch-fetcher.ts",
+    find: "(this.#chain.supplyLast(bytes, previous))",
     replace: "(false)",
   },
   {
@@ -315,7 +319,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "availability",
     rule: "5: what a lost regency proposed and did not decide waits again",
     foundBy: { suite: "targeted", seed: 1 },
-    file: "server/consensus/agreement/ordering.ts",
+    file: "server/consensus/ordering/ordering-policy.ts",
     find: "this.#queue.proposalsDropped({ led: failed === this.#context.self });",
     replace: "",
   },
@@ -343,7 +347,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, restart rules: while a member abstains, empty batches pass its instances",
     foundBy: { suite: "targeted", seed: 1 },
     file: "server/replica/core.ts",
-    find: "if (due && this.#catchUp.abstainingUntil > this.lastDecided) this.#ordering.proposer.wantEmptyBatch();",
+    find: "if (due && this.#catchUp.abstainingUntil > this.lastDecided) this.#policy.batching.wantEmpty();",
     replace: "",
   },
   {
@@ -387,9 +391,9 @@ export const BUGS: readonly Mutation[] = [
     breaks: "authorization",
     rule: "5: where requests are signed a proposal with an unsigned one is suspected at once",
     foundBy: "test/scenario/scenario.test.ts",
-    file: "server/consensus/agreement/ordering.ts",
-    find: 'this.#context.view.faultModel === "malicious"',
-    replace: "this.#context.nowUs < 0",
+    file: "server/consensus/forwarding/vouching.ts",
+    find: 'this.#context.view.faultModel !== "malicious"',
+    replace: "true",
   },
   {
     name: "unsigned-request-taken-on-the-word-of-others",
@@ -487,8 +491,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: a leader without its SYNC answers a STOPDATA with an empty batch",
     foundBy: "test/unit/consensus/leader-change/pre-vote.test.ts",
     file: "server/consensus/agreement/stop-data-collector.ts",
-    find: "this.#regency.isSynced) this.#ordering.proposer.wantEmptyBatch();",
-    replace: "this.#regency.isSynced) return null;",
+    find: "part.onDecisionWanted?.()",
+    replace: "part",
   },
   {
     name: "any-refusal-counts",

@@ -87,7 +87,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "4: the leader orders a batch that the service wants",
     foundBy: "test/unit/consensus/ordering/wake-time.test.ts",
     file: "server/consensus/ordering/wake-time.ts",
-    find: "if (leftMs === 0) this.#ordering.proposer.wantEmptyBatch(); else",
+    find: "if (leftMs === 0) this.#policy.batching.wantEmpty(); else",
     replace: "",
   },
   {

@@ -25,7 +25,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "9.2: a batch with an UPGRADE says so at its beginning",
     foundBy: "test/unit/consensus/ordering/levels.test.ts",
-    file: "server/consensus/ordering/batching.ts",
+    file: "server/consensus/agreement/proposer.ts",
     find: "requests.some((request) => upgradeIn(request) !== null),",
     replace: "false,",
   },

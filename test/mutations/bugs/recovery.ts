@@ -95,7 +95,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "durability",
     rule: "4, lost journal: what waited for the others is journaled once they were heard",
     foundBy: { suite: "core", seed: 1 },
-    file: "server/consensus/state/context.ts",
+    file: "server/consensus/agreement/context.ts",
     find: "for (const journal of held) journal();",
     replace: "void held;",
   },

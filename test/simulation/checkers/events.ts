@@ -5,8 +5,8 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Equivocation } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
-import type { Effect, Input } from "../../../server/consensus/state/contract.ts";
 import type { Start } from "../../../server/consensus/agreement/restart.ts";
+import type { Effect, Input } from "../../../server/consensus/state/contract.ts";
 import type { SimulationObserver } from "../contract.ts";
 
 /** A correct client's caller gave this command to the SDK, encoded as on the wire. */

@@ -5,10 +5,10 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { EMPTY, fromHex } from "../../../protocol/base/bytes.ts";
 import type { QuorateError } from "../../../protocol/base/errors.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
-import { encodeBatch } from "../../../protocol/ordering/batch.ts";
+import { decodeBatch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import { decodeRequest, type Request } from "../../../protocol/ordering/request.ts";
 import { faultsTolerated, type Mode } from "../../../protocol/ordering/view.ts";
-import { Batching } from "../../../server/consensus/ordering/batching.ts";
+import { Proposer } from "../../../server/consensus/agreement/proposer.ts";
 import { foundingUpgradesText } from "../../../server/process/founding-upgrades.ts";
 import { SOAK, variants } from "../../support/soak.ts";
 import { Administrator, addressAt, administratorIn } from "../administration.ts";
@@ -280,11 +280,12 @@ describe("a new cluster serves its clients at a lower level", () => {
   it("if its first leader spoils the series by ordering the last UPGRADE first", async () => {
     const at = founded();
     const last = machineOf(at, 0).foundingUpgrades.at(-1) as Request;
-    const take = vi.spyOn(Batching.prototype, "take").mockImplementationOnce((place) => ({
-      batch: encodeBatch({ ...place, requests: [last.bytes], upgrades: true }),
-      requests: [last],
-      envelopes: [EMPTY],
-    }));
+    const { freeBatch } = Proposer.prototype;
+    const take = vi.spyOn(Proposer.prototype, "freeBatch").mockImplementationOnce(function (this: Proposer) {
+      const { instance, timestampMs } = decodeBatch(at.world.crypto, freeBatch.call(this).batch);
+      const batch = encodeBatch({ instance, timestampMs, requests: [last.bytes], upgrades: true });
+      return { batch, requests: [last], envelopes: [EMPTY] };
+    });
     onTestFinished(() => take.mockRestore());
     at.world.start();
     await served(at);

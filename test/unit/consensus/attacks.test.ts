@@ -4,8 +4,8 @@ import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
 import { encodeBatch, historyDigest } from "../../../protocol/ordering/batch.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import { decodeRequest, encodeEnvelope, encodeRequest, type Request } from "../../../protocol/ordering/request.ts";
-import { Announcer } from "../../../server/consensus/forwarding/announcer.ts";
 import { FutureMessages } from "../../../server/consensus/agreement/future-messages.ts";
+import { Announcer } from "../../../server/consensus/forwarding/announcer.ts";
 import { CLUSTER, CoreCluster, ENVELOPE, GENESIS, type SimulatedReplica } from "../../simulation/core-cluster.ts";
 import { fastCrypto } from "../../simulation/fast-crypto.ts";
 

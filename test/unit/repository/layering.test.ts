@@ -111,7 +111,16 @@ const subFolders: Record<string, readonly string[]> = {
     "base",
   ],
   protocol: ["proofs", "config", "governance", "gateway", "membership", "ordering", "store", "crypto", "base"],
-  "server/consensus": ["leader-change", "forwarding", "ordering", "suspicion", "queue", "state", "deadlines"],
+  "server/consensus": [
+    "leader-change",
+    "forwarding",
+    "ordering",
+    "suspicion",
+    "queue",
+    "state",
+    "deadlines",
+    "agreement",
+  ],
   "server/network": ["links", "gateway", "admin", "base"],
   storage: ["directory", "state", "journal", "leveldb", "base"],
   cli: [
@@ -158,6 +167,13 @@ describe("source code layering", () => {
       expect(upwards).toEqual([]);
     },
   );
+
+  it("agreement imports only itself and protocol/", () => {
+    const own = [...files].filter(([file]) => file.startsWith("server/consensus/agreement/"));
+    const specifiers = own.flatMap(([, text]) => imports(text));
+    expect(specifiers.length).toBeGreaterThan(100);
+    expect(specifiers.filter((path) => !/^(?:\.|\.\.\/\.\.\/\.\.\/protocol\/\w+)\/[\w-]+\.ts$/.test(path))).toEqual([]);
+  });
 
   it("only readVariable reads the value of a setting from the environment", () => {
     const direct = /\benv(?:\.(?:QUORATE|KV|ETCDCTL)_\w+\b(?! (?:[!=]== undefined|\?\?=))|\[(?:setting\.)?variable\])/;

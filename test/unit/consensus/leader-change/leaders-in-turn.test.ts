@@ -140,7 +140,7 @@ describe("leader rotation", () => {
     batching.decided([], 1);
     expect(batching.due(1, 1, LEVEL_NEWEST)).toBeNull();
     batching.wantEmpty();
-    batching.take({ instance: 1, timestampMs: 1 }, 1, LEVEL_NEWEST);
+    batching.take(1, 1);
     batching.wantEmpty();
     batching.decided([], 2);
     expect(batching.due(2, 2, LEVEL_NEWEST), "requested while the replica's own batch was in flight").toBe(0);

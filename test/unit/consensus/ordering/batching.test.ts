@@ -18,7 +18,7 @@ function leader({ batchWaitUs = 1_000_000, rotation = 0 } = {}) {
     instance(clients: number, waiting: number): void {
       queue.waiting = waiting;
       queue.clients = waiting;
-      batching.take({ instance: 1, timestampMs: 1 }, nowUs, LEVEL_NEWEST);
+      batching.take(1, nowUs);
       nowUs += INSTANCE_US;
       const requests = Array.from({ length: clients }, (_, client) => ({
         session: client,
@@ -76,7 +76,7 @@ test("a throttled client's pending requests do not count toward filling a batch"
   const batching = batchingOf(queue, { batchWaitUs: 1_000_000 });
   const add = (client: number, sequence: number) => queue.add(requestOf(client, sequence, 100), new Uint8Array(), 0, 0);
   const requests = [1, 2, 3, 4, 5].map((client) => requestOf(client, 1, 100));
-  batching.take({ instance: 1, timestampMs: 1 }, 1, LEVEL_NEWEST);
+  batching.take(1, 1);
   batching.decided(requests, INSTANCE_US);
   queue.executed({ requests, costs: new Map([[clientOf(0), 1e7]]), timestampMs: 1 }, INSTANCE_US);
   for (const client of [0, 1, 2, 3]) add(client, 2);

@@ -3,9 +3,9 @@
 import { expect, it } from "vitest";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { writeStatement } from "../../../../protocol/ordering/messages.ts";
+import { startInView } from "../../../../server/consensus/agreement/restart.ts";
 import { VoteRecovery } from "../../../../server/consensus/agreement/vote-recovery.ts";
 import { CoreContext } from "../../../../server/consensus/state/context.ts";
-import { startInView } from "../../../../server/consensus/agreement/restart.ts";
 import { CLUSTER, coreView, GENESIS, signerOf } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
 import { RELEASE_CONSENSUS } from "../../../simulation/release.ts";

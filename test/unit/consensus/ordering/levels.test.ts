@@ -7,13 +7,11 @@ import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { encodeBatch, holdsUpgrade, isOutlined } from "../../../../protocol/ordering/batch.ts";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
 import { decodeRequest, type Request } from "../../../../protocol/ordering/request.ts";
-import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import { type ClusterOptions, CoreCluster, ENVELOPE, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { ADMINISTRATOR, upgradeTo } from "../../../simulation/upgrades.ts";
 import { LEVEL_5 } from "../../../support/levels.ts";
 import { SOAK } from "../../../support/soak.ts";
 import { Reconfigured } from "../../protocol/view-fixture.ts";
-import { batchingOf } from "../queue/queue-model.ts";
 
 const MODES = [
   { mode: "bft", n: 4 },
@@ -243,17 +241,16 @@ describe.each(MODES)("a new cluster in $mode mode", ({ mode, n }) => {
 
 test("at protocol level 5, the leader still proposes a membership change in the original batch format (QBT1)", () => {
   const world = new Reconfigured();
-  const queue = new RequestQueue();
-  queue.add(
-    decodeRequest(nodeCrypto, world.request(world.command(world.genesis, { type: "setF", f: 0 }))),
-    ENVELOPE,
-    0,
-    0,
-  );
-  const batching = batchingOf(queue, { batchRequestsMax: 10, batchBytesMax: 10_000 });
-  const { batch, requests } = batching.take({ instance: 1, timestampMs: 1 }, 0, LEVEL_5);
-  expect(requests).toHaveLength(1);
-  expect(latin1(batch.subarray(0, 4))).toBe("QBT1");
+  const cluster = clusterOf({ level: LEVEL_5 });
+  order(cluster, decodeRequest(nodeCrypto, world.request(world.command(world.genesis, { type: "setF", f: 0 }))));
+  const leader = replica(cluster, 0);
+  cluster.tick(1_000);
+  while (leader.journaling.length > 0) cluster.journalOne(leader);
+  cluster.tick(1_000);
+  const proposals = cluster.links.get("0>1")?.filter((message) => message.type === "PROPOSE");
+  expect(proposals?.map(({ batch, envelopes }) => [latin1(batch.subarray(0, 4)), envelopes.length])).toEqual([
+    ["QBT1", 1],
+  ]);
 });
 
 test("a leader that stops cleanly does not save a proposed protocol UPGRADE for resending, as an older release may start next", () => {

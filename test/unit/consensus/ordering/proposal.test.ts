@@ -26,7 +26,7 @@ test("a follower that decodes a proposal reuses its pending copy of a large requ
   const proposed = ({ bytes }: Request): Request | undefined => {
     const context = { crypto: fastCrypto, cluster: CLUSTER } as CoreContext;
     const batch = encodeBatch({ instance: 1, timestampMs: 1, requests: [bytes] });
-    const candidate = candidateOf(context, queue, { instance: 0, digest: GENESIS, timestampMs: 0 }, batch);
+    const candidate = candidateOf(context, sourceOf(queue), { instance: 0, digest: GENESIS, timestampMs: 0 }, batch);
     return isRejection(candidate) ? undefined : candidate.batch.requests[0];
   };
   expect(proposed(largeRequest(1))).toBe(pending);
@@ -45,8 +45,12 @@ test("decoding a batch in the QBT3 format hashes a large request once, or not at
     };
     const context = { crypto: { ...fastCrypto, sha256 }, cluster: CLUSTER } as CoreContext;
     const position = { instance: 0, digest: GENESIS, timestampMs: 0 };
-    const candidate = candidateOf(context, new RequestQueue(), position, batch, known);
+    const candidate = candidateOf(context, sourceOf(new RequestQueue()), position, batch, known);
     expect(candidate).toMatchObject({ batchDigest: digests.batch, batch: { requests: [{ digest: request.digest }] } });
     expect(largeHashes).toBe(known.digests ? 0 : 1);
   }
 });
+
+function sourceOf(queue: RequestQueue) {
+  return { lookUp: queue.authentic.bind(queue), guessDigest: (key: string) => queue.find(key)?.request.digest };
+}

@@ -15,7 +15,7 @@ function meanDuration(attemptUs: (attempt: number) => number): number {
     self: 0,
     view: { n: 4, quorum: 3, rotation: 0, members: [0, 1, 2, 3].map((id) => ({ id })) },
     arrivals: { usPerByte: 6 },
-    links: () => null,
+    links: () => ({ knows: () => true, traffic: () => ({ windowBytes: 100_000 }), queuedBytes: () => 0 }),
     emit: ({ peer, bytes }: { peer: number; bytes: number | null }) =>
       bytes === null ? throttled.delete(peer) : throttled.add(peer),
   };
@@ -25,9 +25,9 @@ function meanDuration(attemptUs: (attempt: number) => number): number {
     lastDecided: {},
     running: { instance: 2, round: { regency: 0 } },
   };
-  const sender = new QuorumFirst(context as unknown as CoreContext, chain as unknown as Chain);
+  const sender = new QuorumFirst(context as unknown as CoreContext, chain as unknown as Chain, { waiting: 0 });
   for (let batch = 0, attempts = 0; batch < BATCHES; batch++) {
-    sender.proposing(1_000_000, 100_000);
+    sender.onProposing(1_000_000);
     if (throttled.size > 0) expect([...throttled]).toEqual([2]);
     const untilUs = context.nowUs + (throttled.size > 0 ? attemptUs(attempts++) : 0);
     while (throttled.size > 0 && context.nowUs < untilUs) {
@@ -35,7 +35,7 @@ function meanDuration(attemptUs: (attempt: number) => number): number {
       sender.onTimers();
     }
     if (throttled.size === 0) context.nowUs += ORDINARY_US;
-    sender.decided();
+    sender.onNextInstance();
     expect(throttled.size).toBe(0);
   }
   return context.nowUs / BATCHES / ORDINARY_US;

@@ -2,11 +2,11 @@
 
 import { describe, expect, it } from "vitest";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { startInView } from "../../../../server/consensus/agreement/restart.ts";
+import { type RunningInstance, VotingRound } from "../../../../server/consensus/agreement/running-instance.ts";
 import { transferOf } from "../../../../server/consensus/state/allowance.ts";
 import { type ContextOptions, CoreContext } from "../../../../server/consensus/state/context.ts";
 import type { Input } from "../../../../server/consensus/state/contract.ts";
-import { startInView } from "../../../../server/consensus/agreement/restart.ts";
-import { type RunningInstance, VotingRound } from "../../../../server/consensus/agreement/running-instance.ts";
 import { Core } from "../../../../server/replica/core.ts";
 import { coreView, GENESIS, signerOf } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";

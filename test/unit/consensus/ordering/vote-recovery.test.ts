@@ -15,11 +15,11 @@ import {
 } from "../../../../protocol/ordering/messages.ts";
 import { BANDWIDTH_MBIT_MIN } from "../../../../protocol/ordering/progress.ts";
 import type { Mode } from "../../../../protocol/ordering/view.ts";
+import { type Forgotten, type Start, startOf, UNBOUNDED } from "../../../../server/consensus/agreement/restart.ts";
 import { ViewEnd } from "../../../../server/consensus/agreement/view-end.ts";
 import { VoteRecovery } from "../../../../server/consensus/agreement/vote-recovery.ts";
 import { type ContextOptions, CoreContext } from "../../../../server/consensus/state/context.ts";
 import type { CoreRecord, Input } from "../../../../server/consensus/state/contract.ts";
-import { type Forgotten, type Start, startOf, UNBOUNDED } from "../../../../server/consensus/agreement/restart.ts";
 import { Core } from "../../../../server/replica/core.ts";
 import { CoreCluster, copyOfDisk, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { CLUSTER, GENESIS, signerOf } from "../../../simulation/core-replica.ts";

@@ -252,7 +252,7 @@ export class QueueModel {
       return;
     }
     this.#running = true;
-    this.#batching.take({ instance: 1, timestampMs: 0 }, this.#nowUs, LEVEL_NEWEST);
+    this.#batching.take(0, this.#nowUs);
     const requests = this.#leader.taken.map((entry) => entry.request);
     const cost = requests.reduce((sum, request) => sum + costOf(request), 0);
     const { instanceUs, usPerCost } = this.#options;

@@ -1,0 +1,158 @@
+/** Answers the questions of agreement (agreement/policy.ts) from the queue, batching, the clocks and the timeouts, and keeps those up to date. */
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
+import { type Batch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
+import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { Authentication, AuthenticRequest, BatchPlan, Policy } from "../agreement/policy.ts";
+import { allowsEarly } from "../agreement/proposal.ts";
+import type { Start } from "../agreement/restart.ts";
+import type { Candidate, RunningInstance } from "../agreement/running-instance.ts";
+import { SYNC_INTERVAL_US } from "../agreement/stop-data-collector.ts";
+import type { LeaderTimeout } from "../deadlines/leader-timeout.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
+import type { RequestQueue } from "../queue/request-queue.ts";
+import { BATCH_FETCH_RETRY_US, excusedUs, roundTripUs } from "../state/allowance.ts";
+import type { CoreContext } from "../state/context.ts";
+import type { InputOf } from "../state/contract.ts";
+import type { Listener } from "../state/listener.ts";
+import { AgreedTime } from "./agreed-time.ts";
+import { Batching } from "./batching.ts";
+import { capacityOf } from "./capacity.ts";
+import { ElapsedTime } from "./elapsed-time.ts";
+
+export class OrderingPolicy implements Policy, Listener {
+  readonly agreedTime: AgreedTime;
+  readonly elapsedTime: ElapsedTime;
+  readonly batching: Batching;
+  readonly #context: CoreContext;
+  readonly #queue: RequestQueue;
+  readonly #timeout: LeaderTimeout;
+  /** The last journaled instance at startup. The next batches may predate the restart, and so have old timestamps. */
+  readonly #journaledAtStart: number;
+  /** The requests of the batches that await execution. */
+  readonly #executing: (readonly Request[])[] = [];
+  readonly #roundTripUs = (): number => roundTripUs(this.#context);
+  /** The timestamp of the last decided batch. */
+  #lastMs: number;
+  /** The earliest wall-clock time at which the next batch may have been proposed. */
+  #sinceWallMs: number;
+
+  constructor(context: CoreContext, queue: RequestQueue, timeout: LeaderTimeout, start: Start) {
+    this.#context = context;
+    this.#queue = queue;
+    this.#timeout = timeout;
+    this.#journaledAtStart = start.newest?.instance ?? 0;
+    this.#lastMs = this.#sinceWallMs = start.lastDecided.timestampMs;
+    this.agreedTime = new AgreedTime(context, this.#lastMs);
+    this.elapsedTime = new ElapsedTime(context);
+    this.batching = new Batching(queue, context, context.foundingUpgrade, capacityOf(context));
+  }
+
+  get wantsDirect(): boolean {
+    return this.batching.distance.wantsDirect(this.#roundTripUs);
+  }
+
+  // ---- questions
+
+  authenticate(request: Request, envelope: Uint8Array): Authentication {
+    return this.#context.authenticate(request, envelope);
+  }
+
+  lookUp(digest: Digest): AuthenticRequest | undefined {
+    return this.#queue.authentic(digest);
+  }
+
+  guessDigest(key: string): Digest | undefined {
+    return this.#queue.find(key)?.request.digest;
+  }
+
+  isTimely(batch: Batch, leader: ReplicaId): boolean {
+    if (!this.elapsedTime.allows(batch, this.#lastMs)) return false;
+    return this.agreedTime.allows(batch.timestampMs, { sinceWallMs: this.#sinceWallMs, leader });
+  }
+
+  executionLagMax(): number {
+    return this.#context.options.executionLagMax;
+  }
+
+  isBatchDue(sinceUs: number): boolean {
+    const dueUs = this.batching.due(this.#context.nowUs, sinceUs, this.#context.level());
+    if (dueUs) this.#context.emit({ type: "wake", atUs: dueUs });
+    return dueUs === 0;
+  }
+
+  wantsEarly(): boolean {
+    return this.batching.wantsEarly;
+  }
+
+  isEarlyBatchDue(): boolean {
+    return this.#queue.readyUs(this.#context.nowUs) === this.#context.nowUs;
+  }
+
+  planBatch(undecided: Batch | null): BatchPlan {
+    const { nowUs } = this.#context;
+    const timestampMs = Math.max(undecided?.timestampMs ?? 0, this.agreedTime.next());
+    const elapsedMs = this.elapsedTime.next(undecided ? elapsedMsOf(undecided, this.#lastMs) : 0);
+    const taken = undecided ? this.batching.takeEarly(timestampMs, nowUs) : this.batching.take(timestampMs, nowUs);
+    return { timestampMs, elapsedMs, digests: taken.map(({ request }) => request.digest) };
+  }
+
+  timeoutUs(step: "stopAgain" | "selection"): number {
+    return this.#timeout.doubledUs * TIMES_T[step];
+  }
+
+  mayRepeat(type: "SYNC" | "BATCH", to: ReplicaId, bytes: number, sentUs: number): boolean {
+    const { nowUs, repeats } = this.#context;
+    const apartUs = type === "SYNC" ? SYNC_INTERVAL_US + this.#roundTripUs() : BATCH_FETCH_RETRY_US / 2;
+    return nowUs - sentUs >= apartUs && repeats.tryAnswer(to, bytes, sentUs);
+  }
+
+  // ---- events
+
+  onDecision(decided: RunningInstance, candidate: Candidate): void {
+    const { view, self, nowUs } = this.#context;
+    const { batch } = candidate;
+    const leader = leaderOf(view, decided.round.regency, batch.instance);
+    this.agreedTime.decided(batch.timestampMs, this.#movesTime(leader) ? leader : null);
+    const excusedMs = excusedUs(this.#context, decided, candidate) / 1_000;
+    this.elapsedTime.decided(elapsedMsOf(batch, this.#lastMs), { own: leader === self, excusedMs });
+    this.#queue.decided(batch.requests, nowUs);
+    this.batching.decided(batch.requests, nowUs);
+    this.#executing.push(batch.requests);
+    this.#lastMs = batch.timestampMs;
+    this.#sinceWallMs = this.#proposableSinceMs(decided, batch.timestampMs);
+  }
+
+  /** An early proposal may be as old as the WRITE phase of the decided instance. */
+  #proposableSinceMs({ instance, round: { proposal } }: RunningInstance, timestampMs: number): number {
+    const { nowUs, wallMs, view, level } = this.#context;
+    const early = allowsEarly(view) && level() >= SINCE.earlyProposals;
+    if (instance <= this.#journaledAtStart + (early ? 1 : 0)) return timestampMs;
+    return early && proposal ? wallMs - (nowUs - proposal.sinceUs) / 1_000 : wallMs;
+  }
+
+  /**
+   * Whether this leader must keep advancing agreed time when agreed time is ahead of the clocks. Only the first release is exempt; it sends
+   * no CLOCK messages and runs only at level 0.
+   */
+  #movesTime(leader: ReplicaId): boolean {
+    const { self, clocks, level } = this.#context;
+    return leader === self || clocks.tells(leader) || level() >= SINCE.leaderMovesTime;
+  }
+
+  executed({ tookUs, timestampMs, costs, pausesMs }: InputOf<"executed">): void {
+    this.#context.executionUs = tookUs;
+    const requests = this.#executing.shift() ?? [];
+    this.#queue.executed({ requests, timestampMs, costs, pausesMs }, this.#context.nowUs);
+  }
+
+  onDecisionWanted(): void {
+    this.batching.wantEmpty();
+  }
+
+  onRegency(failed: ReplicaId): void {
+    this.#queue.proposalsDropped({ led: failed === this.#context.self });
+    this.batching.forget();
+  }
+}
