@@ -14,8 +14,9 @@
  * 1. Batches are learned in order, and only with a verified proof.
  * 2. The bytes that wait to be learned are bounded.
  */
+
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { type Rejection, reject } from "../../protocol/base/errors.ts";
+import { assert, type Rejection, reject } from "../../protocol/base/errors.ts";
 import { FUTURE_BYTES_PER_SENDER_MAX, FUTURE_MESSAGES_PER_SENDER_MAX } from "../../protocol/base/limits.ts";
 import type { HistoryPoint } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -504,6 +505,7 @@ export class CatchUp {
       return false;
     }
     if (this.#course) for (const { bytes } of batches) this.#course.bytes += bytes.length;
+    assert(batches[0]?.instance === position.instance + 1, "batches are learned in order");
     this.#chain.learn(batches, segment.certificate);
     return this.#chain.lastDecided.instance > position.instance;
   }

@@ -10,7 +10,9 @@
  * 5. The donor counts as slow only in comparison with a secondary source, so a slow link is not held against it.
  * 6. The donor supplies no input of the time that it is allowed. Its header, manifest and rate can only end that time sooner.
  */
+
 import type { Digest } from "../../protocol/base/bytes.ts";
+import { assert } from "../../protocol/base/errors.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
@@ -274,6 +276,7 @@ export class CheckpointFetch {
   flush(): void {
     const chunks = this.#arrived;
     if (chunks.length === 0) return;
+    assert(this.#donor.manifest, "only chunks of the donor's manifest are staged");
     this.#arrived = [];
     for (const { digest, bytes } of chunks) this.#staging.set(digest, bytes);
     this.#stagingBytes += this.#arrivedBytes;

@@ -182,7 +182,7 @@ export class LogRequests {
         if (count === 0) continue;
         request.from = Math.max(request.from, next) + count;
         request.cededUs = this.#port.nowUs();
-        // Its earlier rate must not keep slower members from being asked.
+        // Reset this member's rate. Members that are far slower than the best rate are not asked, and now one of them is needed.
         this.#rates.set(member, { rate: 0, atUs: this.#port.nowUs() });
         if (request.from > request.to) this.#giveUp(member);
       }

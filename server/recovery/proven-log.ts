@@ -6,7 +6,9 @@
  * 1. It contains only proven batches, and each instance once.
  * 2. When full, it takes only the batches directly above the base, because execution waits for them.
  */
+
 import type { Digest } from "../../protocol/base/bytes.ts";
+import { assert } from "../../protocol/base/errors.ts";
 import type { ProvenBatch, Range, Segment } from "./segments.ts";
 
 /** Memory overhead of a buffered batch. */
@@ -97,6 +99,10 @@ export class ProvenLog {
     const next = this.#runs.find((run) => run.from >= start);
     const run = runOf(segment, { from: start, to: next ? next.from - 1 : Number.MAX_SAFE_INTEGER - 1 });
     if (!run || (this.full && run.from !== this.#base + 1)) return news;
+    assert(
+      this.#runs.every(({ from, to }) => to < run.from || from > run.to),
+      "each instance is buffered once",
+    );
     this.#runs = [...this.#runs, run].sort((a, b) => a.from - b.from);
     return true;
   }
@@ -108,6 +114,7 @@ export class ProvenLog {
     const end = Math.min(to, this.through);
     for (const batch of this.#runs.flatMap((run) => (run.from <= end ? run.batches : []))) {
       if (batch.instance > end || (taken.length > 0 && bytes + batch.bytes.length > bytesMax)) break;
+      assert(batch.instance === this.#base + taken.length + 1, "the log is executed without a gap");
       taken.push(batch);
       bytes += batch.bytes.length;
     }

@@ -10,8 +10,9 @@
  * 2. A batch is tried only if it continues the history of the state and its timestamp does not decrease. So the same root at a
  *    correct member confirms both the batch and the state.
  */
+
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { assert, decoded, isRejection } from "../../protocol/base/errors.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
@@ -106,6 +107,7 @@ export class Trial {
   begin(from: ReplicaId, message: MessageOf<"HISTORY">, place: Position): ProvenBatch | null {
     const { crypto, view, witnesses } = this.#options;
     this.#asked = null;
+    assert(message.from === place.instance + 1, "a trial continues the state");
     const segment = segmentOf(crypto, view, { ...message, batches: message.batches.slice(0, 1) });
     const batch = segment.batches[0] as ProvenBatch;
     const timestampMs = decoded(() => timestampMsOf(batch));

@@ -8,7 +8,9 @@
  * 2. A root is computed only where a member that was not compared yet has one, and the comparison judges that member
  *    even if it sends other roots meanwhile. So faulty members cannot cause more computations than there are members.
  */
+
 import type { Digest } from "../../protocol/base/bytes.ts";
+import { assert } from "../../protocol/base/errors.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { Roots } from "./offers.ts";
 
@@ -38,6 +40,8 @@ export class Witnesses {
   }
 
   get believed(): boolean {
+    assert(!this.#matched.has(this.#options.donor), "the donor is not its own witness");
+    assert(!this.contradicting.some((id) => this.#matched.has(id)), "a member counts for one side");
     return this.#matched.size >= this.#options.view.rootWitnesses;
   }
 

@@ -112,7 +112,6 @@ export class Core {
   constructor(options: ContextOptions, start: Start, queue = new RequestQueue()) {
     this.queue = queue;
     const context = new CoreContext(options);
-    context.holdJournal();
     const { requestTimeoutMs } = context.options;
     const { f, rotation, faultModel } = context.view;
     const record = faultModel === "malicious" ? new LeaderRecord({ f, rotation, requestTimeoutMs }) : null;

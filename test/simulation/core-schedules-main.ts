@@ -5,7 +5,7 @@
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { runCoreSchedule } from "./core-schedules.ts";
-import type { ScheduleFailure } from "./core-schedules-worker.ts";
+import type { ScheduleFailure, ScheduleTask } from "./core-schedules-worker.ts";
 import { type Failure, tried } from "./failures.ts";
 import { runPool } from "./pool.ts";
 import { scheduleOf } from "./schedule-random.ts";
@@ -16,7 +16,8 @@ const USAGE = `npm run sim -- --core [options]
   --seed S       one schedule alone, by its name
   --trace        what happens in it, line by line
   --workers W    processes (default: one per core)
-  --keep-going   run all, whatever fails`;
+  --keep-going   run all, whatever fails
+  --random-policy  agreement gets random answers from the queue and from policy`;
 
 const CHUNK = 25;
 const SEED_MAX = 1_000_000_000;
@@ -32,6 +33,7 @@ export async function runCoreSchedules(args: readonly string[]): Promise<number>
       trace: { type: "boolean", default: false },
       workers: { type: "string", default: String(availableParallelism()) },
       "keep-going": { type: "boolean", default: false },
+      "random-policy": { type: "boolean", default: false },
       help: { type: "boolean", default: false },
     },
   });
@@ -39,28 +41,33 @@ export async function runCoreSchedules(args: readonly string[]): Promise<number>
     console.log(USAGE);
     return 0;
   }
-  if (values.seed !== undefined) return one(values.seed, values.trace);
+  const randomPolicy = values["random-policy"];
+  if (values.seed !== undefined) return one(values.seed, values.trace, randomPolicy);
   const from = values.from === undefined ? Math.floor(Math.random() * SEED_MAX) : Number(values.from);
   const keepGoing = values["keep-going"];
-  return many({ from, seeds: Number(values.seeds), processes: Number(values.workers), keepGoing });
+  return many({ from, seeds: Number(values.seeds), processes: Number(values.workers), keepGoing }, randomPolicy);
 }
 
-function one(name: string, trace: boolean): number {
+function one(name: string, trace: boolean, randomPolicy: boolean): number {
   const { seed, pieces } = scheduleOf(name);
   const failure = tried(() => {
     const report = runCoreSchedule(seed, {
       pieces,
+      randomPolicy,
       ...(trace ? { listener: (line: string) => console.log(line) } : {}),
     });
     console.log(
       `n ${report.n}, ${report.steps} steps, decided ${report.decided}, regency ${report.regency}, trace digest ${report.digest}`,
     );
   });
-  if (failure) print(name, failure);
+  if (failure) print(name, failure, randomPolicy);
   return failure?.exit ?? 0;
 }
 
-async function many(options: { from: number; seeds: number; processes: number; keepGoing: boolean }): Promise<number> {
+async function many(
+  options: { from: number; seeds: number; processes: number; keepGoing: boolean },
+  randomPolicy: boolean,
+): Promise<number> {
   const { from, seeds, processes, keepGoing } = options;
   console.log(`core schedules ${from} to ${from + seeds - 1} in ${processes} processes`);
   const startedMs = performance.now();
@@ -72,11 +79,11 @@ async function many(options: { from: number; seeds: number; processes: number; k
   const failed = (name: string, failure: Failure): void => {
     tally.failed++;
     tally.exit = Math.max(tally.exit, failure.exit);
-    print(name, failure);
+    print(name, failure, randomPolicy);
   };
   const progress = setInterval(() => console.log(line()), PROGRESS_MS);
   let next = from;
-  await runPool<readonly number[], readonly ScheduleFailure[]>({
+  await runPool<ScheduleTask, readonly ScheduleFailure[]>({
     script: new URL("./core-schedules-worker.ts", import.meta.url),
     processes,
     take: () => {
@@ -84,22 +91,23 @@ async function many(options: { from: number; seeds: number; processes: number; k
       if (count <= 0 || (tally.failed > 0 && !keepGoing)) return null;
       const chunk = Array.from({ length: count }, (_, at) => next + at);
       next += count;
-      return chunk;
+      return { seeds: chunk, randomPolicy };
     },
     done: (chunk, failures) => {
-      tally.run += chunk.length;
+      tally.run += chunk.seeds.length;
       for (const failure of failures) failed(failure.name, failure);
     },
-    died: (chunk, why) => failed(String(chunk[0]), { exit: 127, text: `${why}, in one of the ${CHUNK} from here` }),
+    died: (chunk, why) =>
+      failed(String(chunk.seeds[0]), { exit: 127, text: `${why}, in one of the ${CHUNK} from here` }),
   });
   clearInterval(progress);
   console.log(line());
   return tally.exit;
 }
 
-function print(name: string, failure: Failure): void {
+function print(name: string, failure: Failure, randomPolicy: boolean): void {
   console.log(`FAILED ${name}: ${failure.text}`);
-  console.log(`  replay: npm run sim -- --core --seed ${name} --trace`);
+  console.log(`  replay: npm run sim -- --core --seed ${name}${randomPolicy ? " --random-policy" : ""} --trace`);
 }
 
 if (process.argv[1] === import.meta.filename) process.exitCode = await runCoreSchedules(process.argv.slice(2));

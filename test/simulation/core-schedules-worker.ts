@@ -7,9 +7,14 @@ export interface ScheduleFailure extends Failure {
   readonly name: string;
 }
 
-serveTasks((seeds: readonly number[]): ScheduleFailure[] =>
+export interface ScheduleTask {
+  readonly seeds: readonly number[];
+  readonly randomPolicy: boolean;
+}
+
+serveTasks(({ seeds, randomPolicy }: ScheduleTask): ScheduleFailure[] =>
   seeds.flatMap((seed) => {
-    const failure = tried(() => runCoreSchedule(seed));
+    const failure = tried(() => runCoreSchedule(seed, { randomPolicy }));
     return failure ? [{ ...failure, name: String(seed) }] : [];
   }),
 );

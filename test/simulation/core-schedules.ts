@@ -19,6 +19,8 @@ import { type CorePlan, drawCorePlan } from "./core-plan.ts";
 import { CLUSTER, coreView, GENESIS, type SimulatedReplica, signerOf } from "./core-replica.ts";
 import { CoreTrace } from "./core-trace.ts";
 import { fastCrypto } from "./fast-crypto.ts";
+import { seeded } from "./random.ts";
+import { withRandomPolicy } from "./random-policy.ts";
 import { type Piece, ScheduleRandom, scheduleName } from "./schedule-random.ts";
 
 /** Low, so that regencies change often: in virtual time it costs nothing. */
@@ -39,6 +41,8 @@ const PENDING_MAX = 400;
 export interface ScheduleOptions {
   /** Other choices from a step on. */
   readonly pieces?: readonly Piece[];
+  /** Agreement gets random answers in the safety phase (random-policy.ts). */
+  readonly randomPolicy?: boolean;
   readonly listener?: (line: string) => void;
   /** Sees every message on a link and the cluster after every step of the safety phase. */
   readonly watch?: {
@@ -69,7 +73,8 @@ export interface ScheduleReport {
 /** @throws Violation, Stall, or whatever the code under test throws. */
 export function runCoreSchedule(seed: number, options: ScheduleOptions = {}): ScheduleReport {
   const run = new ScheduleRun(seed, options);
-  run.safety();
+  if (options.randomPolicy) withRandomPolicy(seeded(seed), () => run.safety());
+  else run.safety();
   run.liveness();
   return run.report();
 }

@@ -199,6 +199,8 @@ export class Chain {
     const { digest, batch } = candidate;
     const { instance, timestampMs, upgrade } = batch;
     const { levelNewest } = this.#context;
+    assert(!this.#viewEnd.ended, "nothing is decided after the last batch of a view");
+    assert(!certificate || certificate.digest === digest, "a certificate is journaled with its own batch");
     assert(!this.upgrading, "nothing is decided before a decided UPGRADE is executed");
     if (upgrade !== undefined && upgrade > levelNewest) {
       this.#context.emit({ type: "levelUnknown", error: levelUnknown(upgrade, levelNewest) });

@@ -7,7 +7,9 @@
  * 2. No signature is verified for a correct member, whose WRITEs of one round are equal byte for byte.
  * 3. A faulty member causes at most `CHECKS_PER_WINDOW` verifications in a window, and one report in `REPORTED_PAUSE_US`.
  */
+
 import { sameBytes } from "../../../protocol/base/bytes.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import { type MessageOf, writeStatement } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { AgreementContext } from "./context.ts";
@@ -77,6 +79,7 @@ export class Equivocations {
 
   #isSigned(from: ReplicaId, voter: Voter, write: Write): boolean {
     const { crypto, cluster } = this.#context;
+    assert(voter.checksLeft > 0, "a member causes a bounded number of verifications");
     voter.checksLeft--;
     return crypto.verify(this.#context.member(from).signKey, writeStatement(cluster, write), write.signature);
   }

@@ -2,6 +2,7 @@
  * Buffers messages for future instances or regencies, with a limit per sender (protocol section 4.6).
  * The lowest instance is evicted first, because it can be fetched from peers' logs.
  */
+import { assert } from "../../../protocol/base/errors.ts";
 import { FUTURE_BYTES_PER_SENDER_MAX, FUTURE_MESSAGES_PER_SENDER_MAX } from "../../../protocol/base/limits.ts";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -49,6 +50,7 @@ export class FutureMessages {
     else this.#byInstance.set(message.instance, [held]);
     share.messages++;
     share.bytes += held.bytes;
+    assert(share.messages <= FUTURE_MESSAGES_PER_SENDER_MAX, "a sender's buffered messages are bounded");
   }
 
   take(instance: number): readonly { readonly from: ReplicaId; readonly message: OrderingMessage }[] {

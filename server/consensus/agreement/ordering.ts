@@ -214,6 +214,7 @@ export class Ordering implements AgreementListener {
   // ---- messages
 
   receive(from: ReplicaId, message: OrderingMessage): Rejection | null {
+    assert(message.view === this.#context.view.id, "only messages of this view are counted");
     if (this.#viewEnd.ended && message.instance >= this.#running.instance) return null;
     // Signed ACCEPTs of later regencies are buffered below. Otherwise one member could use them to evict the others' ACCEPTs.
     if (message.type === "SIGNED_ACCEPT" && this.#viewEnd.ended && message.regency <= this.#regency.number) {
@@ -380,6 +381,7 @@ export class Ordering implements AgreementListener {
       const voters = votes.of(digest).map((vote) => vote.sender);
       this.chain.fetchBatch(instance, digest, voters);
     } else if (votes.count(digest) >= this.#context.view.quorum) {
+      assert(this.#running.round.regency === this.#regency.number, "only votes of the installed regency decide");
       this.chain.decide(candidate);
       this.#markSynced(instance);
     }

@@ -56,10 +56,12 @@ export class OwnMessages {
   // ---- while running
 
   writeSent(place: { readonly instance: number; readonly regency: number }): void {
+    assert(this.#voteRecovery.active, "a passive replica sends no WRITE");
     this.#voteRecovery.accountFor(place);
   }
 
   acceptSent({ instance }: RunningInstance, accept: Accept): void {
+    assert(!this.#voteRecovery.forgotten, "a replica with a lost journal sends no ACCEPT");
     if (this.#context.view.mode === "cft") this.#voteRecovery.accountFor(accept);
     if (instance === this.#chain.lastDecided.instance) this.#lastAccept = accept;
   }
@@ -83,6 +85,7 @@ export class OwnMessages {
   }
 
   sendEarly(message: MessageOf<"PROPOSE">, requests: readonly Request[]): void {
+    assert(!this.#early && message.instance === this.#chain.running.instance + 1, "one proposal is one instance early");
     this.#early = { message, requests };
     this.#context.broadcast(message);
   }

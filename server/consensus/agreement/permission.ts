@@ -18,6 +18,7 @@
  *    journal. A SYNC can be for any instance, so abstaining does not cover it.
  */
 
+import { assert } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import type { Chain } from "./chain.ts";
 import type { AgreementContext } from "./context.ts";
@@ -49,6 +50,7 @@ export class Permission {
     voteRecovery: VoteRecovery,
     start: Start,
   ) {
+    assert(start.abstainUntil >= start.journaledUpTo, "no new WRITE is sent in an instance that the journal had");
     this.#context = context;
     this.#regency = regency;
     this.#chain = chain;
@@ -62,6 +64,7 @@ export class Permission {
   }
 
   cleanStopErased(): void {
+    assert(!this.#started, "nothing is voted on while a clean-stop record exists");
     this.#started = true;
   }
 

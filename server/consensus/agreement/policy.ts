@@ -25,7 +25,7 @@ export interface RequestSource {
 export interface BatchPlan {
   readonly timestampMs: number;
   readonly elapsedMs: number | undefined;
-  /** Those that `lookUp` misses are left out. */
+  /** Those that `lookUp` misses are left out. If the rest is no well-formed batch (`decodeBatch`), the leader halts. */
   readonly digests: readonly Digest[];
 }
 

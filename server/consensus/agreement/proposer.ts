@@ -94,6 +94,10 @@ export class Proposer {
   }
 
   #build(undecided: Batch | null): OwnBatch {
+    assert(
+      this.#permission.mayTestify && this.#regency.journaled,
+      "only an active member proposes, in a journaled regency",
+    );
     const plan = this.#policy.planBatch(undecided);
     const before = undecided ?? this.#chain.lastDecided;
     const level = this.#context.level();

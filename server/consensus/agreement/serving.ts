@@ -4,7 +4,9 @@
  *
  * Invariant: no peer gets the same answer more often than a correct replica would ask for it, because answers are large.
  */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { AgreementContext } from "./context.ts";
@@ -84,6 +86,7 @@ export class Serving {
     if (nowUs - (this.#offeredUs.get(to) ?? Number.NEGATIVE_INFINITY) < OFFER_INTERVAL_US) return;
     const remembered = this.#voteRecovery.factsFor(to);
     if (!remembered) return;
+    assert(!this.#voteRecovery.forgotten, "a replica with a lost journal answers no recovery query");
     this.#offeredUs.set(to, nowUs);
     this.#context.emit({ type: "offer", to, rootsFrom, facts: { ...this.offerFacts, ...remembered } });
   }

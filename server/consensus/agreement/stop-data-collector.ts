@@ -162,6 +162,7 @@ export class StopDataCollector {
     const offered = selection ? this.#selectedBatch(selection, chosen) : this.#freeBatch();
     if (!offered) return null;
     assert(this.#regency.journaled, "a SYNC follows the journal record of its regency");
+    assert(new Set(chosen.map(({ replica }) => replica)).size >= view.reachable, "a SYNC has n-f STOPDATAs");
     const regency = this.#regency.number;
     const { batch, envelopes } = offered;
     this.#ownSync = { type: "SYNC", view: view.id, regency, stopData: chosen, batch, envelopes };

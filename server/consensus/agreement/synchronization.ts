@@ -120,6 +120,8 @@ export class Synchronization implements AgreementListener {
     if (regency <= this.wanted) return;
     this.#wanted = regency;
     const { view, self } = this.#context;
+    const coveredUpTo = Math.max(this.#askedFor, this.#stops.reached(view.weakQuorum));
+    assert(regency <= Math.max(reachFrom(view, this.#regency.number), coveredUpTo), "a STOP is bounded");
     const named = this.#ordering.unprovenClients.slice(0, STOP_CLIENTS_MAX);
     this.#stops.add(self, { regency, named });
     if (regency <= this.#askedFor) this.#sendStop();

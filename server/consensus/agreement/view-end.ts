@@ -8,7 +8,9 @@
  * 3. Until the link is complete, the replica stays in its view. It votes on the last instance again in each new
  *    regency, and on no later one.
  */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import type { Link } from "../../../protocol/membership/view-chain.ts";
 import { acceptStatement, type MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -81,6 +83,7 @@ export class ViewEnd {
   }
 
   decided(candidate: Candidate, previous: Digest): void {
+    assert(candidate.next && !this.#last, "one batch ends a view");
     // A batch from the log comes without any ACCEPT.
     this.#opens(candidate.batch.instance);
     this.#last = { candidate, previous };
@@ -103,6 +106,10 @@ export class ViewEnd {
     for (const [regency, votes] of [...this.#verified].sort(([a], [b]) => a - b)) {
       if (votes.count(digest) < quorum) continue;
       const signed = votes.of(digest).slice(0, quorum);
+      assert(
+        signed.filter(({ standing }) => standing === "valid").length === quorum,
+        "a view link has Q valid ACCEPTs",
+      );
       const signatures = signed.map(({ sender, signature }) => ({ replica: sender, signature }));
       signatures.sort((a, b) => a.replica - b.replica);
       const { instance } = batch;

@@ -12,6 +12,7 @@
  */
 
 import { EMPTY } from "../../../protocol/base/bytes.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import { certificateChecks, type SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import { type MessageOf, writeStatement } from "../../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -70,6 +71,7 @@ export class VoteRecovery implements AgreementListener {
     this.#horizon = { instance: start.journaledUpTo + ahead, regency: start.regency };
     this.#forgotten = start.forgotten;
     this.#heard = start.hear === 0 && start.forgotten === null;
+    context.holdJournal();
   }
 
   resume(): void {
@@ -226,6 +228,7 @@ export class VoteRecovery implements AgreementListener {
     }
     const floor = this.#floor;
     if (!this.#forgotten || this.#heard || this.#journaling || floor === null) return;
+    assert(this.#context.holdsJournal, "the journal does not grow before enough members have answered");
     const until = this.#until;
     // An earlier bound in the journal is still true, because this replica has been passive since, and may be lower.
     const forgotten = { until: Math.min(until, this.#forgotten.until ?? until), regency: floor };
@@ -294,10 +297,14 @@ export class VoteRecovery implements AgreementListener {
   /** The record of the installed regency was handed to the journal earlier, so it is on disk first. */
   #remember(until: number, floor: number): void {
     const { view } = this.#context;
+    assert(this.#forgotten && this.#heard, "a recovery ends after its bound is journaled");
+    assert(this.#testimonies.size >= view.rememberers, "a recovery rests on enough answers to this core");
     const wanted = reachFrom(view, floor);
     this.#journaling = true;
     this.#context.journal([{ type: "wanted", view: view.id, regency: wanted }, { type: "remembered" }], () => {
       this.#journaling = false;
+      const isBeyond = this.#regency.number >= floor && this.#milestones.certifiedUpTo > until;
+      assert(isBeyond || this.#context.observes, "a member's new journal is beyond all that it has lost");
       // Members may still report the lost votes, which are not new evidence.
       this.accountFor({ instance: until, regency: floor });
       this.#forgotten = null;

@@ -1,5 +1,7 @@
 /** Counts the votes of one kind in one round (protocol section 4.6). */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 
 export interface Vote {
@@ -36,6 +38,7 @@ export class VoteBox {
   }
 
   invalidate(vote: Vote): void {
+    assert(this.#votes.get(vote.sender) === vote, "only a counted vote is invalidated");
     if (vote.standing === "invalid") return;
     vote.standing = "invalid";
     const tally = this.#tallyOf(vote.digest);

@@ -109,7 +109,7 @@ export class Forwarding implements Listener {
     const { view, nowUs } = this.#context;
     const { size } = entry.holders;
     if (size >= view.weakQuorum) this.#queue.vouch(entry);
-    if (size + 1 >= view.witnesses) entry.witnessedUs ??= nowUs;
+    if (size + 1 >= view.witnesses) this.#queue.record(entry, "witnessedUs", nowUs);
     if (size + (entry.announcedUs === null ? 0 : 1) >= view.weakQuorum) this.#queue.makeUrgent(entry, nowUs);
   }
 
@@ -272,8 +272,8 @@ export class Forwarding implements Listener {
   #forward(entries: readonly PendingRequest[]): void {
     this.announcer.toAll(entries);
     for (const entry of entries) {
-      entry.forwardedUs = this.#context.nowUs;
-      entry.announcedUs ??= entry.forwardedUs;
+      this.#queue.record(entry, "forwardedUs", this.#context.nowUs);
+      this.#queue.record(entry, "announcedUs", this.#context.nowUs);
       this.#countForwards(entry);
     }
   }

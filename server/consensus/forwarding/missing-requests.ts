@@ -7,7 +7,9 @@
  * 3. A leader can delay a follower's fetch by at most M, whatever it proposes or announces.
  * 4. The memory that one member can consume is bounded.
  */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Ordering } from "../agreement/ordering.ts";
@@ -100,6 +102,7 @@ export class MissingRequests {
       const sources = this.#nextSources(missing, this.#proposed.requests.has(digest));
       if (sources === null) this.forget(digest);
       for (const source of sources ?? []) {
+        assert(missing.announcers.has(source) && !missing.asked.has(source), "only an announcer is asked, and once");
         missing.asked.add(source);
         missing.askedUs = this.#context.nowUs;
         if (!wanted.get(source)?.push(digest)) wanted.set(source, [digest]);

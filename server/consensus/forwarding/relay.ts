@@ -80,7 +80,7 @@ export class Relay implements Listener {
         clients.add(entry.queue.account);
         budget.spend(forwardedBytes(entry));
         this.#forwarding.announcer.toAll([entry]);
-        entry.announcedUs = nowUs;
+        this.#queue.record(entry, "announcedUs", nowUs);
       }
       if (announces || this.#toLeader(entry)) bytes += entry.request.bytes.length;
     }
@@ -91,7 +91,7 @@ export class Relay implements Listener {
     const { leader } = this.#ordering.chain;
     if (entry.relayedUs !== null || this.#queue.crowded || !this.#forwarding.announcer.hasRoom(leader, QUEUED_WINDOWS))
       return false;
-    entry.relayedUs = this.#context.nowUs;
+    this.#queue.record(entry, "relayedUs", this.#context.nowUs);
     this.#forwarding.announcer.to(leader, [entry]);
     return true;
   }

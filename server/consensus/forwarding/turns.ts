@@ -3,6 +3,7 @@
  *
  * Invariant: between two turns of an account, each other one forwards at most `TURN_BYTES` or one request.
  */
+import { assert } from "../../../protocol/base/errors.ts";
 import { SMALL_ENTRY_BYTES } from "../deadlines/timing.ts";
 import type { ClientQueue, PendingRequest } from "../queue/client-queue.ts";
 import { PUSHED_BYTES_MAX } from "../queue/confirmation.ts";
@@ -48,6 +49,7 @@ export class Turns {
         bytes += forwardedBytes(entry);
         count++;
       }
+      assert(count <= 1 || bytes <= TURN_BYTES, "a turn is bounded");
       taken.push(...entries.splice(0, count));
       this.budget.spend(bytes);
       this.#order.delete(queue);

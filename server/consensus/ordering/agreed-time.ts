@@ -10,6 +10,7 @@
  * 3. The limit is at most 5 s after the later of agreed time and the clock, even after a long pause.
  * 4. No leader can stop agreed time: one that advances it at less than a quarter of real speed loses its votes.
  */
+import { assert } from "../../../protocol/base/errors.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "../state/context.ts";
 
@@ -119,5 +120,6 @@ export class AgreedTime {
     this.#movedMs = Math.min(this.#movedMs + passedMs * AHEAD_SPEED, this.#lastMs + STEP_MS_MAX);
     const allowedMs = Math.min(this.#limitMs + passedMs * ALLOWED_SPEED, this.#lastMs + options.clockDriftMs);
     this.#limitMs = Math.max(wallMs + options.clockDriftMs, allowedMs);
+    assert(this.#limitMs <= Math.max(wallMs, this.#lastMs) + options.clockDriftMs, "the limit is near a known time");
   }
 }

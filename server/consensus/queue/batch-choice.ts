@@ -38,10 +38,9 @@ export class BatchChoice {
     this.#smallFirst = true;
   }
 
-  /** Marks the requests as proposed. `clients` is the number of clients with pending requests. */
+  /** `clients` is the number of clients with pending requests. */
   take(limits: BatchLimits, clients: number): PendingRequest[] {
     const taken = this.#choose(limits, clients);
-    for (const entry of taken) entry.state = "proposed";
     if ((taken[0]?.request.bytes.length ?? 0) > limits.bytesMax) this.#smallFirst = true;
     return taken;
   }

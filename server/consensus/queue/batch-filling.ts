@@ -7,6 +7,7 @@
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import { BATCH_STATEMENTS_MAX, ROUND_COST } from "../../../protocol/base/limits.ts";
 import { standsAlone } from "../../../protocol/ordering/administration.ts";
 import { lowerMedian } from "../state/median.ts";
@@ -72,6 +73,7 @@ export function fillBatch<L extends Lane<PendingRequest>>(
     const entry = lane.next();
     if (entry && entry.cost <= ROUND_COST && take(entry)) lane.advance();
   }
+  assert(taken.length <= 1 || (taken.length <= requestsMax && bytes <= bytesMax), "a batch is within its limits");
   return { taken, alone, served };
 }
 

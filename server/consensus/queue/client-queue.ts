@@ -10,33 +10,33 @@ import { type Charged, emptyFills, isForwarded } from "./quotas.ts";
 import type { Lane } from "./round-robin.ts";
 
 export interface PendingRequest extends Charged {
-  queue: ClientQueue;
+  readonly queue: ClientQueue;
   readonly envelope: Uint8Array;
   readonly replier: number;
   /** True if no correct replica refuses it, given the same backlog of its account (room.ts). */
   readonly assured: boolean;
   readonly arrivedUs: number;
   /** The fair time (fair-time.ts) at which the request has its turn. */
-  fairTime: number;
-  state: "waiting" | "unseen" | "barred" | "proposed" | "decided";
-  forwardedUs: number;
+  readonly fairTime: number;
+  readonly state: "waiting" | "unseen" | "barred" | "proposed" | "decided";
+  readonly forwardedUs: number;
   /** When the request was first forwarded to all members, and when to the leader alone (relay.ts). */
-  announcedUs: number | null;
-  relayedUs: number | null;
+  readonly announcedUs: number | null;
+  readonly relayedUs: number | null;
   /** When enough members had forwarded the request for a correct leader to get it ordered. */
-  witnessedUs: number | null;
+  readonly witnessedUs: number | null;
   /** When the request became *urgent*: W members have forwarded it, so the leader may soon be blamed for it. */
-  urgentUs: number | null;
+  readonly urgentUs: number | null;
   /** Null until it is urgent. */
-  place: Place | null;
+  readonly place: Place | null;
   /** The client resent the request, so it is still waiting for the reply. */
-  asked: boolean;
+  readonly asked: boolean;
   /** W other members have forwarded it. */
-  vouched: boolean;
+  readonly vouched: boolean;
   /** Members that forwarded it, and when each last did. */
-  holders: ReadonlyMap<ReplicaId, number>;
+  readonly holders: ReadonlyMap<ReplicaId, number>;
   /** Members that forwarded it or sent a HAVE. */
-  had: ReadonlySet<ReplicaId>;
+  readonly had: ReadonlySet<ReplicaId>;
 }
 
 export class ClientQueue {

@@ -1,11 +1,6 @@
 /**
  * The requests waiting to be ordered (protocol sections 4.1 and 8). Each client's requests are taken in order of
- * arrival, and the clients in turn, by cost (round-robin.ts). An entry is:
- * - `waiting`: a batch can take it.
- * - `unseen`: this replica is cautious, and too few other members have the request (unseen.ts).
- * - `barred`: its client must sign, this copy has no signature, and fewer than W members have forwarded it. A signed copy replaces it.
- * - `proposed`: taken into a batch. It waits again if the regency changes before the decision.
- * - `decided`: in a decided batch, or dropped.
+ * arrival, and the clients in turn, by cost (round-robin.ts). Only the queue changes an entry.
  *
  * Invariants
  * 1. `waiting` counts exactly the entries that a batch can take, now or once their client's debts are paid.
@@ -20,7 +15,7 @@
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import { decoded, isRejection } from "../../../protocol/base/errors.ts";
+import { assert, decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { MUST_SIGN_MAX, QUEUE_CROWDED_BY_SESSIONS_MAX, QUEUE_US_MAX } from "../../../protocol/base/limits.ts";
 import { COLLECTOR, decodeEnvelope, type Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -34,6 +29,7 @@ import { FairTime } from "./fair-time.ts";
 import { type Holding, keepNewest } from "./holders.ts";
 import { type ForwardingTimes, OverdueRequests, OverdueUpgrades } from "./overdue-requests.ts";
 import { type ClientSource, type Forwarder, Quotas, type Source, sourceOf } from "./quotas.ts";
+import { type OwnedRequest, RequestStates } from "./request-states.ts";
 import { Room, type Wanted } from "./room.ts";
 import { Unseen } from "./unseen.ts";
 import { UrgentAccounts } from "./urgent.ts";
@@ -52,26 +48,22 @@ const MISSED_SCAN_MAX = 1_024;
 export class RequestQueue {
   readonly accounts: Accounts;
   #accountsVersion = 0;
-  #byKey = new Map<string, PendingRequest>();
-  #byDigest = new Map<Digest, PendingRequest>();
+  #byKey = new Map<string, OwnedRequest>();
+  #byDigest = new Map<Digest, OwnedRequest>();
   readonly #clients = new Map<Digest, ClientQueue>();
-  #arrivals = new Set<PendingRequest>();
+  #arrivals = new Set<OwnedRequest>();
   /** Requests that were decided before this replica received them, and are not executed yet. */
   readonly #decidedUnseen = new Map<Digest, { asked: boolean }>();
   readonly #spent = new Set<Digest>();
   readonly #mustSign = new Set<Digest>();
   readonly #unseen = new Unseen();
-  #waiting = 0;
-  /** Pending requests that are not `unseen`. `#commands` and `#clientsSeen` count the same ones. */
-  #seen = 0;
-  #commands = 0;
-  #clientsSeen = 0;
   readonly #urgent = new UrgentAccounts();
   readonly #admission = new Admission();
   readonly #debts = new Debts();
   readonly #fairTime = new FairTime();
   readonly overdueUpgrades = new OverdueUpgrades();
   readonly #quotas = new Quotas();
+  readonly #states = new RequestStates(this.#quotas, this.#unseen);
   readonly #room = new Room({
     clients: this.#clients,
     admission: this.#admission,
@@ -93,7 +85,7 @@ export class RequestQueue {
   }
 
   get waiting(): number {
-    return this.#waiting;
+    return this.#states.waiting;
   }
 
   /**
@@ -101,7 +93,7 @@ export class RequestQueue {
    * clients, a throttled client also waits until `debtorsFromUs`.
    */
   readyUs(nowUs: number, debtorsFromUs = 0, debtsWaivedUs = Number.POSITIVE_INFINITY): number | null {
-    if (this.#waiting === 0) return null;
+    if (this.#states.waiting === 0) return null;
     if (this.#debts.none && debtorsFromUs <= nowUs) return nowUs;
     let readyUs = Number.POSITIVE_INFINITY;
     for (const [client, queue] of this.#clients) {
@@ -115,7 +107,7 @@ export class RequestQueue {
   }
 
   get pending(): number {
-    return this.#seen + this.#unseen.size;
+    return this.#states.seen + this.#unseen.size;
   }
 
   pendingRequests(): Request[] {
@@ -127,7 +119,7 @@ export class RequestQueue {
   }
 
   get clients(): number {
-    return this.#clientsSeen;
+    return this.#states.clients;
   }
 
   /** The numbers of waiting requests and of their clients, excluding currently throttled clients. */
@@ -150,7 +142,7 @@ export class RequestQueue {
   }
 
   get pendingCommands(): number {
-    return this.#commands;
+    return this.#states.commands;
   }
 
   /** What admission limits: the cost of the ordered requests that clients have sent here. */
@@ -226,8 +218,8 @@ export class RequestQueue {
     this.#byDigest.set(request.digest, entry);
     this.#joinQueue(entry);
     this.#arrivals.add(entry);
-    this.#waiting++;
-    this.#tally(entry, 1);
+    this.#states.count(entry, 1);
+    assert(this.#byKey.size === this.#byDigest.size, "a request has one entry");
     this.#hide(entry);
     return true;
   }
@@ -237,15 +229,6 @@ export class RequestQueue {
     const queue = this.#clients.get(account) ?? new ClientQueue(account, this.#debts.paidUs(account));
     if (queue.count === 0) this.#clients.set(account, queue);
     return queue;
-  }
-
-  #tally(entry: PendingRequest, sign: 1 | -1): void {
-    const { request, queue } = entry;
-    this.#quotas.fills[entry.source].tally(entry, sign);
-    this.#seen += sign;
-    this.#commands += sign * request.commands.length;
-    queue.seen += sign;
-    if (queue.seen === (sign === 1 ? 1 : 0)) this.#clientsSeen += sign;
   }
 
   get crowded(): boolean {
@@ -268,22 +251,12 @@ export class RequestQueue {
 
   #hide(entry: PendingRequest): void {
     if (entry.state !== "waiting" || !this.#unseen.covers(entry)) return;
-    entry.state = "unseen";
-    this.#waiting--;
-    this.#tally(entry, -1);
-    this.#unseen.add(entry);
+    this.#states.moveTo(entry, "unseen");
     for (let oldest = this.#unseen.surplus; oldest; oldest = this.#unseen.surplus) this.#drop(oldest);
   }
 
   #show(entry: PendingRequest): void {
-    if (entry.state === "unseen" && !this.#unseen.covers(entry)) this.#reveal(entry);
-  }
-
-  #reveal(entry: PendingRequest): void {
-    entry.state = "waiting";
-    this.#waiting++;
-    this.#unseen.delete(entry);
-    this.#tally(entry, 1);
+    if (entry.state === "unseen" && !this.#unseen.covers(entry)) this.#states.moveTo(entry, "waiting");
   }
 
   /** Records that the client resent the request. False if it is neither pending nor about to be executed. */
@@ -311,28 +284,22 @@ export class RequestQueue {
 
   #bar(entry: PendingRequest): void {
     if (entry.vouched || isSigned(entry.envelope)) return;
-    if (entry.state === "unseen") this.#reveal(entry);
-    if (entry.state !== "waiting") return;
-    entry.state = "barred";
-    this.#waiting--;
+    if (entry.state === "unseen") this.#states.moveTo(entry, "waiting");
+    if (entry.state === "waiting") this.#states.moveTo(entry, "barred");
   }
 
   /** Call when W other members have forwarded the request. They need this replica to join them, even if it alone demands signatures. */
-  vouch(entry: PendingRequest): void {
+  vouch(entry: OwnedRequest): void {
     entry.vouched = true;
     if (entry.state !== "barred") return;
-    entry.state = "waiting";
-    this.#waiting++;
+    this.#states.moveTo(entry, "waiting");
     this.#hide(entry);
   }
 
   proposalsDropped({ led } = { led: false }): void {
     this.#choice.restart();
     for (const entry of [...this.#arrivals]) {
-      if (entry.state === "proposed") {
-        entry.state = "waiting";
-        this.#waiting++;
-      }
+      if (entry.state === "proposed") this.#states.moveTo(entry, "waiting");
       if (this.#mustSign.has(entry.request.client) && !isSigned(entry.envelope)) {
         // Followers relay requests to the leader alone, so the next one may not know of these FORWARDs.
         if (led) [entry.vouched, entry.holders] = [false, NO_HOLDERS];
@@ -344,8 +311,8 @@ export class RequestQueue {
 
   /** Envelopes and `overheadBytes` count towards the limits, so that the PROPOSE fits into a frame. */
   take(limits: BatchLimits): PendingRequest[] {
-    const taken = this.#choice.take(limits, this.#clientsSeen);
-    this.#waiting -= taken.length;
+    const taken = this.#choice.take(limits, this.#states.clients);
+    for (const entry of taken) this.#states.moveTo(entry, "proposed");
     const first = taken[0];
     const { nowUs, timestampMs: nowMs } = limits;
     if (!first || !this.overdueUpgrades.has(first.request, { nowUs, nowMs })) return taken;
@@ -354,7 +321,7 @@ export class RequestQueue {
   }
 
   decided(requests: readonly Request[], nowUs: number): void {
-    const clients = this.#clientsSeen;
+    const clients = this.#states.clients;
     const total = this.pendingCost;
     for (const queue of this.#clients.values()) {
       const { shed, fills } = queue;
@@ -379,10 +346,7 @@ export class RequestQueue {
   }
 
   #leave(entry: PendingRequest): void {
-    if (entry.state === "waiting") this.#waiting--;
-    if (entry.state === "unseen") this.#unseen.delete(entry);
-    else this.#tally(entry, -1);
-    entry.state = "decided";
+    this.#states.moveTo(entry, "decided");
     this.#arrivals.delete(entry);
     this.#leaveQueue(entry);
   }
@@ -404,17 +368,17 @@ export class RequestQueue {
    * Moves the entry to its current account's queue. Dropping it would lose the record of who forwarded it. A revoked client's entry stays
    * with its former parent, who could otherwise turn its added clients into accounts.
    */
-  #regroup(entry: PendingRequest): void {
-    const { queue, request, state } = entry;
+  #regroup(entry: OwnedRequest): void {
+    const { queue, request } = entry;
     const account = this.accounts.of(request.client);
     if (account === queue.account || account === request.client) return;
-    if (state !== "unseen") this.#tally(entry, -1);
+    this.#states.count(entry, -1);
     this.#leaveQueue(entry);
     entry.queue = this.#queueOf(request.client);
     entry.fairTime = this.#fairTime.turnOf(entry.queue, entry.cost);
     this.#joinQueue(entry);
     if (entry.urgentUs !== null) this.#urgent.add(entry);
-    if (state !== "unseen") this.#tally(entry, 1);
+    this.#states.count(entry, 1);
   }
 
   executed(batch: ExecutedBatch, nowUs: number): void {
@@ -448,7 +412,7 @@ export class RequestQueue {
     this.#arrivals = new Set(this.#arrivals);
   }
 
-  /** A request is *spent* from its decision, if it was forwarded or may repeat, until its client sends it again. Recent ones are remembered. */
+  /** Remembers a decided request, so that late FORWARDs of it are ignored. A resend by its client clears the mark. */
   markSpent(digest: Digest): void {
     keepNewest(this.#spent.add(digest), SPENT_MAX);
   }
@@ -466,7 +430,12 @@ export class RequestQueue {
     this.#show(entry);
   }
 
-  makeUrgent(entry: PendingRequest, nowUs: number): void {
+  /** Records a step of forwarding. Of all but `forwardedUs`, the first time counts. */
+  record(entry: OwnedRequest, step: "forwardedUs" | "announcedUs" | "relayedUs" | "witnessedUs", nowUs: number): void {
+    if (step === "forwardedUs" || entry[step] === null) entry[step] = nowUs;
+  }
+
+  makeUrgent(entry: OwnedRequest, nowUs: number): void {
     if (entry.urgentUs !== null || entry.state === "decided") return;
     entry.urgentUs = nowUs;
     this.#urgent.add(entry);
@@ -532,6 +501,7 @@ export class RequestQueue {
       if (entry.state === "waiting" && (willPropose || (entry.announcedUs ?? Number.POSITIVE_INFINITY) > beforeUs))
         continue;
       const alone = isIdle(entry) && entry.had.size + 1 < witnesses;
+      assert(!alone || entry.witnessedUs === null, "a confirmed request does not expire");
       if (alone || entry.state === "barred") this.#drop(entry);
     }
   }

@@ -4,7 +4,9 @@
  * Invariant: they never crowd out other requests. They have their own limits, beyond which the account with the most loses its
  * oldest, and do not count for a client's share.
  */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import { QUEUE_CLIENTS_ASSURED, UNSEEN_BYTES_MAX, UNSEEN_MAX } from "../../../protocol/base/limits.ts";
 import type { PendingRequest } from "./client-queue.ts";
 
@@ -35,6 +37,7 @@ export class Unseen {
   }
 
   add(entry: PendingRequest): void {
+    assert(this.covers(entry) && !this.#entries.has(entry), "a request is unseen only while too few members have it");
     const { account } = entry.queue;
     const held = this.#byAccount.get(account) ?? { account, entries: new Set(), bytes: 0 };
     this.#byAccount.set(account, held);

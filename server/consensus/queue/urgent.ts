@@ -3,6 +3,7 @@
  *
  * Invariant: keys without rights do not raise `competing`. Only a statement can come from one, and all statements count as one account.
  */
+import { assert } from "../../../protocol/base/errors.ts";
 import type { ClientQueue, PendingRequest } from "./client-queue.ts";
 
 export class UrgentAccounts {
@@ -30,6 +31,7 @@ export class UrgentAccounts {
   #count({ request, queue }: PendingRequest, sign: 1 | -1): void {
     const key = request.kind === "administer" ? null : queue;
     const count = (this.#counts.get(key) ?? 0) + sign;
+    assert(count >= 0, "only an urgent request stops being urgent");
     if (count > 0) this.#counts.set(key, count);
     else this.#counts.delete(key);
   }

@@ -43,7 +43,7 @@ export function fetchRetryUs(context: CoreContext): number {
 
 /** The median round trip to the other members, which f of them cannot raise above that of a correct one. */
 export function roundTripUs({ view, self, links }: CoreContext): number {
-  // Where members may lie, a missing measurement must not give their own more weight.
+  // In mode bft an unmeasured link counts as 0. Leaving it out could make a faulty member's round trip the median.
   const unknown = view.mode === "bft" ? 0 : [];
   const others = view.members.filter(({ id }) => id !== self);
   return 1_000 * (lowerMedian(others.flatMap(({ id }) => links()?.roundTripMs(id) ?? unknown)) ?? 0);

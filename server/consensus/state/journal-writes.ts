@@ -1,3 +1,4 @@
+/** The journal writes in progress, and how long a sync currently takes (protocol section 5, "Slow links and disks"). */
 import type { Ticket } from "./contract.ts";
 
 /** The caps limit how far one stall extends the deadlines. The higher one applies only until a later sync is faster. */

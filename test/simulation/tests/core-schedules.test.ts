@@ -1,7 +1,9 @@
 // Tier: simulation
+
 import { describe, expect, it } from "vitest";
 import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { SEARCH_MS_MAX, SOAK, searched, variants } from "../../support/soak.ts";
+import type { CoreCluster } from "../core-cluster.ts";
 import { runCoreSchedule } from "../core-schedules.ts";
 import { scheduleName, scheduleOf } from "../schedule-random.ts";
 
@@ -83,4 +85,19 @@ describe("random fault schedules, simulated on the consensus state machines alon
     expect(scheduleOf(scheduleName(schedule.seed, schedule.pieces))).toEqual(schedule);
     expect(() => scheduleOf("17+a")).toThrow("no schedule");
   });
+});
+
+it("replicas agree, and decide only authentic requests, whatever the queue and policy answer", {
+  timeout: SEARCH_MS_MAX,
+}, () => {
+  let decided = 0;
+  for (let seed = 1; seed <= FIXED; seed++) {
+    let highest = 0;
+    const step = ({ replicas }: CoreCluster) => {
+      highest = Math.max(highest, ...replicas.map(({ core }) => core.lastDecided));
+    };
+    runCoreSchedule(seed, { randomPolicy: true, watch: { sent() {}, step } });
+    decided += highest;
+  }
+  expect(decided, "instances decided under random answers").toBeGreaterThan(2 * FIXED);
 });

@@ -376,7 +376,7 @@ describe("recovery from a lost or rolled-back disk", () => {
   it("a replica that learns a view's last batch from the log makes the view link from later ACCEPTs", () => {
     const context = new CoreContext(optionsOf());
     const end = new ViewEnd(context, () => undefined);
-    end.decided({ digest: GENESIS, bytes: new Uint8Array(), batch: { instance: 7 } } as never, GENESIS);
+    end.decided({ next: {}, digest: GENESIS, bytes: new Uint8Array(), batch: { instance: 7 } } as never, GENESIS);
     const vote = { ...PLACE, instance: 7, digest: GENESIS };
     for (const from of OTHERS)
       end.receive(from, { type: "SIGNED_ACCEPT", ...vote, signature: signerOf(from)(acceptStatement(CLUSTER, vote)) });

@@ -72,8 +72,8 @@ export const PRIORITY = { afterUs: 500_000, debtsWaivedUs: 10_000_000, bytesMax:
 export function confirm(queue: RequestQueue, requests: readonly Request[], nowUs = 0): void {
   for (const { key } of requests) {
     const entry = queue.find(key) as PendingRequest;
-    entry.announcedUs ??= nowUs;
-    entry.witnessedUs ??= nowUs;
+    queue.record(entry, "announcedUs", nowUs);
+    queue.record(entry, "witnessedUs", nowUs);
     queue.makeUrgent(entry, nowUs);
   }
 }
@@ -332,7 +332,7 @@ export class QueueModel {
   #countForwards(queue: RequestQueue, { key }: Request): void {
     const entry = queue.find(key);
     if (!entry) return;
-    if (entry.holders.size + 1 >= WITNESSES) entry.witnessedUs ??= this.#nowUs;
+    if (entry.holders.size + 1 >= WITNESSES) queue.record(entry, "witnessedUs", this.#nowUs);
     if (entry.holders.size + (entry.announcedUs === null ? 0 : 1) >= 2) queue.makeUrgent(entry, this.#nowUs);
   }
 

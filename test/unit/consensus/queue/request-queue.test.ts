@@ -159,7 +159,7 @@ describe("a replica's request queue", () => {
     const queue = new RequestQueue();
     queue.add(request(1), ENVELOPE, 0, 10);
     const entry = queue.find(request(1).key) as PendingRequest;
-    entry.witnessedUs = 20;
+    queue.record(entry, "witnessedUs", 20);
     queue.makeUrgent(entry, 20);
     expect(queue.confirmed()).toEqual([]);
     expect(forwardOverdue(queue, 30), "a follower joins at once").toEqual([entry]);
