@@ -5,7 +5,7 @@ import type { StoreCommand, StoreResult } from "../../protocol/store/store-comma
 export const COMMAND_MEANINGS: Readonly<Record<StoreCommand["type"], string>> = {
   put: "Writes a key without a lease.",
   cas: "A put with `expect` as `ifRevision`.",
-  set: "A put with a lease. A null `value` or `lease` keeps the current one, and conflicts if the key is missing.",
+  set: "A put with a lease. A null `value` or `lease` keeps the current one, and conflicts if the key is missing. In a transaction, that makes the whole result `refused`, with CONFLICT.",
   delete: "Deletes a key.",
   deleteRange: "Deletes a bounded number of keys at one revision.",
   txn: "See [Transactions](#transactions).",
@@ -19,7 +19,7 @@ export const COMMAND_MEANINGS: Readonly<Record<StoreCommand["type"], string>> = 
   stamped: "See [Stamps](#stamps).",
   watch: "See [Watches](#watches). `puts` and `deletes` select the kinds of change.",
   unwatch: "Ends this connection's watch whose request had this sequence number. It must be alone in its request.",
-  grantLease: `Grants a lease with a TTL of at least ${LEASE_SECONDS_MIN} s. If \`id\` is null, the replicas choose it. A [chosen id](../internals/store.md#lease-ids) must not be zeros.`,
+  grantLease: `Grants a lease with a TTL of at least ${LEASE_SECONDS_MIN} s; a shorter one is refused with INVALID_ARGUMENT. If \`id\` is null, the replicas choose it. A [chosen id](../internals/store.md#lease-ids) must not be zeros, and is refused with LEASE_EXISTS if it is in use or reserved for the replicas.`,
   shareLease:
     "Finds or grants a lease of this client that ends [shortly after](../internals/store.md#keys-with-a-ttl) `seconds`.",
   keepLeases: "Restarts the TTLs.",
