@@ -1,4 +1,4 @@
-/** Decides which leader changes a plan without a faulty member may have (docs/concepts/guarantees.md, "The longest wait"). */
+/** Decides which leader changes a plan without a faulty member may have (docs/concepts/guarantees.md, "Stable leader"). */
 import { SMALL_BYTES } from "../../../server/consensus/deadlines/timing.ts";
 import type { HealthyPlan } from "./plan.ts";
 
