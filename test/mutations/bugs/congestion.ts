@@ -78,7 +78,7 @@ export const BUGS: readonly Mutation[] = [
     name: "old-leader-holds-up-its-successor",
     breaks: "availability",
     rule: "5: a new leader waits only briefly for one source of the selected batch",
-    foundBy: "test/simulation/tests/longest-wait.test.ts",
+    foundBy: "test/unit/consensus/ordering/batch-fetcher.test.ts",
     file: "server/consensus/ordering/batch-fetcher.ts",
     find: "this.#chain.acting === self && nowUs - atUs",
     replace: "false && nowUs - atUs",

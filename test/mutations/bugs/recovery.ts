@@ -70,9 +70,9 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "4, lost journal: before the others were heard the journal does not grow past what they could show",
     foundBy: "test/unit/consensus/ordering/vote-recovery.test.ts",
-    file: "server/replica/core.ts",
-    find: "context.holdJournal();",
-    replace: "",
+    file: "server/consensus/agreement/vote-recovery.ts",
+    find: "=== null; context.holdJournal();",
+    replace: "=== null;",
     also: [
       {
         file: "server/consensus/agreement/vote-recovery.ts",

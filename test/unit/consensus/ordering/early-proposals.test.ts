@@ -118,7 +118,7 @@ test.each([
 ])("pipelining the leader's next proposal %s", (_, candidate, rotation, may) => {
   const context = { self: 0, view: { mode: "bft", rotation }, level: () => LEVEL_6 };
   const unused = null as never;
-  const start = { lastDecided: {} } as never;
+  const start = { lastDecided: {}, abstainUntil: 0, journaledUpTo: 0 } as never;
   const permission = new Permission(context as never, unused, { leader: 0 } as never, unused, unused, start);
   const round = { proposal: { message: {}, candidate: { digest: "d", ...candidate } }, ownAccept: { digest: "d" } };
   expect(permission.mayProposeEarly({ round } as never)).toBe(may);

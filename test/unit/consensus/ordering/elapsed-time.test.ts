@@ -190,9 +190,17 @@ describe("lease expiry with a Byzantine leader", () => {
   });
 
   it("followers reject a batch with an elapsed-time field below protocol level 6", () => {
-    const timed = new Timed({ level: LEVEL_5 });
+    let lies = false;
+    const timed = new Timed({
+      level: LEVEL_5,
+      liar: (from, _, message) => {
+        if (!lies || from !== 0 || message.type !== "PROPOSE") return [message];
+        const batch = encodeBatch({ ...decodeBatch(fastCrypto, message.batch), requests: [], elapsedMs: 0 });
+        return [{ ...message, batch }];
+      },
+    });
     expect(timed.cluster.suspicions).toEqual([]);
-    timed.core(0).elapsedTime.next = () => 0;
+    lies = true;
     timed.pass(2);
     expect(timed.cluster.misbehaviour.map(({ code }) => code)).toContain("PROPOSE_LEVEL");
   });
