@@ -35,6 +35,9 @@ const NOT_COUNTED = [
   "v8::internal::Heap::MarkCompact()",
   "leveldb::DBImpl::BackgroundCompaction()",
 ];
+/** Overrides the launcher's option. A full collection discards optimized code, which adds a tenth to whichever counts come next. */
+const AVOID_FULL_COLLECTIONS =
+  'for word; do shift; case $word in --initial-old-space-size=*) word=--initial-old-space-size=512;; esac; set -- "$@" "$word"; done';
 const CALLGRIND = [
   "valgrind",
   "--quiet",
@@ -94,7 +97,11 @@ async function runLoad(
     const home = join(folder, `bin-${name}`);
     const command = commandAt(place).map((word) => `'${word}'`);
     mkdirSync(home);
-    writeFileSync(join(home, "node"), `#!/bin/sh\ncd '${home}' && exec ${command.join(" ")} "$@"\n`, { mode: 0o755 });
+    writeFileSync(
+      join(home, "node"),
+      `#!/bin/sh\n${AVOID_FULL_COLLECTIONS}\ncd '${home}' && exec ${command.join(" ")} "$@"\n`,
+      { mode: 0o755 },
+    );
     return home;
   });
   await writeLocalCluster(folder, { clients: "listed" });
