@@ -50,6 +50,8 @@ const statusSchema = z.object({
   votes: z.boolean().optional(),
   /** The replica has lost its journal, and has not recovered yet. */
   forgotten: z.boolean().optional(),
+  /** The public signing key that it has prepared for a rotation, in hex. */
+  nextKey: z.string().max(64).nullable().optional(),
   peers: z
     .array(
       z.object({

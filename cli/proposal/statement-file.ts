@@ -12,7 +12,7 @@ import { writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
 import { levelsOf, requireEverybody } from "../view/levels.ts";
 import { outdated, signatureProgressText, writeOrderFile } from "../view/order-file.ts";
 import { type Invocation, reading } from "./connection.ts";
-import { requireConsent } from "./consent.ts";
+import { requireConsent, requireConsentToStop } from "./consent.ts";
 import type { ProposeOptions } from "./options.ts";
 import { awaitReady, type Signing, withSigning } from "./signing.ts";
 import { presentAccess, summaryOf } from "./summary.ts";
@@ -51,6 +51,8 @@ export async function signStatementFile(
     if (signed.signatures.length < view.administratorThreshold) {
       return await writeVerbatim(io, signatureProgressText(path, view, { ...signed, io, globals }));
     }
+    if (signed.type === "reconfigure")
+      await requireConsentToStop(invocation, options, await signing.absence(decodeReconfiguration(signed.body).change));
     if (signed.type !== "invite") await administration.order(signed);
     const said = signed.type === "invite" ? await invite(signing, signed) : "done";
     await writeOut(io, `${format === "json" ? JSON.stringify({ done: true }) : said}\n`);

@@ -3,7 +3,7 @@
  * running members, not only a quorum: a leader change waits for that many, and the new view may have another leader.
  * The reports are unproven, so `--force` overrides every result.
  */
-import { textOf } from "../../protocol/base/bytes.ts";
+import { hex, textOf } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -52,6 +52,8 @@ interface Absence {
   readonly why: string;
   /** Undefined if it is unknown whether it has its journal. */
   readonly forgotten?: boolean | undefined;
+  /** The change gives it a key that it does not have, so it cannot return. */
+  readonly keyless?: boolean;
 }
 
 type Absent = Map<ReplicaId, Absence>;
@@ -82,6 +84,7 @@ export async function absenceWarnings(sources: AbsenceSources, changes: readonly
       unchecked.set(placed.id, placed);
       absent.delete(placed.id);
     }
+    if (change.type === "rotateKey" && (await hasLostNextKey(sources, now, change))) absent.set(change.id, KEYLESS);
     // The proposer controls these addresses, so contact them only if they could change the result.
     if (absentIn(view, absent).length + unchecked.size <= view.f) continue;
     for (const member of unchecked.values()) {
@@ -109,10 +112,25 @@ const STRANDS: Finding = {
   text: "the stop is permanent if the absent replicas have lost their data, because they can recover only while the others decide",
 };
 
-/** How many members of `view` may lack their journals: f of the present ones, unless more say so, and any joiner. */
+const KEYLESS: Absence = { why: "no longer has the new key; start again with kv init --rotate-key", keyless: true };
+
+/** The READY in a `--sign-only` file can outlive the key that signed it. Releases up to 0.5.0 do not report that key. */
+async function hasLostNextKey(
+  { members }: AbsenceSources,
+  now: View,
+  change: Extract<Change, { type: "rotateKey" }>,
+): Promise<boolean> {
+  const member = memberOf(now, change.id);
+  if (!member || awaitsReady(change)) return false;
+  const answer = await members.ask(member, STATUS);
+  const status = answer.problem === null ? parseStatus(textOf(answer.body) ?? "") : null;
+  return status?.nextKey !== undefined && status.view <= now.id && status.nextKey !== hex(change.signKey);
+}
+
+/** How many members of `view` may lack their data: f of the present ones, unless more say so, any joiner, and any without its key. */
 function countLostJournals({ now, view }: { now: View; view: View }, absent: Absent): number {
   const all = absentIn(view, absent).filter((id) => absent.get(id)?.forgotten !== false);
-  const members = all.filter((id) => memberOf(now, id));
+  const members = all.filter((id) => memberOf(now, id) && !absent.get(id)?.keyless);
   const known = members.filter((id) => absent.get(id)?.forgotten).length;
   return Math.max(known, Math.min(members.length, now.f)) + all.length - members.length;
 }

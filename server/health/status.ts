@@ -265,6 +265,16 @@ export class Health implements AdminRoutes {
     return { ...use, freeableBytes, low: host.diskLow };
   }
 
+  /** An unreadable key file counts as missing. */
+  get #nextKey(): string | null {
+    try {
+      const { next } = this.#parts.keys;
+      return next && hex(next.signKey);
+    } catch {
+      return null;
+    }
+  }
+
   async status(): Promise<StatusDocument> {
     const { config, host, heap } = this.#parts;
     const { n, f, quorum, mode, faultModel, rotation, id: view } = this.#view;
@@ -287,6 +297,7 @@ export class Health implements AdminRoutes {
       levelNewest: LEVEL_NEWEST,
       state: running && this.#parts.monitor.cutOff ? "cut off" : stateOf(host.stage),
       votes: this.#parts.voters.hindrance(host.stage) === null,
+      nextKey: this.#nextKey,
       peers: this.#peers(),
       faults: this.#parts.metrics.faultsOfReplicas(FAULT_KINDS_MAX),
       plainClients: this.#parts.plainClients.status,

@@ -591,6 +591,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "",
   },
   {
+    name: "lost-next-key-counts",
+    breaks: "availability",
+    rule: "7: a member that has lost its new key after its READY is absent",
+    foundBy: "test/unit/governance/absence.test.ts",
+    file: "client/governance/absence.ts",
+    find: "status.nextKey !== hex(change.signKey)",
+    replace: "false",
+  },
+  {
     name: "stranding-without-force",
     breaks: "availability",
     rule: "7: a stop that may be permanent needs --force",

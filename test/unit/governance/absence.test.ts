@@ -6,7 +6,7 @@ import { planOf } from "../../../client/governance/plan.ts";
 import type { Finding } from "../../../client/governance/review.ts";
 import type { ProposedChange } from "../../../client/governance/steps.ts";
 import { Survey } from "../../../client/governance/survey.ts";
-import { utf8 } from "../../../protocol/base/bytes.ts";
+import { hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { faultsTolerated, type Member, viewOf } from "../../../protocol/ordering/view.ts";
 import type { ReportedStatus } from "../../../protocol/status.ts";
 import { crypto } from "../protocol/view-fixture.ts";
@@ -78,6 +78,21 @@ describe("warnings about a membership change while one replica is unavailable", 
     parties.liars.set(3, third);
     const found = await absenceWarnings(parties.client(), reconfigurationsIn(parties.steps(withoutFaults())));
     expect(found.map(({ code }) => code)).toEqual(["STOPS_CLUSTER", ...(strands ? ["STRANDS_CLUSTER"] : [])]);
+  });
+
+  test.each([
+    ["has lost the new key", { nextKey: null }, "STRANDS_CLUSTER"],
+    ["has prepared another key", { nextKey: DIGEST }, "STRANDS_CLUSTER"],
+    ["still has the new key", {}, "ABSENT_MEMBERS"],
+    ["already uses the new key", { nextKey: null, view: 1 }, "ABSENT_MEMBERS"],
+    ["runs 0.5.0", { nextKey: undefined }, "ABSENT_MEMBERS"],
+  ])("judge the rotation of another member that %s", async (_, fields, code) => {
+    const parties = new Parties();
+    const change = parties.keys.rotating(parties.view, 2);
+    parties.liars.set(2, reporting({ nextKey: "signKey" in change && hex(change.signKey), ...fields }));
+    parties.liars.set(3, DOWN);
+    const found = await absenceWarnings(parties.client(), [{ expected: parties.view.digest, change }]);
+    expect(found.at(-1)?.code).toBe(code);
   });
 
   test("are omitted if that replica itself is being replaced, or if it is running after all", async () => {

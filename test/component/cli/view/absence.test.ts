@@ -1,12 +1,14 @@
 // Tier: component
 /** Warnings and confirmation prompts before a change that would stop the cluster, on fake replicas. */
 import { writeFileSync } from "node:fs";
-import { beforeEach, expect, test } from "vitest";
+import { PassThrough } from "node:stream";
+import { beforeEach, expect, test, vi } from "vitest";
+import { run as runWith } from "../../../../cli/program.ts";
 import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { keyFileText } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
-import { folderPerTest, kv as run } from "../../../unit/cli/streams.ts";
+import { folderPerTest, kv as run, testIo } from "../../../unit/cli/streams.ts";
 import { FakeCluster } from "../../../unit/client/fake-replicas.ts";
 
 const folder = folderPerTest();
@@ -68,6 +70,18 @@ test("kv sign refuses if a member has stopped since --sign-only and the change w
   cluster.replica(3).down = true;
   expect(await kv(`sign ${file} --yes`, "no")).toMatchObject({ code: 4, err: expect.stringMatching(WARNING) });
   expect(cluster.view.id).toBe(0);
+});
+
+test("kv sign refuses if a member stops during the prompt and the change would stop the cluster", async () => {
+  const file = folder.in("change.json");
+  cluster.replica(3).down = false;
+  await kv(`view set-f 0 --yes --sign-only ${file}`);
+  const io = { ...testIo({ network, terminal: true }), stdin: Object.assign(new PassThrough(), { isTTY: true }) };
+  const code = runWith(["--cluster", folder.in("cluster.json"), "sign", file], io);
+  await vi.waitFor(() => expect(io.err()).toContain("[y/N]"), 20_000);
+  cluster.replica(3).down = true;
+  io.stdin.write("yes\n");
+  expect([await code, cluster.view.id]).toEqual([4, 0]);
 });
 
 test("kv view set-address for a member that is down does not warn that the change would stop the cluster", async () => {
