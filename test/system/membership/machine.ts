@@ -57,8 +57,14 @@ export class Machine extends Party {
     await this.#server?.kill(signal);
   }
 
+  /** Waits until the replica exits by itself. */
+  async ended(): Promise<Partial<Ended>> {
+    const server = this.#server;
+    return { ...(await server?.exited), stderr: server?.stderr ?? "" };
+  }
+
   async retires(): Promise<void> {
-    expect(await this.#server?.exited).toMatchObject({ code: 0 });
+    expect(await this.ended()).toMatchObject({ code: 0 });
     expect(readdirSync(join(this.home, this.directory))).not.toContain("replica.key");
   }
 

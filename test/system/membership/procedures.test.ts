@@ -4,10 +4,11 @@
  * cluster is then upgraded, and each procedure adds to the past of the next.
  */
 import { spawnSync } from "node:child_process";
-import { appendFileSync, existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, onTestFinished, test } from "vitest";
+import { parse, stringify } from "yaml";
 import { connect } from "../../../client/index.ts";
 import { bundled } from "../../support/bundled.ts";
 import { PROXY_WORKS } from "../../support/cluster.ts";
@@ -18,6 +19,7 @@ import { MISSING, releasedPrograms, SKIPPED } from "../../support/released-packa
 import { Machine } from "./machine.ts";
 
 const LIAR = fileURLToPath(await bundled(new URL("../../support/lying-replica.ts", import.meta.url)));
+const HALTING = fileURLToPath(await bundled(new URL("./halting-replica.ts", import.meta.url)));
 const RELEASE = "57dc4726";
 const MEMBERS = "docs/operating/members.md";
 const RECOVERY = "docs/operating/recovery.md";
@@ -142,29 +144,130 @@ async function salvage(survivor: Machine): Promise<void> {
   expect((await survivor.type("kv snapshot dump proven.qsnap")).stdout).toContain("kept");
 }
 
+/** Five members: replica 3 has rotated its key, and replica 4 has joined. `at` makes further machines. */
+async function createOwnedCluster() {
+  const basePort = await freeBasePort(10);
+  const at = (index: number) =>
+    new Machine(`m${index}`, { index, basePort, directory: `replica-${Math.min(index, 4)}` });
+  const founders = [at(0), at(1), at(2), at(3)] as const;
+  const [m4, admin] = [at(4), at(8)];
+  for (const machine of [...founders, m4, admin]) machine.release = releasedPrograms(RELEASE);
+  await admin.type(
+    `kv init --dir . --clients listed --host ${founders.map(({ host }) => host)} --base-port ${basePort}`,
+  );
+  admin.send("cluster.json", founders);
+  for (const machine of founders) await admin.type(`mv ${machine.directory} "${machine.home}"`);
+  await each(founders, (machine) => machine.serve());
+  await admin.type("kv put kept yes");
+  await rotateKey(founders[3], admin);
+  await prepare(m4, admin);
+  await admit(m4, admin);
+  await installToday([...founders, m4]);
+  admin.release = null;
+  await admin.seesVoters(5);
+  await admin.type("kv view upgrade");
+  return { at, founders, m4, admin };
+}
+
+/** Moves replica 2, and returns the command that remains for the administrators. */
+async function move(from: Machine, to: Machine): Promise<string> {
+  const section = sectionOf(MEMBERS, "Move a replica");
+  await from.stop();
+  for (const path of [from.directory, ...(section.match(/cluster\.json[.\w]*/g) ?? [])])
+    if (existsSync(join(from.home, path))) from.copy(path, to);
+  const file = join(to.home, to.directory, "node.yaml");
+  const node = parse(readFileSync(file, "utf8"));
+  const { listen } = parse(/`(listen.*?)`/.exec(section)?.[1]?.replace("10.", "127.") ?? "");
+  writeFileSync(file, stringify({ ...node, listen: { ...node.listen, ...listen } }));
+  expect(await to.serve()).toContain("peers=127.0.0.9:");
+  return commandsIn(section, "kv view")[0];
+}
+
+/** Creates a cluster from the snapshot, and returns its value of the key. */
+async function readRestored(admin: Machine, snapshot: string, key: string): Promise<string> {
+  const [init] = commandsIn(sectionOf("docs/operating/backup.md", "Restore"), "kv init");
+  await admin.type(`${init.replace("backup.qsnap", snapshot)} --replicas 1 --base-port ${admin.port}`);
+  await admin.serve("kv-server --config restored/replica-0/node.yaml");
+  const { stdout } = await admin.type(`kv get ${key} --cluster restored/cluster.json`);
+  await admin.stop();
+  await admin.type("rm -r restored");
+  return stdout.trim();
+}
+
+async function stopAndCopyData(machines: readonly Machine[], copy: string): Promise<void> {
+  await each(machines, (machine) => machine.stop());
+  await each(machines, (machine) => machine.type(`cp -a ${machine.directory}/data ${copy}`));
+}
+
+async function haltOnBatch(machines: readonly Machine[], admin: Machine): Promise<void> {
+  const buggy = ({ directory }: Machine) => `exec "${process.execPath}" "${HALTING}" ${directory}/node.yaml`;
+  const halted = { code: 1, stderr: expect.stringContaining("a bug in execution") };
+  await each(machines, (machine) => machine.stop());
+  await each(machines, (machine) => machine.serve(buggy(machine)));
+  await admin.type("kv put last saved");
+  await admin.type("kv snapshot save backup.qsnap");
+  await admin.type("kv put last acknowledged");
+  await admin.type("kv put poison decided --timeout 5s", 3);
+  // Once two have halted, the others may lack a quorum to learn the decision.
+  expect(await Promise.race(machines.map((machine) => machine.ended()))).toMatchObject(halted);
+  await each(machines, (machine) => machine.stop());
+  const restarts = machines.map((machine) => machine.serve(buggy(machine)).catch(() => null));
+  expect(await Promise.race(machines.map((machine) => machine.ended()))).toMatchObject(halted);
+  await Promise.all(restarts);
+
+  await stopAndCopyData(machines, "halted");
+  expect(await readRestored(admin, "backup.qsnap", "last")).toBe("saved");
+  await installToday(machines);
+  await admin.type("kv put after fixed");
+  expect(await admin.type("kv get last")).toMatchObject({ stdout: "acknowledged\n" });
+  expect(await admin.type("kv get poison")).toMatchObject({ stdout: "decided\n" });
+}
+
+/** The disks of `quorum` are restored from older copies, so that only `witness` has the first history. */
+async function handleHistories(quorum: readonly Machine[], witness: Machine, admin: Machine): Promise<void> {
+  const says = (start: string) => recovery("Handle different histories", start);
+  const status = async () => (await admin.run("kv status -o json --timeout 5s")).stdout;
+  const all = [...quorum, witness];
+  await stopAndCopyData(all, "older");
+  await each(all, (machine) => machine.serve());
+  await admin.type("kv put history first");
+  await eventually(async () => {
+    const digests = (await status()).match(/"historyDigest":"\w+"/g) ?? [];
+    expect(digests).toEqual(all.map(() => digests[0]));
+  });
+  await each(all, (machine) => machine.stop());
+  await each(quorum, (machine) => machine.type(`cd ${machine.directory} && rm -r data && mv ../older data`));
+  await each(quorum, (machine) => machine.serve());
+  await admin.type("kv put history second");
+
+  await quorum.at(-1)?.stop();
+  await witness.serve();
+  await eventually(async () => expect(await status()).toMatch(/OTHER_HISTORY.*has stopped executing/));
+  await stopAndCopyData(all, "diverged");
+  await each(quorum.slice(0, 2), (machine) => machine.serve());
+  await admin.type(says("kv snapshot save"));
+  await each(quorum, (machine) => machine.stop());
+  expect(await readRestored(admin, "FILE", "history")).toBe("second");
+  await witness.type(says("kv snapshot salvage").replace("NODE.YAML", `${witness.directory}/node.yaml`));
+  witness.send("FILE", [admin]);
+  expect(await readRestored(admin, "FILE --unproven", "history")).toBe("first");
+
+  await each(all, (machine) => machine.serve());
+  await eventually(async () => expect(await status()).toMatch(/OTHER_HISTORY.*previous data is in aside/));
+  await admin.seesVoters(all.length);
+  const stores = [...new Set((await status()).match(/aside\/(journal|state)-\d+/g))].join(" ");
+  const [, note] = /delete `(.+?)`/.exec(sectionOf(RECOVERY, "Handle different histories")) ?? [];
+  await witness.type(`cd ${witness.directory} && rm ${note} && cd data && rm -r ${stores}`);
+  await eventually(async () => expect(await status()).not.toContain("OTHER_HISTORY"));
+  await quorum.at(-1)?.stop();
+  expect(await admin.type("kv get history")).toMatchObject({ stdout: "second\n" });
+}
+
 describe.skipIf(!PROXY_WORKS || MISSING)(`the operator's pages on a cluster with a past${SKIPPED}`, () => {
   test("a single owner changes keys, addresses and members, and recovers from each loss", async ({ annotate }) => {
-    const basePort = await freeBasePort(10);
-    const at = (index: number) =>
-      new Machine(`m${index}`, { index, basePort, directory: `replica-${Math.min(index, 4)}` });
-    const founders = [at(0), at(1), at(2), at(3)] as const;
+    const { at, founders, m4, admin } = await createOwnedCluster();
     const [m0, m1, m2, m3] = founders;
-    const [m4, m5, m6, m7, admin] = [at(4), at(5), at(6), at(7), at(8)];
-    for (const machine of [...founders, m4, admin]) machine.release = releasedPrograms(RELEASE);
-    await admin.type(
-      `kv init --dir . --clients listed --host ${founders.map(({ host }) => host)} --base-port ${basePort}`,
-    );
-    admin.send("cluster.json", founders);
-    for (const machine of founders) await admin.type(`mv ${machine.directory} "${machine.home}"`);
-    await each(founders, (machine) => machine.serve());
-    await admin.type("kv put kept yes");
-    await rotateKey(m3, admin);
-    await prepare(m4, admin);
-    await admit(m4, admin);
-    await installToday([...founders, m4]);
-    admin.release = null;
-    await admin.seesVoters(5);
-    await admin.type("kv view upgrade");
+    const [m5, m6, m7] = [at(5), at(6), at(7)];
 
     await replaceDisk(m3);
     await admin.seesVoters(5);
@@ -199,14 +302,8 @@ describe.skipIf(!PROXY_WORKS || MISSING)(`the operator's pages on a cluster with
     admin.send("cluster.json.addresses", [m3]);
     await m3.serve();
 
-    await m2.stop();
     const moved = at(2);
-    const move = sectionOf(MEMBERS, "Move a replica");
-    for (const path of ["replica-2", ...(move.match(/cluster\.json[.\w]*/g) ?? [])]) m2.copy(path, moved);
-    const setting = /`(listen.*?)`/.exec(move)?.[1]?.replace("10.", "127.");
-    appendFileSync(join(moved.home, "replica-2/node.yaml"), `${setting}\n`);
-    await moved.serve();
-    await admin.type(commandsIn(move, "kv view")[0]);
+    await admin.type(await move(m2, moved));
     await admin.seesVoters(5);
 
     // Three machines are prepared at once, and two of them get the same id.
@@ -239,9 +336,26 @@ describe.skipIf(!PROXY_WORKS || MISSING)(`the operator's pages on a cluster with
     expect(readFileSync(join(admin.home, "rescued.jsonl"), "utf8")).toContain("kept");
     admin.send("backup.qsnap", [m3]);
     await salvage(m3);
-    await admin.type(`kv init --dir new --from-snapshot FILE --replicas 1 --base-port ${admin.port}`);
-    await admin.serve("kv-server --config new/replica-0/node.yaml");
-    expect(await admin.type("kv get kept --cluster new/cluster.json")).toMatchObject({ stdout: "yes\n" });
+    expect(await readRestored(admin, "FILE", "kept")).toBe("yes");
+  }, 900_000);
+
+  test("a single owner moves ports, and recovers from a halt on a batch and from different histories", async () => {
+    const { at, founders, m4, admin } = await createOwnedCluster();
+    const { port } = at(9);
+    const ports = members("Move a replica", "kv view set-address 2 --client-port");
+    await admin.type(ports.replace(/\b800(\d)/g, (_, last) => `${port + Number(last)}`));
+    await admin.seesVoters(5);
+    // A rotation awaits its last signature, and its key is lost with the disk.
+    const [, , m2, m3] = founders;
+    await m2.type(members("Change the keys of a replica", "kv init"));
+    m2.copy("replica-2/rotate.json", admin);
+    await admin.type(`${members("Change the keys of a replica", "kv view")} --sign-only rotation.json`);
+    await replaceDisk(m2);
+    await admin.seesVoters(5);
+    await m3.stop();
+    expect((await admin.type("kv sign rotation.json --yes", 4)).stderr).toContain("no longer has the new key");
+    await haltOnBatch([...founders, m4], admin);
+    await handleHistories(founders, m4, admin);
   }, 900_000);
 
   test("parties join and leave, replace their disks, and found a new cluster from one survivor", async () => {
@@ -289,6 +403,15 @@ describe.skipIf(!PROXY_WORKS || MISSING)(`the operator's pages on a cluster with
     await frank.retires();
     await rotateKey(erin, alice, (command) => agree(`${command} --propose`));
     await alice.seesVoters(4);
+    await each([alice, bob, carol, erin], (party) => party.stop("SIGKILL"));
+    await each([alice, bob, carol, erin], (party) => party.type("rm -r q/data/state").then(() => party.serve()));
+    await alice.type("kv put alice/after rebuilt");
+    await alice.seesVoters(4);
+    const moved = at("carol", 2);
+    await agree(`${await move(carol, moved)} --propose`, [bob, erin]);
+    await alice.seesVoters(4);
+    await replaceDisk(moved, "founding party");
+    await alice.seesVoters(4);
     await replaceDisk(bob, "founding party");
     await alice.seesVoters(4);
     await replaceDisk(erin, "joined");
@@ -298,7 +421,7 @@ describe.skipIf(!PROXY_WORKS || MISSING)(`the operator's pages on a cluster with
     await alice.type("kv snapshot save backup.qsnap");
     await alice.type("kv put alice/after saved");
     alice.send("backup.qsnap", [erin]);
-    await each([alice, bob, carol], (party) => party.stop("SIGKILL"));
+    await each([alice, bob, moved], (party) => party.stop("SIGKILL"));
     await salvage(erin);
     erin.send("proven.qsnap", parties);
     await found(parties, "q2", recovery("Found the new cluster", "kv party found"));
