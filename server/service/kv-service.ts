@@ -2,7 +2,7 @@
 
 import { bytesOf, type Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
-import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
@@ -55,7 +55,7 @@ const NOT_PERMITTED = new Uint8Array(
 /** Null unless the bytes are a valid command at this level. */
 function decodeAt(level: number, bytes: Uint8Array): StoreCommand | null {
   const command = decoded(() => decodeStoreCommand(bytes));
-  return isRejection(command) || (level < LEVEL_NEWEST && levelOfCommand(command) > level) ? null : command;
+  return isRejection(command) || levelOfCommand(command) > level ? null : command;
 }
 
 /** Maps the key of an ownership transfer offer to the offered key, because writing the offer requires write access to that key. */
