@@ -45,7 +45,7 @@ export class Claims {
   /** How many members have reported since `sinceUs` that they have decided nothing above this instance. */
   countUpTo(instance: number, sinceUs: number): number {
     let count = 0;
-    for (const { 0: replica, 1: status } of this.statuses) {
+    for (const [replica, status] of this.statuses) {
       if (status.decided <= instance && (this.#heardUs.get(replica) ?? 0) >= sinceUs) count++;
     }
     return count;

@@ -131,7 +131,7 @@ export class Replies {
       else if (connection?.together) lines.set(connection, [reply]);
       else if (connection) send(connection, reply);
     }
-    for (const { 0: connection, 1: line } of lines) {
+    for (const [connection, line] of lines) {
       if (line.length === 1) send(connection, line[0] as T);
       else {
         connection.together?.(() => {
@@ -142,7 +142,7 @@ export class Replies {
   }
 
   #collected(complete: readonly (readonly [OrderedReply, readonly CollectedMac[]])[]): void {
-    const replies = complete.map(({ 0: reply, 1: macs }) => ({ request: reply.request, reply, macs }));
+    const replies = complete.map(([reply, macs]) => ({ request: reply.request, reply, macs }));
     this.#sendAll(replies, (connection, { reply, macs }) => {
       const fields = this.#fieldsOf(reply);
       const mac = this.#macOf(reply, fields);

@@ -107,7 +107,7 @@ export class ReplyCollector {
       const reply = replies[place];
       if (!reply) continue;
       const found: CollectedMac[] = [];
-      for (const { 0: replica, 1: theirs } of macs) {
+      for (const [replica, theirs] of macs) {
         if (found.length === needed) break;
         const mac = macAt(theirs, place);
         if (mac) found.push({ replica, mac });

@@ -318,7 +318,7 @@ export class StoredJournal implements Journal {
       if (bytes > this.#spare.length) this.#spare = Buffer.allocUnsafeSlow(bytes);
       return this.#spare.subarray(0, bytes);
     };
-    for (const { 0: key, 1: record } of group.instances) {
+    for (const [key, record] of group.instances) {
       this.#raiseFormat(group, formatFor(this.#crypto, record.batch));
       const filed = this.#format >= JOURNAL_FORMAT_FILES && record.batch.length >= FILED_BATCH_BYTES_MIN;
       const value = filed

@@ -252,8 +252,8 @@ class Returning {
     const { of } = this.#queue.accounts;
     for (const { client, session } of requests) last.set(of(client), (last.get(of(client)) ?? new Set()).add(session));
     const counts = new Map<Digest, number>();
-    for (const { 0: client, 1: sessions } of last) counts.set(client, sessions.size);
-    for (const { 0: client, 1: sessions } of this.#last) {
+    for (const [client, sessions] of last) counts.set(client, sessions.size);
+    for (const [client, sessions] of this.#last) {
       let count = counts.get(client) ?? 0;
       const again = last.get(client);
       for (const session of sessions) if (!again?.has(session)) count++;
@@ -265,19 +265,19 @@ class Returning {
     for (const count of counts.values()) this.#sessions += count;
     const few = most(counts.size) === counts.size;
     const needed = (sessions: number): boolean => few || this.#sessions - sessions < most(this.#sessions);
-    this.#needed = [...counts].filter(({ 1: sessions }) => needed(sessions));
+    this.#needed = [...counts].filter(([, sessions]) => needed(sessions));
   }
 
   back(nowUs: number): boolean {
     const { waiting, clients } = this.#queue.eligible(nowUs);
     const enough = waiting >= most(this.#sessions) && clients >= most(this.#clients);
-    return enough && this.#needed.every(({ 0: client }) => this.#queue.eligibleOf(client, nowUs) > 0);
+    return enough && this.#needed.every(([client]) => this.#queue.eligibleOf(client, nowUs) > 0);
   }
 
   /** True if all expected clients but one have sent again. */
   backButOne(nowUs: number): boolean {
     const { waiting, clients } = this.#queue.eligible(nowUs);
-    return this.#needed.some(({ 0: client, 1: sessions }) => {
+    return this.#needed.some(([client, sessions]) => {
       const own = this.#queue.eligibleOf(client, nowUs);
       const others = clients - Math.min(1, own);
       return others > 0 && others >= most(this.#clients - 1) && waiting - own >= most(this.#sessions - sessions);

@@ -95,9 +95,9 @@ export class Shares {
   costMaxEach(clients: ReadonlyMap<Digest, ClientQueue>, admission: Admission, sharedBytes = 0): number | null {
     const wants = new Map<Digest, number>();
     for (const costs of [this.#before, this.#last]) {
-      for (const { 0: client, 1: cost } of costs) wants.set(client, Math.max(cost, wants.get(client) ?? 0));
+      for (const [client, cost] of costs) wants.set(client, Math.max(cost, wants.get(client) ?? 0));
     }
-    for (const { 0: client, 1: queue } of clients) {
+    for (const [client, queue] of clients) {
       if (queue.seen > 0) wants.set(client, Math.max(queue.cost, wants.get(client) ?? 0));
     }
     if (wants.size < 2) return null;
