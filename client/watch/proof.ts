@@ -9,6 +9,8 @@
  * 2. A proven change never changes again.
  * 3. Changes are returned once and in the order of the history.
  */
+
+import { countBefore } from "../../protocol/base/binary-search.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -261,14 +263,7 @@ export class Proof {
   }
 
   #indexAfter(revision: number): number {
-    let low = 0;
-    let high = this.#changes.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#changes[middle] as WireChange).revision <= revision) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return countBefore(this.#changes, (change) => change.revision <= revision);
   }
 }
 

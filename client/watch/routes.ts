@@ -2,6 +2,8 @@
  * Finds the watches that match a key. The bounds of all ranges divide the key space into *sections*. All keys in a section match the same
  * watches, so results are cached per section.
  */
+
+import { countBefore } from "../../protocol/base/binary-search.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 import type { Wanted } from "./stream.ts";
@@ -39,13 +41,6 @@ export class Routes<T extends { readonly wanted: Wanted }> {
 
   /** Returns -1 for a key below the first section. */
   #sectionOf(key: string): number {
-    let low = 0;
-    let high = this.#begins.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#begins[middle] as string) <= key) low = middle + 1;
-      else high = middle;
-    }
-    return low - 1;
+    return countBefore(this.#begins, (begin) => begin <= key) - 1;
   }
 }

@@ -2,6 +2,8 @@
  * Ranges of keys, and whether prefixes cover them (protocol section 2, "Rights"). Keys are latin1 strings, sorted
  * bytewise.
  */
+
+import { countBefore } from "../base/binary-search.ts";
 import { prefixEnd } from "../base/bytes.ts";
 
 /** The keys with from <= key < to. If `to` is null, the range has no end. The range is empty if `to` is not above `from`. */
@@ -60,13 +62,8 @@ export function canonicalPrefixes(prefixes: readonly string[]): string[] {
 
 /** The canonical prefix that matches the key, or null. */
 export function prefixOf(prefixes: readonly string[], key: string): string | null {
-  let low = 0;
-  for (let high = prefixes.length; low < high; ) {
-    const middle = (low + high) >>> 1;
-    if ((prefixes[middle] as string) <= key) low = middle + 1;
-    else high = middle;
-  }
-  const candidate = low === 0 ? null : (prefixes[low - 1] as string);
+  const count = countBefore(prefixes, (prefix) => prefix <= key);
+  const candidate = count === 0 ? null : (prefixes[count - 1] as string);
   return candidate !== null && key.startsWith(candidate) ? candidate : null;
 }
 

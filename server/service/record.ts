@@ -8,6 +8,8 @@
  *
  *   a u53 position  -> see `encodeRecordEntry`
  */
+
+import { partitionPoint } from "../../protocol/base/binary-search.ts";
 import { bytesOf, type Digest, keepable } from "../../protocol/base/bytes.ts";
 import { assert, Malformed, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader } from "../../protocol/base/layout.ts";
@@ -105,13 +107,7 @@ export class StatementRecord {
 
   /** The position of the first entry at or after the instance; `next` if there is none. */
   positionOf(instance: number): number {
-    let [low, high] = [this.#first, this.#next];
-    while (low < high) {
-      const middle = low + Math.floor((high - low) / 2);
-      if (decodeRecordEntry(this.read(middle)).instance < instance) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return partitionPoint(this.#first, this.#next, (at) => decodeRecordEntry(this.read(at)).instance < instance);
   }
 
   /** The encoded entry. @throws QuorateError STORAGE_DAMAGED */

@@ -6,6 +6,8 @@
  * Entries are written in key order, so LevelDB's compactions need not rewrite them. The chunk list is recomputed after a restart, because chunk
  * boundaries depend only on the entries (protocol/ordering/image.ts).
  */
+
+import { countBefore } from "../../protocol/base/binary-search.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
 import type { Position } from "../../protocol/base/position.ts";
@@ -227,12 +229,7 @@ class Spans {
   /** Adds nothing and returns false if the range overlaps another. */
   add({ span }: ChunkNote): boolean {
     if (!span) return true;
-    let at = 0;
-    for (let end = this.#spans.length; at < end; ) {
-      const middle = (at + end) >> 1;
-      if ((this.#spans[middle]?.first ?? "") <= span.first) at = middle + 1;
-      else end = middle;
-    }
+    const at = countBefore(this.#spans, ({ first }) => first <= span.first);
     const before = this.#spans[at - 1];
     const after = this.#spans[at];
     if ((before && before.last >= span.first) || (after && after.first <= span.last)) return false;

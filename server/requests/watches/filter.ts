@@ -1,4 +1,6 @@
 /** A watch's filter on changes (docs/internals/store.md, "Watches"). Equal filters have the same name, so they can share reports. */
+
+import { countBefore } from "../../../protocol/base/binary-search.ts";
 import { type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { joinedRanges, type KeyRange } from "../../../protocol/store/key-ranges.ts";
@@ -27,13 +29,6 @@ export function filterOf(crypto: Crypto, command: WatchCommand): Filter {
 
 export function wants({ ranges, puts, deletes }: Filter, { key, version }: StoredChange): boolean {
   if (version === null ? !deletes : !puts) return false;
-  let low = 0;
-  let high = ranges.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((ranges[middle] as KeyRange).from <= key) low = middle + 1;
-    else high = middle;
-  }
-  const range = ranges[low - 1];
+  const range = ranges[countBefore(ranges, ({ from }) => from <= key) - 1];
   return range !== undefined && (range.to === null || key < range.to);
 }

@@ -6,6 +6,8 @@
  * 1. All ranges are sorted by their first key, then by their number.
  * 2. They are divided into chunks, none empty. The `end` of a chunk is the greatest end of its ranges.
  */
+
+import { countBefore } from "../../../protocol/base/binary-search.ts";
 import type { KeyRange } from "../../../protocol/store/key-ranges.ts";
 
 /** A non-empty range. `number` is unique. */
@@ -36,18 +38,6 @@ function isBefore(a: OwnedRange<unknown>, b: OwnedRange<unknown>): boolean {
   return a.from === b.from ? a.number < b.number : a.from < b.from;
 }
 
-/** Binary search: all items that satisfy `before` must come first. */
-function countWhere<T>(items: readonly T[], before: (item: T) => boolean): number {
-  let low = 0;
-  let high = items.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (before(items[middle] as T)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
-}
-
 export class RangeIndex<T> {
   readonly #chunks: Chunk<T>[] = [];
 
@@ -64,7 +54,7 @@ export class RangeIndex<T> {
     }
     const { ranges } = chunk;
     ranges.splice(
-      countWhere(ranges, (each) => isBefore(each, range)),
+      countBefore(ranges, (each) => isBefore(each, range)),
       0,
       range,
     );
@@ -77,7 +67,7 @@ export class RangeIndex<T> {
   delete(range: OwnedRange<T>): void {
     const at = this.#chunkAt(range);
     const ranges = this.#chunks[at]?.ranges ?? [];
-    const place = countWhere(ranges, (each) => isBefore(each, range));
+    const place = countBefore(ranges, (each) => isBefore(each, range));
     if (ranges[place] !== range) return;
     this.#replace(at, ranges.toSpliced(place, 1));
   }
@@ -85,7 +75,7 @@ export class RangeIndex<T> {
   /** Removes and returns the ranges that contain the key, in order. */
   take(key: string): OwnedRange<T>[] {
     const taken: OwnedRange<T>[] = [];
-    const before = countWhere(this.#chunks, ({ ranges }) => (ranges[0]?.from ?? "") <= key);
+    const before = countBefore(this.#chunks, ({ ranges }) => (ranges[0]?.from ?? "") <= key);
     // Iterate backwards, so that removing an empty chunk does not shift those still to be searched.
     for (let at = before - 1; at >= 0; at--) {
       const chunk = this.#chunks[at] as Chunk<T>;
@@ -104,7 +94,7 @@ export class RangeIndex<T> {
   #chunkAt(range: OwnedRange<T>): number {
     return Math.max(
       0,
-      countWhere(this.#chunks, ({ ranges: [first] }) => first !== undefined && !isBefore(range, first)) - 1,
+      countBefore(this.#chunks, ({ ranges: [first] }) => first !== undefined && !isBefore(range, first)) - 1,
     );
   }
 

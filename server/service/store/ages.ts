@@ -4,6 +4,8 @@
  *
  *   t, u53 number of the period -> u53 revision
  */
+
+import { countBefore } from "../../../protocol/base/binary-search.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
@@ -48,7 +50,7 @@ export class Ages {
 
   /** The newest revision that was certainly made before this time, or 0. `newest` is the store's revision. */
   before(timeMs: number, newest: number): number {
-    const low = this.#countWhile(({ period }) => period * PERIOD_MS <= timeMs);
+    const low = countBefore(this.#ages, ({ period }) => period * PERIOD_MS <= timeMs);
     const age = this.#ages[low - 1];
     if (!age) return 0;
     // If the period had ended, all its changes precede `timeMs` too.
@@ -61,19 +63,8 @@ export class Ages {
    * the start of the oldest remaining one.
    */
   passedMs(revision: number): number {
-    const age = this.#ages[this.#countWhile((one) => one.revision < revision) - 1];
+    const age = this.#ages[countBefore(this.#ages, (one) => one.revision < revision) - 1];
     return PERIOD_MS * (age ? age.period + 1 : (this.#ages[0]?.period ?? 0));
-  }
-
-  #countWhile(holds: (age: Age) => boolean): number {
-    let low = 0;
-    let high = this.#ages.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (holds(this.#ages[middle] as Age)) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 
   /**

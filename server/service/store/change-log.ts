@@ -4,6 +4,8 @@
  *
  * The log holds only numbers, at most 30 bytes for each change. Keys and values are in the replicated state.
  */
+
+import { partitionPoint } from "../../../protocol/base/binary-search.ts";
 import { Column, offsetOf, uint16, uint32 } from "./column.ts";
 
 export interface Change {
@@ -147,14 +149,7 @@ export class ChangeLog {
   }
 
   firstAbove(revision: number): number {
-    let low = this.#start;
-    let high = this.#end;
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2);
-      if (this.revision(middle) > revision) high = middle;
-      else low = middle + 1;
-    }
-    return low;
+    return partitionPoint(this.#start, this.#end, (at) => this.revision(at) <= revision);
   }
 
   drop(): void {

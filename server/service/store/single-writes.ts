@@ -6,6 +6,7 @@
  * Invariant: if an accepted transaction changes a key twice, it first puts the key and then deletes it.
  */
 
+import { countBefore } from "../../../protocol/base/binary-search.ts";
 import type { KeyRange } from "../../../protocol/store/key-ranges.ts";
 import { listWrites } from "../../../protocol/store/operations.ts";
 import { refuse } from "./refusal.ts";
@@ -76,14 +77,6 @@ class KeyRangeUnion {
   }
 
   #firstEndingFrom(key: string): number {
-    let low = 0;
-    let high = this.#ranges.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const end = this.#ranges[middle]?.to ?? null;
-      if (end === null || end >= key) high = middle;
-      else low = middle + 1;
-    }
-    return low;
+    return countBefore(this.#ranges, ({ to }) => to !== null && to < key);
   }
 }
