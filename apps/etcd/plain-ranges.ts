@@ -5,6 +5,7 @@
 
 import { GcTrigger } from "../../files/gc-trigger.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
+import { evictOldest } from "../../protocol/base/eviction.ts";
 import { decodeStoreResult } from "../../protocol/store/store-commands.ts";
 import type { Call } from "./calls.ts";
 import { encodeEntries, type WithEncodedEntries } from "./encoded-entries.ts";
@@ -70,7 +71,7 @@ export class PlainRanges {
 
   #keep(name: string, count: number): void {
     this.#counts.set(name, count);
-    if (this.#counts.size > COUNTS_MAX) this.#counts.delete(this.#counts.keys().next().value as string);
+    evictOldest(this.#counts, COUNTS_MAX);
   }
 }
 

@@ -5,6 +5,7 @@
  * Unordered requests are numbered separately and take no slot in the window.
  */
 
+import { evictOldest } from "../../protocol/base/eviction.ts";
 import type { Reply } from "../../protocol/gateway/client-frames.ts";
 import { LOCAL_READ, type ResolveTarget } from "../../protocol/ordering/request.ts";
 import type { Resolution } from "../../protocol/store/commands.ts";
@@ -132,10 +133,6 @@ export class Outcomes {
 
   set(target: ResolveTarget, resolution: Resolution): void {
     this.#byName.set(nameOf(target), resolution);
-    if (this.#byName.size <= OUTCOMES_MAX) return;
-    for (const oldest of this.#byName.keys()) {
-      this.#byName.delete(oldest);
-      return;
-    }
+    evictOldest(this.#byName, OUTCOMES_MAX);
   }
 }

@@ -3,6 +3,7 @@
  * (docs/operating/upgrading.md). Bounded, and empty after a restart.
  */
 import { bytesOf, type Digest, hex } from "../../protocol/base/bytes.ts";
+import { evictOldest } from "../../protocol/base/eviction.ts";
 import type { PlainClientsStatus } from "../../protocol/status.ts";
 
 const DAY_MS = 86_400_000;
@@ -26,8 +27,7 @@ export class PlainClients {
     if (this.#connected.has(client)) return;
     this.#gone.delete(client);
     this.#gone.set(client, this.#nowMs());
-    const [oldest] = this.#gone.keys();
-    if (oldest !== undefined && this.#gone.size > REMEMBERED_MAX) this.#gone.delete(oldest);
+    evictOldest(this.#gone, REMEMBERED_MAX);
   }
 
   connected(client: Digest): void {

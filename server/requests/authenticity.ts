@@ -10,6 +10,7 @@
  */
 import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { evictOldest } from "../../protocol/base/eviction.ts";
 import { MUST_SIGN_MAX } from "../../protocol/base/limits.ts";
 import { type Crypto, equalMacs } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
@@ -64,7 +65,7 @@ export class Authenticity {
    */
   demandSignatures(client: Digest): void {
     this.#mustSign.add(client);
-    if (this.#mustSign.size > MUST_SIGN_MAX) this.#mustSign.delete(this.#mustSign.values().next().value as Digest);
+    evictOldest(this.#mustSign, MUST_SIGN_MAX);
   }
 
   mustSign(client: Digest): boolean {

@@ -3,6 +3,7 @@
  * they are not replicated state, and no result depends on them.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
+import { evictOldest } from "../../protocol/base/eviction.ts";
 
 const REPEATABLE_MAX = 16_384;
 
@@ -35,9 +36,8 @@ export class Charges {
   /** Charges once per `digest`: otherwise a leader could inflate a client's charges by replaying its request. */
   chargeOnce(digest: Digest, client: Digest, cost: number): void {
     if (this.#repeatable.has(digest)) return;
-    if (this.#repeatable.size >= REPEATABLE_MAX)
-      this.#repeatable.delete(this.#repeatable.values().next().value as Digest);
     this.#repeatable.add(digest);
+    evictOldest(this.#repeatable, REPEATABLE_MAX);
     if (cost > 0) this.charge(client, cost);
   }
 

@@ -16,6 +16,7 @@
 
 import { bytesOf, type Digest, latin1Part, ownCopyOf } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../../protocol/base/errors.ts";
+import { evictOldest } from "../../protocol/base/eviction.ts";
 import { Reader } from "../../protocol/base/layout.ts";
 import { GRANT_PREFIXES_MAX, GRANTS_PAGE_BYTES, GRANTS_PAGE_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -305,9 +306,7 @@ export class Grants {
   #rememberKeys(client: Digest, keys: Uint8Array): void {
     this.#formerKeys.delete(client);
     this.#formerKeys.set(client, keys);
-    if (this.#formerKeys.size > FORMER_KEYS_MAX) {
-      this.#formerKeys.delete(this.#formerKeys.keys().next().value as Digest);
-    }
+    evictOldest(this.#formerKeys, FORMER_KEYS_MAX);
   }
 
   #listed(client: Digest, held: Held | undefined): ListedClient {

@@ -3,6 +3,7 @@
  * request arrives, its entry in the queue takes over. The memory per member is bounded.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { evictOldest } from "../../../protocol/base/eviction.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
 
@@ -42,9 +43,5 @@ export class Holders {
 
 /** Keeps the newest `max` entries, and at most 1/64 more. It evicts in batches, because V8 walks over all deleted entries to find the oldest. */
 export function keepNewest(known: Set<Digest> | Map<Digest, unknown>, max: number): void {
-  if (known.size <= max + max / 64) return;
-  for (const oldest of known.keys()) {
-    if (known.size <= max) return;
-    known.delete(oldest);
-  }
+  if (known.size > max + max / 64) evictOldest(known, max);
 }

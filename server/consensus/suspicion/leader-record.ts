@@ -10,6 +10,7 @@
  * 4. At most f members are on probation: those that failed last. So some correct members get the full timeouts.
  */
 
+import { evictOldest } from "../../../protocol/base/eviction.ts";
 import { REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
@@ -137,10 +138,7 @@ export class LeaderRecord {
     for (const paces of this.#paces.values()) paces.keepNewest(leader);
     this.#failed.delete(leader);
     this.#failed.set(leader, 0);
-    for (const oldest of this.#failed.keys()) {
-      if (this.#failed.size <= this.#f) break;
-      this.#failed.delete(oldest);
-    }
+    evictOldest(this.#failed, this.#f);
   }
 
   isSlow(leader: ReplicaId): boolean {

@@ -11,6 +11,7 @@
  * 4. A client here is an account. A flood of its added clients alone spares the parent, which must be able to revoke them.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { evictOldest } from "../../../protocol/base/eviction.ts";
 import { REQUEST_COST } from "../../../protocol/base/limits.ts";
 import { requestCost } from "../../consensus/queue/admission.ts";
 import { lowerMedian } from "../../consensus/state/median.ts";
@@ -113,8 +114,7 @@ export class FloodGuard {
     const barredMs = again ? Math.min(BARRED_MS_MAX, 2 * before.barredMs) : BARRED_MS_MIN;
     this.#offences.delete(client);
     this.#offences.set(client, { untilMs: nowMs + barredMs, barredMs, sparesParent });
-    const [oldest] = this.#offences.keys();
-    if (this.#offences.size > OFFENDERS_MAX && oldest !== undefined) this.#offences.delete(oldest);
+    evictOldest(this.#offences, OFFENDERS_MAX);
     this.#cutOff(client);
   }
 }
