@@ -75,7 +75,7 @@ export async function askMember(address: MemberAddress, path: string, options: M
   const connections = keptFor(options.transport ?? (await realTransport()), asker);
   const startMs = clock.monotonicMs();
   const atAdmin = (connectMs: number | null): Promise<HttpBytes> =>
-    atAdminPort(address, path, { ...options, connectMs, timeoutMs: msUntil(startMs + timeoutMs) });
+    getFromAdminPort(address, path, { ...options, connectMs, timeoutMs: msUntil(startMs + timeoutMs) });
 
   const atClient = atClientPort(connections, member, { ...options, path });
   const slow = await isSlowToConnect(atClient, () => connections.requests.isConnected(member), timeoutMs);
@@ -105,7 +105,7 @@ async function askWithoutKey(address: MemberAddress, path: string, options: Memb
   const { clusterId, timeoutMs } = options;
   const hasOtherPort = clusterId !== undefined && memberAt(address) !== null;
   const endMs = clock.monotonicMs() + timeoutMs;
-  const admin = await atAdminPort(address, path, {
+  const admin = await getFromAdminPort(address, path, {
     ...options,
     connectMs: hasOtherPort ? Math.min(SILENT_MS, timeoutMs / 4) : null,
   });
@@ -198,7 +198,7 @@ function isSlowToConnect(answer: Promise<unknown>, isConnected: () => boolean, t
 }
 
 /** With `connectMs`, gives up if the port neither accepts nor refuses a connection in that time. */
-async function atAdminPort(
+async function getFromAdminPort(
   address: AdminAddress,
   path: string,
   options: AdminGet & { readonly connectMs: number | null },

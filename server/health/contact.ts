@@ -13,7 +13,7 @@ import type { Alarm } from "../../protocol/status.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { Stage } from "./host-view.ts";
 
-/** A member is silent after more checks than this without a message. An idle one sends a STATUS for each check. */
+/** A member counts as silent after 2 s without a message. Even an idle member sends a STATUS every 500 ms. */
 const SILENT_LOOKS = 4;
 /** A single outage raises the alarm after this many checks. */
 const OUTAGE_LOOKS = 6;

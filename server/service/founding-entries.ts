@@ -12,7 +12,7 @@ import { isName, NAMED_KEY_BYTES, type Naming } from "../../protocol/governance/
 import { EVERY_PARTY, QUOTA_PREFIX } from "../../protocol/governance/rules.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
-import { FINALLY_REVOKED, type HeldGrant, storedGrant } from "./grants.ts";
+import { encodeGrantEntry, FINALLY_REVOKED, type HeldGrant } from "./grants.ts";
 import { encodeLevel } from "./level.ts";
 import { type Definition, SETTINGS } from "./settings.ts";
 import { GRANT_SPACE, NAME_SPACE, SERVICE_SPACE } from "./state.ts";
@@ -53,7 +53,7 @@ export function foundingEntries(crypto: Crypto, first: FirstState): (readonly [k
   }
   for (const id of first.revoked ?? []) entries.set(GRANT_SPACE + id, FINALLY_REVOKED);
   for (const grant of grants)
-    entries.set(GRANT_SPACE + clientIdOf(crypto, publicKeysFrom(grant.keys)), storedGrant(grant));
+    entries.set(GRANT_SPACE + clientIdOf(crypto, publicKeysFrom(grant.keys)), encodeGrantEntry(grant));
   for (const { key, name } of names) {
     assert(level >= SINCE.names && key.length === NAMED_KEY_BYTES && isName(name), "a first state has valid names");
     entries.set(NAME_SPACE + latin1(key), bytesOf(name));

@@ -256,7 +256,7 @@ export class Grants {
       if (held === undefined) state.delete(GRANT_SPACE + id);
       else if (held === null)
         state.set(GRANT_SPACE + id, this.#final.has(id) ? FINALLY_REVOKED : Uint8Array.of(REVOKED));
-      else state.set(GRANT_SPACE + id, storedGrant(held));
+      else state.set(GRANT_SPACE + id, encodeGrantEntry(held));
     }
     this.#changed.clear();
   }
@@ -321,7 +321,7 @@ export class Grants {
 export const OPEN_CLUSTER =
   "this cluster is open: everybody may do everything; rights need a cluster made with --clients listed";
 
-export function storedGrant(grant: HeldGrant): Uint8Array {
+export function encodeGrantEntry(grant: HeldGrant): Uint8Array {
   const head = grant.parent === undefined ? [GRANTED] : [ADDED, ...bytesOf(grant.parent)];
   return new Uint8Array([...head, ...encodeGrant(grant)]);
 }

@@ -11,7 +11,7 @@ import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { rootOf } from "../../../../protocol/ordering/image.ts";
 import { imageHeaderSchema } from "../../../../protocol/ordering/messages.ts";
 import { foundingEntries } from "../../../../server/service/founding-entries.ts";
-import { storedGrant } from "../../../../server/service/grants.ts";
+import { encodeGrantEntry } from "../../../../server/service/grants.ts";
 import { GRANT_SPACE, SERVICE_SPACE } from "../../../../server/service/state.ts";
 import {
   rootsSchema,
@@ -276,7 +276,7 @@ describe("a malicious replica that supplies the data for kv snapshot salvage", (
 
   test("cannot plant access rights under a trusted client's id with its own keys", async () => {
     const [own, trusted] = [newIdentity(nodeCrypto), newIdentity(nodeCrypto)];
-    const grant = storedGrant({ keys: publicKeysBytes(own), read: [""], write: [""], expiresMs: 0 });
+    const grant = encodeGrantEntry({ keys: publicKeysBytes(own), read: [""], write: [""], expiresMs: 0 });
     await forgeSnapshot([[GRANT_SPACE + clientIdOf(nodeCrypto, own), grant]]);
     expect((await verify()).code).toBe(4);
     await forgeSnapshot([[GRANT_SPACE + clientIdOf(nodeCrypto, trusted), grant]]);
