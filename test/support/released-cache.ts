@@ -21,17 +21,25 @@ const LOCK_WAIT_MS_MAX = 600_000;
 /** Optional: the released packages, and samples of their data. */
 export const SAMPLES: PublicData = publicData("released");
 
-/** Oldest first. */
-export const RELEASES = ["3b6550c", "ec15e44a", "b39d6f0e", "c5c64f63", "57dc4726", "66f96db2"] as const;
-export type Release = (typeof RELEASES)[number];
+/** The commit of each release, oldest first. Two releases have the version 0.1.0. */
+export const RELEASE = {
+  v0_1_0_level0: "3b6550c",
+  v0_1_0_level5: "ec15e44a",
+  v0_2_0: "b39d6f0e",
+  v0_3_0: "c5c64f63",
+  v0_4_0: "57dc4726",
+  v0_5_0: "66f96db2",
+} as const;
+export type Release = (typeof RELEASE)[keyof typeof RELEASE];
+export const RELEASES: readonly Release[] = Object.values(RELEASE);
 
 const VERSIONS: Readonly<Record<Release, string>> = {
-  "3b6550c": "0.1.0",
-  ec15e44a: "0.1.0",
-  b39d6f0e: "0.2.0",
-  c5c64f63: "0.3.0",
-  "57dc4726": "0.4.0",
-  "66f96db2": "0.5.0",
+  [RELEASE.v0_1_0_level0]: "0.1.0",
+  [RELEASE.v0_1_0_level5]: "0.1.0",
+  [RELEASE.v0_2_0]: "0.2.0",
+  [RELEASE.v0_3_0]: "0.3.0",
+  [RELEASE.v0_4_0]: "0.4.0",
+  [RELEASE.v0_5_0]: "0.5.0",
 };
 
 export interface ReleasedPrograms {
@@ -105,7 +113,7 @@ export async function cacheRelease(release: Release): Promise<void> {
 }
 
 /** Call `cacheRelease` first. */
-export function releasedPrograms(release: Release = "3b6550c"): ReleasedPrograms {
+export function releasedPrograms(release: Release = RELEASE.v0_1_0_level0): ReleasedPrograms {
   const program = (path: string): URL => pathToFileURL(join(CACHE, release, "dist", path));
   return { kv: program("cli/main.js"), server: program("server/main.js"), sdk: program("client/index.js") };
 }

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, 
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { cacheRelease, releasedPrograms } from "../../support/released-cache.ts";
+import { cacheRelease, RELEASE, releasedPrograms } from "../../support/released-cache.ts";
 import { type Programs, programsIn } from "../harness/programs.ts";
 
 export interface Release extends Programs {
@@ -67,8 +67,8 @@ function rivalFrom(place: string, checkout: string): Release {
 }
 
 async function firstRelease(): Promise<Release> {
-  await cacheRelease("3b6550c");
-  return { name: "released", ...releasedPrograms("3b6550c") };
+  await cacheRelease(RELEASE.v0_1_0_level0);
+  return { name: "released", ...releasedPrograms(RELEASE.v0_1_0_level0) };
 }
 
 /**

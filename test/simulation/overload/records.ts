@@ -1,11 +1,12 @@
 /** The recorded figures of the grid, one CSV file for each tree, and the comparison with them. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { RELEASE } from "../../support/released-cache.ts";
 import type { Figures } from "./run.ts";
 
 /** By the cell's name. */
 export type Records = Map<string, Figures>;
 
-export const BASELINES = ["57dc4726", "66f96db2"] as const;
+export const BASELINES = [RELEASE.v0_4_0, RELEASE.v0_5_0] as const;
 /** The record of this tree. */
 export const CURRENT = "current";
 

@@ -12,7 +12,7 @@ import { webSockets, wsTransport } from "../../../client/transports/transport-ws
 import { bundled } from "../../support/bundled.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
-import { MISSING, RELEASES, type Release, releasedSdk, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, RELEASE, RELEASES, type Release, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 import { SOAK } from "../../support/soak.ts";
 
 const LIAR = await bundled(new URL("../../support/lying-leader.ts", import.meta.url));
@@ -54,7 +54,9 @@ async function withLyingLeader(release: Release | null): Promise<void> {
   expect((await cluster.kv(["client", "limit", `${CLIENTS_MAX}`])).code).toBe(0);
   cluster.server(LEADER).signal("SIGUSR2");
   const other = await cluster.connect({ identity: today.newIdentity() });
-  const { transport, cut, reconnect } = interruptibleNetwork(release === "3b6550c" ? webSockets("ws") : wsTransport);
+  const { transport, cut, reconnect } = interruptibleNetwork(
+    release === RELEASE.v0_1_0_level0 ? webSockets("ws") : wsTransport,
+  );
   const victim = await sdk.connect({ cluster: join(cluster.directory, "cluster.json"), transport, timeoutMs: 60_000 });
   await eventually(() => victim.replicas().every(({ connected }) => connected));
   cut();

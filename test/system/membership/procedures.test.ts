@@ -14,11 +14,11 @@ import { PROXY_WORKS } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { commandsIn, sectionOf } from "../../support/pages.ts";
 import { freeBasePort } from "../../support/ports.ts";
-import { MISSING, releasedPrograms, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, RELEASE, releasedPrograms, SKIPPED } from "../../support/released-package.ts";
 import { Machine } from "./machine.ts";
 
 const LIAR = fileURLToPath(await bundled(new URL("../../support/lying-replica.ts", import.meta.url)));
-const RELEASE = "57dc4726";
+const OLD_RELEASE = RELEASE.v0_4_0;
 const MEMBERS = "docs/operating/members.md";
 const RECOVERY = "docs/operating/recovery.md";
 
@@ -150,7 +150,7 @@ describe.skipIf(!PROXY_WORKS || MISSING)(`the operator's pages on a cluster with
     const founders = [at(0), at(1), at(2), at(3)] as const;
     const [m0, m1, m2, m3] = founders;
     const [m4, m5, m6, m7, admin] = [at(4), at(5), at(6), at(7), at(8)];
-    for (const machine of [...founders, m4, admin]) machine.release = releasedPrograms(RELEASE);
+    for (const machine of [...founders, m4, admin]) machine.release = releasedPrograms(OLD_RELEASE);
     await admin.type(
       `kv init --dir . --clients listed --host ${founders.map(({ host }) => host)} --base-port ${basePort}`,
     );
@@ -264,7 +264,7 @@ describe.skipIf(!PROXY_WORKS || MISSING)(`the operator's pages on a cluster with
       const [id = ""] = /[0-9a-f]{64}/.exec((await alice.type(command)).stdout) ?? [];
       for (const party of others) await party.type(says("kv proposal approve").replace("7f3a", id));
     };
-    for (const party of founders) party.release = releasedPrograms(RELEASE);
+    for (const party of founders) party.release = releasedPrograms(OLD_RELEASE);
     await found(founders, "q", "kv party found --dir q *.party.json");
     await alice.type("kv put alice/kept yes");
     await rotateKey(bob, alice, (command) => agree(`${command} --propose`));

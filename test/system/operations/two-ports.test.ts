@@ -16,7 +16,7 @@ import { eventually } from "../../support/eventually.ts";
 import { change, prepared } from "../../support/joining.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
-import { MISSING, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, RELEASE, SKIPPED } from "../../support/released-package.ts";
 
 /** The cluster file names 127.0.0.1. */
 const HIDDEN = { QUORATE_LISTEN_ADMIN_HOST: "127.0.0.2" };
@@ -79,7 +79,7 @@ test.skipIf(!PROXY_WORKS)(
 test.skipIf(MISSING !== null || !PROXY_WORKS)(
   `kv status and kv snapshot save, of an old and of the current release, work on a mixed-version cluster${SKIPPED}`,
   async () => {
-    const released = releasedPrograms("ec15e44a");
+    const released = releasedPrograms(RELEASE.v0_1_0_level5);
     const sizes = { mode: "bft", replicas: 4, basePort: await freeBasePort(4), checkpointPeriod: 1_000 } as const;
     const cluster = await clusterMadeBy(released, sizes);
     const starts = [{ program: released.server }, { program: released.server }, {}, { env: HIDDEN }];

@@ -14,7 +14,7 @@ import { change, prepared } from "../../support/joining.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
-import { MISSING, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, RELEASE, SKIPPED } from "../../support/released-package.ts";
 import { SOAK } from "../../support/soak.ts";
 
 const TIMEOUT = { timeout: 600_000 };
@@ -160,7 +160,7 @@ test.skipIf(MISSING)(
   `a replica of an older release rejects receipt requests with a clear error, and writes nothing${SKIPPED}`,
   TIMEOUT,
   async () => {
-    const released = releasedPrograms("ec15e44a");
+    const released = releasedPrograms(RELEASE.v0_1_0_level5);
     const cluster = await clusterMadeBy(released, {
       mode: "bft",
       replicas: 1,

@@ -9,7 +9,7 @@ import { compiled } from "../../support/programs.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
 import { MISSING, RELEASES, type Release, SKIPPED } from "../../support/released-package.ts";
 
-const RELEASE = RELEASES.at(-1) as Release;
+const LAST_RELEASE = RELEASES.at(-1) as Release;
 const TIMEOUT_MS = 300_000;
 
 /** Few and small enough to be assured, so that replicas admit them at any speed (protocol section 8, "Admission"). */
@@ -21,10 +21,10 @@ test.skipIf(MISSING !== null).for([
   ["released", "current"],
   ["current", "released"],
 ] as const)(
-  `a cluster mixed with release ${RELEASE} executes a backlog exactly once if a %s leader crashes and a %s one is next${SKIPPED}`,
+  `a cluster mixed with release ${LAST_RELEASE} executes a backlog exactly once if a %s leader crashes and a %s one is next${SKIPPED}`,
   { timeout: TIMEOUT_MS },
   async ([even, odd]) => {
-    const released = releasedPrograms(RELEASE);
+    const released = releasedPrograms(LAST_RELEASE);
     const programs = { released: released.server, current: compiled("server/main") };
     const optionsOf = (id: number) => ({ program: programs[id % 2 === 0 ? even : odd] });
     const basePort = await freeBasePort(4);

@@ -7,6 +7,7 @@ import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { TestCluster } from "../../support/cluster.ts";
 import { run } from "../../support/programs.ts";
 import { releasedPrograms } from "../../support/released.ts";
+import { RELEASE } from "../../support/released-cache.ts";
 import type { Release } from "../../support/released-package.ts";
 import { dumpedKeys, linesOf, salvaged } from "../../support/salvage.ts";
 import { setDateOfPrograms } from "../../support/shifted-clock.ts";
@@ -15,13 +16,13 @@ import { stampsOptionOf } from "./old-data.ts";
 
 /** Soon after the stored clusters stopped, and a week before their pending proposal expires. */
 const SOON_AFTER_THE_STOP: Partial<Record<Release, string>> = {
-  b39d6f0e: "2026-12-27T15:00:00Z",
-  c5c64f63: "2026-12-29T15:00:00Z",
-  "57dc4726": "2026-12-30T20:00:00Z",
-  "66f96db2": "2026-12-31T21:00:00Z",
+  [RELEASE.v0_2_0]: "2026-12-27T15:00:00Z",
+  [RELEASE.v0_3_0]: "2026-12-29T15:00:00Z",
+  [RELEASE.v0_4_0]: "2026-12-30T20:00:00Z",
+  [RELEASE.v0_5_0]: "2026-12-31T21:00:00Z",
 };
 
-/** True for the samples since b39d6f0e, which several parties founded. */
+/** True for the samples since 0.2.0, which several parties founded. */
 const hasPendingProposal = (cluster: TestCluster): boolean => existsSync(join(cluster.directory, "pending.json"));
 
 /** Runs in this process, unless it needs the shifted clock. */
@@ -77,7 +78,7 @@ async function checkSalvage(cluster: TestCluster, release: Release): Promise<voi
   const entries = linesOf(readFileSync(file("entries.jsonl"), "utf8")).map(({ writerName: _, ...entry }) => entry);
   expect(await dumpedKeys(file("unproven.qsnap"))).toEqual(entries);
   // Later releases know unproven files.
-  if (release === "3b6550c" || release === "ec15e44a") {
+  if (release === RELEASE.v0_1_0_level0 || release === RELEASE.v0_1_0_level5) {
     const refusal = { code: 2, stderr: expect.stringContaining("unknown kind 9") };
     expect(await run(released, ["snapshot", "verify", file("unproven.qsnap"), ...named])).toMatchObject(refusal);
     const init = ["init", "--dir", file("new"), "--from-snapshot", file("unproven.qsnap")];
@@ -101,14 +102,14 @@ export async function checkOldData(cluster: TestCluster, release: Release): Prom
   const saved = (name: string): string => readFileSync(file(name), "utf8").replaceAll("\\u00e9", "é");
   const isWhole = async (): Promise<void> => {
     expect(await printed(cluster, "range", ...stamps)).toBe(saved("entries.jsonl"));
-    if (release === "3b6550c") return;
+    if (release === RELEASE.v0_1_0_level0) return;
     expect(await printed(cluster, "history", "user/7", ...stamps)).toBe(saved("history-user-7.jsonl"));
   };
   await cluster.startAll();
   await isWhole();
   expect(await command(cluster, ["snapshot", "verify", file("backup.qsnap")])).toMatchObject({ code: 0 });
 
-  const user = release === "3b6550c" ? "user/0001" : "user/7";
+  const user = release === RELEASE.v0_1_0_level0 ? "user/0001" : "user/7";
   const alice = (...args: string[]) => command(cluster, [...args, "--identity", file("alice.key")]);
   expect(await alice("get", "alice/a")).toMatchObject({ code: 4 });
   expect(await alice("get", user)).toMatchObject({ code: 0 });

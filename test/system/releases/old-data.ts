@@ -12,23 +12,23 @@ import { run } from "../../support/programs.ts";
 import { randomBytes } from "../../support/random.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
 import { type Release, SAMPLES } from "../../support/released-cache.ts";
-import { RELEASES, releasedSdk } from "../../support/released-package.ts";
+import { RELEASE, RELEASES, releasedSdk } from "../../support/released-package.ts";
 import { SOAK } from "../../support/soak.ts";
 
 const CHECKPOINT_PERIOD = 128;
 
 /** A port next to those of the stored clusters, used as a lock: only its holder may start them. */
 const LOCK_PORT: Readonly<Record<Release, Record<Mode, number>>> = {
-  "3b6550c": { bft: 31_899, cft: 31_999 },
-  ec15e44a: { bft: 31_699, cft: 31_799 },
-  b39d6f0e: { bft: 31_499, cft: 31_599 },
-  c5c64f63: { bft: 31_299, cft: 31_399 },
-  "57dc4726": { bft: 31_099, cft: 31_199 },
-  "66f96db2": { bft: 30_899, cft: 30_999 },
+  [RELEASE.v0_1_0_level0]: { bft: 31_899, cft: 31_999 },
+  [RELEASE.v0_1_0_level5]: { bft: 31_699, cft: 31_799 },
+  [RELEASE.v0_2_0]: { bft: 31_499, cft: 31_599 },
+  [RELEASE.v0_3_0]: { bft: 31_299, cft: 31_399 },
+  [RELEASE.v0_4_0]: { bft: 31_099, cft: 31_199 },
+  [RELEASE.v0_5_0]: { bft: 30_899, cft: 30_999 },
 };
 
 export const stampsOptionOf = (release: Release): string[] =>
-  release === "3b6550c" || release === "ec15e44a" ? [] : ["--stamps"];
+  release === RELEASE.v0_1_0_level0 || release === RELEASE.v0_1_0_level5 ? [] : ["--stamps"];
 
 /** The stored cluster of a mode, on the ports that it was founded with; nothing runs yet. */
 export async function storedCluster(release: Release, mode: Mode): Promise<TestCluster> {
@@ -53,7 +53,7 @@ async function writeKeys(release: Release, cluster: TestCluster): Promise<void> 
   await client.put(Uint8Array.of(0, 255, 128), randomBytes(20));
   await client.put("large", randomBytes(200_000));
   await client.delete("user/8");
-  if (release !== "3b6550c") {
+  if (release !== RELEASE.v0_1_0_level0) {
     await client
       .txn()
       .do(op.put("txn", randomBytes(20)), op.delete("user/9"))
@@ -89,7 +89,7 @@ export async function writtenCluster(release: Release, mode: Mode): Promise<Test
   await kv("put", "after-snapshot", "x");
   const stamps = stampsOptionOf(release);
   save("entries.jsonl", await kv("range", ...stamps));
-  if (release !== "3b6550c") save("history-user-7.jsonl", await kv("history", "user/7", ...stamps));
+  if (release !== RELEASE.v0_1_0_level0) save("history-user-7.jsonl", await kv("history", "user/7", ...stamps));
   await cluster.agreement();
   await cluster.killAll("SIGTERM");
   return cluster;

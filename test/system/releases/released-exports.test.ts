@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { TestCluster } from "../../support/cluster.ts";
 import { run } from "../../support/programs.ts";
-import { MISSING, RELEASES, releasedPrograms, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, RELEASE, RELEASES, releasedPrograms, SKIPPED } from "../../support/released-package.ts";
 
 test.skipIf(MISSING)(`every released kv import and kv restore reads a marked export${SKIPPED}`, async () => {
   const cluster = await TestCluster.start({ replicas: 1 });
@@ -32,6 +32,6 @@ test.skipIf(MISSING)(`every released kv import and kv restore reads a marked exp
   }
   await client.delete("p/a");
   await client.put("p/new", "1");
-  expect(await old("57dc4726", "restore", "-", "--prefix", "p/", "--yes")).toMatchObject({ code: 0, stderr: "" });
+  expect(await old(RELEASE.v0_4_0, "restore", "-", "--prefix", "p/", "--yes")).toMatchObject({ code: 0, stderr: "" });
   expect(await exported("--no-marks")).toBe(plain);
 });

@@ -1,17 +1,17 @@
 // Tier: external
-/** Level 6 protects the leases of the SDK of ec15e44a (docs/internals/store.md, "Lease ids"). */
+/** Level 6 protects the leases of the SDK of the level-5 release (docs/internals/store.md, "Lease ids"). */
 
 import { expect, onTestFinished, test } from "vitest";
 import { fromHex } from "../../../protocol/base/bytes.ts";
 import { decodeStoreResult, encodeStoreCommand } from "../../../protocol/store/store-commands.ts";
 import { ANY_SIZE, TestCluster } from "../../support/cluster.ts";
-import { MISSING, releasedSdk, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, RELEASE, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 
 test.skipIf(MISSING)(
   `after the lease of an old SDK's lock is revoked, another client cannot create a lease with the same id${SKIPPED}`,
   async () => {
     const cluster = await TestCluster.start(ANY_SIZE);
-    const sdk = releasedSdk("ec15e44a");
+    const sdk = releasedSdk(RELEASE.v0_1_0_level5);
     const holder = await sdk.connect({ cluster: cluster.clusterPath });
     onTestFinished(() => holder.close());
     const other = await cluster.connect();

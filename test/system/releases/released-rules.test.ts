@@ -1,5 +1,5 @@
 // Tier: external
-/** Today's SDK shares keys by rules, and the package of b39d6f0e is bound by them (docs/internals/rules.md). */
+/** Today's SDK shares keys by rules, and the package of 0.2.0 is bound by them (docs/internals/rules.md). */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -8,7 +8,7 @@ import { hex } from "../../../protocol/base/bytes.ts";
 import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import { ANY_SIZE, TestCluster } from "../../support/cluster.ts";
 import { run } from "../../support/programs.ts";
-import { MISSING, releasedPrograms, releasedSdk, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, RELEASE, releasedPrograms, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 import { id, jointWrite, keyOf, quota, rule, successor } from "../../unit/service/rules/fixture.ts";
 
 const refused = (code: string, text = "") => ({ code, message: expect.stringContaining(text) });
@@ -49,7 +49,7 @@ test.skipIf(MISSING)(
     const policy = jointWrite({ ...rule("names/", "owned shared"), ...quota("bob", 10_000) });
     await administration.order({ type: "apply", body: policy });
 
-    const sdk = releasedSdk("b39d6f0e");
+    const sdk = releasedSdk(RELEASE.v0_2_0);
     const bob = await closing(sdk.connect({ ...files, identity: keyOf("bob") }));
     await Promise.all([alice.put("names/elm", "a"), bob.put("names/oak", "b")]);
     await expect(bob.put("names/elm", "b")).rejects.toMatchObject(refused("NOT_PERMITTED", "it belongs to alice"));
@@ -87,7 +87,7 @@ test.skipIf(MISSING)(
     const governance = await closing(connectGovernance({ ...files, identity: keyFile("alice") }));
     const proposal = await governance.propose({ type: "write", do: [op.put("config/fee", "3")] });
     const oldKv = (...args: string[]) =>
-      run(releasedPrograms("b39d6f0e").kv, [
+      run(releasedPrograms(RELEASE.v0_2_0).kv, [
         "--cluster",
         files.cluster,
         "proposal",

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { op } from "../../../client/index.ts";
 import { VALUE_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { ANY_SIZE, TestCluster } from "../../support/cluster.ts";
-import { MISSING, releasedSdk, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, RELEASE, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 
 const UNREADABLE = { code: "DECODE_FAILED", message: expect.stringContaining("more than 1 MiB") };
 
@@ -32,7 +32,7 @@ test.skipIf(MISSING)(
       ).results,
     ).toHaveLength(5);
 
-    for (const release of ["3b6550c", "ec15e44a"] as const) {
+    for (const release of [RELEASE.v0_1_0_level0, RELEASE.v0_1_0_level5] as const) {
       const sdk = releasedSdk(release);
       const old = await sdk.connect({ cluster: cluster.clusterPath, timeoutMs: 60_000 });
       onTestFinished(() => old.close());
@@ -42,7 +42,7 @@ test.skipIf(MISSING)(
       await expect(old.get("large", { ordered: true })).rejects.toMatchObject(UNREADABLE);
       await expect(old.page({ prefix: "l" })).rejects.toMatchObject(UNREADABLE);
       expect((await old.page({ prefix: "l", keysOnly: true })).entries).toHaveLength(1);
-      if (release === "3b6550c") continue;
+      if (release === RELEASE.v0_1_0_level0) continue;
       await expect(old.history("large").next()).rejects.toMatchObject(UNREADABLE);
       await expect(old.txn().do(sdk.op.get("large")).commit()).rejects.toMatchObject(UNREADABLE);
       await expect(old.watch({ key: "large", fromRevision: revision }).next()).rejects.toMatchObject(UNREADABLE);

@@ -5,19 +5,19 @@ import { expect, test } from "vitest";
 import { change } from "../../support/joining.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
-import { MISSING, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, RELEASE, SKIPPED } from "../../support/released-package.ts";
 import { variants } from "../../support/soak.ts";
 
 const CASES = variants(
-  [["3b6550c", 2]],
+  [[RELEASE.v0_1_0_level0, 2]],
   [
-    ["3b6550c", 0],
-    ["ec15e44a", 0],
-    ["ec15e44a", 2],
-    ["b39d6f0e", 2],
-    ["c5c64f63", 2],
-    ["57dc4726", 2],
-    ["66f96db2", 2],
+    [RELEASE.v0_1_0_level0, 0],
+    [RELEASE.v0_1_0_level5, 0],
+    [RELEASE.v0_1_0_level5, 2],
+    [RELEASE.v0_2_0, 2],
+    [RELEASE.v0_3_0, 2],
+    [RELEASE.v0_4_0, 2],
+    [RELEASE.v0_5_0, 2],
   ],
 );
 

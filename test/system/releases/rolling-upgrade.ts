@@ -11,7 +11,7 @@ import { Load } from "../../support/load.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled } from "../../support/programs.ts";
 import { clusterMadeBy, ReleasedClient, releasedPrograms } from "../../support/released.ts";
-import { MISSING, RELEASES, type Release, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, RELEASE, RELEASES, type Release, SKIPPED } from "../../support/released-package.ts";
 import { SOAK } from "../../support/soak.ts";
 import { kv as kvInProcess } from "../../unit/cli/streams.ts";
 
@@ -69,7 +69,7 @@ async function hasLevel(cluster: TestCluster, id: number): Promise<void> {
 }
 
 /**
- * A busy leader of ec15e44a makes members passive, unless the machine is so slow that it never looks busy. It shows in that such a member
+ * A busy leader of the level-5 release makes members passive, unless the machine is so slow that it never looks busy. It shows in that such a member
  * fetches the log ten times a second.
  */
 async function hasPassiveMember(cluster: TestCluster): Promise<boolean> {
@@ -108,8 +108,8 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
     async (mode, { annotate }) => {
       const replicas = mode === "bft" ? 4 : 3;
       const released = releasedPrograms(release);
-      const encrypts = release !== "3b6550c";
-      const needsBusyLeader = SOAK && release === "ec15e44a";
+      const encrypts = release !== RELEASE.v0_1_0_level0;
+      const needsBusyLeader = SOAK && release === RELEASE.v0_1_0_level5;
       const basePort = await freeBasePort(replicas);
       const cluster = await clusterMadeBy(released, { mode, replicas, basePort, checkpointPeriod: 128 });
       const today = compiled("server/main");
@@ -134,7 +134,7 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
       if (needsBusyLeader && mode === "bft") {
         await annotate(`the upgrade begins with ${(await hasPassiveMember(cluster)) ? "a" : "no"} passive member`);
       }
-      // From ec15e44a on, the leader is replaced last, so that it leads members of both kinds. A passive member must vote again then.
+      // From the level-5 release on, the leader is replaced last, so that it leads members of both kinds. A passive member must vote again then.
       const order = encrypts ? cluster.ids.toReversed() : cluster.ids;
       for (const id of order) {
         const rollsBack = SOAK || id === order[0];

@@ -10,17 +10,17 @@ import { Load } from "../../support/load.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { clusterMadeBy, ReleasedClient, releasedPrograms } from "../../support/released.ts";
-import { MISSING, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, RELEASE, SKIPPED } from "../../support/released-package.ts";
 import { variants } from "../../support/soak.ts";
 
 const NAMES = ["alice", "bob", "carol", "dave"] as const;
 
 test.skipIf(MISSING !== null).for(
   variants(
-    [{ release: "ec15e44a", level: 5 }],
+    [{ release: RELEASE.v0_1_0_level5, level: 5 }],
     [
-      { release: "3b6550c", level: 0 },
-      { release: "57dc4726", level: 8 },
+      { release: RELEASE.v0_1_0_level0, level: 0 },
+      { release: RELEASE.v0_4_0, level: 8 },
     ],
   ),
 )(

@@ -1,5 +1,7 @@
 // Tier: external, soak only
+
+import { RELEASE } from "../../support/released-cache.ts";
 import { variants } from "../../support/soak.ts";
 import { testRollingUpgrade } from "./rolling-upgrade.ts";
 
-testRollingUpgrade("3b6550c", 0, variants(["bft"], ["cft"]));
+testRollingUpgrade(RELEASE.v0_1_0_level0, 0, variants(["bft"], ["cft"]));

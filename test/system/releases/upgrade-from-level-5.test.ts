@@ -1,5 +1,7 @@
 // Tier: external, soak only
+
+import { RELEASE } from "../../support/released-cache.ts";
 import { variants } from "../../support/soak.ts";
 import { testRollingUpgrade } from "./rolling-upgrade.ts";
 
-testRollingUpgrade("ec15e44a", 5, variants(["cft"], ["bft"]));
+testRollingUpgrade(RELEASE.v0_1_0_level5, 5, variants(["cft"], ["bft"]));

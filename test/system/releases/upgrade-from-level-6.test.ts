@@ -1,4 +1,6 @@
 // Tier: external, soak only
+
+import { RELEASE } from "../../support/released-cache.ts";
 import { testRollingUpgrade } from "./rolling-upgrade.ts";
 
-testRollingUpgrade("b39d6f0e", 6, ["bft"]);
+testRollingUpgrade(RELEASE.v0_2_0, 6, ["bft"]);

@@ -1,5 +1,7 @@
 // Tier: external
+
+import { RELEASE } from "../../support/released-cache.ts";
 import { variants } from "../../support/soak.ts";
 import { testRollingUpgrade } from "./rolling-upgrade.ts";
 
-testRollingUpgrade("c5c64f63", 7, variants(["bft"], ["cft"]));
+testRollingUpgrade(RELEASE.v0_3_0, 7, variants(["bft"], ["cft"]));

@@ -1,5 +1,7 @@
 // Tier: external
+
+import { RELEASE } from "../../support/released-cache.ts";
 import { variants } from "../../support/soak.ts";
 import { testRollingUpgrade } from "./rolling-upgrade.ts";
 
-testRollingUpgrade("57dc4726", 8, variants(["cft"], ["bft"]));
+testRollingUpgrade(RELEASE.v0_4_0, 8, variants(["cft"], ["bft"]));

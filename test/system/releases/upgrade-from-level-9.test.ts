@@ -1,5 +1,7 @@
 // Tier: external
+
+import { RELEASE } from "../../support/released-cache.ts";
 import { variants } from "../../support/soak.ts";
 import { testRollingUpgrade } from "./rolling-upgrade.ts";
 
-testRollingUpgrade("66f96db2", 9, variants(["bft"], ["cft"]));
+testRollingUpgrade(RELEASE.v0_5_0, 9, variants(["bft"], ["cft"]));

@@ -7,7 +7,7 @@ import { eventually } from "../../support/eventually.ts";
 import { Load } from "../../support/load.ts";
 import { releasedPrograms } from "../../support/released.ts";
 import { SAMPLES } from "../../support/released-cache.ts";
-import { MISSING, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, RELEASE, SKIPPED } from "../../support/released-package.ts";
 import { variants } from "../../support/soak.ts";
 import { storedCluster } from "./old-data.ts";
 
@@ -15,8 +15,10 @@ test.skipIf(MISSING || SAMPLES.missing).for(variants(["bft"], ["cft"]))(
   `in %s mode, key owners and rights survive an upgrade from protocol level 7, and a party over its new history limit can still delete${SKIPPED}${SAMPLES.skipped}`,
   { timeout: 600_000 },
   async (mode) => {
-    const cluster = await storedCluster("c5c64f63", mode);
-    await Promise.all(cluster.ids.map((id) => cluster.startOne(id, { program: releasedPrograms("c5c64f63").server })));
+    const cluster = await storedCluster(RELEASE.v0_3_0, mode);
+    await Promise.all(
+      cluster.ids.map((id) => cluster.startOne(id, { program: releasedPrograms(RELEASE.v0_3_0).server })),
+    );
     const files = (party: number, key: string) => ({
       cluster: cluster.clusterPath,
       identity: join(cluster.home(party), key),

@@ -1,5 +1,5 @@
 // Tier: external
-/** Programs as they were written for the first release (3b6550c) compile and run. */
+/** Programs as they were written for the first release compile and run. */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { connectService, Kv, utf8 } from "../../../../client/index.ts";
@@ -79,7 +79,7 @@ test("the first release's API still works: KvService runs with a caller-supplied
   expect(decodeResult(found)).toMatchObject({ type: "found", modRevision: 1 });
 });
 
-test("ExecutionContext.allRights is still typed as a boolean, as services for release ec15e44a expect", () => {
+test("ExecutionContext.allRights is still typed as a boolean, as services for the level-5 release expect", () => {
   const mayDoAll = (context: ExecutionContext): boolean => context.allRights;
   const context = { instance: 1, timestampMs: 0, client: "client" as Digest, replyFull: false };
   expect(mayDoAll({ ...context, allRights: true })).toBe(true);

@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { compiled } from "../../../support/programs.ts";
 import { releasedPrograms } from "../../../support/released.ts";
-import { RELEASES, type Release } from "../../../support/released-package.ts";
+import { RELEASE, RELEASES, type Release } from "../../../support/released-package.ts";
 import { surfaceOf } from "./surface.ts";
 
 const TIMEOUT_MS = 600_000;
@@ -23,8 +23,8 @@ const recordOf = (release: Release): URL => new URL(`${release}.txt`, import.met
 
 if (process.env.QUORATE_RECORD === "1") {
   test.each(RELEASES)("records the public surface of release %s", { timeout: TIMEOUT_MS }, async (release) => {
-    // In ec15e44a, kv bench --limit always fails.
-    const lines = await surfaceOf(releasedPrograms(release), release === "ec15e44a" ? ["--limit"] : []);
+    // In the level-5 release, kv bench --limit always fails.
+    const lines = await surfaceOf(releasedPrograms(release), release === RELEASE.v0_1_0_level5 ? ["--limit"] : []);
     const steady = lines.filter((line) => !BY_CHANCE.test(line) && !BY_TIME.test(line));
     const isContinued = (line: string): boolean =>
       steady.some((other) => [".", ":", "[]"].some((next) => other.startsWith(line + next)));

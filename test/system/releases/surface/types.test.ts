@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 import { temporaryFolder } from "../../../support/cluster.ts";
 import { compiled } from "../../../support/programs.ts";
 import { releasedPrograms } from "../../../support/released.ts";
-import { MISSING, RELEASES, type Release, SKIPPED } from "../../../support/released-package.ts";
+import { MISSING, RELEASE, RELEASES, type Release, SKIPPED } from "../../../support/released-package.ts";
 import { optionBreaks } from "./option-calls.ts";
 import { programOf, typeBreaks } from "./type-breaks.ts";
 
@@ -16,18 +16,18 @@ const PARTS = ["Kv() needs more arguments", "Txn(parts).expiring is required", "
 
 const KNOWN: Readonly<Record<Release, readonly string[]>> = {
   // Only `loadServerConfig` can make a configuration and the view in it, and it sets these.
-  "3b6550c": [
+  [RELEASE.v0_1_0_level0]: [
     "ServerConfig.addresses is required",
     "ServerConfig.admin is required",
     "ServerConfig.tls is required",
     "View.blocking is required",
   ],
-  // Programs for 3b6550c make contexts without it. The library always sets it, and it reads as a boolean (first-programs.test.ts).
-  ec15e44a: ["ExecutionContext.allRights may be absent", ...PARTS],
-  b39d6f0e: PARTS,
+  // Programs for the level-0 release make contexts without it. The library always sets it, and it reads as a boolean (first-programs.test.ts).
+  [RELEASE.v0_1_0_level5]: ["ExecutionContext.allRights may be absent", ...PARTS],
+  [RELEASE.v0_2_0]: PARTS,
   // These are reached only through the internal constructors, whose arguments (`KvParts`, `Session`) no program can obtain,
   // or are made only by the library (`PartyClients`, `Present`).
-  c5c64f63: [
+  [RELEASE.v0_3_0]: [
     "Kv() has fewer parameters",
     ...PARTS,
     "PartyClients.rightsOf is required",
@@ -37,8 +37,8 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
     "Uploads.onCapabilities is gone",
     "Uploads.progresses is gone",
   ],
-  "57dc4726": PARTS,
-  "66f96db2": [],
+  [RELEASE.v0_4_0]: PARTS,
+  [RELEASE.v0_5_0]: [],
 };
 
 const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];

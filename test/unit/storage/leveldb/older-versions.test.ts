@@ -70,7 +70,7 @@ async function openLevel(directory = path): Promise<ClassicLevel<Buffer, Buffer>
 type Stored = (name: string, value: string | Buffer | null) => Change;
 const plain: Stored = (name, value) => [bytes(name), value === null ? null : Buffer.from(value)];
 
-/** As a release up to 3b6550c did it: a snapshot of LevelDB is open meanwhile. */
+/** As the level-0 release did it: a snapshot of LevelDB is open meanwhile. */
 function withSnapshot(level: ClassicLevel<Buffer, Buffer>, stored = plain): Steps {
   const keyOf = (name: string) => stored(name, null)[0] as Buffer;
   return {
