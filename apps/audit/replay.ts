@@ -142,7 +142,7 @@ export class Replay {
       const put = version && putOf(version);
       audited.push({ type: "change", key, revision, writer, name, stamped, put, ...placed() });
     };
-    const replies = executor.execute(batch, digest);
+    const { replies } = executor.execute(batch, digest);
     this.#onChange = null;
     for (const [index, statement] of statements) {
       const sender = (requests[index] as Request).client;

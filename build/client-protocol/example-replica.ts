@@ -39,7 +39,7 @@ export function buildRequest(kind: RequestKind, sequence: number, command: Uint8
 export function executeRequest(executor: Executor, bytes: Uint8Array): Uint8Array {
   const request = decodeRequest(crypto, bytes);
   const batch = { instance: executor.applied.instance + 1, timestampMs: timeMs, requests: [request] };
-  const [reply] = executor.execute(batch, request.digest);
+  const [reply] = executor.execute(batch, request.digest).replies;
   assert(reply?.status === "OK" && reply.result, "an example request is executed");
   return reply.result;
 }

@@ -359,7 +359,8 @@ export class Driver {
   #execute(): void {
     const executed = this.#execution.next();
     if (!executed) return;
-    const { batch, replies, tookUs, raised } = executed;
+    const { batch, outcome, tookUs, raised } = executed;
+    const { replies, work, pausesMs, revoked, move } = outcome;
     const { instance, timestampMs, requests } = batch;
     this.steps.executed(instance);
     this.intake.replies.note(replies, this.#gateway);
@@ -368,7 +369,6 @@ export class Driver {
     if (!this.#execution.aheadOfLinks && !this.space.diskFull)
       this.archive.executed(instance, { requests: requests.length, raised });
     this.intake.executed(requests, this.core.queue.accounts.of);
-    const { work, pausesMs, revoked, move } = this.#parts.executor.lastBatch;
     this.intake.revocations.executed(revoked);
     this.#parts.heap?.executed(this, this.heldBytes);
     const costs = resultCosts(replies, instance, work);
@@ -378,7 +378,7 @@ export class Driver {
   }
 
   /** If the leader replies on behalf of all replicas, this replica sends only its MACs, to the leader. */
-  #reply({ batch: { instance }, replies, envelopes }: Executed): void {
+  #reply({ batch: { instance }, outcome: { replies }, envelopes }: Executed): void {
     const { leader, regency } = this.core;
     const macs = this.intake.replies.executed({ instance, replies, envelopes, leader }, this.#gateway);
     const { id: view } = this.#parts.cluster.view;

@@ -10,14 +10,14 @@
 import type { Batch } from "../../protocol/ordering/batch.ts";
 import type { StateSnapshot } from "../../storage/base/contract.ts";
 import type { Decision } from "../consensus/state/contract.ts";
-import type { OrderedReply } from "../service/screening.ts";
+import type { BatchOutcome } from "../service/executor.ts";
 import type { ReplicaParts } from "./contract.ts";
 import { IndexWriter, type SavingReplica } from "./index-writer.ts";
 import { WriteBehind, type WritingReplica } from "./write-behind.ts";
 
 export interface Executed {
   readonly batch: Batch;
-  readonly replies: readonly OrderedReply[];
+  readonly outcome: BatchOutcome;
   /** The envelopes that the leader proposed. Empty if the batch did not come in a proposal. */
   readonly envelopes: readonly Uint8Array[];
   readonly tookUs: number;
@@ -63,7 +63,7 @@ export class Execution {
     const sinceUs = clock.nowUs();
     const { level } = executor;
     trees.beforeBatch(batch.timestampMs);
-    const replies = executor.execute(batch, digest);
+    const outcome = executor.execute(batch, digest);
     const tookUs = clock.nowUs() - sinceUs;
     observer.phase("execute", tookUs / 1_000_000);
     let bytes = 0;
@@ -74,7 +74,7 @@ export class Execution {
     }
     this.#writeBehind.executed(bytes, commands);
     observer.decided({ instance, requests: batch.requests.length, bytes, digest });
-    return { batch, replies, envelopes, tookUs, raised: executor.level > level };
+    return { batch, outcome, envelopes, tookUs, raised: executor.level > level };
   }
 
   // ---- the state on disk

@@ -47,6 +47,8 @@ interface MutablePlace extends BatchPlace {
 
 /** What a batch means for the rest of the replica. */
 export interface BatchOutcome {
+  /** One for each request, in order. */
+  readonly replies: OrderedReply[];
   /** The extra cost per client, beyond the cost of its requests. Null if there is none. */
   readonly work: ReadonlyMap<Digest, number> | null;
   readonly pausesMs: ReadonlyMap<Digest, number> | null;
@@ -62,22 +64,24 @@ export class Executor {
   readonly governed: GovernedState;
   readonly #parts: StateParts;
   place: BatchPlace | null = null;
+  #applied: Position;
   /** The last instance whose changes `takeGroup` has returned. */
   #takenInstance: number;
-  #revoked: Digest[] = [];
+  /** The parts report revocations and moves here, and `execute` drains both lists. */
+  readonly #unreleased: Digest[] = [];
+  readonly #moves: ReplicaId[] = [];
 
   /** @throws QuorateError LEVEL_UNKNOWN if the state has a level of a later release */
   constructor(options: ExecutorOptions) {
-    this.#parts = new StateParts(options);
+    this.#parts = new StateParts(options, {
+      revoked: (client) => this.#unreleased.push(client),
+      moveLeader: (leader) => this.#moves.push(leader),
+    });
+    this.#applied = options.applied;
     this.loader = new StateLoader(this.#parts);
-    this.screening = new Screening(this.#parts);
+    this.screening = new Screening(this.#parts, () => this.#applied);
     this.governed = new GovernedState(this.#parts);
     this.#takenInstance = options.applied.instance;
-  }
-
-  get lastBatch(): BatchOutcome {
-    const { charges, move } = this.#parts;
-    return { work: charges.work, pausesMs: charges.pausesMs, revoked: this.#revoked, move };
   }
 
   get savedIndex(): ServiceIndex | null {
@@ -85,7 +89,7 @@ export class Executor {
   }
 
   get applied(): Position {
-    return this.#parts.applied;
+    return this.#applied;
   }
 
   get spaceReports(): Pick<SpaceReports, "of" | "isShort"> {
@@ -93,7 +97,7 @@ export class Executor {
   }
 
   get revision(): number {
-    return this.#parts.service.revision ?? this.#parts.applied.instance;
+    return this.#parts.service.revision ?? this.#applied.instance;
   }
 
   get view(): View {
@@ -114,18 +118,17 @@ export class Executor {
   }
 
   /**
-   * Executes the next batch, and returns one answer per request, in order. `digest` is h(instance).
+   * Executes the next batch. `digest` is h(instance).
    * @throws QuorateError LEVEL_UNKNOWN, before anything is executed, if the batch raises the level to an unknown one
    */
-  execute(batch: Batch, digest: Digest): OrderedReply[] {
+  execute(batch: Batch, digest: Digest): BatchOutcome {
+    const { charges, clients, level, membership } = this.#parts;
     const { instance, timestampMs, requests, upgrade } = batch;
-    if (upgrade !== undefined) this.#parts.level.requireKnown(upgrade);
-    assert(instance === this.#parts.applied.instance + 1, "batches are executed in order, each once");
-    assert(timestampMs >= this.#parts.applied.timestampMs, "agreed time never goes back: the voters have checked it");
-    this.#parts.charges.beginBatch();
-    this.#revoked = [];
-    this.#parts.move = null;
-    this.#parts.clients.beginBatch(timestampMs);
+    if (upgrade !== undefined) level.requireKnown(upgrade);
+    assert(instance === this.#applied.instance + 1, "batches are executed in order, each once");
+    assert(timestampMs >= this.#applied.timestampMs, "agreed time never goes back: the voters have checked it");
+    charges.beginBatch();
+    clients.beginBatch(timestampMs);
     const place: MutablePlace = { instance, timestampMs, index: 0, upgrades: upgrade !== undefined };
     this.place = place;
     const context: Context = {
@@ -137,37 +140,32 @@ export class Executor {
       replyBytesLeft: 0,
     };
     const replies: OrderedReply[] = [];
+    const revoked: Digest[] = [];
     const room = new ResultRoom(this.level, (client) => this.governed.accountOf(client));
     this.#beginBatch(batch);
     for (const request of requests) {
       if (reconfigures(request)) {
-        replies.push({
-          request,
-          ...this.#parts.clients.answerOf(this.#parts.membership.execute(batch, request), instance),
-        });
+        replies.push({ request, ...clients.answerOf(membership.execute(batch, request), instance) });
         place.index += 1;
         continue;
       }
       const { status, instance: at, resultDigest, result } = this.#answer(request, place, context, room);
-      if (this.#parts.unreleased.length > 0) this.#release(this.#parts.unreleased.splice(0), place);
+      if (this.#unreleased.length > 0) {
+        for (const client of this.#release(this.#unreleased.splice(0), place)) revoked.push(client);
+      }
       if (result) room.add(result.length);
       replies.push({ request, status, instance: at, resultDigest, result });
       place.index += 1;
     }
     for (const reply of replies) if (reply.request.kind !== "ordered") this.#chargeRepeatable(reply);
-    if (this.#parts.shared) {
-      const { quotaOf = () => null } = this.#parts.shared;
-      const keysOf = (party: string): string[] => this.#parts.names.keysOf(party);
-      this.#parts.clients.endBatch({ parties: this.#parts.parties.parties, quotaOf, keysOf }, timestampMs);
-    }
-    this.#parts.service.endBatch?.();
-    this.#parts.level.endBatch();
-    this.#parts.applied = { instance, digest, timestampMs };
-    return replies;
+    this.#endBatch(timestampMs);
+    this.#applied = { instance, digest, timestampMs };
+    const move = this.#moves.splice(0).at(-1) ?? null;
+    return { replies, work: charges.work, pausesMs: charges.pausesMs, revoked, move };
   }
 
   rightsOf(client: Digest): Rights | null {
-    return this.#parts.rightsOf(client);
+    return this.screening.rightsAt(client, this.#applied.timestampMs);
   }
 
   get history(): StoreHistory | null {
@@ -179,7 +177,7 @@ export class Executor {
    * request must be ordered: a command is not a query, the results do not fit into one reply, or the cost is too high.
    */
   query(request: Request): { readonly result: Uint8Array; readonly revision: number } | null {
-    const result = this.#parts.commands.query(request, this.#parts.rightsOf(request.client));
+    const result = this.#parts.commands.query(request, this.rightsOf(request.client));
     return result && { result, revision: this.revision };
   }
 
@@ -194,7 +192,8 @@ export class Executor {
 
   /** Approximate heap usage. A service that does not report its usage counts as 0. */
   get heldBytes(): number {
-    return (this.#parts.service.heldBytes ?? 0) + this.#parts.names.heldBytes + this.#parts.record.heldBytes;
+    const { names, record, service } = this.#parts;
+    return (service.heldBytes ?? 0) + names.heldBytes + record.heldBytes;
   }
 
   get space(): ServiceSpaceUse | null {
@@ -203,12 +202,13 @@ export class Executor {
 
   /** Null if nothing was executed since the last call. `changes` may be empty. */
   takeGroup(): Group | null {
-    if (this.#takenInstance === this.#parts.applied.instance) return null;
-    this.#takenInstance = this.#parts.applied.instance;
-    this.#parts.clients.writeChanges(this.#parts.state);
-    this.#parts.grants.writeChanges(this.#parts.state);
-    for (const { part } of this.#parts.singles.values()) part.writeChanges(this.#parts.state);
-    return { changes: this.#parts.state.takeGroup(), applied: this.#parts.applied };
+    const { clients, grants, singles, state } = this.#parts;
+    if (this.#takenInstance === this.#applied.instance) return null;
+    this.#takenInstance = this.#applied.instance;
+    clients.writeChanges(state);
+    grants.writeChanges(state);
+    for (const { part } of singles.values()) part.writeChanges(state);
+    return { changes: state.takeGroup(), applied: this.#applied };
   }
 
   /** Call once per synced group. Groups must be written in the order in which they were taken. */
@@ -218,56 +218,62 @@ export class Executor {
 
   /** The service sees neither RESOLVEs nor statements. */
   #beginBatch({ instance, timestampMs, elapsedMs, requests }: Batch): void {
-    if (!this.#parts.service.beginBatch) return;
+    const { cluster, service } = this.#parts;
+    if (!service.beginBatch) return;
     const ordered = requests.filter(({ kind }) => kind === "ordered");
-    this.#parts.service.beginBatch({
-      instance,
-      timestampMs,
-      elapsedMs,
-      cluster: this.#parts.cluster,
-      requests: ordered,
-    });
+    service.beginBatch({ instance, timestampMs, elapsedMs, cluster, requests: ordered });
+  }
+
+  #endBatch(timestampMs: number): void {
+    const { clients, level, names, parties, service, shared } = this.#parts;
+    if (shared) {
+      const { quotaOf = () => null } = shared;
+      const keysOf = (party: string): string[] => names.keysOf(party);
+      clients.endBatch({ parties: parties.parties, quotaOf, keysOf }, timestampMs);
+    }
+    service.endBatch?.();
+    level.endBatch();
   }
 
   #answer(request: Request, place: BatchPlace, context: Context, room: ResultRoom): Answer {
+    const { charges, clients, cluster, commands, space } = this.#parts;
     // Correct replicas never vote for such a request, but it gets an answer because client input must never fail an assertion.
-    if (request.cluster !== this.#parts.cluster) return this.#parts.clients.refusal("CLUSTER_MISMATCH", place.instance);
-    if (request.kind === "unordered") return this.#parts.clients.refusal("INVALID_ARGUMENT", place.instance);
-    if (request.kind === "administer")
-      return this.#parts.clients.answerOf(this.#administer(request, place), place.instance);
-    const rights = this.#parts.parties.rightsOf(request.client, place.timestampMs);
-    if (rights === null || !this.#parts.maySpeak(rights)) return this.#refuse(request, "NOT_PERMITTED", place.instance);
-    if (request.kind === "resolve") return this.#parts.clients.resolve(request, place, room.bytesForResolve);
+    if (request.cluster !== cluster) return clients.refusal("CLUSTER_MISMATCH", place.instance);
+    if (request.kind === "unordered") return clients.refusal("INVALID_ARGUMENT", place.instance);
+    if (request.kind === "administer") return clients.answerOf(this.#administer(request, place), place.instance);
+    const rights = this.screening.rightsAt(request.client, place.timestampMs);
+    if (rights === null) return this.#refuse(request, "NOT_PERMITTED", place.instance);
+    if (request.kind === "resolve") return clients.resolve(request, place, room.bytesForResolve);
     const refusal = this.screening.refusalWith(rights, request);
     if (refusal !== null) return this.#refuse(request, refusal, place.instance);
-    const judgement = this.#parts.clients.judge(request, place);
+    const judgement = clients.judge(request, place);
     if (!judgement.execute) return judgement.answer;
-    if (this.#parts.space.isShort(LOW_DISK))
-      this.#parts.charges.pause(request.client, request.bytes.length / LOW_DISK_BYTES_PER_MS);
-    const result = this.#parts.commands.execute(request, rights, context, room.bytesFor(request.client));
+    if (space.isShort(LOW_DISK)) charges.pause(request.client, request.bytes.length / LOW_DISK_BYTES_PER_MS);
+    const result = commands.execute(request, rights, context, room.bytesFor(request.client));
     room.charge(request.client, result.length);
-    return this.#parts.clients.record(judgement.session, request, place, result);
+    return clients.record(judgement.session, request, place, result);
   }
 
   #administer(request: Request, place: BatchPlace): Uint8Array {
-    if (this.#parts.space.isNext(request)) {
-      this.#parts.space.execute(request);
-      this.#parts.charges.pause(request.client, REPORT_PAUSE_MS);
+    const { administration, charges, space } = this.#parts;
+    if (space.isNext(request)) {
+      space.execute(request);
+      charges.pause(request.client, REPORT_PAUSE_MS);
       return REPORTED;
     }
-    return this.#parts.administration.execute(request, place);
+    return administration.execute(request, place);
   }
 
   /**
    * Cleans up after revoked clients. Runs after the request, because a client may revoke itself. Clients that they added keep their
-   * sessions, since they may be added again.
+   * sessions, since they may be added again. Returns the clients whose leases end.
    */
-  #release(clients: readonly Digest[], place: BatchPlace): void {
+  #release(clients: readonly Digest[], place: BatchPlace): Iterable<Digest> {
     for (const client of clients) this.#parts.clients.forget(client, place);
-    if (this.level < SINCE.revocationEndsLeases) return;
+    if (this.level < SINCE.revocationEndsLeases) return [];
     const ended = new Set([...clients, ...clients.flatMap((client) => this.#parts.parties.childrenOf(client))]);
-    for (const client of ended) this.#revoked.push(client);
     this.#parts.service.onClientsRevoked?.(ended);
+    return ended;
   }
 
   /** Refuses a request without consuming a session or sequence number. An already executed request still gets its result. */

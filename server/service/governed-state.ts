@@ -10,10 +10,15 @@ import type { RulesReport } from "./party-contract.ts";
 import type { StatementRecord } from "./record.ts";
 import type { StateParts } from "./state-parts.ts";
 
-export class GovernedState {
-  readonly #parts: StateParts;
+type Parts = Pick<
+  StateParts,
+  "administration" | "clients" | "grants" | "names" | "parties" | "record" | "settings" | "shared"
+>;
 
-  constructor(parts: StateParts) {
+export class GovernedState {
+  readonly #parts: Parts;
+
+  constructor(parts: Parts) {
     this.#parts = parts;
   }
 

@@ -1,6 +1,7 @@
 /** Judges a request by the executed state before it is ordered (protocol section 3). It changes nothing. */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
+import type { Position } from "../../protocol/base/position.ts";
 import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
 import { reconfigures, statementDigest } from "../../protocol/ordering/administration.ts";
 import type { Rights } from "../../protocol/ordering/grants.ts";
@@ -9,7 +10,7 @@ import { spaceReportIn } from "../../protocol/ordering/space-report.ts";
 import { statementOf } from "./administration.ts";
 import type { Answer } from "./client-records.ts";
 import type { Resource } from "./contract.ts";
-import { mayReadAll } from "./grants.ts";
+import { mayDoAll, mayReadAll } from "./grants.ts";
 import type { SpaceRefusal } from "./space-reports.ts";
 import type { StateParts } from "./state-parts.ts";
 
@@ -19,21 +20,45 @@ export interface OrderedReply extends Answer {
   readonly request: Request;
 }
 
-export class Screening {
-  readonly #parts: StateParts;
+type Parts = Pick<
+  StateParts,
+  | "administration"
+  | "charges"
+  | "clients"
+  | "cluster"
+  | "commands"
+  | "crypto"
+  | "grows"
+  | "level"
+  | "membership"
+  | "parties"
+  | "service"
+  | "space"
+>;
 
-  constructor(parts: StateParts) {
+export class Screening {
+  readonly #parts: Parts;
+  readonly #applied: () => Position;
+
+  constructor(parts: Parts, applied: () => Position) {
     this.#parts = parts;
+    this.#applied = applied;
+  }
+
+  /** Null if the client may not use the service at all. Execution calls this too, so a change needs a new level. */
+  rightsAt(client: Digest, atMs: number): Rights | null {
+    const rights = this.#parts.parties.rightsOf(client, atMs);
+    return rights !== null && (this.#parts.service.accessRules !== undefined || mayDoAll(rights)) ? rights : null;
   }
 
   /** Whether the client has any rights at `atMs`, or at the time of the last batch if that is later. */
   permits(client: Digest, atMs = 0): boolean {
-    return this.#parts.parties.rightsOf(client, Math.max(atMs, this.#parts.applied.timestampMs)) !== null;
+    return this.#parts.parties.rightsOf(client, Math.max(atMs, this.#applied().timestampMs)) !== null;
   }
 
   /** Whether the client may read the whole state; `atMs` is as in `permits`. */
   permitsAll(client: Digest, atMs: number): boolean {
-    const rights = this.#parts.parties.rightsOf(client, Math.max(atMs, this.#parts.applied.timestampMs));
+    const rights = this.#parts.parties.rightsOf(client, Math.max(atMs, this.#applied().timestampMs));
     return rights !== null && mayReadAll(rights);
   }
 
@@ -50,16 +75,15 @@ export class Screening {
   }
 
   #known(request: Request): Answer | null {
-    const { instance, timestampMs } = this.#parts.applied;
-    if (request.kind === "ordered") return this.#parts.clients.lookup(request, instance);
-    if (request.kind === "resolve") return this.#parts.clients.lookupResolution(request, instance);
+    const { administration, clients, level, membership } = this.#parts;
+    const { instance, timestampMs } = this.#applied();
+    if (request.kind === "ordered") return clients.lookup(request, instance);
+    if (request.kind === "resolve") return clients.lookupResolution(request, instance);
     const result = reconfigures(request)
-      ? (this.#parts.membership.lookup(request) ??
-        (this.#parts.level.inForce >= SINCE.replayLookups
-          ? this.#parts.membership.obsolete(request, timestampMs)
-          : null))
-      : this.#parts.administration.lookup(request, timestampMs);
-    return result && this.#parts.clients.answerOf(result, instance);
+      ? (membership.lookup(request) ??
+        (level.inForce >= SINCE.replayLookups ? membership.obsolete(request, timestampMs) : null))
+      : administration.lookup(request, timestampMs);
+    return result && clients.answerOf(result, instance);
   }
 
   /** Whether the request no longer needs ordering, so that a leader that omits it is not suspected. */
@@ -72,7 +96,7 @@ export class Screening {
   /** Why execution would now refuse the whole request. Always null below level 7. */
   refusal(request: Request): Refusal | null {
     if (this.#parts.level.inForce < SINCE.requestRefusals || request.kind === "administer") return null;
-    const rights = this.#parts.rightsOf(request.client);
+    const rights = this.rightsAt(request.client, this.#applied().timestampMs);
     return rights === null ? "NOT_PERMITTED" : this.refusalWith(rights, request);
   }
 

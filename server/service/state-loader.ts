@@ -6,10 +6,12 @@ import { GRANT_SPACE, isStoreEntry, NAME_SPACE, RECORD_SPACE, SERVICE_SPACE } fr
 import type { StateParts } from "./state-parts.ts";
 import type { ChangeListener } from "./store/contract.ts";
 
-export class StateLoader {
-  readonly #parts: StateParts;
+type Parts = Pick<StateParts, "clients" | "grants" | "level" | "names" | "record" | "service" | "singles">;
 
-  constructor(parts: StateParts) {
+export class StateLoader {
+  readonly #parts: Parts;
+
+  constructor(parts: Parts) {
     this.#parts = parts;
   }
 
@@ -24,10 +26,11 @@ export class StateLoader {
    * @throws QuorateError STORAGE_DAMAGED when no group ever contained such an entry
    */
   load(key: string, value: Uint8Array): void {
+    const { grants, level, service } = this.#parts;
     try {
-      if (key.startsWith(SERVICE_SPACE)) this.#parts.service.load(latin1Part(key, SERVICE_SPACE.length), value);
-      else if (key.startsWith(GRANT_SPACE)) this.#parts.grants.load(key, value);
-      else if (this.#parts.level.inForce >= SINCE.store && isStoreEntry(key)) this.#loadNamed(key, value);
+      if (key.startsWith(SERVICE_SPACE)) service.load(latin1Part(key, SERVICE_SPACE.length), value);
+      else if (key.startsWith(GRANT_SPACE)) grants.load(key, value);
+      else if (level.inForce >= SINCE.store && isStoreEntry(key)) this.#loadNamed(key, value);
       else this.#loadOwn(key, value);
     } catch (cause) {
       if (!(cause instanceof Malformed)) throw cause;
@@ -38,12 +41,13 @@ export class StateLoader {
   }
 
   #loadOwn(key: string, value: Uint8Array): void {
+    const { clients, names, record, singles } = this.#parts;
     const level = this.#parts.level.inForce;
-    const single = this.#parts.singles.get(key);
+    const single = singles.get(key);
     if (single && level >= single.level) single.part.load(value);
-    else if (level >= SINCE.statementRecord && key.startsWith(RECORD_SPACE)) this.#parts.record.load(key, value);
-    else if (level >= SINCE.names && key.startsWith(NAME_SPACE)) this.#parts.names.load(key, value);
-    else this.#parts.clients.load(key, value);
+    else if (level >= SINCE.statementRecord && key.startsWith(RECORD_SPACE)) record.load(key, value);
+    else if (level >= SINCE.names && key.startsWith(NAME_SPACE)) names.load(key, value);
+    else clients.load(key, value);
   }
 
   #loadNamed(name: string, value: Uint8Array): void {

@@ -1,21 +1,18 @@
 /** Assembles the parts of the replicated state. Only executor.ts and state-loader.ts change them. */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
-import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { RECORD_LIMITS } from "../../protocol/governance/record.ts";
 import { administratorsOf } from "../../protocol/ordering/administration.ts";
-import type { Rights } from "../../protocol/ordering/grants.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import { DEFAULT_RETENTION } from "../../protocol/ordering/settings.ts";
-import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { ADMINISTRATION_KEY, Administration } from "./administration.ts";
 import { Charges } from "./charges.ts";
 import { CLIENT_TABLE_LIMITS, ClientTable } from "./client-table.ts";
 import { CommandRunner } from "./command-runner.ts";
 import type { Resource, Service } from "./contract.ts";
 import type { ExecutorOptions } from "./executor-options.ts";
-import { Grants, mayDoAll } from "./grants.ts";
+import { Grants } from "./grants.ts";
 import { executeJointWrite, NO_JOINT_WRITES } from "./joint-writes.ts";
 import { Level } from "./level.ts";
 import { Membership, VIEW_KEY } from "./membership.ts";
@@ -55,14 +52,9 @@ export class StateParts {
   readonly charges = new Charges();
   readonly settings: Administered["settings"];
   readonly singles: ReadonlyMap<string, Single>;
-  applied: Position;
-  /** Clients that the running request has revoked. */
-  readonly unreleased: Digest[] = [];
-  /** The leader that administrators chose in the last batch, if any. It is not stored. */
-  move: ReplicaId | null = null;
 
   /** @throws QuorateError LEVEL_UNKNOWN if the state has a level of a later release */
-  constructor(options: ExecutorOptions) {
+  constructor(options: ExecutorOptions, { revoked, moveLeader }: Pick<Administered, "revoked" | "moveLeader">) {
     this.crypto = options.crypto;
     this.cluster = options.cluster;
     this.state = new ReplicatedState(options.stored, options.cacheBytesMax);
@@ -90,7 +82,6 @@ export class StateParts {
     });
     const rightsInForce = (client: Digest) => this.parties.rightsOf(client, 0);
     this.grants = new Grants({ crypto, clients: options.clients, maxClients, rightsInForce });
-    const revoked = (client: Digest): void => void this.unreleased.push(client);
     this.parties = new Parties({
       crypto,
       grants: this.grants,
@@ -118,9 +109,7 @@ export class StateParts {
       revoked,
       apply: (statement, place) =>
         this.shared?.takesJointWrites ? executeJointWrite(this.service, statement, place, level()) : NO_JOINT_WRITES,
-      moveLeader: (leader) => {
-        this.move = leader;
-      },
+      moveLeader,
     };
     this.singles = new Map<string, Single>([
       [ADMINISTRATION_KEY, { level: FOUNDING_LEVEL, part: this.administration }],
@@ -131,21 +120,10 @@ export class StateParts {
       [SPACE_KEY, { level: SINCE.spaceReports, part: this.space }],
       [LEVEL_ENTRY, { level: FOUNDING_LEVEL, part: this.level }],
     ]);
-    this.applied = options.applied;
   }
 
   grows(request: Request, resource: Resource = "disk"): boolean {
     if (request.kind !== "ordered") return false;
     return request.commands.some((command) => this.service.grows?.(command, resource) ?? true);
-  }
-
-  /** The client's rights at agreed time. Null if it may not use the service at all. */
-  rightsOf(client: Digest): Rights | null {
-    const rights = this.parties.rightsOf(client, this.applied.timestampMs);
-    return rights !== null && this.maySpeak(rights) ? rights : null;
-  }
-
-  maySpeak(rights: Rights): boolean {
-    return this.service.accessRules !== undefined || mayDoAll(rights);
   }
 }

@@ -681,12 +681,12 @@ export class Machine {
     this.#executor = executor;
     const execute = executor.execute.bind(executor);
     executor.execute = (batch, digest) => {
-      const replies = execute(batch, digest);
+      const outcome = execute(batch, digest);
       if (this.trusted && service) {
-        const root = rootOf(crypto, { digest, entries: service.root, replies });
+        const root = rootOf(crypto, { digest, entries: service.root, replies: outcome.replies });
         watcher.executed(this, batch, digest, root);
       }
-      return replies;
+      return outcome;
     };
   }
 

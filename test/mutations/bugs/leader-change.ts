@@ -446,8 +446,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: a MOVE is carried out once",
     foundBy: "test/unit/service/move.test.ts",
     file: "server/service/executor.ts",
-    find: "this.#parts.move = null;",
-    replace: "",
+    find: "this.#moves.splice(0)",
+    replace: "this.#moves",
   },
   {
     name: "a-move-below-level-6",

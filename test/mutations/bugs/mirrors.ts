@@ -196,9 +196,9 @@ export const BUGS: readonly Mutation[] = [
     rule: "12: a head has no change of the batch that passes its second",
     foundBy: "test/unit/proofs/trees-in-cluster.test.ts",
     file: "server/replica/execution.ts",
-    find: "trees.beforeBatch(batch.timestampMs); const replies = executor.execute(batch, digest);",
+    find: "trees.beforeBatch(batch.timestampMs); const outcome = executor.execute(batch, digest);",
     replace:
-      'const { applied } = executor; const replies = executor.execute(batch, digest); Object.defineProperty(executor, "applied", { value: applied, configurable: true }); trees.beforeBatch(batch.timestampMs); Reflect.deleteProperty(executor, "applied");',
+      'const { applied } = executor; const outcome = executor.execute(batch, digest); Object.defineProperty(executor, "applied", { value: applied, configurable: true }); trees.beforeBatch(batch.timestampMs); Reflect.deleteProperty(executor, "applied");',
   },
   {
     name: "head-of-an-unsettled-state",

@@ -314,9 +314,9 @@ export const BUGS: readonly Mutation[] = [
     rule: "12: a replica cuts before it executes the batch",
     foundBy: { suite: "world", seed: 9 },
     file: "server/replica/execution.ts",
-    find: "trees.beforeBatch(batch.timestampMs); const replies = executor.execute(batch, digest);",
+    find: "trees.beforeBatch(batch.timestampMs); const outcome = executor.execute(batch, digest);",
     replace:
-      "const { applied } = executor; const replies = executor.execute(batch, digest); Object.defineProperty(executor, 'applied', { value: applied, configurable: true }); trees.beforeBatch(batch.timestampMs); Reflect.deleteProperty(executor, 'applied');",
+      "const { applied } = executor; const outcome = executor.execute(batch, digest); Object.defineProperty(executor, 'applied', { value: applied, configurable: true }); trees.beforeBatch(batch.timestampMs); Reflect.deleteProperty(executor, 'applied');",
   },
   {
     name: "unverified-second-write-as-evidence",

@@ -186,7 +186,10 @@ export class Replay {
     if (timestampMs === undefined) throw new Error("a decided instance without its batch's time cannot be replayed");
     this.#ran = new Map();
     const { level } = this.#executor;
-    const replies = this.#executor.execute({ instance, timestampMs, elapsedMs, requests, upgrade, attaches }, digest);
+    const { replies } = this.#executor.execute(
+      { instance, timestampMs, elapsedMs, requests, upgrade, attaches },
+      digest,
+    );
     this.#tellChanges(null);
     for (const listener of this.#listeners) {
       listener.before?.(this.#service);

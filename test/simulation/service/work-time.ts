@@ -44,7 +44,7 @@ export function chargeForWork({ machines }: World, slowness: readonly number[] =
         machine,
         times,
         () => execute(batch, digest),
-        (replies) =>
+        ({ replies }) =>
           replies.reduce(
             (sum, { request, result }) => sum + usOf(request, result),
             Math.max(0, replies.length - FREE_REQUESTS) * US.request,

@@ -194,7 +194,7 @@ export function rights(seed: number): void {
     const [reply] = executor.execute(
       { instance, timestampMs, requests: [value] },
       fastCrypto.sha256(utf8(`${instance}`)),
-    );
+    ).replies;
     if (!reply) throw new Violation("rights", "no reply");
     return reply;
   };

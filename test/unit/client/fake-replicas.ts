@@ -657,7 +657,7 @@ export class FakeCluster implements Transport {
         requests: [request],
         upgrade: upgradeIn(request)?.level,
       };
-      const [executed] = this.#executor.execute(batch, this.cluster.genesis);
+      const [executed] = this.#executor.execute(batch, this.cluster.genesis).replies;
       if (!executed) throw new Error("no reply");
       const administered = reconfigures(request) ? this.#administer(batch) : null;
       const reply = administered

@@ -240,7 +240,7 @@ export class Parties {
     const marks = { upgrades: upgradeIn(request) !== null, attaches: attachesReady(request) };
     const batch = encodeBatch({ instance, timestampMs: this.nowMs, requests: [bytes], ...marks });
     this.ordered.push(decodeSignedStatement(command));
-    const { result } = only(executor.execute(decodeBatch(crypto, batch), crypto.sha256(batch)));
+    const { result } = only(executor.execute(decodeBatch(crypto, batch), crypto.sha256(batch)).replies);
     if (executor.view.id > this.view.id) {
       const link = this.keys.link(this.view, batch, { instance, identities: this.keys.identitiesOf(this.view) });
       this.chain = this.chain.extended(crypto, link) as ViewChain;

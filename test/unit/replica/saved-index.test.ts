@@ -139,7 +139,7 @@ class World {
     const batch = { instance, timestampMs: this.nowMs, requests };
     this.trees.beforeBatch(this.nowMs);
     const [expected, got] = [this.steady.executor, this.executor].map((executor) =>
-      executor.execute(batch, DIGEST).map(({ status, result }) => `${status} ${result && hex(result)}`),
+      executor.execute(batch, DIGEST).replies.map(({ status, result }) => `${status} ${result && hex(result)}`),
     );
     expect(got).toEqual(expected);
   }

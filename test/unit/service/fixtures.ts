@@ -17,7 +17,7 @@ import {
   type Result,
 } from "../../../protocol/store/commands.ts";
 import type { ServiceState } from "../../../server/service/contract.ts";
-import { Executor } from "../../../server/service/executor.ts";
+import { type BatchOutcome, Executor } from "../../../server/service/executor.ts";
 import type { ExecutorOptions, Founding } from "../../../server/service/executor-options.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 import type { OrderedReply } from "../../../server/service/screening.ts";
@@ -86,6 +86,8 @@ export type BenchOptions = Partial<ExecutorOptions> & { store?: StoredMap };
 export class Bench {
   readonly store: StoredMap;
   executor: Executor;
+  /** The outcome of the last call of `batch`. */
+  lastBatch: BatchOutcome = { replies: [], work: null, pausesMs: null, revoked: [], move: null };
   readonly #options: BenchOptions;
 
   constructor(options: BenchOptions = {}) {
@@ -108,7 +110,8 @@ export class Bench {
   batch(requests: readonly Request[], timestampMs = this.executor.applied.timestampMs): OrderedReply[] {
     const instance = this.executor.applied.instance + 1;
     const batch: Batch = { instance, timestampMs, requests };
-    return this.executor.execute(batch, nodeCrypto.sha256(utf8(`history ${instance}`)));
+    this.lastBatch = this.executor.execute(batch, nodeCrypto.sha256(utf8(`history ${instance}`)));
+    return this.lastBatch.replies;
   }
 
   /** Executes one request in a batch of its own. */

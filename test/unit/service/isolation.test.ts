@@ -116,7 +116,7 @@ describe("low disk or memory reported by replicas", () => {
     expect(replica.run(ALICE, attach("old", 1))).toBe("MEMORY_FULL");
     replica.batch([report(0, 2, LOW_DISK), report(1, 2, LOW_DISK)]);
     replica.run(APP, encoded({ type: "noop", payload: new Uint8Array(500_000), replyBytes: 0 }));
-    expect(replica.executor.lastBatch.pausesMs?.get(APP)).toBeGreaterThan(500);
+    expect(replica.lastBatch.pausesMs?.get(APP)).toBeGreaterThan(500);
   });
 
   test("is ignored unless the report comes from a member and has its next sequence number", () => {
@@ -150,8 +150,8 @@ describe("per-client accounting of execution cost", () => {
     };
     const [old, replica] = [new Replica(6, { service }), new Replica(7, { service })];
     for (const each of [old, replica]) each.one(request());
-    expect(replica.executor.lastBatch.work?.get(ALICE) ?? 0).toBeGreaterThan(250_000);
-    expect(old.executor.lastBatch.work).toBeNull();
+    expect(replica.lastBatch.work?.get(ALICE) ?? 0).toBeGreaterThan(250_000);
+    expect(old.lastBatch.work).toBeNull();
     old.executor.query(request({ kind: "unordered" }));
     expect(old.executor.queryCost).toBeGreaterThan(60_000);
   });
@@ -159,7 +159,7 @@ describe("per-client accounting of execution cost", () => {
   test("charges nothing extra for plain writes", () => {
     const replica = new Replica();
     replica.run(ALICE, put("a"), put("b", "x".repeat(1_000_000)), remove("a"));
-    expect(replica.executor.lastBatch.work).toBeNull();
+    expect(replica.lastBatch.work).toBeNull();
   });
 
   test("charges a range read for the large value at which its page ends, and answers BUSY above the batch limit", () => {
@@ -169,14 +169,14 @@ describe("per-client accounting of execution cost", () => {
     const commands = Array(100).fill(page);
     expect(replica.executor.query(request({ kind: "unordered", commands }))).toBeNull();
     expect(replica.run(ALICE, ...commands)).toEqual([...Array(34).fill("page"), ...Array(66).fill("BUSY")]);
-    expect(replica.executor.lastBatch.work?.get(ALICE)).toBeGreaterThan(2_000_000);
+    expect(replica.lastBatch.work?.get(ALICE)).toBeGreaterThan(2_000_000);
   });
 
   test("charges for lease renewals and answers BUSY to too many in one batch", () => {
     const replica = new Replica();
     const keep = encoded({ type: "keepLeases", ids: Array.from({ length: 10_000 }, (_, id) => leaseId(id)) });
     expect(replica.run(APP, keep, keep)).toEqual(["leasesKept", "BUSY"]);
-    expect(replica.executor.lastBatch.work?.get(APP)).toBeGreaterThan(RESULTS_FREE_COST);
+    expect(replica.lastBatch.work?.get(APP)).toBeGreaterThan(RESULTS_FREE_COST);
   });
 
   test("answers an outcome query (RESOLVE) for a large result without consensus, and charges only once if it is ordered", () => {
@@ -184,10 +184,10 @@ describe("per-client accounting of execution cost", () => {
     replica.run(ALICE, encoded({ type: "noop", payload: new Uint8Array(), replyBytes: 60_000 }));
     const known = replica.executor.screening.lookup(resolve({ sequence: 1 }));
     expect(replica.one(resolve({ sequence: 1 })).resultDigest).toBe(known?.resultDigest);
-    expect(replica.executor.lastBatch.work?.get(ALICE)).toBeGreaterThan(15_000);
+    expect(replica.lastBatch.work?.get(ALICE)).toBeGreaterThan(15_000);
     expect(replica.executor.screening.isRepetition(resolve({ sequence: 1 }))).toBe(true);
     replica.one(resolve({ sequence: 1 }));
-    expect(replica.executor.lastBatch.work).toBeNull();
+    expect(replica.lastBatch.work).toBeNull();
   });
 });
 
@@ -210,7 +210,7 @@ describe("protection against useless requests", () => {
     const whole = typeof outcome === "string";
     expect(replica.executor.screening.settled(request({ client: APP, commands }))).toBe(whole);
     expect(replica.run(APP, ...commands)).toEqual(outcome);
-    expect(replica.executor.lastBatch.pausesMs?.has(APP) ?? false).toBe(!whole);
+    expect(replica.lastBatch.pausesMs?.has(APP) ?? false).toBe(!whole);
     expect(new Replica(6).executor.screening.settled(request({ client: APP, commands }))).toBe(false);
   });
 

@@ -17,7 +17,7 @@ function bench(options: BenchOptions = {}): Bench {
 }
 
 const execute = ({ executor }: Bench, batch: Batch): OrderedReply[] =>
-  executor.execute(batch, nodeCrypto.sha256(utf8(`history ${batch.instance}`)));
+  executor.execute(batch, nodeCrypto.sha256(utf8(`history ${batch.instance}`))).replies;
 
 function raise(at: Bench, level: number, number = NOW * 1000 + level): string {
   const instance = at.executor.applied.instance + 1;

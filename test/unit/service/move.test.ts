@@ -11,7 +11,7 @@ import { benchAt, NOW, statement } from "./upgrade-fixture.ts";
 /** The result, and the leader that is passed to the core. */
 function order(at: Bench, body: Uint8Array, number: number) {
   const reply = only(at.batch([statement("move", body, { number: NOW * 1000 + number })]));
-  return [decodeAdministrationResult(reply.result ?? EMPTY), at.executor.lastBatch.move];
+  return [decodeAdministrationResult(reply.result ?? EMPTY), at.lastBatch.move];
 }
 
 test("the administrator command to move the leader takes effect once, even if replayed, and enters the audit record", () => {

@@ -68,7 +68,7 @@ export class Governed extends Bench {
       [this.requestOf(statement)],
       statement.type === "upgrade",
     );
-    return only(this.executor.execute(batch, GENESIS)).result;
+    return only(this.executor.execute(batch, GENESIS).replies).result;
   }
 
   /** Executes each statement in its own batch. */

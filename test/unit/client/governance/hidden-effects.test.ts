@@ -358,7 +358,7 @@ function execute({ executor, nowMs }: Shared, step: Step, at: number): string {
     upgrades: step.type === "upgrade" && decodeUpgrade(step.body) === executor.level + 1,
   };
   const batch = encodeBatch({ instance: instance + 1, timestampMs: nowMs, requests, ...form });
-  return executor.execute(decodeBatch(crypto, batch), CLUSTER).flatMap(resultsIn).map(outcome).join();
+  return executor.execute(decodeBatch(crypto, batch), CLUSTER).replies.flatMap(resultsIn).map(outcome).join();
 }
 
 async function prepared({ change, level = LEVEL_NEWEST, form = level }: (typeof SHAPES)[number]) {

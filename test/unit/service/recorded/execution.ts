@@ -92,7 +92,7 @@ export class Machine {
   /** Executes a batch and stores what it changed. */
   execute(bytes: Uint8Array): { readonly replies: readonly OrderedReply[]; readonly changes: readonly ChangedEntry[] } {
     const batch = decodeBatch(nodeCrypto, bytes);
-    const replies = this.#executor.execute(batch, nodeCrypto.sha256(bytes));
+    const { replies } = this.#executor.execute(batch, nodeCrypto.sha256(bytes));
     const changes = [...(this.#executor.takeGroup()?.changes ?? [])].map(([name, value]) => {
       return { name, value: value && Uint8Array.from(value), before: this.entries.get(name) ?? null };
     });

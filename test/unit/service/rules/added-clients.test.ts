@@ -96,7 +96,7 @@ test("a party's revocation of its client takes effect in the same batch and cann
   const cluster = withApp();
   const batch = [cluster.requestBy("alice", revoking(APP)), cluster.requestBy(APP, put("a/1", ""))];
   expect(cluster.batch(batch).flatMap(resultsIn).map(outcome)).toEqual([DONE, `request ${NO}`]);
-  expect(cluster.executor.lastBatch.revoked).toEqual([id(APP)]);
+  expect(cluster.lastBatch.revoked).toEqual([id(APP)]);
   cluster.submit(cluster.signed("revoke", encodeRevocation(id(APP))));
   cluster.restart();
   expect([cluster.grant(APP), cluster.executor.nameOf(id(APP))]).toEqual(["REFUSED", APP]);
@@ -108,7 +108,7 @@ test("a party's main client that revokes itself also disables the clients it add
   cluster.lease(APP);
   const reply = cluster.one(cluster.requestBy("alice", revoking("alice"), adding("alice", "alice/late")));
   expect(resultsIn(reply).map(outcome)).toEqual([DONE, NO]);
-  expect(cluster.executor.lastBatch.revoked).toEqual([id("alice"), id(APP)]);
+  expect(cluster.lastBatch.revoked).toEqual([id("alice"), id(APP)]);
   expect([cluster.usage("alice")?.leases, ...cluster.tries(APP, get("a/1"))]).toEqual([0, `request ${NO}`]);
   expect(cluster.grant("alice")).toBe("REFUSED");
 });

@@ -172,7 +172,7 @@ export class Shared extends Governed {
 
   upgrade(level: number): string {
     const batch = { instance: this.executor.applied.instance + 1, timestampMs: this.nowMs, upgrade: level };
-    const replies = this.executor.execute(
+    const { replies } = this.executor.execute(
       { ...batch, requests: [this.signed("upgrade", encodeUpgrade(level))] },
       CLUSTER,
     );

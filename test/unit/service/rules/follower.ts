@@ -23,7 +23,7 @@ export class Follower {
 
   execute(batch: Batch): OrderedReply[] {
     this.#log.push(batch);
-    return this.executor.execute(batch, GENESIS);
+    return this.executor.execute(batch, GENESIS).replies;
   }
 
   write(): void {

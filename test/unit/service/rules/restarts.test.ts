@@ -98,7 +98,7 @@ function run(seed: number, seen: Set<string>): void {
       : Array.from({ length: random.below(4) }, (_, at) => next(at));
     const batch = { instance, timestampMs: cluster.nowMs, requests, ...(upgrade && { upgrade }) };
     const { level, revision } = cluster.executor;
-    const replies = cluster.executor.execute(batch, GENESIS);
+    const { replies } = cluster.executor.execute(batch, GENESIS);
     const at = `seed ${seed}, instance ${instance}`;
     expect(digests(follower.execute(batch)), at).toEqual(digests(replies));
     for (const result of replies.flatMap(resultsIn)) {

@@ -299,7 +299,7 @@ function run(seed: number, seen: Set<string>): void {
     steps += drawn.length;
     script.endBatch();
     const batch = { instance, timestampMs: cluster.nowMs, requests: drawn.map(({ request }) => request) };
-    const replies = cluster.executor.execute(batch, GENESIS);
+    const { replies } = cluster.executor.execute(batch, GENESIS);
     const at = `seed ${seed}, instance ${instance}`;
     const results = replies.flatMap(resultsIn);
     const outcomes = results.map((result) => (result.code ? outcome(result) : "ok"));

@@ -121,8 +121,7 @@ describe("key-value store limits", () => {
     expect(replica.one(request({ session: 7, commands }), replica.nowMs).result?.length).toBeLessThan(
       FRAME_BYTES_MAX - 1024,
     );
-    const costOf = (command: StoreCommand) =>
-      replica.run(command) && [...(replica.executor.lastBatch.work?.values() ?? [])][0];
+    const costOf = (command: StoreCommand) => replica.run(command) && [...(replica.lastBatch.work?.values() ?? [])][0];
     expect(costOf(txn([], [txn([], [reads])]))).toBeGreaterThan(2 * (costOf(reads) ?? Number.NaN));
   });
 
