@@ -15,7 +15,8 @@ import { KvService, kvService, loadServerConfig, type ServerConfig } from "../..
 import type { Links } from "../../server/network/base/contract.ts";
 import { openTcpLinks } from "../../server/network/links/tcp-links.ts";
 import { openLogger } from "../../server/process/open-logger.ts";
-import { type ServerParts, startServer } from "../../server/process/server.ts";
+import type { ServerParts } from "../../server/process/real-host.ts";
+import { startServer } from "../../server/process/server.ts";
 import { stopRequest } from "../../server/process/stop-request.ts";
 
 type ListeningLinks = Links & { readonly port: number };

@@ -1,6 +1,6 @@
 /**
  * One simulated machine: a disk that outlives its processes, a clock of its own, and, while a process runs on it, the
- * production replica composed as server/process/server.ts composes it. A process ends by a crash, by a clean stop or by halting; a
+ * production replica composed as server/process/real-host.ts composes it. A process ends by a crash, by a clean stop or by halting; a
  * supervisor starts the next one. What a paused process would do is done when it goes on.
  */
 

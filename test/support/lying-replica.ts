@@ -26,7 +26,8 @@ import type { ClientConnection, Gateway, Links } from "../../server/network/base
 import { type GatewayOptions, openGateway } from "../../server/network/gateway/gateway.ts";
 import { openTcpLinks, type TcpLinksOptions } from "../../server/network/links/tcp-links.ts";
 import { openLogger } from "../../server/process/open-logger.ts";
-import { type ServerParts, startServer } from "../../server/process/server.ts";
+import type { ServerParts } from "../../server/process/real-host.ts";
+import { startServer } from "../../server/process/server.ts";
 import type {
   ExecutionContext,
   OrderedBatch,

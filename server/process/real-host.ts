@@ -1,0 +1,111 @@
+/** Gives the host (host.ts) the real disk, network, clock and threads. */
+import { diskSpace } from "../../files/disk-space.ts";
+import { GcTrigger } from "../../files/gc-trigger.ts";
+import { latin1, utf8 } from "../../protocol/base/bytes.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { voteEvidenceText } from "../../protocol/proofs/vote-evidence.ts";
+import { openStorage } from "../../storage/directory/on-disk.ts";
+import type { ListenAddresses, ServerConfig } from "../config.ts";
+import type { AddressWait } from "../network/base/address-wait.ts";
+import type { Gateway, Links } from "../network/base/contract.ts";
+import type { GatewayOptions } from "../network/gateway/gateway.ts";
+import type { TcpLinksOptions } from "../network/links/tcp-links.ts";
+import { realClock } from "../ports/clock.ts";
+import { serverCrypto } from "../ports/sodium.ts";
+import { threadPoolVerifier } from "../ports/verifier.ts";
+import { workerStage } from "../requests/intake-stage/worker-stage.ts";
+import type { readCharter } from "../snapshot/charter-state.ts";
+import { foundOrigin } from "../snapshot/founding.ts";
+import { gatewayOptions, unreadBytesMax } from "./client-port.ts";
+import { consensusOptions } from "./consensus-options.ts";
+import { explainingEdits } from "./founded-with.ts";
+import { readFoundingUpgrades } from "./founding-upgrades.ts";
+import { Host } from "./host.ts";
+import type { HostParts } from "./host-contract.ts";
+import { listenAt } from "./listen-at.ts";
+import { observerOf } from "./observer.ts";
+import type { ProcessParts } from "./process-parts.ts";
+import { linksOptions } from "./replica-links.ts";
+
+/** The free space required to resume writing after the disk was full. */
+const SPACE_BYTES_MIN = 64 * 1024 * 1024;
+
+/** Parts that a test may replace with ones that misbehave. */
+export interface ServerParts {
+  readonly openLinks: (options: TcpLinksOptions) => Promise<Links & { readonly port: number }>;
+  readonly openGateway: (options: GatewayOptions) => Promise<Gateway>;
+}
+
+interface Wiring extends ServerParts, Pick<HostParts, "service" | "hooks" | "fatal"> {
+  readonly waiting: AddressWait;
+  readonly charter: ReturnType<typeof readCharter>;
+  readonly moveAdminPort: (listen: ListenAddresses) => Promise<void> | undefined;
+  /** Answers an admin request that arrives at the client port. */
+  readonly sealed: (message: Uint8Array) => Promise<Uint8Array | null>;
+  readonly retired: (view: number) => void;
+}
+
+export function createHost(config: ServerConfig, parts: ProcessParts, wiring: Wiring): Host {
+  const { cluster, replica: self, dataDir, workers } = config;
+  const { logger, logNames, keys, memory, heap, disk, evidence } = parts;
+  const { service, hooks, charter, waiting, sealed, fatal } = wiring;
+  const listenIn = (view: View): ListenAddresses => listenAt(config, host.views.chain, view);
+  const host: Host = new Host({
+    cluster,
+    self,
+    identityOf: (view) => keys.of(view),
+    crypto: serverCrypto,
+    openStorage: (founding) =>
+      explainingEdits(
+        config,
+        openStorage({ directory: dataDir, founding, observer: disk, reserveBytes: config.diskReserveBytes }),
+      ),
+    openLinks: async (listener, peers) => {
+      const listen = listenIn(peers.view);
+      await wiring.moveAdminPort(listen);
+      const options = linksOptions(config, listener, { ...parts, ...peers, views: host.views, listen });
+      const links = await waiting.until(() => wiring.openLinks(options));
+      return Object.assign(links, { roundTripMs: (peer: number) => parts.voters.roundTrips.leastMs(peer) });
+    },
+    openGateway: (replica, view) => {
+      const limits = { queuesBytesMax: unreadBytesMax(memory.limitBytes) };
+      const peers = () => (host.stage.type === "replica" ? host.stage.links.connected() : []);
+      const executor = () => (host.stage.type === "replica" ? host.stage.executor : null);
+      const at = { ...parts, executor, view, views: host.views, listen: listenIn(view), peers, sealed };
+      return waiting.until(() => wiring.openGateway({ ...gatewayOptions(config, replica, at), limits }));
+    },
+    service,
+    hooks,
+    options: consensusOptions(config),
+    checkpointPeriod: config.checkpointPeriod,
+    mirrored: config.mirrored?.map((prefix) => latin1(utf8(prefix))),
+    foundingUpgrades: readFoundingUpgrades(serverCrypto, dataDir, cluster),
+    clock: realClock,
+    verifier: threadPoolVerifier,
+    ...(workers > 0
+      ? { openIntakeStage: (parts) => workerStage({ workers, boxSecret: keys.current.boxSecret })(parts) }
+      : {}),
+    logger,
+    observer: observerOf(parts, disk, (found) =>
+      evidence.add(found, voteEvidenceText(cluster.genesis, host.views.chain, found)),
+    ),
+    incarnated: (_, executor) => logNames.use(executor.governed.names, host.views),
+    hasSpace: () => hasSpace(dataDir),
+    heap,
+    garbage: new GcTrigger(),
+    found: (storage) => foundOrigin({ directory: dataDir, cluster, charter, crypto: serverCrypto, storage, logger }),
+    retired: () => wiring.retired(host.views.chain.newest.id),
+    fatal,
+  });
+  return host;
+}
+
+/** Returns true if the free space cannot be read, so that the next write attempt decides. */
+async function hasSpace(directory: string): Promise<boolean> {
+  try {
+    const { bavail, bsize } = await diskSpace(directory);
+    return bavail * bsize >= SPACE_BYTES_MIN;
+  } catch {
+    return true;
+  }
+}
