@@ -1,6 +1,6 @@
 /**
  * One simulated machine: a disk that outlives its processes, a clock of its own, and, while a process runs on it, the
- * production replica composed as server/process/server.ts composes it. A process ends by a crash, by a clean stop or by halting; a
+ * production replica composed as server/process/real-host.ts composes it. A process ends by a crash, by a clean stop or by halting; a
  * supervisor starts the next one. What a paused process would do is done when it goes on.
  */
 
@@ -681,12 +681,12 @@ export class Machine {
     this.#executor = executor;
     const execute = executor.execute.bind(executor);
     executor.execute = (batch, digest) => {
-      const replies = execute(batch, digest);
+      const outcome = execute(batch, digest);
       if (this.trusted && service) {
-        const root = rootOf(crypto, { digest, entries: service.root, replies });
+        const root = rootOf(crypto, { digest, entries: service.root, replies: outcome.replies });
         watcher.executed(this, batch, digest, root);
       }
-      return replies;
+      return outcome;
     };
   }
 

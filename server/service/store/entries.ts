@@ -2,11 +2,10 @@
  * The entries of the store (docs/internals/formats.md, "Entries of the store"). Each value has one encoding. From level
  * 2 on, none of these names is written twice.
  */
-import type { Digest } from "../../../protocol/base/bytes.ts";
+import { type Digest, latin1Slice } from "../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { Reader, type Writer } from "../../../protocol/base/layout.ts";
 import { KEY_BYTES_MAX } from "../../../protocol/base/limits.ts";
-import { RecentDigest } from "../../../protocol/base/recent-digest.ts";
 import { STAMP_BYTES, STORE_WRITER, type Stamp, stampOf } from "../../../protocol/store/stamp.ts";
 import { numberName } from "../state.ts";
 
@@ -46,19 +45,6 @@ function numberAtStart(name: string): number {
 
 /** `index` is the change's position in its revision; 0 is omitted. */
 export function changeName(revision: number, index: number): string {
-  // One string instead of three, for the usual name.
-  if (index === 0 && revision < 2 ** 31)
-    return String.fromCharCode(
-      CHANGE_CODE,
-      0,
-      0,
-      0,
-      0,
-      revision >> 24,
-      (revision >> 16) & 0xff,
-      (revision >> 8) & 0xff,
-      revision & 0xff,
-    );
   const name = CHANGE_SPACE + numberName(revision);
   return index === 0 ? name : name + String.fromCharCode(index >>> 8, index & 0xff);
 }
@@ -163,10 +149,9 @@ export function readBaseAuthorship(entry: Uint8Array): Authorship {
   return { valueBytes, writer: writerIn(entry, isStamped, valueBytes) };
 }
 
-const recentWriter = new RecentDigest();
-
 function writerIn(entry: Uint8Array, isStamped: boolean, valueBytes: number): Digest {
-  return isStamped ? recentWriter.read(entry, entry.length - valueBytes - STORE_WRITER.length) : STORE_WRITER;
+  const end = entry.length - valueBytes;
+  return isStamped ? latin1Slice(entry, end - STORE_WRITER.length, end) : STORE_WRITER;
 }
 
 function readHeader(reader: Reader, revision: number): ChangeHeader {
