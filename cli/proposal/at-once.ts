@@ -13,7 +13,7 @@ import { decodeReconfiguration } from "../../protocol/membership/reconfiguration
 import { writeErr, writeOut, writeReport } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { governed, type Invocation, reading } from "./connection.ts";
-import { requireConsent, requireConsentToStop } from "./consent.ts";
+import { requireConsent, requireConsentToOrder } from "./consent.ts";
 import type { ProposeOptions } from "./options.ts";
 import { awaitReady, type Signing, withSigning } from "./signing.ts";
 import { presentAccess, summaryOf } from "./summary.ts";
@@ -64,7 +64,7 @@ async function planned(governance: Governance, change: ProposedChange): Promise<
 }
 
 async function applyStep(signing: Signing, step: Step): Promise<void> {
-  const { invocation, options, administration } = signing;
+  const { administration } = signing;
   if (step.type === "invite") return;
   if (step.type !== "reconfigure") return void (await administration.order(administration.sign(step)));
   const { expected, change } = decodeReconfiguration(step.body);
@@ -75,7 +75,6 @@ async function applyStep(signing: Signing, step: Step): Promise<void> {
   };
   await replan();
   const ready = await awaitReady(signing, change, { replan });
-  if ("ready" in ready || ready.type === "setF")
-    await requireConsentToStop(invocation, options, await signing.absence(ready, { justReady: true }));
+  await requireConsentToOrder(signing, ready);
   await administration.order(administration.signChange(ready));
 }

@@ -6,10 +6,12 @@
 import { STOPS_CLUSTER, STRANDS_CLUSTER } from "../../client/governance/absence.ts";
 import type { Finding } from "../../client/governance/review.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import type { Change } from "../../protocol/membership/reconfiguration.ts";
 import { ask } from "../terminal/ask.ts";
 import { writeReport } from "../terminal/io.ts";
 import type { Invocation } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";
+import type { Signing } from "./signing.ts";
 import { warningsText } from "./text.ts";
 
 const STOPS = "THIS CHANGE WOULD STOP THE CLUSTER; read the warning above";
@@ -57,4 +59,10 @@ export async function requireConsentToStop(
   if (!stops(warnings) || (warned.has(invocation) && (options.force || !strands(warnings)))) return;
   writeReport(invocation.io, "stderr", warningsText(warnings));
   await requireConsent(invocation, options, { warnings, summary: () => [summary], asks: false });
+}
+
+/** Repeats the check after the wait for a READY, and before a change of f. */
+export async function requireConsentToOrder({ invocation, options, absence }: Signing, change: Change): Promise<void> {
+  if ("ready" in change || change.type === "setF")
+    await requireConsentToStop(invocation, options, await absence(change, { justReady: true }));
 }

@@ -14,7 +14,7 @@ import { type Format, writeErr, writeOut } from "../terminal/io.ts";
 import { orderSteps } from "../view/administrators.ts";
 import { writeStatementFile } from "../view/order-file.ts";
 import { planText, viewText } from "../view/text.ts";
-import { requireConsent, requireConsentToStop } from "./consent.ts";
+import { requireConsent, requireConsentToOrder } from "./consent.ts";
 import { awaitReady, type Signing } from "./signing.ts";
 import { warningsText } from "./text.ts";
 import { readUsageWarnings } from "./usage.ts";
@@ -61,8 +61,7 @@ export async function changeMembership(signing: Signing, wanted: (view: View) =>
   }
   if (names.length > 0) await orderSteps(invocation, adminKey, names);
   const ready = await awaitReady(signing, change, { replan });
-  if ("ready" in ready || ready.type === "setF")
-    await requireConsentToStop(invocation, options, await signing.absence(ready, { justReady: true }));
+  await requireConsentToOrder(signing, ready);
   await replan();
   // Unless the change carries a READY, rebuild it, because its defaults depend on the current view.
   const signed = administration.signChange("ready" in ready ? ready : current());

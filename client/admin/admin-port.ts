@@ -14,6 +14,7 @@ import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type AdminRequest, authorizationText } from "../../protocol/gateway/admin-request.ts";
 import {
+  FORBIDDEN,
   SEALED_PATH,
   type SealedAnswer,
   sealRequest,
@@ -54,7 +55,6 @@ export type HttpBytes =
 
 /** The HTTP status for a client that may not read every key, or whose clock is wrong. */
 export const DENIED = 401;
-export const FORBIDDEN = 403;
 export const NOT_FOUND = 404;
 export const NEEDS_KEY = "requires a client key (--identity)";
 export const NOT_RUNNING = "not running";

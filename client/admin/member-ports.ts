@@ -10,6 +10,7 @@ import { isLoopback, isThisMachine } from "../../files/this-machine.ts";
 import { EMPTY, fromHex, hex } from "../../protocol/base/bytes.ts";
 import { type Identity, newIdentity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { FORBIDDEN } from "../../protocol/gateway/sealed-request.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import { systemClock } from "../base/clock.ts";
 import type { Transport } from "../base/ports.ts";
@@ -19,7 +20,6 @@ import {
   adminGet,
   askerOf,
   DENIED,
-  FORBIDDEN,
   type HttpBytes,
   NEEDS_KEY,
   NOT_RUNNING,

@@ -4,7 +4,8 @@ import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
 import { parseStatus, type ReportedStatus } from "../../protocol/status.ts";
 import { credibleMaximum } from "../requests/quorum.ts";
-import { FORBIDDEN, NOT_RUNNING } from "./admin-port.ts";
+import { FORBIDDEN } from "../../protocol/gateway/sealed-request.ts";
+import { NOT_RUNNING } from "./admin-port.ts";
 import { askMember, type MemberAddress, type MemberBytes, type MemberGet } from "./member-ports.ts";
 import type { Asker } from "./network.ts";
 

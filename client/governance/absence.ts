@@ -7,6 +7,7 @@ import { textOf } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { FORBIDDEN } from "../../protocol/gateway/sealed-request.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { type KnownAddresses, reachedView } from "../../protocol/membership/address-list.ts";
 import { changedView } from "../../protocol/membership/next-view.ts";
@@ -20,7 +21,7 @@ import {
 } from "../../protocol/membership/reconfiguration.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { parseStatus, type ReportedStatus } from "../../protocol/status.ts";
-import type { MemberRequests } from "../admin/member-requests.ts";
+import type { MemberAnswer, MemberRequests } from "../admin/member-requests.ts";
 import { hasLostJournal, hasVotingState, isVoting } from "../admin/serving.ts";
 import { pause } from "../base/cancelling.ts";
 import type { Clock } from "../base/ports.ts";
@@ -34,7 +35,6 @@ export const STRANDS_CLUSTER = "STRANDS_CLUSTER";
 export const STATUS = { path: "/status", timeoutMs: 2_000, bytesMax: 1024 * 1024 };
 /** How long to wait for a member that is not voting, as happens briefly after startup or a view change. */
 const SETTLE_MS = 1_000;
-const FORBIDDEN = 403;
 
 export interface AbsenceSources {
   readonly crypto: Crypto;
@@ -55,6 +55,10 @@ interface Absence {
 }
 
 type Absent = Map<ReplicaId, Absence>;
+
+export function statusIn(answer: MemberAnswer): ReportedStatus | null {
+  return answer.problem === null ? parseStatus(textOf(answer.body) ?? "") : null;
+}
 
 /** Steps that cannot be decoded are left out; the review refuses them. */
 export function reconfigurationsIn(steps: readonly Step[]): Reconfiguration[] {
@@ -137,7 +141,7 @@ async function absentNow(sources: AbsenceSources, view: View): Promise<Absent> {
 }
 
 /** Leaves out changes that are done or impossible. */
-function stagesOf(crypto: Crypto, first: View, changes: readonly PlannedChange[]): { change: Change; view: View }[] {
+export function stagesOf(crypto: Crypto, first: View, changes: readonly PlannedChange[]) {
   let view = first;
   return changes.flatMap(({ expected, change }) => {
     if (expected !== view.digest) return [];
@@ -167,7 +171,7 @@ async function examine(
     if (answer.problem !== null)
       return answer.cause === "unsupported" ? null : { why: answer.problem, isSilent: answer.cause !== "refused" };
     if (answer.status === FORBIDDEN) return { why: "refuses this key" };
-    const status = parseStatus(textOf(answer.body) ?? "");
+    const status = statusIn(answer);
     const why = status && (hasLostJournal(status) ? "has lost its journal, and has not recovered yet" : judge(status));
     if (!status || why === null) return null;
     // Until the others have answered, a replica does not know whether its disk was rolled back.

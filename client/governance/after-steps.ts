@@ -1,6 +1,6 @@
 /** What standard steps do to the state that decides who may do what. A step that cannot be read changes nothing. */
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
-import { decoded, QuorateError } from "../../protocol/base/errors.ts";
+import { decoded } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { decodeJointWrite, type JointOperation } from "../../protocol/governance/joint-write.ts";
@@ -8,15 +8,13 @@ import { decodeNaming } from "../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { RULE_PREFIX, ruleIn, SUCCESSOR_PREFIX } from "../../protocol/governance/rules.ts";
-import { decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import { decodeUpgrade } from "../../protocol/ordering/administration.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
-import type { View } from "../../protocol/ordering/view.ts";
 import { type KeyRange, rangeOfKey } from "../../protocol/store/key-ranges.ts";
 import type { Comparison } from "../../protocol/store/store-commands.ts";
+import { reconfigurationsIn, stagesOf } from "./absence.ts";
 import type { AccessState } from "./access-state.ts";
 import { partyOfKey } from "./parties.ts";
-import { planOf } from "./plan.ts";
 
 export interface Transition {
   readonly before: AccessState;
@@ -33,7 +31,8 @@ export function rangeOf(part: JointOperation | Comparison): KeyRange {
 export function transitionOf(crypto: Crypto, before: AccessState, steps: readonly Step[]): Transition {
   const [names, clients, successors] = [new Map(before.names), new Map(before.clients), new Map(before.successors)];
   const rules = new Map(before.rules.map((rule) => [rule.prefix, rule]));
-  let { level, view } = before;
+  const { view } = stagesOf(crypto, before.view, reconfigurationsIn(steps)).at(-1) ?? before;
+  let { level } = before;
   const assign = <V>(map: Map<string, V>, key: string, value: V | null): unknown =>
     value === null ? map.delete(key) : map.set(key, value);
 
@@ -60,7 +59,6 @@ export function transitionOf(crypto: Crypto, before: AccessState, steps: readonl
     } else if (type === "revoke") clients.delete(hex(body));
     else if (type === "grant" && !before.open) grant(body);
     else if (type === "upgrade") level = Math.max(level, decodeUpgrade(body));
-    else if (type === "reconfigure") view = viewAfter(crypto, view, body);
     else if (type === "name") {
       const { key, name } = decodeNaming(body);
       assign(names, hex(key), name || null);
@@ -77,14 +75,4 @@ export function transitionOf(crypto: Crypto, before: AccessState, steps: readonl
 
 export function keysOfBoth(a: ReadonlyMap<string, unknown>, b: ReadonlyMap<string, unknown>): string[] {
   return [...new Set([...a.keys(), ...b.keys()])];
-}
-
-function viewAfter(crypto: Crypto, view: View, body: Uint8Array): View {
-  const { expected, change } = decodeReconfiguration(body);
-  try {
-    return expected === view.digest ? planOf(crypto, view, change).next : view;
-  } catch (error) {
-    if (error instanceof QuorateError) return view;
-    throw error;
-  }
 }

@@ -7,8 +7,7 @@
  * 2. A step has only signatures of the administrators of the view in which it runs.
  * 3. An error counts only if the step is still not done, because another party may have executed it.
  */
-import { z } from "zod";
-import { hex, textOf } from "../../protocol/base/bytes.ts";
+import { hex } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { statementsOf } from "../../protocol/governance/proposal.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
@@ -31,15 +30,13 @@ import { type Member, memberOf, type View } from "../../protocol/ordering/view.t
 import { readiness } from "../admin/readiness.ts";
 import { aborted, pause } from "../base/cancelling.ts";
 import type { WaitOptions } from "../session/session.ts";
-import { absenceWarnings, reconfigurationsIn } from "./absence.ts";
+import { absenceWarnings, reconfigurationsIn, STATUS, statusIn } from "./absence.ts";
 import { DONE, firstOf, isOpen, stateOf, withInvitations, withViewChanges } from "./progress.ts";
 import type { FinishOptions, StepInfo } from "./proposal-info.ts";
 import { progressOf, type Sources } from "./survey.ts";
 import { administers, type Tally } from "./tally.ts";
 
 const LOOK_AGAIN_MS = 100;
-const STATUS_BYTES_MAX = 64 * 1024;
-const levelSchema = z.object({ levelNewest: z.int() });
 
 export interface FinishParts extends Sources {
   readonly submit: (signed: SignedStatement, wait: WaitOptions) => Promise<unknown>;
@@ -181,7 +178,8 @@ export class Finisher {
     const knowing = new Set<number>();
     await new Promise<void>((resolve) => {
       const ask = async (member: Member): Promise<void> => {
-        if ((await this.#levelOf(member)) >= level && knowing.add(member.id).size >= quorum) resolve();
+        const status = statusIn(await this.#parts.members.ask(member, { ...STATUS, timeoutMs: this.#wait.timeoutMs }));
+        if ((status?.levelNewest ?? 0) >= level && knowing.add(member.id).size >= quorum) resolve();
       };
       void Promise.all(members.map(ask)).then(() => resolve());
     });
@@ -189,17 +187,6 @@ export class Finisher {
     const replicas = members.map(({ id }) => id).filter((id) => !knowing.has(id));
     const message = `${quorum} replicas must support level ${level}, but replica ${replicas.join(", ")} does not report support for it; start the new release there, and finish the proposal again`;
     throw new QuorateError("LEVEL_UNKNOWN", message, { level, replicas });
-  }
-
-  /** The newest level that the member supports; 0 if it does not respond. */
-  async #levelOf(member: Member): Promise<number> {
-    const request = { path: "/status", timeoutMs: this.#wait.timeoutMs, bytesMax: STATUS_BYTES_MAX };
-    const answer = await this.#parts.members.ask(member, request);
-    try {
-      return answer.problem === null ? levelSchema.parse(JSON.parse(textOf(answer.body) ?? "")).levelNewest : 0;
-    } catch {
-      return 0;
-    }
   }
 
   /** Waits for the next view, whose administrators must sign the next step. */

@@ -2,14 +2,14 @@
  * Estimates the answer to `USAGE_READ` from the status of replicas up to release 0.4.0. They report only each party's totals, so the
  * history has a single part, and every change counts as if it had created a key.
  */
-import { bytesOf, latin1, textOf } from "../../protocol/base/bytes.ts";
+import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { EVERY_PARTY, QUOTA_PREFIX, quotaIn, weightOf } from "../../protocol/governance/rules.ts";
 import type { UsagePage } from "../../protocol/governance/usage-read.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
-import { parseStatus, type ReportedStatus } from "../../protocol/status.ts";
+import type { ReportedStatus } from "../../protocol/status.ts";
 import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import type { CallOptions } from "../base/kv-types.ts";
-import { type AbsenceSources, STATUS } from "./absence.ts";
+import { type AbsenceSources, STATUS, statusIn } from "./absence.ts";
 import type { GovernanceReads } from "./reads.ts";
 import { median } from "./settling.ts";
 
@@ -21,7 +21,7 @@ type Row = NonNullable<ReportedStatus["usage"]>[number];
 
 export async function readStatuses({ known, members }: OlderSources): Promise<ReportedStatus[]> {
   const answers = await Promise.all(reachedView(known()).members.map((member) => members.ask(member, STATUS)));
-  return answers.flatMap((answer) => (answer.problem === null && parseStatus(textOf(answer.body) ?? "")) || []);
+  return answers.flatMap((answer) => statusIn(answer) ?? []);
 }
 
 /** Null if fewer than a quorum report their usage. */

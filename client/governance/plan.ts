@@ -10,14 +10,7 @@ import { hostPort, requireValidHost } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { addressUsed, changedView, REFUSALS, type RefusalCode } from "../../protocol/membership/next-view.ts";
 import { type Address, type Change, readyOf, sameAddress } from "../../protocol/membership/reconfiguration.ts";
-import {
-  faultsTolerated,
-  type Member,
-  memberOf,
-  quorumOf,
-  replicasFor,
-  type View,
-} from "../../protocol/ordering/view.ts";
+import { faultsTolerated, type Member, memberOf, replicasFor, type View } from "../../protocol/ordering/view.ts";
 
 /** A new replica's id may skip this many numbers before the plan points it out. */
 const IDS_SKIPPED_MAX = 1_000;
@@ -51,10 +44,7 @@ export function planOf(crypto: Crypto, view: View, change: Change, reached = vie
     const why = refusalText(view, change, refused);
     throw new QuorateError("REFUSED", `the change is refused: ${why} (${refused})`, { reason: refused });
   }
-  const { mode } = view;
-  const sizes = ({ n, f }: { n: number; f: number }): Sizes => {
-    return { n, f, quorum: quorumOf({ n, f, mode }), mayStop: f };
-  };
+  const sizes = ({ n, f, quorum }: View): Sizes => ({ n, f, quorum, mayStop: f });
   const before = sizes(view);
   const after = sizes(made.view);
   const notes = notesOn(view, { change, before, after, reached });
@@ -80,27 +70,10 @@ function idAdvice(view: View, change: Extract<Change, { member: Member }>): stri
 
 function sizesRefused(view: View, change: Change): string {
   const { mode } = view;
-  const { n, f } = sizesAfter(view, change);
+  const n = view.n + Number(change.type === "add") - Number(change.type === "remove");
+  const { f } = change.type === "setF" ? change : view;
   if (n > REPLICAS_MAX) return `a cluster has at most ${REPLICAS_MAX} replicas; there would be ${n}`;
   return `f=${f} needs ${replicasFor({ f, mode })} replicas in ${mode} mode; there would be ${n}`;
-}
-
-function sizesAfter({ n, f }: View, change: Change): { n: number; f: number } {
-  switch (change.type) {
-    case "add":
-      return { n: n + 1, f };
-    case "remove":
-      return { n: n - 1, f };
-    case "setF":
-      return { n, f: change.f };
-    case "replace":
-    case "setAddress":
-    case "rotateKey":
-    case "administrators":
-      return { n, f };
-    default:
-      return assertNever(change);
-  }
 }
 
 function place({ host, clientPort }: Pick<Member, "host" | "clientPort">): string {

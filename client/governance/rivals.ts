@@ -1,12 +1,12 @@
 /** How a proposal and the pending ones affect each other (protocol section 11, "What an approver sees"). */
 
-import { sameBytes } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type Proposal, statementsOf } from "../../protocol/governance/proposal.ts";
 import { subjectOf } from "../../protocol/governance/record.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { Finding } from "./finding.ts";
+import { administers } from "./tally.ts";
 
 export interface PendingProposal {
   /** The proposal's id, in hex. */
@@ -75,7 +75,6 @@ function changesView({ steps }: Proposal): boolean {
   return steps.some(({ type }) => type === "reconfigure");
 }
 
-function isApproved({ approvers }: PendingProposal, { administrators, administratorThreshold }: View): boolean {
-  const present = administrators.filter((key) => approvers.some((approver) => sameBytes(approver, key)));
-  return present.length >= administratorThreshold;
+function isApproved({ approvers }: PendingProposal, view: View): boolean {
+  return approvers.filter((key) => administers(view, key)).length >= view.administratorThreshold;
 }

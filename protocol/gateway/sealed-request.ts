@@ -12,6 +12,8 @@ import { writeTag } from "../ordering/view.ts";
 
 /** Releases that do not know this path answer 404. */
 export const SEALED_PATH = "/sealed";
+/** The HTTP status for a missing or refused key. */
+export const FORBIDDEN = 403;
 
 /**
  * Marks a signed request that `kv` sends without encryption because the replica seems too old. A replica that can

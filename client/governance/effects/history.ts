@@ -2,6 +2,7 @@
 import type { Step } from "../../../protocol/governance/proposal.ts";
 import { decodeRetention, type Retention } from "../../../protocol/ordering/settings.ts";
 import { formatBytes } from "../../base/text.ts";
+import { credibleMaximum } from "../../requests/quorum.ts";
 import type { Finding } from "../finding.ts";
 import { type OlderSources, readStatuses } from "../older-usage.ts";
 import { median } from "../settling.ts";
@@ -14,15 +15,15 @@ export interface PresentHistory {
 
 /** Null if fewer than a quorum report it. */
 export async function readHistory(sources: OlderSources): Promise<PresentHistory | null> {
-  const { quorum, weakQuorum } = sources.known().chain.newest;
+  const view = sources.known().chain.newest;
   const all = (await readStatuses(sources)).flatMap(({ revision, history }) =>
     history ? [{ revision, ...history }] : [],
   );
-  if (all.length < quorum) return null;
+  if (all.length < view.quorum) return null;
+  const revisions = all.map(({ revision }) => Number(revision));
   const limit = (name: keyof Retention): number => median(all.map(({ most }) => most[name]));
   return {
-    // The highest that a correct replica has certainly reached.
-    revision: all.map(({ revision }) => Number(revision)).sort((a, b) => b - a)[weakQuorum - 1] ?? 0,
+    revision: credibleMaximum(view, revisions),
     oldest: median(all.map(({ oldest }) => Number(oldest))),
     most: { seconds: limit("seconds"), changes: limit("changes"), bytes: limit("bytes") },
   };
