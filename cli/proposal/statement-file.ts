@@ -70,9 +70,10 @@ async function reviewed(
   const unknown = {
     crypto: nodeCrypto,
     names: new Map(),
+    namesUnread: true,
     nowMs: Date.now(),
     level: null,
-    pending: [],
+    pending: null,
     chartered: true,
   };
   const told = await contextIfTold(invocation, options, [statement]);

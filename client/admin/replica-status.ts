@@ -1,10 +1,10 @@
 /** Reads what replicas report about themselves. Only a report's format is checked; its content is unverified. */
 import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
+import { FORBIDDEN } from "../../protocol/gateway/sealed-request.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
 import { parseStatus, type ReportedStatus } from "../../protocol/status.ts";
 import { credibleMaximum } from "../requests/quorum.ts";
-import { FORBIDDEN } from "../../protocol/gateway/sealed-request.ts";
 import { NOT_RUNNING } from "./admin-port.ts";
 import { askMember, type MemberAddress, type MemberBytes, type MemberGet } from "./member-ports.ts";
 import type { Asker } from "./network.ts";

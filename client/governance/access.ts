@@ -1,5 +1,5 @@
 /** How steps change clients' access, and how a removed party could retain access (protocol section 11, "Removing a party"). */
-import { hex } from "../../protocol/base/bytes.ts";
+import { fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -7,8 +7,10 @@ import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { decodeNaming, partyOf, shownName } from "../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
+import { bars } from "../../protocol/governance/record.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
 import { administeringParties, type NamedView, partyOfKey, sharesOf } from "./parties.ts";
+import type { Present } from "./present.ts";
 import { type PendingProposal, proposalText } from "./rivals.ts";
 
 /** Keys and client ids are in hexadecimal digits. */
@@ -39,11 +41,29 @@ export function namedClientsIn(crypto: Crypto, steps: readonly Step[]): string[]
 }
 
 export interface Reviewed {
+  readonly number: number;
   readonly steps: readonly Step[];
   readonly before: NamedView;
   readonly after: NamedView;
   readonly level: number | null;
   readonly others: readonly PendingProposal[];
+  readonly present: Present | null | undefined;
+}
+
+/** A NAME revokes its client if the name's party is removed after the step's date: in the past, or by the same proposal. */
+export function revokingNames(crypto: Crypto, { number, steps, before, present }: Reviewed): string[] {
+  const own = steps.flatMap((step) => partyRevocationIn(step) ?? []).map((each) => ({ ...each, horizon: Infinity }));
+  return steps.flatMap((step, at) => {
+    const change = accessChangeOf(crypto, step);
+    if (change?.type !== "name") return [];
+    const { key, name } = change;
+    if (!present?.clients.some(({ id, state }) => id === key && state !== "revoked")) return [];
+    // The party's REVOKE already shows the loss of its present clients.
+    const lists = [partyOfKey(before.names, key) === partyOf(name) ? [] : own, present.removals];
+    const removals = lists.map((list) => list?.find(({ party }) => party === partyOf(name)));
+    const text = `${shownName(before.names.get(key), key)} loses: all rights, with any clients that it added, because step ${at + 1} is dated before a removal or replacement of ${partyOf(name)}`;
+    return removals.some((removal) => bars(removal, latin1(fromHex(key)), number + at)) ? [text] : [];
+  });
 }
 
 export function accessWarnings(crypto: Crypto, { steps, before, after, level, others }: Reviewed): string[] {

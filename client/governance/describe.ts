@@ -11,7 +11,7 @@ import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
 import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
 import { clientIdOf, type PublicKeys, publicKeysFrom } from "../../protocol/crypto/identity.ts";
-import { isPartyName, partyOf, shownName } from "../../protocol/governance/names.ts";
+import { isPartyName, shownName } from "../../protocol/governance/names.ts";
 import { type PartyRevocation, partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import { STATEMENTS } from "../../protocol/governance/statements.ts";
 import type { Address, Change, Ready, Reconfiguration } from "../../protocol/membership/reconfiguration.ts";
@@ -183,8 +183,7 @@ function grantWords({ crypto, names, present }: DescriptionContext, body: Uint8A
 }
 
 /** @throws Malformed */
-function nameWords(context: DescriptionContext, body: Uint8Array): Words {
-  const { names, chain, later = [] } = context;
+function nameWords({ names, chain, later = [] }: DescriptionContext, body: Uint8Array): Words {
   const { key, name } = STATEMENTS.name.decode(body);
   const digits = hex(key);
   const seats = [chain.newest, ...later].flatMap(seatsOf).filter((seat) => seat.key === digits);
@@ -196,8 +195,6 @@ function nameWords(context: DescriptionContext, body: Uint8Array): Words {
       ? `delete the name of ${role} ${whoIs(names, key)}`
       : `name ${role}: ${shownName(name, digits)}${present === name ? "" : `, whose name is ${present} now`}`;
   const notes = roles.length === 0 && isPartyName(name) ? [`from level ${SINCE.rules} on, ${MAIN_CLIENT}`] : [];
-  if (name !== "" && context.present?.state?.clients.has(digits))
-    notes.push(`if ${partyOf(name)} was removed or replaced after this step was made, it can also revoke the client`);
   return { title, fields: [field("key", digits)], notes, fault: namingFault(digits, name) };
 }
 

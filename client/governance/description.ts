@@ -42,6 +42,8 @@ export interface DescriptionContext {
   readonly chain: ViewChain;
   /** Names by signing key or client id, in hex. */
   readonly names: Pick<ReadonlyMap<string, string>, "get" | "has">;
+  /** True if `names` is empty because they could not be read. */
+  readonly namesUnread?: boolean;
   /** Views that earlier steps of the same proposal would create. */
   readonly later?: readonly View[];
   /** True if the step is not executed yet, so that advice is useful. */

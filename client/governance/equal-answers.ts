@@ -35,8 +35,8 @@ export interface Asking {
 
 export interface PollOptions<P> extends WaitOptions {
   readonly bytesMax?: number;
-  /** Combines different pages. What `confirming` of them say is true. */
-  readonly settle?: (pages: readonly P[], confirming: number) => P;
+  /** Combines different pages, if it can. What `confirming` of them say is true. */
+  readonly settle?: (pages: readonly P[], confirming: number) => P | undefined;
   /** Called for each member that does not support the read. */
   readonly onUnsupported?: (() => void) | undefined;
 }
@@ -113,9 +113,10 @@ class Poll<Q, P> {
     if (!settle || pages.length < this.#view.quorum) return false;
     const nowMs = this.#asking.clock.monotonicMs();
     this.#answeredMs ??= nowMs;
-    if (nowMs - this.#answeredMs < SETTLE_MS) return false;
+    const page = nowMs - this.#answeredMs < SETTLE_MS ? undefined : settle(pages, this.#view.f + 1);
+    if (page === undefined) return false;
     this.#end();
-    this.#caller.resolve(settle(pages, this.#view.f + 1));
+    this.#caller.resolve(page);
     return true;
   }
 

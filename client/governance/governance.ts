@@ -273,7 +273,7 @@ export class Governance implements AsyncDisposable {
 
   /** @internal For steps that are signed without a review. */
   usageWarnings(steps: readonly Step[]): Promise<Finding[]> {
-    return this.#call({}, (wait) => readUsageWarnings({ ...this.#parts, reads: this.#reads }, steps, wait));
+    return this.#call({}, (wait) => readUsageWarnings(this.#parts, steps, wait));
   }
 
   /** @internal The steps of a change that is signed without a proposal, and the context of their review. */

@@ -162,21 +162,22 @@ function ruleWords(context: DescriptionContext, prefix: string, value: string | 
   };
 }
 
-function successorWords({ present, names, chain }: DescriptionContext, party: string, successor: string | null): Words {
+function successorWords(context: DescriptionContext, party: string, successor: string | null): Words {
   if (successor === null) return { title: `delete the successor of ${quotedKey(party)}` };
   const fault = successorFault(party, successor);
   if (fault !== null) return { title: "set an invalid successor", fault };
-  const parties = administeringParties(chain.newest, names);
+  const parties = administeringParties(context.chain.newest, context.names);
   const deleting = `below level ${SINCE.freeDeletions}, if ${successor} deletes many of these keys, quotas can shorten the history of all parties`;
   const notes = [
     `while ${party} is not a party, the keys and leases of its clients belong to ${successor}; no grant changes`,
-    ...((present?.state?.level ?? 0) < SINCE.freeDeletions ? [deleting] : []),
-    ...(parties.includes(successor) ? [] : [`there is no party ${successor} now`]),
+    ...((context.present?.state?.level ?? 0) < SINCE.freeDeletions ? [deleting] : []),
+    ...(context.namesUnread || parties.includes(successor) ? [] : [`there is no party ${successor} now`]),
   ];
   return { title: `make ${successor} the successor of ${party}`, notes };
 }
 
-function quotaWords({ present, names, chain }: DescriptionContext, party: string, value: string | null): Words {
+function quotaWords(context: DescriptionContext, party: string, value: string | null): Words {
+  const { present, names, chain, namesUnread } = context;
   const bytes = quotaIn(party, value ?? "0");
   if (typeof bytes === "string") return { title: `change an invalid quota`, fault: value === null ? null : bytes };
   const which = party === EVERY_PARTY ? "the default quota" : `the quota of ${party}`;
@@ -187,7 +188,7 @@ function quotaWords({ present, names, chain }: DescriptionContext, party: string
     .map(({ id }) => shownName(names.get(id), id));
   const notes = [
     present?.open && "quotas have no effect in an open cluster",
-    party !== EVERY_PARTY && !parties.includes(party) && `there is no party ${party} now`,
+    party !== EVERY_PARTY && !namesUnread && !parties.includes(party) && `there is no party ${party} now`,
     party === EVERY_PARTY &&
       "history is then kept for 5 minutes, and compaction needs a proposal; the default retention sustains about 3,300 changes or 3.4 MiB a second",
     party === EVERY_PARTY &&

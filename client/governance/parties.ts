@@ -19,6 +19,7 @@ export interface NamedView {
   readonly view: View;
   /** Names by signing key or client id, in hex. */
   readonly names: ReadonlyMap<string, string>;
+  readonly namesUnread?: boolean | undefined;
 }
 
 export function partyOfKey(names: Pick<NamedView["names"], "get">, key: string): string | null {
@@ -88,6 +89,7 @@ export function unguardedRemovals(before: View, later: readonly View[]): string[
 
 /** Warns of replica and administrator keys that would newly lack a name. */
 export function newlyUnnamed(before: NamedView, after: NamedView): string[] {
+  if (before.namesUnread) return [];
   const unnamed = ({ view, names }: NamedView): string[] =>
     seatsOf(view)
       .filter(({ key }) => !names.has(key))

@@ -4,7 +4,8 @@ import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.t
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { decodeJointWrite, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
-import type { Step } from "../../protocol/governance/proposal.ts";
+import { PROPOSAL_AHEAD_MS_MAX, PROPOSAL_VALID_MS_MAX, type Step } from "../../protocol/governance/proposal.ts";
+import { type Removal, removalIn } from "../../protocol/governance/record.ts";
 import {
   isPolicyOrSuccessorKey,
   OFFER_PREFIX,
@@ -26,6 +27,9 @@ import { type Contents, rangesOfOwners } from "./effects/owners.ts";
 import type { GovernanceReads } from "./reads.ts";
 import type { PresentRange } from "./settling.ts";
 
+/** No proposal that can still be approved is dated before an older removal. */
+const REMOVAL_AGE_MS_MAX = PROPOSAL_VALID_MS_MAX + PROPOSAL_AHEAD_MS_MAX;
+
 /** `of` knows each range that a step writes or offers, the prefix of each rule that it sets, and the ranges whose owners can change. */
 export interface Present extends Access, Contents {
   readonly rulePrefixes: readonly string[];
@@ -33,11 +37,13 @@ export interface Present extends Access, Contents {
   readonly usage?: ClusterUsage | null | undefined;
   /** Likewise. */
   readonly history?: PresentHistory | null | undefined;
+  /** Newest first. Undefined unless a step names an existing client. */
+  readonly removals?: readonly Removal[] | undefined;
 }
 
 export type PresentSources = UsageSources & {
   readonly crypto: Crypto;
-  readonly reads: Pick<GovernanceReads, "access">;
+  readonly reads: Pick<GovernanceReads, "access" | "log">;
 };
 
 export function concernsAccess({ type }: Step): boolean {
@@ -50,6 +56,10 @@ export function concernsHistory(step: Step): boolean {
 
 export function reachesPolicy(range: KeyRange): boolean {
   return [RULE_PREFIX, QUOTA_PREFIX, SUCCESSOR_PREFIX].some((prefix) => overlaps(range, rangeOfPrefix(prefix)));
+}
+
+export function reachesPolicyOrOffers(range: KeyRange): boolean {
+  return reachesPolicy(range) || overlaps(range, rangeOfPrefix(OFFER_PREFIX));
 }
 
 /** Below level 7 there is no quota. */
@@ -83,16 +93,19 @@ export async function readPresent(
   const named = namedClientsIn(crypto, steps);
   const asked = ranges.map(({ from, to }) => ({ from: bytesOf(from), to: to === null ? null : bytesOf(to) }));
   const isNeeded = level >= SINCE.rules && ranges.length + named.length > 0;
-  const [page, usage, history] = await Promise.all([
+  const mayRevoke = steps.some(({ type }) => type === "name") && access.clients.some(({ id }) => named.includes(id));
+  const [page, usage, history, log] = await Promise.all([
     isNeeded ? reads.present({ ranges: asked, clients: named.map(fromHex) }, wait) : null,
     concernsUsage(steps, level) ? readUsage(sources, named, wait).catch(asUnknown) : undefined,
     steps.some(concernsHistory) ? readHistory(sources) : undefined,
+    mayRevoke ? reads.log({ ...wait, limit: Number.MAX_SAFE_INTEGER }, REMOVAL_AGE_MS_MAX) : undefined,
   ]);
   const found = new Map(ranges.map((range, at) => [idOf(range), page?.ranges[at]]));
   return {
     ...access,
     usage,
     history,
+    removals: log?.entries.flatMap((entry) => removalIn(entry) ?? []),
     rulePrefixes: page?.rules.map(latin1) ?? [],
     of: (range) => found.get(idOf(range)),
     keysOf: (client) => page?.keysOfClients[named.indexOf(client)] ?? 0,

@@ -110,7 +110,7 @@ export class GovernanceReads {
   }
 
   present(question: PresentQuestion, options: CallOptions = {}): Promise<SettledPresent> {
-    const settle = (pages: readonly PresentPage[], confirming: number): SettledPresent =>
+    const settle = (pages: readonly PresentPage[], confirming: number): SettledPresent | undefined =>
       settlePresent(question, pages, confirming);
     return equalAnswer(this.#options, PRESENT_READ, question, { ...this.#waitOf(options), settle });
   }
@@ -141,8 +141,8 @@ export class GovernanceReads {
     return { level: newest.level, highest: newest.highest, statements: outcomes };
   }
 
-  /** Reads a page of the audit log, including membership changes. @throws QuorateError INVALID_ARGUMENT */
-  async log(options: LogOptions = {}): Promise<LogPage> {
+  /** Reads a page of the audit log, including membership changes. It stops at a statement older than `ageMsMax`. @throws QuorateError INVALID_ARGUMENT */
+  async log(options: LogOptions = {}, ageMsMax = Infinity): Promise<LogPage> {
     const { limit = LOG_ENTRIES, before = Number.MAX_SAFE_INTEGER } = options;
     if (!Number.isSafeInteger(limit) || limit < 1 || !Number.isSafeInteger(before) || before < 0) {
       throw new QuorateError(
@@ -165,7 +165,8 @@ export class GovernanceReads {
       );
       for (const entry of page.entries) found.push({ ...decodeRecordEntry(entry), view: null });
       missing = page.cut ? "cut" : page.late ? "before-level-6" : null;
-      position = page.position;
+      const ageMs = this.#options.session.clusterMs - (found.at(-1)?.timestampMs ?? 0);
+      position = ageMs > ageMsMax ? null : page.position;
     }
     found.push(...viewChangesIn(this.#options.crypto, this.#chain).filter(({ instance }) => instance < before));
     found.sort((a, b) => b.instance - a.instance);

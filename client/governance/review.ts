@@ -44,7 +44,7 @@ import {
   weakThreshold,
 } from "./parties.ts";
 import { planOf } from "./plan.ts";
-import { concernsAccess, operationsIn, reachesPolicy } from "./present.ts";
+import { concernsAccess, operationsIn, reachesPolicyOrOffers } from "./present.ts";
 import { type PendingProposal, proposalText, rivalries } from "./rivals.ts";
 import { titleOf } from "./shape-words.ts";
 import { type Shape, shapeOf } from "./standard.ts";
@@ -87,8 +87,8 @@ export interface ReviewContext extends Omit<DescriptionContext, "later"> {
   readonly level: number | null;
   /** True if the parties founded the cluster together, so no client of an earlier release has used it. */
   readonly chartered: boolean;
-  /** The proposals with steps that can still be executed. The reviewed one may be among them. */
-  readonly pending: readonly PendingProposal[];
+  /** The proposals with steps that can still be executed. The reviewed one may be among them. Null if they were not read. */
+  readonly pending: readonly PendingProposal[] | null;
   /** The warnings about members that are not running, if they were checked. */
   readonly absence?: readonly Finding[];
 }
@@ -105,7 +105,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const steps = dryRun.steps.map((step) =>
     step.type === "apply" && shape?.type !== "single" ? { ...step, warnings: [] } : step,
   );
-  const pending = context.pending.filter((other) => other.id !== id);
+  const pending = context.pending?.filter((other) => other.id !== id) ?? null;
   const found = shape ? explain(proposal, { ...context, pending }, { shape, dryRun, described: steps }) : UNEXPLAINED;
   return {
     id,
@@ -137,8 +137,10 @@ function explain(
   context: ReviewContext,
   { shape, dryRun, described }: { shape: Shape; dryRun: DryRun; described: readonly Description[] },
 ): Explanation {
-  const { crypto, chain, level, present, pending: others } = context;
-  const before = { view: chain.newest, names: context.names };
+  const { crypto, chain, level, present, pending, names, namesUnread } = context;
+  const others = pending ?? [];
+  const unread = namesUnread ? [NAMES_UNKNOWN] : [];
+  const before = { view: chain.newest, names, namesUnread };
   // Execution can stop after any step, so check every intermediate view.
   const stages = (dryRun.later.length > 0 ? dryRun.later : [dryRun.view]).map((view) => ({
     view,
@@ -148,10 +150,10 @@ function explain(
     [...new Set(stages.flatMap((stage) => textsOf(before, stage)))].map((text) => ({ code, text }));
   const unnamed = atAnyStage("UNNAMED_KEY", newlyUnnamed);
   const canName = (dryRun.level ?? SINCE.names) >= SINCE.names;
-  const proposed = { shape, steps: proposal.steps, described, before, after: dryRun, level, present, others };
+  const proposed = { ...proposal, shape, described, before, after: dryRun, level, present, others };
   const { effects, warnings } = effectsOf(crypto, proposed);
   return {
-    effects: [...effects, ...(proposal.steps.some(concernsAccess) ? otherSteps(others) : [])],
+    effects: [...unread, ...effects, ...(proposal.steps.some(concernsAccess) ? otherSteps(pending) : [])],
     keysToConfirm: keysToConfirm(proposed),
     risks: [
       ...unguardedRemovals(before.view, dryRun.later).map((text) => ({ code: "UNGUARDED_REMOVAL", text })),
@@ -159,6 +161,7 @@ function explain(
       ...(canName ? unnamed : []),
     ],
     warnings: [
+      ...unread,
       ...warnings,
       ...atAnyStage("NEW_KEYS", newKeys),
       ...(canName ? [] : unnamed),
@@ -172,9 +175,10 @@ function explain(
 }
 
 /** A review describes the present state, which these proposals can change first. */
-function otherSteps(others: readonly PendingProposal[]): Finding[] {
+function otherSteps(others: readonly PendingProposal[] | null): Finding[] {
+  if (!others) return [{ code: OTHER_STEPS, text: "other signed steps are unchecked, and may still run" }];
   const changesPolicy = (step: Step): boolean =>
-    step.type === "apply" ? operationsIn(step).map(rangeOf).some(reachesPolicy) : concernsAccess(step);
+    step.type === "apply" ? operationsIn(step).map(rangeOf).some(reachesPolicyOrOffers) : concernsAccess(step);
   const which = others.filter(({ proposal }) => proposal.steps.some(changesPolicy)).map(proposalText);
   const text = `other signed steps can still change rights or policy: ${which.join(", ")}`;
   return which.length > 0 ? [{ code: OTHER_STEPS, text }] : [];
@@ -240,6 +244,10 @@ export function stepLines({ title, steps, parties, warnings, risks, refusals }: 
 const PRESENT_UNKNOWN: Finding = {
   code: "PRESENT_UNKNOWN",
   text: "the values and rights that it replaces could not be read; the keys may be changing",
+};
+const NAMES_UNKNOWN: Finding = {
+  code: "NAMES_UNKNOWN",
+  text: "the names and pending proposals could not be read, so it is unchecked which party holds each key, and what this voids",
 };
 const DROPS_OLD_CLIENTS =
   "drops old clients: programs with an SDK that does not support level 6 cannot follow this change; update them first";

@@ -1,6 +1,7 @@
 /**
  * Combines different answers about data that a party keeps changing (protocol section 11, "Reads that a party cannot obstruct").
  * What `confirming` answers share is kept. The rest is marked as changing, and never understated.
+ * Only statements change rules and quotas, so without agreement on them there is no result, and the members are asked again.
  */
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import type { Naming } from "../../protocol/governance/names.ts";
@@ -18,9 +19,9 @@ export interface SettledPresent extends PresentPage {
 
 export type SettledClient = ManagedClient & { readonly changing?: true };
 
-function confirmed<T>(values: readonly T[], confirming: number): T | undefined {
+function confirmed<T>(values: readonly T[], confirming: number, partOf = (value: T): unknown => value): T | undefined {
   const texts = values.map((value) =>
-    JSON.stringify(value, (_, part) => (part instanceof Uint8Array ? hex(part) : part)),
+    JSON.stringify(partOf(value), (_, part) => (part instanceof Uint8Array ? hex(part) : part)),
   );
   return values.find((_, at) => texts.filter((text) => text === texts[at]).length >= confirming);
 }
@@ -51,15 +52,9 @@ export function settleClients(pages: readonly ManagedClient[][], confirming: num
   return versionsIn(pages, ({ client }) => client.id, confirming).map((versions) => {
     const { client, parent } =
       versions.find((each) => each.client.type === "granted") ?? (versions[0] as ManagedClient);
+    const agreed = confirmed(versions, confirming, (each) => each.parent);
     const widest = { ...client, read: [bytesOf("")], write: [bytesOf("")], expiresMs: 0 };
-    const parents = versions.map((each) => each.parent);
-    return (
-      confirmed(versions, confirming) ?? {
-        client: widest,
-        parent: confirmed(parents, confirming) ?? parent,
-        changing: true,
-      }
-    );
+    return confirmed(versions, confirming) ?? { client: widest, parent: agreed?.parent ?? parent, changing: true };
   });
 }
 
@@ -71,7 +66,7 @@ export function settlePresent(
   question: PresentQuestion,
   pages: readonly PresentPage[],
   confirming: number,
-): SettledPresent {
+): SettledPresent | undefined {
   const ranges = question.ranges.map((_, at): PresentRange => {
     const versions = pages.flatMap((page) => page.ranges[at] ?? []);
     const medianOf = (numberOf: (range: PresentRange) => number): number => median(versions.map(numberOf));
@@ -87,19 +82,14 @@ export function settlePresent(
     );
   });
   const keysOfClients = question.clients.map((_, at) => median(pages.map((page) => page.keysOfClients[at] ?? 0)));
-  return {
-    ranges,
-    keysOfClients,
-    rules:
-      confirmed(
-        pages.map(({ rules }) => rules),
-        confirming,
-      ) ?? [],
-  };
+  const rules = confirmed(pages, confirming, (page) => page.rules)?.rules;
+  return rules && { ranges, keysOfClients, rules };
 }
 
 /** Each number is the median of the answers. A missing one counts as 0. */
-export function settleUsage(pages: readonly UsagePage[], confirming: number): UsagePage {
+export function settleUsage(pages: readonly UsagePage[], confirming: number): UsagePage | undefined {
+  const quotas = confirmed(pages, confirming, (page) => page.quotas)?.quotas;
+  if (!quotas) return undefined;
   const medianOf = <T>(rows: readonly (T | undefined)[], numberOf: (row: T) => number): number =>
     median(rows.map((row) => (row === undefined ? 0 : numberOf(row))));
   const eachCut = <T>(make: (at: number) => T): T[] => Array.from({ length: HISTORY_CUTS }, (_, at) => make(at));
@@ -117,11 +107,7 @@ export function settleUsage(pages: readonly UsagePage[], confirming: number): Us
     return { holder, used: medianOf(rows, ({ used }) => used), history };
   });
   return {
-    quotas:
-      confirmed(
-        pages.map(({ quotas }) => quotas),
-        confirming,
-      ) ?? [],
+    quotas,
     retainedSeconds: medianOf(pages, ({ retainedSeconds }) => retainedSeconds),
     changes: medianOf(pages, ({ changes }) => changes),
     cuts: eachCut((at) => {

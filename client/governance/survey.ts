@@ -19,7 +19,7 @@ const LOOK_MS = 10_000;
 export interface Sources extends AbsenceSources {
   readonly session: Pick<Session, "chain" | "clusterMs">;
   readonly box: Pick<BallotBox, "read">;
-  readonly reads: Pick<GovernanceReads, "names" | "clients" | "access" | "standing" | "present" | "usage">;
+  readonly reads: GovernanceReads;
   readonly tallies: Tallies;
   /** True if the parties founded the cluster together. */
   readonly chartered: boolean;

@@ -3,7 +3,7 @@
  * section 11). From level 6 on, statement numbers must increase only within a subject, so unrelated statements do not invalidate each
  * other. A statement is recorded once it has consumed its number.
  */
-import { latin1 } from "../base/bytes.ts";
+import { type Digest, latin1 } from "../base/bytes.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import { STATEMENT_BODY_BYTES_MAX } from "../base/limits.ts";
 import type { Crypto } from "../crypto/contract.ts";
@@ -18,7 +18,7 @@ import {
   type Statement,
 } from "../ordering/administration.ts";
 import { NAMED_KEY_BYTES } from "./names.ts";
-import { partyRevocationIn } from "./party-access.ts";
+import { type PartyRevocation, partyRevocationIn } from "./party-access.ts";
 
 /** When either limit is exceeded, the oldest entry is dropped. */
 export interface RecordLimits {
@@ -76,4 +76,22 @@ export function subjectOf(crypto: Crypto, { type, body }: Pick<Statement, "type"
 
 export function nameSubject(key: string): string {
   return `n${key}`;
+}
+
+/** An executed REVOKE of a party. */
+export interface Removal extends PartyRevocation {
+  /** The highest number of any statement signed before the removal was executed. */
+  readonly horizon: number;
+}
+
+export function removalIn({ statement, result, timestampMs }: RecordEntry): Removal | null {
+  const revocation = result.type === "executed" ? partyRevocationIn(statement) : null;
+  if (revocation === null) return null;
+  const executed = Math.min(timestampMs * 1_000, Number.MAX_SAFE_INTEGER);
+  return { horizon: Math.max(statement.number, executed), ...revocation };
+}
+
+/** Whether the removal also applies to a client that the statement with this number ties to its party. */
+export function bars(removal: Removal | undefined, client: Digest, number: number): boolean {
+  return removal !== undefined && number <= removal.horizon && client !== removal.except;
 }

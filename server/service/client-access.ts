@@ -11,7 +11,7 @@ import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { decodeNaming, encodeNaming, partyOf } from "../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
-import { nameSubject } from "../../protocol/governance/record.ts";
+import { bars, nameSubject } from "../../protocol/governance/record.ts";
 import {
   type AdministrationResult,
   administrationRefused,
@@ -89,6 +89,5 @@ function isBarred(
   { record }: AccessParts,
   { client, name, number }: { client: Digest; name: string | null; number: number },
 ): boolean {
-  const removal = name === null ? undefined : record.removalOf(partyOf(name));
-  return removal !== undefined && number <= removal.horizon && client !== removal.except;
+  return name !== null && bars(record.removalOf(partyOf(name)), client, number);
 }

@@ -12,13 +12,14 @@ import { bytesOf, type Digest, keepable } from "../../protocol/base/bytes.ts";
 import { assert, Malformed, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader } from "../../protocol/base/layout.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { partyRevocationIn } from "../../protocol/governance/party-access.ts";
 import {
   decodeRecordEntry,
   encodeRecordEntry,
   PARTY_SUBJECT,
   type RecordEntry,
   type RecordLimits,
+  type Removal,
+  removalIn,
   subjectOf,
 } from "../../protocol/governance/record.ts";
 import { encodeAdministrationResult, statementDigest } from "../../protocol/ordering/administration.ts";
@@ -39,13 +40,6 @@ export interface Judged {
   readonly number: number;
   readonly digest: Digest;
   readonly result: Uint8Array;
-}
-
-/** An executed REVOKE of a party. */
-export interface Removal {
-  /** The highest number of any statement signed before the removal was executed. */
-  readonly horizon: number;
-  readonly except: Digest | null;
 }
 
 export interface RecordOptions {
@@ -192,11 +186,4 @@ export class StatementRecord {
       result: result.type === "executed" ? EXECUTED : new Uint8Array(encodeAdministrationResult(result)),
     };
   }
-}
-
-function removalIn({ statement, result, timestampMs }: RecordEntry): Removal | null {
-  const revocation = result.type === "executed" ? partyRevocationIn(statement) : null;
-  if (revocation === null) return null;
-  const executed = Math.min(timestampMs * 1_000, Number.MAX_SAFE_INTEGER);
-  return { horizon: Math.max(statement.number, executed), except: revocation.except };
 }

@@ -4,12 +4,12 @@ import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
 import type { Step } from "../../../protocol/governance/proposal.ts";
-import type { Reviewed } from "../access.ts";
+import { type Reviewed, revokingNames } from "../access.ts";
 import { transitionOf } from "../after-steps.ts";
 import type { Description, Field } from "../description.ts";
 import type { Finding } from "../finding.ts";
 import { seatKeysOf, seatsOf } from "../parties.ts";
-import { concernsAccess, concernsHistory, jointWriteIn, operationsIn, type Present } from "../present.ts";
+import { concernsAccess, concernsHistory, jointWriteIn, operationsIn } from "../present.ts";
 import { halfwayText } from "../shape-words.ts";
 import type { Shape } from "../standard.ts";
 import { compactionEffects, HISTORY_UNKNOWN, retentionWarnings } from "./history.ts";
@@ -26,7 +26,6 @@ interface Proposed extends Reviewed {
   readonly shape: Shape;
   /** One for each step. */
   readonly described: readonly Description[];
-  readonly present: Present | null | undefined;
 }
 
 type Findings = Record<"effects" | "warnings", Finding[]>;
@@ -40,13 +39,14 @@ export function effectsOf(crypto: Crypto, proposed: Proposed): Findings {
   const { shape, steps, before, after, level, present } = proposed;
   const text = `the cluster is at level ${level}, where the steps may have effects that this release does not know`;
   const unknown = (level ?? 0) > LEVEL_NEWEST ? [{ code: "UNKNOWN_STEP", text }] : [];
+  const revoked = revokingNames(crypto, proposed).map((text) => ({ code: "NAME_REVOKES", text }));
   const ofHistory = steps.find(concernsHistory);
   const { effects, warnings } = ofHistory ? historyFindings(ofHistory, present) : accessFindings(crypto, proposed);
   const halfway = halfwayText(shape);
   const partial = halfway === null ? [] : [{ code: "HALFWAY", text: `if only some steps run: ${halfway}` }];
   return {
-    effects: [...unknown, ...seatEffects(before, after), ...effects, ...partial],
-    warnings: [...unknown, ...warnings],
+    effects: [...unknown, ...revoked, ...seatEffects(before, after), ...effects, ...partial],
+    warnings: [...unknown, ...revoked, ...warnings],
   };
 }
 

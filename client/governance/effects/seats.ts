@@ -15,11 +15,12 @@ export function seatEffects(before: NamedView, after: NamedView): Finding[] {
 
 function seatsOnlyIn(own: NamedView, other: NamedView, verb: string): string[] {
   const seatsByHolder = new Map<string, string[]>();
+  const nameless = own.namesUnread || other.namesUnread ? "an unchecked holder" : "an unnamed holder";
   const others = new Set(seatsOf(other.view).map(({ role, key }) => role + key));
   for (const { role, key } of seatsOf(own.view)) {
     const party = partyOfKey(own.names, key);
     if (others.has(role + key) && party === partyOfKey(other.names, key)) continue;
-    append(seatsByHolder, party ? `party ${party}` : "an unnamed holder", `${role} (${shownName(null, key)})`);
+    append(seatsByHolder, party ? `party ${party}` : nameless, `${role} (${shownName(null, key)})`);
   }
   return [...seatsByHolder].map(([holder, seats]) => `${holder} ${verb}: ${seats.join("; ")}`);
 }

@@ -160,7 +160,7 @@ describe("executing an approved governance proposal", () => {
     const proposal = await parties.approved(parties.proposal({ type: "upgrade" }), THREE);
     for (const id of [1, 2]) {
       parties.liars.set(id, async (request, truth) =>
-        request.path === "/status" ? answering(utf8(id === 1 ? '{"levelNewest":5}' : "{")) : truth(request),
+        request.path === "/status" ? (id === 1 ? parties.status(id, 5) : answering(utf8("{"))) : truth(request),
       );
     }
     await expect(parties.finish(proposal)).rejects.toMatchObject({

@@ -187,6 +187,12 @@ export class Parties {
     await new Finisher(parts, tally, survey.stepsOf(tally), { ...options, ...WAIT }).run();
   }
 
+  status(replica: number, levelNewest = LEVEL_NEWEST): MemberAnswer {
+    const position = { view: this.view.id, regency: 0, leader: 0, decided: 0, executed: 0, revision: "0" };
+    const status = { replica, cluster: hex(this.view.cluster), historyDigest: "", levelNewest, ...position };
+    return answering(utf8(JSON.stringify(status)));
+  }
+
   /** The components of a fresh client. */
   client(identity = this.administrator(0), verifying = crypto): FinishParts & { box: BallotBox } {
     const parties = this;
@@ -258,7 +264,7 @@ export class Parties {
   }
 
   async #answer(keys: Identity, member: Member, { path, body = EMPTY }: MemberRequest): Promise<MemberAnswer> {
-    if (path === "/status") return answering(utf8(JSON.stringify({ levelNewest: LEVEL_NEWEST })));
+    if (path === "/status") return this.status(member.id);
     if (path === "/ready") return this.#ready(member);
     if (path === "/invitation") {
       return { problem: null, status: this.#invitations.take(body, this.view, this.nowMs) ? 204 : 400, body: EMPTY };

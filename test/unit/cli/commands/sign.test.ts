@@ -94,6 +94,9 @@ test("kv client grant and revoke can be signed offline, and kv sign --dry-run sh
   expect(JSON.parse(again.out)).toEqual({ file: order, signatures: 1, needed: 2 });
   const shown = (await as("carol", "sign", order, "--dry-run")).out;
   expect(shown).toContain(`  keys:    ${keys}\n  read:    "a/"\n  write:   nothing\n  expires: never\nmade `);
+  expect(shown).toMatch(
+    /other signed steps are unchecked.*warning: the names and pending proposals could not be read/s,
+  );
   const id = /client: +(\w{64})/.exec(shown)?.[1] as string;
   expect((await as("alice", "client", "revoke", id, "--sign-only", order)).code).toBe(0);
   expect((await as("carol", "sign", order, "--dry-run")).out).toContain(

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { keysIn } from "../../../../client/governance/settling.ts";
 import { EMPTY, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
-import { adding, id, only, rule, Shared } from "../../service/rules/fixture.ts";
+import { adding, id, only, quota, rule, Shared } from "../../service/rules/fixture.ts";
 import { put } from "../../service/store/fixture.ts";
 import { readsOf } from "./party-reads.ts";
 
@@ -51,6 +51,15 @@ test("the state read for a proposal's review flags a key range that keeps changi
   const [names, reserved] = (await reads.present({ ranges, clients: [] })).ranges;
   expect(names?.changingKeys).toBeGreaterThan(0);
   expect(reserved && [reserved.changingKeys, keysIn(reserved)]).toEqual([undefined, 1]);
+});
+
+test("rules and quotas on which no two answers agree are read again, instead of counting as absent", async () => {
+  const changing = () =>
+    obstructed(
+      (cluster, count) => count < 30 && cluster.apply({ ...rule(`${count}/`, "joint"), ...quota("bob", count) }),
+    );
+  expect((await changing().present({ ranges: [], clients: [] })).rules).toHaveLength(31);
+  expect((await changing().usage({ clients: [] })).quotas).toEqual([{ party: "bob", bytes: 29 }]);
 });
 
 test.each([

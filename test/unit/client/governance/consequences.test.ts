@@ -235,7 +235,7 @@ test("one false answer among three changes no number of the usage", () => {
     cuts: [],
     holders: [{ holder: "bob", used: 1e9, history: [] }],
   };
-  const { holders, ...rest } = settleUsage([lie, page, page], 2);
+  const { holders, ...rest } = settleUsage([lie, page, page], 2) ?? lie;
   expect({ ...rest, holders: holders.filter(({ holder }) => holder !== "bob") }).toEqual(page);
   expect(holders.find(({ holder }) => holder === "bob")?.used).toBe(0);
 });

@@ -12,7 +12,7 @@ import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { encodeNamedGrant, encodePartyRevocation } from "../../../../protocol/governance/party-access.ts";
 import type { Step } from "../../../../protocol/governance/proposal.ts";
-import { PRESENT_KEYS_MAX } from "../../../../protocol/governance/reads.ts";
+import { PRESENT_KEYS_MAX, RECORD_PAGE_MAX } from "../../../../protocol/governance/reads.ts";
 import { encodeStep } from "../../../../protocol/governance/statements.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { JOINT_WRITER } from "../../../../protocol/store/stamp.ts";
@@ -38,7 +38,7 @@ import {
   type Writes,
 } from "../../service/rules/fixture.ts";
 import { put, remove, set, txn } from "../../service/store/fixture.ts";
-import { joiningParty, reviewed, steps } from "./named-parties.ts";
+import { DAY_MS, joiningParty, NOW_MS, proposalOf, reviewed, steps } from "./named-parties.ts";
 import { readsOf, withStatus } from "./party-reads.ts";
 
 function registry(level = LEVEL_NEWEST): Shared {
@@ -49,7 +49,10 @@ function registry(level = LEVEL_NEWEST): Shared {
   return cluster;
 }
 
-async function proposed(cluster: Shared, ...changes: (ProposedChange | Step)[]) {
+const proposed = (cluster: Shared, ...changes: (ProposedChange | Step)[]) =>
+  proposedAt(NOW_MS * 1_000, cluster, changes);
+
+async function proposedAt(number: number, cluster: Shared, changes: (ProposedChange | Step)[]) {
   const sources = readsOf(cluster, withStatus(cluster));
   const { reads, chain, view } = sources;
   const context = { view, level: cluster.executor.level, names: await reads.names() };
@@ -57,7 +60,7 @@ async function proposed(cluster: Shared, ...changes: (ProposedChange | Step)[]) 
     changes.flatMap((change) => ("body" in change ? [change] : steps(change, { ...context, present })));
   const present = await readPresent(sources, { ...context, steps: stepsWith() }, {});
   const signed = stepsWith(present);
-  const review = reviewed(signed, { ...context, chain, present });
+  const review = reviewed(proposalOf(signed, { number }), { ...context, chain, present });
   const plain = (findings: readonly { text: string }[]) => findings.map(({ text }) => text.replace(/ \(\w{8}\)/g, ""));
   return { signed, review, effects: plain(review.effects ?? []), warnings: plain(review.warnings).join("\n") };
 }
@@ -452,16 +455,79 @@ describe("a name for an existing client", () => {
     expect(effects.join()).toContain("a client with this id acts for bob");
   });
 
-  test("the review notes that a name older than its party's new keys revokes the client", async () => {
-    const cluster = registry();
+  function afterReplacement(level?: number) {
+    const cluster = registry(level);
     execute(cluster, { type: "revoke", body: encodePartyRevocation({ party: "dave", except: id("dave") }) });
     cluster.run("dave", adding("dave", "dave/new", only("names/")));
-    const step = naming("dave/new", "dave/shop");
-    const { review } = await proposed(cluster, step);
-    execute(cluster, step);
-    expect(cluster.tries("dave/new", put("names/ash", ""))).toEqual(["request NOT_PERMITTED"]);
-    expect(reviewLines(review).join()).toContain("can also revoke the client");
+    return { cluster, horizon: cluster.nowMs * 1_000 };
+  }
+
+  describe.each([7, 9, 10])("at level %i, the summary shows a revocation exactly if it happens", (level) => {
+    test.each([
+      ["dave/new", "dave/shop", 0, true],
+      ["dave/new", "dave/shop", 1, false],
+      [LONER, "dave/shop", 0, true],
+      [LONER, "bob/shop", 0, false],
+      ["dave", "dave", 0, false],
+    ])("%s is named %s, %i microseconds after dave's replacement", async (label, name, after, revokes) => {
+      const { cluster, horizon } = afterReplacement(level);
+      const [step, number] = [naming(label, name), horizon + after];
+      const { review, warnings } = await proposedAt(number - 1, cluster, [naming("spare", "dave/spare"), step]);
+      cluster.submit(cluster.requestOf({ ...step, number, notAfterMs: cluster.nowMs + 1_000 }));
+      expect(cluster.tries(label, put("names/ash", ""))).toEqual([revokes ? "request NOT_PERMITTED" : "written"]);
+      expect(summaryLines(review, null)[1]?.includes("loses: all rights")).toBe(revokes);
+      expect(warnings).toMatch(revokes ? /^[^\n]*because step 2 is dated before a removal[^\n]*$/ : /^$/);
+    });
   });
+
+  test("the review finds a removal that is 30 days old, and not on the first page of the record", async () => {
+    const { cluster, horizon } = afterReplacement();
+    for (let count = 0; count < RECORD_PAGE_MAX; count++) cluster.name(id("spare"), "spare");
+    cluster.nowMs += 30 * DAY_MS;
+    const { warnings } = await proposedAt(horizon, cluster, [naming("dave/new", "dave/shop")]);
+    expect(warnings).toContain("dave/new loses: all rights");
+  });
+
+  test.each([
+    ["own", false],
+    ["none", true],
+  ] as const)(
+    "a party that replaces itself and takes over a client with %s rights revokes it: %s",
+    async (clients, revokes) => {
+      const cluster = registry();
+      const { file, identities } = joiningParty("dave", 4, CLUSTER);
+      execute(cluster, encodeStep("grant", { ...grantOf("spare"), keys: publicKeysBytes(identities.client) }));
+      const { signed, warnings } = await proposed(cluster, {
+        type: "replaceParty",
+        name: "dave",
+        party: { file, clients },
+      });
+      for (const step of signed.filter(({ type }) => ["revoke", "grant", "name"].includes(type)))
+        execute(cluster, step);
+      const after = await readsOf(cluster).reads.clients();
+      const stays = after.clients.some((each) => each.id === hex(idOf(identities.client)) && each.state === "granted");
+      expect([!stays, warnings.includes("loses: all rights")]).toEqual([revokes, revokes]);
+    },
+  );
+});
+
+test.each<[string, Step, boolean]>([
+  ["an offer", writing({ [offer("names/elm")]: "bob" }), true],
+  ["an ordinary write", MOTD, false],
+])("the list of other signed steps depends on whether they change rights: %s", (_, step, isListed) => {
+  const pending = [{ id: "ab".repeat(32), proposal: proposalOf([step]), approvers: [] }];
+  const lines = reviewLines(reviewed([naming(LONER, "bob/app")], { pending }));
+  expect(lines.join().includes("the pending proposal abab")).toBe(isListed);
+});
+
+test.each<[string, Step[]]>([
+  ["new administrators", steps({ type: "administrators", keys: [keyOf("spare").signKey], threshold: 1 })],
+  ["a quota", [writing(quota("bob", 1))]],
+  ["a successor", [writing(successor("dave", "bob"))]],
+])("in the review of %s, unread names and proposals are unchecked, not absent", (_, signed) => {
+  const review = reviewed(signed, { names: new Map(), namesUnread: true, pending: null });
+  expect(summaryLines(review, null).join()).toMatch(/unchecked which party holds.*other signed steps are unchecked/);
+  expect(reviewLines(review).join()).not.toMatch(/unnamed|would have no name|there is no party/);
 });
 
 test("the review of a rule says that the leases of the keys beyond its limit are unchecked", async () => {
