@@ -14,12 +14,20 @@ const CLIENT = await bundled(new URL("released-client.ts", import.meta.url));
 /** A new cluster, made by the released `kv init`. */
 export async function clusterMadeBy(
   released: ReleasedPrograms,
-  options: { mode: Mode; replicas: number; basePort: number; checkpointPeriod: number; clients?: "open" | "listed" },
+  options: {
+    mode: Mode;
+    replicas: number;
+    basePort: number;
+    checkpointPeriod: number;
+    clients?: "open" | "listed";
+    level?: number;
+  },
 ): Promise<TestCluster> {
-  const { mode, replicas, basePort, checkpointPeriod, clients } = options;
+  const { mode, replicas, basePort, checkpointPeriod, clients, level } = options;
   const folder = temporaryFolder();
   const sizes = ["--replicas", `${replicas}`, "--base-port", `${basePort}`, "--mode", mode];
   if (clients) sizes.push("--clients", clients);
+  if (level !== undefined) sizes.push("--level", `${level}`);
   const made = await run(released.kv, ["init", "--dir", join(folder, "cluster"), ...sizes]);
   if (made.code !== 0) throw new Error(`kv init of the released package: ${made.stderr}`);
   return TestCluster.over(folder, { checkpointPeriod, requestTimeoutMs: 2_000 });

@@ -13,6 +13,10 @@ import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";
 /** Each command comes with the level of the first release that has it. CLIENT stands for a client's id. */
 type Commands = readonly (readonly [since: number, command: string])[];
 
+const AT_LEVEL_4: Commands = [
+  [6, "view upgrade --yes"],
+  [5, "client revoke CLIENT"],
+];
 const SINGLE: Commands = [
   [5, "client grant --key-file app.pub --read b --write a"],
   [5, "client revoke CLIENT"],
@@ -20,29 +24,51 @@ const SINGLE: Commands = [
   [5, "client encryption required --yes"],
   [5, "retention set --seconds 86400 --changes 200000 --bytes 268435456"],
   [6, "view add new/join.json --yes"],
+  [6, "view replace 1 new/join.json --yes"],
+  [5, "view rotate-key replica-2/rotate.json --yes"],
   [5, "view set-f 0 --yes"],
   [5, "view set-address 1 --host 127.0.0.2 --yes"],
   [5, "view set-administrators admin.key --threshold 1 --yes"],
-  [7, "leader move 1"],
+  [6, "leader move 1"],
 ];
-const PROPOSED: Commands = [
+const WITH_READY: Commands = [
+  [6, "view add new/join.json --yes --admin-key admin.key dave.key"],
+  [6, "view replace 1 new/join.json --yes"],
+];
+const WITH_FIVE_MEMBERS: Commands = [[5, "view remove 1 --yes"]];
+/** These have other steps at level 6 than above it. */
+const OF_PARTIES: Commands = [
   [6, "client grant --key-file app.pub --read a --name dave/shop"],
-  [6, "name set 0=alice/a 1=bob/b"],
-  [6, "view replace 1 new/join.json --name bob"],
-  [6, "view set-administrators admin.key new.key --name alice dave"],
   [6, "party add erin/erin.party.json"],
   [6, "party add erin/erin.party.json --clients none"],
   [6, "party replace dave erin/erin.party.json --clients all"],
   [6, "party remove dave"],
+  [6, "party replace dave dave/dave.party.json"],
+];
+const PROPOSED: Commands = [
+  [6, "name set 0=alice/a"],
+  [6, "name set 0=alice/a 1=bob/b"],
+  [6, "view add new/join.json --name erin"],
+  [6, "view replace 1 new/join.json --name bob"],
+  [6, "view set-administrators admin.key new.key --name alice dave"],
   [7, "put a 1"],
+  [7, "put a 2 --no-compare"],
+  [7, "txn"],
+  [7, "delete a"],
   [7, "delete --prefix a"],
   [7, "compact 1"],
   [7, "rule set names/ owned --shared"],
   [7, "rule delete names/"],
   [7, "rule quota * 1GiB"],
+  [7, "rule quota alice none"],
   [8, "party replace dave erin/erin.party.json --successor erin"],
+  [8, "party remove dave --successor alice"],
   [8, "party successor dave alice"],
+  [8, "party successor dave --none"],
+  [8, "client revoke dave"],
 ];
+const TXN = "if a value = 0\nput b 1\nput .quorate/offer/a alice\ndelete c\ndelete --prefix d\n";
+const BOTH_KEYS = "--yes --admin-key admin.key dave.key";
 
 test.skipIf(MISSING !== null).for(RELEASES.slice(1).map((release, at) => ({ release, level: 5 + at })))(
   `the proposals and --sign-only files of release $release are standard${SKIPPED}`,
@@ -56,43 +82,79 @@ test.skipIf(MISSING !== null).for(RELEASES.slice(1).map((release, at) => ({ rele
       basePort,
       checkpointPeriod: 128,
       clients: "listed",
+      level: 4,
     });
     await Promise.all(cluster.ids.map((id) => cluster.startOne(id, { program: released.server })));
     const kv = async (command: string, program: URL = released.kv): Promise<string> => {
       const args = ["--cluster", "cluster.json", "--timeout", "60s", ...command.split(" ")];
-      const { code, stdout, stderr } = await run(program, args, { cwd: cluster.directory, timeoutMs: 120_000 });
+      const stdin = command.startsWith("txn") ? TXN : "";
+      const { code, stdout, stderr } = await run(program, args, { cwd: cluster.directory, stdin, timeoutMs: 120_000 });
       expect.soft(code, `kv ${command}\n${stderr}`).toBe(0);
       return stdout;
     };
     const today = async (command: string) => JSON.parse(await kv(`${command} -o json`, compiled("cli/main")));
-    await kv("client-key app.key");
-    const app = await kv("id app.key -o json");
-    const { id } = JSON.parse(app);
-    writeFileSync(join(cluster.directory, "app.pub"), app);
-    await kv("client grant --key-file app.pub --read a");
+    const addClient = async (name: string): Promise<string> => {
+      await kv(`client-key ${name}.key`);
+      const keys = await kv(`id ${name}.key -o json`);
+      writeFileSync(join(cluster.directory, `${name}.pub`), keys);
+      await kv(`client grant --key-file ${name}.pub --read a`);
+      return JSON.parse(keys).id;
+    };
+    const [app, spare] = [await addClient("app"), await addClient("spare")];
+    const offered = (all: Commands) =>
+      all.flatMap(([since, command]) => (since <= level ? [command.replace("CLIENT", app)] : []));
+    let files = 0;
+    const checkFiles = async (all: Commands, shown = ""): Promise<void> => {
+      for (const command of offered(all)) {
+        await kv(`${command} --sign-only ${++files}.json`);
+        const { risks, change } = await today(`sign ${files}.json --dry-run`);
+        expect.soft(risks, command).toEqual([]);
+        expect.soft(JSON.stringify(change), command).toContain(shown);
+      }
+    };
+    const checkProposals = async (all: Commands): Promise<void> => {
+      if (level === 5) return;
+      const commands = new Map<string, string>();
+      for (const command of offered(all)) {
+        const force = /^(view (?!upgrade)|party (add|re))/.test(command) ? " --force" : "";
+        const drop = / (add|replace|rotate-key) /.test(command) ? " --drop-old-clients" : "";
+        commands.set(JSON.parse(await kv(`${command} --propose --yes -o json${force}${drop}`)).id, command);
+      }
+      const { proposals }: { proposals: ProposalInfo[] } = await today("proposal list");
+      // A closed proposal has no risks, so it would pass as standard.
+      const standard = proposals.filter(({ state, review }) => state === "pending" && isStandard(review));
+      expect.soft(standard.flatMap(({ id }) => commands.get(id) ?? []).sort()).toEqual(offered(all).sort());
+    };
+
     await kv("put a 0");
     for (const name of ["dave", "new"]) await kv(`admin-key ${name}.key`);
+    await kv("view set-administrators admin.key dave.key --threshold 2 --yes");
     await kv(`init --join --dir new --base-port ${basePort + 40}`);
-    if (level > 5) {
-      await kv(`name set 0=alice 1=bob 2=carol 3=dave ${id}=dave/app`);
-      await kv(`party init erin --join --host 127.0.0.1 --dir erin --base-port ${basePort + 40}`);
-    }
-    await kv(`view set-administrators admin.key dave.key --threshold 2 --yes${level > 5 ? " --name alice dave" : ""}`);
-    const offered = (all: Commands) =>
-      all.flatMap(([since, command]) => (since <= level ? [command.replace("CLIENT", id)] : []));
+    await kv("init --rotate-key replica-2/node.yaml");
+    await checkFiles(AT_LEVEL_4);
+    await checkProposals(AT_LEVEL_4);
 
-    for (const [at, command] of offered(SINGLE).entries()) {
-      await kv(`${command} --sign-only ${at}.json`);
-      expect.soft((await today(`sign ${at}.json --dry-run`)).risks, command).toEqual([]);
+    if (level > 5) {
+      await kv(`view upgrade --to 6 ${BOTH_KEYS}`);
+      await kv(
+        `name set 0=alice 1=bob 2=carol 3=dave admin.key=alice dave.key=dave ${app}=dave ${spare}=dave ${BOTH_KEYS}`,
+      );
+      for (const name of ["erin", "dave"])
+        await kv(`party init ${name} --join --host 127.0.0.1 --dir ${name} --base-port ${basePort + 40}`);
     }
-    if (level === 5) return;
-    const commands = offered([...SINGLE, ...PROPOSED]);
-    for (const command of commands) {
-      const force = /^(view|party (add|re))/.test(command) ? " --force" : "";
-      await kv(`${command} --propose --yes${force}${/ (add|replace) /.test(command) ? " --drop-old-clients" : ""}`);
-    }
-    const { proposals }: { proposals: ProposalInfo[] } = await today("proposal list");
-    expect(proposals).toHaveLength(commands.length);
-    expect(proposals.filter(({ review }) => !isStandard(review))).toEqual([]);
+    if (level > 6) await checkProposals([...OF_PARTIES, [7, "view upgrade --to 7"]]);
+
+    await kv(`view upgrade ${BOTH_KEYS}`);
+    await checkFiles(SINGLE);
+    await checkProposals([...SINGLE, ...OF_PARTIES, ...PROPOSED]);
+    // A list of addresses is not a statement, and has no review.
+    await kv("view set-addresses 1=127.0.0.2 --sign-only addresses.json");
+    await kv("sign addresses.json --dry-run", compiled("cli/main"));
+
+    await cluster.startOne(4, { home: join(cluster.directory, "new"), program: released.server });
+    await checkFiles(WITH_READY, "at instance");
+    await kv(`view add new/join.json ${BOTH_KEYS}`);
+    await checkFiles(WITH_FIVE_MEMBERS);
+    await checkProposals([...WITH_FIVE_MEMBERS, [6, "party remove dave"]]);
   },
 );
