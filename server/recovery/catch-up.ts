@@ -14,8 +14,9 @@
  * 1. Batches are learned in order, and only with a verified proof.
  * 2. The bytes that wait to be learned are bounded.
  */
+
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { type Rejection, reject } from "../../protocol/base/errors.ts";
+import { assert, type Rejection, reject } from "../../protocol/base/errors.ts";
 import { FUTURE_BYTES_PER_SENDER_MAX, FUTURE_MESSAGES_PER_SENDER_MAX } from "../../protocol/base/limits.ts";
 import type { HistoryPoint } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -75,13 +76,11 @@ export interface CatchUpContext {
   emit(effect: CatchUpEffect): void;
 }
 
-/** The part of the decided history (consensus/ordering/chain.ts) that catch-up needs. */
+/** The part of the decided history (consensus/agreement/chain.ts) that catch-up needs. */
 export interface CatchUpChain {
   readonly lastDecided: HistoryPoint;
   readonly durableUpTo: number;
   readonly executionLags: boolean;
-  /** True if the next batch is already in transit. */
-  awaitsBatch?(): boolean;
   learn(batches: readonly ProvenBatch[], certificate: Certificate | null): void;
 }
 
@@ -98,6 +97,8 @@ export class CatchUp {
   readonly #context: CatchUpContext;
   readonly #regency: { readonly number: number };
   readonly #chain: CatchUpChain;
+  /** True if the next batch is already in transit. */
+  readonly #awaitsBatch: () => boolean;
   readonly #claims: Claims;
   readonly #requests: LogRequests;
   readonly #lag: Lag;
@@ -121,10 +122,16 @@ export class CatchUp {
   #beyondReach = false;
   readonly #others: OtherHistories;
 
-  constructor(context: CatchUpContext, regency: { readonly number: number }, chain: CatchUpChain) {
+  constructor(
+    context: CatchUpContext,
+    regency: { readonly number: number },
+    chain: CatchUpChain,
+    awaitsBatch = (): boolean => false,
+  ) {
     this.#context = context;
     this.#regency = regency;
     this.#chain = chain;
+    this.#awaitsBatch = awaitsBatch;
     this.#requests = new LogRequests({
       linkBytesPerSMin: context.linkBytesPerSMin,
       nowUs: () => context.nowUs,
@@ -298,7 +305,7 @@ export class CatchUp {
     if (gap <= 0 || this.#chain.executionLags || this.#isBeyondReach(instance)) return;
     if (this.#awaitsClaims(instance, nowUs)) return;
     const votesMayClose = gap <= SMALL_GAP && nowUs - this.#movedUs < SMALL_GAP_WAIT_US;
-    if (!overdue && (votesMayClose || this.#chain.awaitsBatch?.())) return;
+    if (!overdue && (votesMayClose || this.#awaitsBatch())) return;
     for (;;) {
       const { from, to } = this.#nextWanted(instance);
       if (from > instance + AHEAD_MAX || (from > instance + 1 && this.#waitingBytes > WAITING_BYTES_MAX)) return;
@@ -498,6 +505,7 @@ export class CatchUp {
       return false;
     }
     if (this.#course) for (const { bytes } of batches) this.#course.bytes += bytes.length;
+    assert(batches[0]?.instance === position.instance + 1, "batches are learned in order");
     this.#chain.learn(batches, segment.certificate);
     return this.#chain.lastDecided.instance > position.instance;
   }

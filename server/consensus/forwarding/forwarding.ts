@@ -18,8 +18,8 @@ import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { decodeEnvelope, decodeRequest, type Request } from "../../../protocol/ordering/request.ts";
 import { spaceReportIn } from "../../../protocol/ordering/space-report.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { Ordering } from "../agreement/ordering.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
-import type { Ordering } from "../ordering/ordering.ts";
 import type { PendingRequest } from "../queue/client-queue.ts";
 import { type Holders, keepNewest } from "../queue/holders.ts";
 import type { Source } from "../queue/quotas.ts";
@@ -109,7 +109,7 @@ export class Forwarding implements Listener {
     const { view, nowUs } = this.#context;
     const { size } = entry.holders;
     if (size >= view.weakQuorum) this.#queue.vouch(entry);
-    if (size + 1 >= view.witnesses) entry.witnessedUs ??= nowUs;
+    if (size + 1 >= view.witnesses) this.#queue.record(entry, "witnessedUs", nowUs);
     if (size + (entry.announcedUs === null ? 0 : 1) >= view.weakQuorum) this.#queue.makeUrgent(entry, nowUs);
   }
 
@@ -272,8 +272,8 @@ export class Forwarding implements Listener {
   #forward(entries: readonly PendingRequest[]): void {
     this.announcer.toAll(entries);
     for (const entry of entries) {
-      entry.forwardedUs = this.#context.nowUs;
-      entry.announcedUs ??= entry.forwardedUs;
+      this.#queue.record(entry, "forwardedUs", this.#context.nowUs);
+      this.#queue.record(entry, "announcedUs", this.#context.nowUs);
       this.#countForwards(entry);
     }
   }

@@ -4,13 +4,14 @@
  */
 import { standsAlone } from "../../../protocol/ordering/administration.ts";
 import { leaderOf } from "../../../protocol/ordering/view.ts";
+import type { Candidate, RunningInstance } from "../agreement/running-instance.ts";
 import { overlapUs, type Period } from "../deadlines/period.ts";
 import { SMALL_BYTES } from "../deadlines/timing.ts";
 import type { CoreContext } from "./context.ts";
 import { SLOWNESS_US_MAX } from "./journal-writes.ts";
 import { lowerMedian } from "./median.ts";
-import { BATCH_FETCH_RETRY_US, type Candidate, type RunningInstance } from "./running-instance.ts";
 
+export const BATCH_FETCH_RETRY_US = 200_000;
 /** Disk syncs allowed per instance: a write may wait for the previous one, and a quorum's disks vary in speed. */
 const SYNCS = 3;
 /** Round trips allowed per instance: its own messages, and two consecutive retransmission timeouts of TCP. */
@@ -42,7 +43,7 @@ export function fetchRetryUs(context: CoreContext): number {
 
 /** The median round trip to the other members, which f of them cannot raise above that of a correct one. */
 export function roundTripUs({ view, self, links }: CoreContext): number {
-  // Where members may lie, a missing measurement must not give their own more weight.
+  // In mode bft an unmeasured link counts as 0. Leaving it out could make a faulty member's round trip the median.
   const unknown = view.mode === "bft" ? 0 : [];
   const others = view.members.filter(({ id }) => id !== self);
   return 1_000 * (lowerMedian(others.flatMap(({ id }) => links()?.roundTripMs(id) ?? unknown)) ?? 0);

@@ -4,28 +4,38 @@
  *
  * Invariant: no peer gets the same answer more often than a correct replica would ask for it, because answers are large.
  */
-import type { Digest } from "../../protocol/base/bytes.ts";
-import type { MessageOf } from "../../protocol/ordering/messages.ts";
-import type { ReplicaId } from "../../protocol/ordering/view.ts";
-import type { Synchronization } from "./leader-change/synchronization.ts";
-import type { Ordering } from "./ordering/ordering.ts";
-import type { VoteRecovery } from "./ordering/vote-recovery.ts";
-import type { CoreContext } from "./state/context.ts";
-import type { OfferFacts } from "./state/contract.ts";
-import { BATCH_FETCH_RETRY_US } from "./state/running-instance.ts";
+
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { assert } from "../../../protocol/base/errors.ts";
+import type { MessageOf } from "../../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { AgreementContext } from "./context.ts";
+import type { OfferFacts } from "./effects.ts";
+import type { Ordering } from "./ordering.ts";
+import type { Policy } from "./policy.ts";
+import type { Synchronization } from "./synchronization.ts";
+import type { VoteRecovery } from "./vote-recovery.ts";
 
 const OFFER_INTERVAL_US = 100_000;
 
 export class Serving {
-  readonly #context: CoreContext;
+  readonly #context: AgreementContext;
+  readonly #policy: Policy;
   readonly #ordering: Ordering;
   readonly #voteRecovery: VoteRecovery;
   readonly #synchronization: Synchronization;
   readonly #offeredUs = new Map<ReplicaId, number>();
   readonly #served = new Map<ReplicaId, { readonly digest: Digest; readonly atUs: number }>();
 
-  constructor(context: CoreContext, ordering: Ordering, voteRecovery: VoteRecovery, synchronization: Synchronization) {
+  constructor(
+    context: AgreementContext,
+    policy: Policy,
+    ordering: Ordering,
+    voteRecovery: VoteRecovery,
+    synchronization: Synchronization,
+  ) {
     this.#context = context;
+    this.#policy = policy;
     this.#ordering = ordering;
     this.#voteRecovery = voteRecovery;
     this.#synchronization = synchronization;
@@ -57,10 +67,9 @@ export class Serving {
   }
 
   #mayServe(to: ReplicaId, digest: Digest, bytes: number): boolean {
-    const { nowUs, repeats } = this.#context;
+    const { nowUs } = this.#context;
     const last = this.#served.get(to);
-    if (last?.digest === digest && nowUs - last.atUs < BATCH_FETCH_RETRY_US / 2) return false;
-    if (last?.digest === digest && !repeats.tryAnswer(to, bytes, last.atUs)) return false;
+    if (last?.digest === digest && !this.#policy.mayRepeat("BATCH", to, bytes, last.atUs)) return false;
     this.#served.set(to, { digest, atUs: nowUs });
     return true;
   }
@@ -77,6 +86,7 @@ export class Serving {
     if (nowUs - (this.#offeredUs.get(to) ?? Number.NEGATIVE_INFINITY) < OFFER_INTERVAL_US) return;
     const remembered = this.#voteRecovery.factsFor(to);
     if (!remembered) return;
+    assert(!this.#voteRecovery.forgotten, "a replica with a lost journal answers no recovery query");
     this.#offeredUs.set(to, nowUs);
     this.#context.emit({ type: "offer", to, rootsFrom, facts: { ...this.offerFacts, ...remembered } });
   }

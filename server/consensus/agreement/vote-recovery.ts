@@ -12,17 +12,17 @@
  */
 
 import { EMPTY } from "../../../protocol/base/bytes.ts";
-import type { Batch } from "../../../protocol/ordering/batch.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import { certificateChecks, type SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import { type MessageOf, writeStatement } from "../../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { CoreContext } from "../state/context.ts";
-import type { Listener } from "../state/listener.ts";
-import type { Milestones } from "../state/milestones.ts";
-import { type Regency, reachFrom } from "../state/regency.ts";
-import { type Forgotten, type Start, UNBOUNDED } from "../state/restart.ts";
-import { isNewer } from "../state/selection.ts";
-import { viewAfter } from "./proposal.ts";
+import type { AgreementContext } from "./context.ts";
+import type { AgreementListener } from "./listener.ts";
+import type { Milestones } from "./milestones.ts";
+import { type Regency, reachFrom } from "./regency.ts";
+import { type Forgotten, type Start, UNBOUNDED } from "./restart.ts";
+import type { Candidate } from "./running-instance.ts";
+import { isNewer } from "./selection.ts";
 
 type Offer = MessageOf<"OFFER">;
 type WrittenVote = NonNullable<Offer["yourWrite"]>;
@@ -40,8 +40,8 @@ interface Testimony {
   readonly write: WrittenVote | null;
 }
 
-export class VoteRecovery implements Listener {
-  readonly #context: CoreContext;
+export class VoteRecovery implements AgreementListener {
+  readonly #context: AgreementContext;
   readonly #milestones: Reached;
   readonly #regency: Pick<Regency, "number">;
   readonly #consulted: number;
@@ -56,13 +56,12 @@ export class VoteRecovery implements Listener {
   #bound: { readonly until: number; readonly sinceUs: number } | null = null;
   #heard: boolean;
   #over = false;
-  /** Only known while the journal is lost. */
   #endDecided = false;
   #recoveredIn = 0;
   #journaling = false;
   #askedUs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: CoreContext, milestones: Reached, regency: Pick<Regency, "number">, start: Start) {
+  constructor(context: AgreementContext, milestones: Reached, regency: Pick<Regency, "number">, start: Start) {
     this.#context = context;
     this.#milestones = milestones;
     this.#regency = regency;
@@ -72,6 +71,7 @@ export class VoteRecovery implements Listener {
     this.#horizon = { instance: start.journaledUpTo + ahead, regency: start.regency };
     this.#forgotten = start.forgotten;
     this.#heard = start.hear === 0 && start.forgotten === null;
+    context.holdJournal();
   }
 
   resume(): void {
@@ -136,8 +136,8 @@ export class VoteRecovery implements Listener {
     this.#horizon = { instance: Math.max(horizon.instance, instance), regency: Math.max(horizon.regency, regency) };
   }
 
-  onDecided(_: unknown, batch: Batch): void {
-    if (this.#forgotten && viewAfter(this.#context.crypto, this.#context.view, batch)) this.#endDecided = true;
+  onDecision(_: unknown, { next }: Candidate): void {
+    if (next) this.#endDecided = true;
   }
 
   onViewLink(): void {
@@ -228,6 +228,7 @@ export class VoteRecovery implements Listener {
     }
     const floor = this.#floor;
     if (!this.#forgotten || this.#heard || this.#journaling || floor === null) return;
+    assert(this.#context.holdsJournal, "the journal does not grow before enough members have answered");
     const until = this.#until;
     // An earlier bound in the journal is still true, because this replica has been passive since, and may be lower.
     const forgotten = { until: Math.min(until, this.#forgotten.until ?? until), regency: floor };
@@ -296,10 +297,14 @@ export class VoteRecovery implements Listener {
   /** The record of the installed regency was handed to the journal earlier, so it is on disk first. */
   #remember(until: number, floor: number): void {
     const { view } = this.#context;
+    assert(this.#forgotten && this.#heard, "a recovery ends after its bound is journaled");
+    assert(this.#testimonies.size >= view.rememberers, "a recovery rests on enough answers to this core");
     const wanted = reachFrom(view, floor);
     this.#journaling = true;
     this.#context.journal([{ type: "wanted", view: view.id, regency: wanted }, { type: "remembered" }], () => {
       this.#journaling = false;
+      const isBeyond = this.#regency.number >= floor && this.#milestones.certifiedUpTo > until;
+      assert(isBeyond || this.#context.observes, "a member's new journal is beyond all that it has lost");
       // Members may still report the lost votes, which are not new evidence.
       this.accountFor({ instance: until, regency: floor });
       this.#forgotten = null;
