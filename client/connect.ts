@@ -22,6 +22,7 @@ import {
   type ServiceConnectionOptions,
 } from "./open.ts";
 import type { ServiceProxy } from "./session/service-proxy.ts";
+import { type AdministratorKey, type AdministratorSigner, isIdentity } from "./signers/signer.ts";
 import { wssTransport, wsTransport } from "./transports/transport-ws.ts";
 
 interface Files {
@@ -125,10 +126,12 @@ export function newIdentity(): Identity {
 }
 
 /** Options of `connectAdministration()`. */
-export interface AdministrationConnectOptions
+export interface AdministrationConnectOptions<Key = Identity>
   extends Pick<ConnectServiceOptions, "cluster" | "views" | "viewFile" | "secure"> {
-  /** The administrators' key files, or the keys themselves: at least the cluster's `administratorThreshold`. */
-  readonly administrators: readonly (string | Identity)[];
+  /** The administrators' key files, the keys themselves, or signers: at least the cluster's `administratorThreshold`. */
+  readonly administrators: readonly (string | Key)[];
+  /** The client key that connects if all administrators are signers. Defaults to `client.key` next to the cluster file. */
+  readonly identity?: string | Identity | undefined;
   /** Milliseconds that each call waits for a quorum; 5,000 by default. */
   readonly timeoutMs?: number | undefined;
   /** Replaces the WebSocket transport. */
@@ -145,15 +148,18 @@ export interface AdministrationConnectOptions
  * await administration.close();
  * ```
  */
-export async function connectAdministration(options: AdministrationConnectOptions): Promise<Administration> {
+export async function connectAdministration(
+  options: AdministrationConnectOptions<Identity | AdministratorSigner>,
+): Promise<Administration> {
   const { cluster, administrators, timeoutMs, secure, transport = secure ? wssTransport : wsTransport } = options;
   const file = typeof cluster === "string" ? await readClusterFile(cluster) : cluster;
-  const identities: Identity[] = [];
+  const identities: AdministratorKey[] = [];
   for (const keys of administrators) identities.push(typeof keys === "string" ? await readIdentityFile(keys) : keys);
   const views = viewsFor(options);
   return Administration.open({
     cluster: file,
     administrators: identities,
+    identity: identities.length === 0 || identities.some(isIdentity) ? undefined : (await endsOf(options)).identity,
     crypto: nodeCrypto,
     transport,
     timeoutMs,
@@ -162,12 +168,20 @@ export async function connectAdministration(options: AdministrationConnectOption
 }
 
 /** Options of `connectGovernance()`. */
-export interface GovernanceConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {
+export interface GovernanceConnectOptions extends Omit<AdministrationConnectOptions, "administrators" | "identity"> {
   /** The key file of one administrator or of a client that may read every key, or the keys themselves. */
   readonly identity: string | Identity;
+  /** Signs as the administrator, so that `identity` only connects. An approval needs one signature more than it has steps. */
+  readonly signer?: AdministratorSigner | undefined;
 }
 
-const GOVERNANCE_OPTIONS: Known<GovernanceConnectOptions> = { ...OWN, views: true, timeoutMs: true, transport: true };
+const GOVERNANCE_OPTIONS: Known<GovernanceConnectOptions> = {
+  ...OWN,
+  views: true,
+  timeoutMs: true,
+  transport: true,
+  signer: true,
+};
 
 /**
  * Connects with one key, to create, read, approve and finish proposals. No machine needs the keys of several administrators.
@@ -182,5 +196,5 @@ const GOVERNANCE_OPTIONS: Known<GovernanceConnectOptions> = { ...OWN, views: tru
 export async function connectGovernance(options: GovernanceConnectOptions): Promise<Governance> {
   checkOptions("connectGovernance", options, GOVERNANCE_OPTIONS);
   const { Governance } = await import("./governance/governance.ts");
-  return await Governance.open({ timeoutMs: options.timeoutMs, ...(await endsOf(options)) });
+  return await Governance.open({ timeoutMs: options.timeoutMs, signer: options.signer, ...(await endsOf(options)) });
 }

@@ -58,3 +58,4 @@ export { connectMirror } from "./proofs/connect-mirror-node.ts";
 export { verifyReceipt } from "./proofs/verify-receipt-node.ts";
 
 export * from "./public.ts";
+export type { AdministratorSigner, SignContext } from "./signers/signer.ts";

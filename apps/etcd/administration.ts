@@ -45,6 +45,7 @@ export class ClusterService {
 const MOVE_STATUS: Readonly<Record<string, number>> = {
   REFUSED: status.FAILED_PRECONDITION,
   LEVEL_TOO_LOW: status.FAILED_PRECONDITION,
+  SIGNER_FAILED: status.FAILED_PRECONDITION,
   TIMEOUT: status.FAILED_PRECONDITION,
 };
 

@@ -6,6 +6,7 @@ import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { helpTail } from "../input/globals.ts";
 import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
+import { NO_READER } from "../signers/connecting.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { escaped, prefixJson, printable, tableText, timeText } from "../terminal/text.ts";
 import { ADMIN_KEY_OPTION, administered, administratorFiles } from "../view/administrators.ts";
@@ -49,7 +50,7 @@ async function listOf(invocation: Invocation, adminKey: readonly string[] | unde
     });
   } catch (error) {
     const refused = error instanceof QuorateError && (error.code === "REFUSED" || error.code === "NOT_PERMITTED");
-    if (!refused || adminKey === undefined) throw error;
+    if (!refused || adminKey === undefined || error.detail.reason === NO_READER) throw error;
     // Fall back to the LIST statement, which older releases support. It fails clearly without an administrator's key.
     const list = await administered(invocation, adminKey, (administration) => administration.list());
     return { ...list, names: new Map() };

@@ -91,9 +91,9 @@ function listenOptions({ listen, allowRemote, tlsCert, tlsKey, tlsClientCa }: Et
 
 /** Returns the function that moves the leader. The key files are read now too, so that an unreadable one fails at startup. */
 async function moverOf(io: Io, globals: Globals, adminKey: readonly string[]): Promise<MoveLeader> {
-  const cluster = chooseCluster(globals);
-  await administratorsOf(cluster, adminKey);
-  return (replica) => administered({ globals, io, cluster }, adminKey, (opened) => opened.moveLeader(replica));
+  const caller = { globals, io, cluster: chooseCluster(globals) };
+  await administratorsOf(caller, adminKey);
+  return (replica) => administered(caller, adminKey, (opened) => opened.moveLeader(replica));
 }
 
 /** Omits replicas that do not respond in time. */

@@ -17,6 +17,7 @@ import {
   withWait,
 } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
+import { NO_CLIENTS_WARNING } from "../signers/connecting.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION } from "../view/administrators.ts";
@@ -140,6 +141,7 @@ export function partyChangeCommands(io: Io): Command[] {
 async function changeParties(io: Io, command: Command, change: ProposedChange): Promise<void> {
   const invocation = invocationOf(io, command);
   const options = command.opts<PartyOptions>();
+  if (options.clients === "none") writeErr(io, `warning: ${NO_CLIENTS_WARNING}\n`);
   if (change.type !== "addParty") writeErr(io, await reading(invocation, options, unnamedClientsText));
   await submitChange(invocation, options, { kind: "reviewed", change: () => change });
 }

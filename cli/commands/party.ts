@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import { Command, Option } from "commander";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
+import { isIdentity } from "../../client/signers/signer.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
@@ -22,6 +23,7 @@ import { integerIn } from "../input/numbers.ts";
 import { programWord } from "../input/pasted.ts";
 import { chooseReplicaId } from "../local/member-place.ts";
 import type { NewPartyFolder } from "../party/write-party.ts";
+import { readAdministratorKey } from "../signers/keys.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { partyChangeCommands } from "./party-changes.ts";
@@ -51,6 +53,7 @@ interface PartyInitOptions {
   readonly host: string;
   readonly dir: string;
   readonly basePort: number;
+  readonly adminKey?: string;
   readonly join?: true;
   readonly id?: number;
   readonly replaces?: number;
@@ -74,6 +77,7 @@ function partyInitCommand(io: Io): Command {
         .argParser(integerIn({ min: 1, max: 65_533 }))
         .default(7_000),
     )
+    .option("--admin-key <file>", "public key for ssh-agent or --sign-command; writes admin.pub instead of admin.key")
     .option("--join", "join the running cluster given by --cluster instead of founding one")
     .addOption(id("--id <id>", "id of the new replica (default: the next unused id)"))
     .addOption(id("--replaces <id>", "id of the replica whose address the new one takes over"))
@@ -105,6 +109,11 @@ async function initParty(io: Io, globals: Globals, name: string, options: PartyI
   const format = requireFormat(globals, ["simple", "json"]);
   const { dir, host, basePort, replaces, mirrored } = options;
   const address = { host, clientPort: basePort, peerPort: basePort + 1, adminPort: basePort + 2 };
+  const signer =
+    options.adminKey === undefined ? undefined : await readAdministratorKey({ globals, io }, options.adminKey);
+  if (signer && isIdentity(signer)) throw usageError(`${options.adminKey} is a private key; specify a public key file`);
+  if (!signer && globals.signCommand !== undefined)
+    throw usageError("a signing command needs --admin-key with its public key; without both, admin.key is created");
   let joins: NewPartyFolder["joins"] = null;
   if (options.join) {
     const choice = chooseCluster(globals);
@@ -123,7 +132,7 @@ async function initParty(io: Io, globals: Globals, name: string, options: PartyI
   }
   const { writeParty } = await import("../party/write-party.ts");
   const { PARTY_FILE_SUFFIX, partyNamedKeys } = await import("../../protocol/governance/party-file.ts");
-  const party = await writeParty({ directory: dir, name, address, joins, mirrored });
+  const party = await writeParty({ directory: dir, name, address, joins, mirrored, signer });
   const partyFile = join(dir, name + PARTY_FILE_SUFFIX);
   const [replica, admin, client] = partyNamedKeys(nodeCrypto, party).map(hex);
   const joined = joins && { replica: joins.id, fingerprint: await fingerprintText(joins.clusterFile) };

@@ -13,6 +13,7 @@ import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { PROPOSED_JSON, type ProposeOptions, settingCommand } from "../proposal/options.ts";
 import { type Outcome, submitChange } from "../proposal/submit.ts";
+import { connectingKey } from "../signers/connecting.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
@@ -115,8 +116,8 @@ async function limitsInForce(
   }
   const { askerOf } = await import("../../client/admin/admin-port.ts");
   const { askReplicas } = await import("../../client/admin/replica-status.ts");
-  const [administrator] = await administratorsOf(cluster, adminKey);
-  const asker = askerOf(cluster.file.clusterId, administrator);
+  const caller = { globals, io, cluster };
+  const asker = askerOf(cluster.file.clusterId, await connectingKey(caller, await administratorsOf(caller, adminKey)));
   const answers = await askReplicas(await newestFile(cluster), globals.timeout ?? DEFAULT_TIMEOUT_MS, asker);
   const said = answers.flatMap(({ status }) => status?.history?.most ?? []);
   const { quorum } = await knownView(cluster);

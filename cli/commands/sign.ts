@@ -1,9 +1,10 @@
 /** `kv sign`: adds an administrator's signature to an exported proposal, or to a file of `--sign-only`. */
 
 import { Command } from "commander";
-import { requireAdministrators, signersOf } from "../../client/admin/statements.ts";
+import { requireAdministrators } from "../../client/admin/statements.ts";
 import { type ClusterChoice, knownAddresses } from "../../client/files/known-cluster.ts";
 import { addressesBeside } from "../../client/files/view-file.ts";
+import { signWith } from "../../client/signers/signer.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { countersignList, isSignedList, type SignedAddressList } from "../../protocol/membership/address-list.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
@@ -73,9 +74,9 @@ async function signAddresses(
   if (options.dryRun) return await writeOut(io, text);
   writeErr(io, text);
   if (!options.yes) await ask(io, [`set the addresses of the replicas of view ${view.id}, as listed above`]);
-  const identities = await administratorsOf(cluster, options.adminKey);
-  requireAdministrators(view, identities, { least: 1 });
-  const list = countersignList(nodeCrypto, view, of.list, signersOf(nodeCrypto, identities));
+  const keys = await administratorsOf({ globals, io, cluster }, options.adminKey);
+  requireAdministrators(view, keys, { least: 1 });
+  const list = await signWith(nodeCrypto, keys, (by) => countersignList(nodeCrypto, view, of.list, by));
   writeOrderFile(io, path, view.cluster, { type: "addresses", list });
   if (!isSignedList(nodeCrypto, chain, list, view))
     return await writeVerbatim(io, signatureProgressText(path, view, { ...list, io, globals }));

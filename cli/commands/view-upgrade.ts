@@ -7,6 +7,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { Command, Option } from "commander";
 import type { Network } from "../../client/admin/network.ts";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
+import { readPublicKey } from "../../files/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { encodeStep } from "../../protocol/governance/statements.ts";
@@ -64,7 +65,7 @@ export function upgradeCommand(io: Io): Command {
     .action(async (options: UpgradeOptions) => {
       const invocation = invocationOf(io, command);
       const { globals, format, cluster } = invocation;
-      const identity = options.adminKey?.[0] ?? globals.identity;
+      const identity = options.adminKey?.find((file) => !readPublicKey(file)) ?? globals.identity;
       const network = await networkOf(io, await askerFor({ identity }, cluster));
       await followViews(globals, io, cluster);
       const view = reachedView(await knownAddresses(cluster));
@@ -98,9 +99,11 @@ export function upgradeCommand(io: Io): Command {
         },
         question: `raise the level from ${before} to ${to}, which cannot be undone`,
         async outcome(administration) {
-          for (let level = before + 1; level <= to; level++) {
+          const steps = Array.from({ length: to - before }, (_, at) => encodeStep("upgrade", before + 1 + at));
+          for (const [at, order] of (await administration.prepare(steps)).entries()) {
+            const level = before + 1 + at;
             // A failed request may still have taken effect; check the members' reports.
-            await administration.upgrade(level).catch(async (error: unknown) => {
+            await order().catch(async (error: unknown) => {
               if (!(error instanceof QuorateError) || !(await reached(network, view, { level, timeoutMs })))
                 throw error;
             });

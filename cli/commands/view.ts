@@ -255,7 +255,7 @@ function setAdministratorsCommand(io: Io): Command {
   ])
     .argument(
       "<key...>",
-      "the keys of all administrators: files that kv admin-key wrote or printed (-o json), or 64 hexadecimal digits",
+      "the keys of all administrators: files that kv admin-key wrote or printed (-o json), public key files (OpenSSH, PEM), or 64 hexadecimal digits",
     )
     .addOption(
       new Option("--threshold <n>", "how many administrators must sign a change (default: unchanged)").argParser(

@@ -28,6 +28,9 @@ export interface Globals {
   /** In milliseconds. Undefined unless given, because some commands have a longer default. */
   readonly timeout?: number;
   readonly secure?: boolean;
+  readonly signCommand?: string;
+  /** In milliseconds. */
+  readonly signTimeout?: number;
 }
 
 export function addGlobalOptions(program: Command): void {
@@ -48,11 +51,20 @@ export function addGlobalOptions(program: Command): void {
       "--utf8",
       "write non-ASCII characters in JSON to files and pipes as UTF-8, not as \\u escapes (default: $KV_UTF8)",
     )
+    .option(
+      "--sign-command <command>",
+      "signs its stdin if --admin-key is a public key; runs without a shell (default: $KV_SIGN_COMMAND, else ssh-agent signs)",
+    )
+    .option(
+      "--sign-timeout <duration>",
+      "how long to wait for each signature (default: $KV_SIGN_TIMEOUT, else 2m)",
+      parseDurationMs,
+    )
     .setOptionValueWithSource("output", "simple", "default");
 }
 
 export function variableOf(option: Option): string {
-  return `KV_${option.attributeName().toUpperCase()}`;
+  return `KV_${option.name().replaceAll("-", "_").toUpperCase()}`;
 }
 
 function flagIn(text: string): boolean {

@@ -1,5 +1,6 @@
-/** Public keys in arguments: as hexadecimal digits, or in a file that `kv admin-key` or `kv id` printed. */
+/** Public keys in arguments: as hexadecimal digits, in a file that `kv admin-key` or `kv id` printed, or in a public key file. */
 
+import { publicKeyIn } from "../../files/public-key-file.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -12,7 +13,7 @@ import { readInput } from "./piped-files.ts";
 
 /** The key that a name refers to: a client id or an administrator's key. @throws like `signKeyIn` */
 export function namedKeyIn(path: string): string {
-  const json = readJson(path);
+  const json = readKeyJson(path);
   const { keys } = (JSON.parse(json) ?? {}) as { keys?: unknown };
   if (typeof keys !== "string" || !/^[0-9a-f]{128}$/.test(keys)) return hex(safeKey(path, signKeyOf(json)));
   return hex(clientIdOf(nodeCrypto, publicKeysFrom(fromHex(keys))));
@@ -20,7 +21,7 @@ export function namedKeyIn(path: string): string {
 
 /** @throws CommandExit (usage), QuorateError CONFIG_MISSING */
 export function signKeyIn(name: string): Uint8Array {
-  return safeKey(name, /^[0-9a-fA-F]{64}$/.test(name) ? name : signKeyOf(readJson(name)));
+  return safeKey(name, /^[0-9a-fA-F]{64}$/.test(name) ? name : signKeyOf(readKeyJson(name)));
 }
 
 function safeKey(name: string, text: string | null): Uint8Array {
@@ -42,11 +43,21 @@ function signKeyOf(text: string): string | null {
   return role === "admin" && typeof signKey === "string" && /^[0-9a-f]{64}$/.test(signKey) ? signKey : null;
 }
 
+/** Converts a public key file to what `kv admin-key` prints. */
+function readKeyJson(path: string): string {
+  const bytes = readBytes(path);
+  const key = publicKeyIn(bytes, path);
+  return key ? JSON.stringify({ signKey: hex(key) }) : readJson(path, bytes);
+}
+
 /** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID */
-export function readJson(path: string): string {
-  let bytes: Uint8Array;
+export function readJson(path: string, bytes = readBytes(path)): string {
+  return jsonFileText(bytes, (why) => new QuorateError("CONFIG_INVALID", `${path} ${why}`, { path }));
+}
+
+function readBytes(path: string): Buffer {
   try {
-    bytes = readInput(path);
+    return readInput(path);
   } catch (cause) {
     throw new QuorateError(
       "CONFIG_MISSING",
@@ -55,5 +66,4 @@ export function readJson(path: string): string {
       cause,
     );
   }
-  return jsonFileText(bytes, (why) => new QuorateError("CONFIG_INVALID", `${path} ${why}`, { path }));
 }

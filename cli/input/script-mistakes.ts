@@ -7,7 +7,7 @@ import { takesAnyBytes } from "./exact-arguments.ts";
 import { variableOf } from "./globals.ts";
 
 /** Free text, prefixes, and lists that their commands check or trim. */
-const FREE_TEXT = ["--note", "--read", "--write", "--mirrored", "--from-etcd", "--keys"];
+const FREE_TEXT = ["--note", "--read", "--write", "--mirrored", "--from-etcd", "--keys", "--sign-command"];
 /** An empty value means "none", also if etcdctl's variable is set. */
 const MAY_BE_EMPTY = /^--etcd-/;
 

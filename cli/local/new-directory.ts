@@ -37,7 +37,7 @@ export async function writeDirectory<T>(directory: string, write: (staging: stri
   });
 }
 
-function refuseTaken(target: string): void {
+export function refuseTaken(target: string): void {
   if (isFree(target)) return;
   const todo = "choose another directory with --dir, or remove it if nothing in it is needed";
   throw new QuorateError("DIRECTORY_EXISTS", `${target} already exists; ${todo}`, { directory: target });

@@ -1,5 +1,6 @@
 /** Implements `kv party found`. Everything is checked before the first file is written. */
 import { join } from "node:path";
+import { isPublicKeyFile } from "../../files/public-key-file.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
@@ -19,6 +20,8 @@ import { modeText } from "../cluster/status-text.ts";
 import { type Globals, namedCluster, requireFormat } from "../input/globals.ts";
 import { refuseUnmirrorable } from "../input/mirrored.ts";
 import { programWord } from "../input/pasted.ts";
+import { NO_CLIENTS_WARNING } from "../signers/connecting.ts";
+import { ADMIN_PUBLIC_FILE } from "../signers/keys.ts";
 import { foundable } from "../snapshot/foundable.ts";
 import { withSnapshotFile } from "../snapshot/source.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -59,6 +62,8 @@ async function foundFrom(io: Io, globals: Globals, files: readonly string[], opt
   const quota = settings.quotaBytes ?? old?.contents.rules?.quotas.find(({ party }) => party === EVERY_PARTY)?.bytes;
   if (quota === undefined && settings.level >= SINCE.rules && settings.clients !== "open")
     warnings.push("there is no default quota, so one party can fill every replica's disk and memory; add --quota SIZE");
+  if (settings.clients === "none" && isPublicKeyFile(join(directory, ADMIN_PUBLIC_FILE)))
+    warnings.push(`${NO_CLIENTS_WARNING}; if no party has an admin.key, the cluster can never be changed`);
   if (format === "json") {
     const founded = { directory, cluster: join(directory, "cluster.json"), fingerprint, clusterId: file.clusterId };
     const about = { written, replica, parties: rows, settings, warnings, ...(old && refoundingJson(old)) };

@@ -4,12 +4,13 @@
  */
 
 import { requireAdministrators } from "../../client/admin/statements.ts";
-import type { Governance } from "../../client/governance/governance.ts";
-import { effectLines, type Review, requireApprovable, stepLines } from "../../client/governance/review.ts";
+import { effectLines, requireApprovable, stepLines } from "../../client/governance/review.ts";
 import type { ProposedChange } from "../../client/governance/steps.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
+import type { SignedStatement } from "../../protocol/ordering/administration.ts";
+import { refuseOwnRevocation } from "../signers/connecting.ts";
 import { writeErr, writeOut, writeReport } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { governed, type Invocation, reading } from "./connection.ts";
@@ -25,11 +26,13 @@ export async function reviewAndApply(
   options: ProposeOptions,
   change: ProposedChange,
 ): Promise<void> {
-  const { io, cluster, format } = invocation;
-  const administrators = await administratorsOf(cluster, options.adminKey);
-  const { steps, review } = await governed(invocation, administrators[0], (governance) => {
+  const { io, format } = invocation;
+  const administrators = await administratorsOf(invocation, options.adminKey);
+  const { steps, review } = await governed(invocation, administrators, async (governance, identity) => {
     if (!options.dryRun) requireAdministrators(governance.view, administrators);
-    return planned(governance, change);
+    const { steps, context } = await governance.plan(change);
+    if (!options.dryRun && !administrators.includes(identity)) refuseOwnRevocation(identity, steps, context.names);
+    return { steps, review: await reviewOfSteps(steps, context) };
   });
   const { warnings } = review;
   const json = { steps: review.steps, effects: review.effects, ...(warnings.length > 0 ? { warnings } : {}) };
@@ -43,11 +46,20 @@ export async function reviewAndApply(
     asks: change.type !== "name" && (Boolean(io.stdin.isTTY) || steps[0]?.type !== "apply"),
   });
   await withSigning(invocation, options, async (signing) => {
+    const { administration } = signing;
+    const signed: SignedStatement[] = [];
     for (const [index, step] of steps.entries()) {
-      await applyStep(signing, step).catch((error: unknown) => {
+      if (step.type === "invite") continue;
+      try {
+        // Only the first step can need a READY, so the others can be signed with it.
+        const ahead = administration.hasSigner ? steps.slice(index + 1) : [];
+        const complete = await completeStep(signing, step, 1 + ahead.length);
+        if (signed.length === 0) signed.push(...(await administration.signAll([complete, ...ahead])));
+        await administration.order(signed.shift() as SignedStatement);
+      } catch (error) {
         if (index > 1) writeErr(io, `kv: the steps before step ${index + 1} were applied\n`);
         throw error;
-      });
+      }
     }
   });
   await writeOut(
@@ -58,15 +70,10 @@ export async function reviewAndApply(
   );
 }
 
-async function planned(governance: Governance, change: ProposedChange): Promise<{ steps: Step[]; review: Review }> {
-  const { steps, context } = await governance.plan(change);
-  return { steps, review: await reviewOfSteps(steps, context) };
-}
-
-async function applyStep(signing: Signing, step: Step): Promise<void> {
+/** Checks a change of the view again, and adds its READY. */
+async function completeStep(signing: Signing, step: Step, later: number): Promise<Step> {
   const { invocation, options, administration } = signing;
-  if (step.type === "invite") return;
-  if (step.type !== "reconfigure") return void (await administration.order(administration.sign(step)));
+  if (step.type !== "reconfigure") return step;
   const { expected, change } = decodeReconfiguration(step.body);
   const replan = async (): Promise<void> => {
     if (administration.view.digest === expected) return;
@@ -74,8 +81,8 @@ async function applyStep(signing: Signing, step: Step): Promise<void> {
     throw new QuorateError("REFUSED", message, { reason: "OTHER_VIEW" });
   };
   await replan();
-  const ready = await awaitReady(signing, change, { replan });
+  const ready = await awaitReady(signing, change, { replan, later });
   if ("ready" in ready || ready.type === "setF")
     await requireConsentToStop(invocation, options, await signing.absence(ready, { justReady: true }));
-  await administration.order(administration.signChange(ready));
+  return administration.stepOf(ready);
 }

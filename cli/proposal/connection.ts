@@ -3,12 +3,15 @@
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Command } from "commander";
-import { readIdentityFile } from "../../client/files/identity-file.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import type { Governance } from "../../client/governance/governance.ts";
+import type { AdministratorKey } from "../../client/signers/signer.ts";
+import { isPublicKeyFile } from "../../files/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { chooseCluster, type Globals, globalsOf, requireFormat } from "../input/globals.ts";
+import { withConnection } from "../signers/connecting.ts";
+import { ADMIN_PUBLIC_FILE, readAdministratorKey } from "../signers/keys.ts";
 import type { Format, Io } from "../terminal/io.ts";
 import { sessionOptionsOf } from "../view/administrators.ts";
 
@@ -30,18 +33,15 @@ export function invocationOf(io: Io, command: Command, formats: readonly Format[
   return { io, globals, format, cluster: chooseCluster(globals) };
 }
 
+/** The first key signs; `identity` is the one that connects. */
 export async function governed<T>(
   invocation: Invocation,
-  identity: Identity,
-  use: (governance: Governance) => Promise<T>,
+  keys: readonly AdministratorKey[],
+  use: (governance: Governance, identity: Identity) => Promise<T>,
 ): Promise<T> {
   const { Governance } = await import("../../client/governance/governance.ts");
-  const governance = await Governance.open({ ...(await sessionOptionsOf(invocation)), identity });
-  try {
-    return await use(governance);
-  } finally {
-    await governance.close();
-  }
+  const session = { ...(await sessionOptionsOf(invocation)), signer: keys[0] };
+  return await withConnection(invocation, keys, (identity) => Governance.open({ ...session, identity }), use);
 }
 
 /** Connects for operations that need no signature. A client that may read everything is enough, so admin.key can be offline or outdated. */
@@ -50,14 +50,16 @@ export async function reading<T>(
   { adminKey }: { readonly adminKey?: readonly string[] | undefined },
   use: (governance: Governance, identity: Identity) => Promise<T>,
 ): Promise<T> {
-  const beside = ["admin.key", "client.key"].map((name) => join(dirname(invocation.cluster.path), name));
+  const at = (name: string): string => join(dirname(invocation.cluster.path), name);
+  // A public key connects with client.key too, and explains a refusal.
+  const beside = ["admin.key", isPublicKeyFile(at(ADMIN_PUBLIC_FILE)) ? ADMIN_PUBLIC_FILE : "client.key"].map(at);
   const named = adminKey?.[0] ?? invocation.globals.identity;
   const paths = named === undefined ? beside.filter((file) => existsSync(file)) : [named];
   for (const path of paths) {
-    const identity = await readIdentityFile(path);
+    const key = await readAdministratorKey(invocation, path);
     let connected = false;
     try {
-      return await governed(invocation, identity, (governance) => {
+      return await governed(invocation, [key], (governance, identity) => {
         connected = true;
         return use(governance, identity);
       });

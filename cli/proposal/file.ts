@@ -65,7 +65,7 @@ export async function signProposalFile(
   { path, bytes }: { readonly path: string; readonly bytes: Uint8Array },
   options: ProposeOptions,
 ): Promise<void> {
-  const { io, format, cluster } = invocation;
+  const { io, format } = invocation;
   const read = await reviewedFile(invocation, path, bytes);
   const { review } = read;
   const unknown = [
@@ -77,12 +77,11 @@ export async function signProposalFile(
   if (options.dryRun) return await printReview(invocation, text, { review });
   writeReport(io, "stderr", text);
   requireApprovable(review, options);
-  const administrators = await administratorsOf(cluster, options.adminKey);
+  const administrators = await administratorsOf(invocation, options.adminKey);
   if (!options.yes) await ask(io, summaryLines(review, null), { question: APPROVE });
-  const file = administrators.reduce(
-    (signed, administrator) => withApproval(nodeCrypto, signed, { administrator, nowMs: Date.now() }),
-    read.file,
-  );
+  let { file } = read;
+  for (const administrator of administrators)
+    file = await withApproval(nodeCrypto, file, { administrator, nowMs: Date.now() });
   writeOutput(io, path, proposalFileText(file));
   const [signatures, needed] = [file.approvers.length, file.chain.newest.administratorThreshold];
   const lines = [

@@ -1,5 +1,6 @@
 /** A membership change without a proposal: shows the plan, asks, waits until the replica is ready, and signs. */
 
+import { explainRefusal } from "../../client/admin/administration.ts";
 import { type Plan, planOf } from "../../client/governance/plan.ts";
 import type { Finding } from "../../client/governance/review.ts";
 import { changeOf, type MembershipChange, stepsOf } from "../../client/governance/steps.ts";
@@ -56,17 +57,21 @@ export async function changeMembership(signing: Signing, wanted: (view: View) =>
   const canInvite = (adminKey?.length ?? 1) >= administration.view.administratorThreshold;
   if (signOnly !== undefined && "member" in change && !canInvite && !(await isReady(signing, change, replan))) {
     writeErr(io, TWO_ROUNDS);
-    const invitation = administration.sign(encodeStep("invite", change.member));
+    const invitation = await administration.sign(encodeStep("invite", change.member));
     return await writeStatementFile(invocation, signOnly, administration.view, invitation);
   }
-  if (names.length > 0) await orderSteps(invocation, adminKey, names);
-  const ready = await awaitReady(signing, change, { replan });
+  if (names.length > 0 && !administration.hasSigner) await orderSteps(invocation, adminKey, names);
+  const ready = await awaitReady(signing, change, { replan, later: names.length + 1 });
   if ("ready" in ready || ready.type === "setF")
     await requireConsentToStop(invocation, options, await signing.absence(ready, { justReady: true }));
   await replan();
   // Unless the change carries a READY, rebuild it, because its defaults depend on the current view.
-  const signed = administration.signChange("ready" in ready ? ready : current());
+  const step = administration.stepOf("ready" in ready ? ready : current());
+  const signedNames = await administration.signAll(administration.hasSigner ? names : [], 1);
+  const signed = await administration.sign(step);
   if (signOnly !== undefined) return await writeStatementFile(invocation, signOnly, administration.view, signed);
+  for (const name of signedNames)
+    await administration.order(name).catch((error: unknown) => Promise.reject(explainRefusal(name, error)));
   const next = await administration.order(signed);
   await writeOut(io, format === "json" ? planJson(plan, true, warnings) : appliedText(next, format));
 }

@@ -5,12 +5,14 @@ import { askingOver } from "../../client/admin/member-ports.ts";
 import { MemberRequests } from "../../client/admin/member-requests.ts";
 import type { Network } from "../../client/admin/network.ts";
 import { readiness } from "../../client/admin/readiness.ts";
-import { areAdministrators, signersOf } from "../../client/admin/statements.ts";
+import { areAdministrators } from "../../client/admin/statements.ts";
 import { ViewAdministration } from "../../client/admin/view-administration.ts";
 import { systemClock } from "../../client/base/clock.ts";
 import { knownView } from "../../client/files/known-cluster.ts";
 import { absenceWarnings, leaderMoveWarnings } from "../../client/governance/absence.ts";
 import type { Finding } from "../../client/governance/review.ts";
+import { signWith } from "../../client/signers/signer.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { encodeStep } from "../../protocol/governance/statements.ts";
@@ -20,6 +22,7 @@ import { encodeSignedStatement, type SignedStatement, signStatement } from "../.
 import { type Member, memberOf } from "../../protocol/ordering/view.ts";
 import { networkOf } from "../cluster/session.ts";
 import { recoveryText } from "../cluster/status-text.ts";
+import { withConnection } from "../signers/connecting.ts";
 import { waitingLines } from "../terminal/progress.ts";
 import { administratorsOf, sessionOptionsOf } from "../view/administrators.ts";
 import { askStatus, requireLevel } from "../view/levels.ts";
@@ -50,28 +53,25 @@ export async function withSigning<T>(
   const { io, cluster } = invocation;
   const partial = options.signOnly !== undefined;
   const validMs = options.validFor ?? (partial ? SIGN_ONLY_VALID_MS : VALID_MS);
-  const administrators = await administratorsOf(cluster, options.adminKey);
-  const network = await networkOf(io, askerOf(cluster.file.clusterId, administrators[0]));
+  const administrators = await administratorsOf(invocation, options.adminKey);
   const session = await sessionOptionsOf(invocation);
-  const administration = await ViewAdministration.open({ ...session, administrators, validMs, partial });
-  const clock = systemClock();
-  const members = new MemberRequests({
-    ...session,
-    clock,
-    cluster: administration.view.cluster,
-    identity: administrators[0],
+  const open = (identity: Identity) =>
+    ViewAdministration.open({ ...session, administrators, identity, validMs, partial });
+  return await withConnection(invocation, administrators, open, async (administration, identity) => {
+    const network = await networkOf(io, askerOf(cluster.file.clusterId, identity));
+    const clock = systemClock();
+    const members = new MemberRequests({ ...session, clock, cluster: administration.view.cluster, identity });
+    const sources = { crypto: nodeCrypto, clock, members, known: () => administration.known };
+    const absence: Signing["absence"] = (change, more) =>
+      change === "move"
+        ? leaderMoveWarnings(sources)
+        : absenceWarnings(sources, [{ expected: administration.view.digest, change, ...more }]);
+    try {
+      return await use({ invocation, options, administration, network, absence });
+    } finally {
+      members.close();
+    }
   });
-  const sources = { crypto: nodeCrypto, clock, members, known: () => administration.known };
-  const absence: Signing["absence"] = (change, more) =>
-    change === "move"
-      ? leaderMoveWarnings(sources)
-      : absenceWarnings(sources, [{ expected: administration.view.digest, change, ...more }]);
-  try {
-    return await use({ invocation, options, administration, network, absence });
-  } finally {
-    members.close();
-    await administration.close();
-  }
 }
 
 /** Works offline if the keys belong to administrators of the newest known view. @throws QuorateError NOT_ADMINISTRATOR */
@@ -81,14 +81,14 @@ export async function signToFile(
   file: string,
   step: Step,
 ): Promise<void> {
-  const identities = await administratorsOf(invocation.cluster, options.adminKey);
+  const keys = await administratorsOf(invocation, options.adminKey);
   const known = await knownView(invocation.cluster);
-  const view = areAdministrators(known, identities)
+  const view = areAdministrators(known, keys)
     ? known
     : await withSigning(invocation, options, ({ administration }) => administration.view);
   const nowMs = Date.now();
   const times = { number: nowMs * 1_000, notAfterMs: nowMs + (options.validFor ?? SIGN_ONLY_VALID_MS) };
-  const signed = signStatement(view.cluster, { ...step, ...times }, signersOf(nodeCrypto, identities));
+  const signed = await signWith(nodeCrypto, keys, (by) => signStatement(view.cluster, { ...step, ...times }, by));
   await writeStatementFile(invocation, file, view, signed);
 }
 
@@ -98,19 +98,28 @@ interface Waiting {
   /** A pre-signed invitation, or null to send none. With a pre-signed one, any READY is accepted, because the change is signed later. */
   readonly invitation?: SignedStatement | null;
   readonly waitMs?: number;
+  /** How many steps will be signed after the invitation. */
+  readonly later?: number;
 }
 
 /** Returns the change with its READY, if it needs one. @throws QuorateError TIMEOUT */
 export async function awaitReady(
   { invocation, options, administration, network }: Signing,
   change: Change,
-  { replan, invitation, waitMs }: Waiting,
+  { replan, invitation, waitMs, later }: Waiting,
 ): Promise<Change> {
   if (!("ready" in change)) return change;
-  const invite = (member: Member): Uint8Array | null =>
-    change.type === "rotateKey" || invitation === null
-      ? null
-      : encodeSignedStatement(invitation ?? administration.sign(encodeStep("invite", member)));
+  let signed = invitation;
+  let renewAtMs = invitation ? Number.POSITIVE_INFINITY : 0;
+  const invite = async (member: Member): Promise<Uint8Array | null> => {
+    if (change.type === "rotateKey" || invitation === null) return null;
+    if (!signed || Date.now() >= renewAtMs) {
+      // Each signature may need a confirmation, so a signer renews the invitation only shortly before it expires.
+      if (administration.hasSigner) renewAtMs = Date.now() + 0.9 * (options.validFor ?? VALID_MS);
+      signed = await administration.sign(encodeStep("invite", member), later);
+    }
+    return encodeSignedStatement(signed);
+  };
   const line = waitingLines(invocation.io);
   const waiting = readiness({
     clock: systemClock(),
@@ -130,7 +139,7 @@ export async function awaitReady(
       const reached = reachedView(administration.known);
       const at = memberOf(reached, member.id) ?? member;
       await requireLevel(network, reached, at);
-      return { view: reached, member, at, invitation: invite(member) };
+      return { view: reached, member, at, invitation: await invite(member) };
     },
     accepts: (ready) => Boolean(invitation) || administration.accepts({ ...change, ready }),
     waitMs: waitMs ?? options.wait,

@@ -46,7 +46,7 @@ export async function signStatementFile(
     }
     const summary = (): Promise<string[]> => summaryOf(review, () => reading(invocation, options, presentAccess));
     await requireConsent(invocation, options, { warnings, summary });
-    const signed = administration.countersigned(statement);
+    const signed = await administration.countersigned(statement);
     writeOrderFile(io, path, view.cluster, { type: "statement", signed });
     if (signed.signatures.length < view.administratorThreshold) {
       return await writeVerbatim(io, signatureProgressText(path, view, { ...signed, io, globals }));

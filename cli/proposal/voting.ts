@@ -10,6 +10,7 @@ import { isOpen } from "../../client/governance/progress.ts";
 import type { ProposalInfo } from "../../client/governance/proposal-info.ts";
 import { type Finding, type Review, requireApprovable } from "../../client/governance/review.ts";
 import type { ProposedChange } from "../../client/governance/steps.ts";
+import type { AdministratorKey } from "../../client/signers/signer.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
@@ -44,8 +45,8 @@ export async function propose(
   changeIn: (view: View) => ProposedChange | Promise<ProposedChange>,
 ): Promise<void> {
   const { io } = invocation;
-  const [identity, ...others] = await administratorsOf(invocation.cluster, options.adminKey);
-  await governed(invocation, identity, async (governance) => {
+  const [key, ...others] = await administratorsOf(invocation, options.adminKey);
+  await governed(invocation, [key, ...others], async (governance, identity) => {
     const voting = { invocation, governance, identity, options };
     const confirm = async (review: Review): Promise<void> => {
       await requireReleases(voting, review);
@@ -80,8 +81,8 @@ export async function approveProposal(invocation: Invocation, id: string, option
     const why = "because an attacker can create two proposals whose ids start with the same digits";
     throw usageError(`--yes needs all 64 digits of the id, ${why}; kv proposal show prints them`);
   }
-  const [identity, ...others] = await administratorsOf(invocation.cluster, options.adminKey);
-  await governed(invocation, identity, async (governance) => {
+  const [key, ...others] = await administratorsOf(invocation, options.adminKey);
+  await governed(invocation, [key, ...others], async (governance, identity) => {
     const voting = { invocation, governance, identity, options };
     const found = await governance.get(id);
     if (found.state === "done") return await printStanding(invocation, found);
@@ -102,11 +103,17 @@ export async function approveProposal(invocation: Invocation, id: string, option
 }
 
 /** Approves with the user's other keys; the review was already shown. */
-async function approvedBy(keys: readonly Identity[], voting: Voting, first: ProposalInfo): Promise<ProposalInfo> {
+async function approvedBy(
+  keys: readonly AdministratorKey[],
+  voting: Voting,
+  first: ProposalInfo,
+): Promise<ProposalInfo> {
   const { force } = voting.options;
   let info = first;
   for (const key of keys) {
-    info = await governed(voting.invocation, key, (other) => other.approve(first.id, { force, finish: false }));
+    info = await governed(voting.invocation, [key, voting.identity], (other) =>
+      other.approve(first.id, { force, finish: false }),
+    );
   }
   return info;
 }

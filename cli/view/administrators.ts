@@ -7,53 +7,53 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { AdminSessionOptions } from "../../client/admin/admin-session.ts";
 import type { Administration } from "../../client/admin/administration.ts";
-import { readIdentityFile } from "../../client/files/identity-file.ts";
 import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
+import type { AdministratorKey } from "../../client/signers/signer.ts";
+import { isPublicKeyFile } from "../../files/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { networkOf } from "../cluster/session.ts";
-import { DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
-import type { Io } from "../terminal/io.ts";
+import { DEFAULT_TIMEOUT_MS } from "../input/globals.ts";
+import { type Caller, refuseOwnRevocation, withConnection } from "../signers/connecting.ts";
+import { ADMIN_PUBLIC_FILE, readAdministratorKey } from "../signers/keys.ts";
 
 export const ADMIN_KEY_OPTION = [
   "--admin-key <file...>",
-  "administrators' key files (default: admin.key next to the cluster file)",
+  "administrators' key files, or public keys for ssh-agent or --sign-command (default: admin.key or admin.pub next to the cluster file)",
 ] as const;
 export const SIGN_ONLY_OPTION = [
   "--sign-only <file>",
   "write the change to this file instead of applying it, so that other administrators can sign it with kv sign",
 ] as const;
 
+type AdministratorKeys = [AdministratorKey, ...AdministratorKey[]];
+
 const besideOf = (cluster: ClusterChoice): string => join(dirname(cluster.path), "admin.key");
 
-/** The files of `--admin-key`, else admin.key next to the cluster file. Undefined if there is neither. */
+/** The files of `--admin-key`, else admin.key or admin.pub next to the cluster file. Undefined if there is none. */
 export function administratorFiles(
   cluster: ClusterChoice,
   named: readonly string[] | undefined,
 ): readonly string[] | undefined {
-  return named ?? (existsSync(besideOf(cluster)) ? [besideOf(cluster)] : undefined);
+  if (named || existsSync(besideOf(cluster))) return named ?? [besideOf(cluster)];
+  const path = join(dirname(cluster.path), ADMIN_PUBLIC_FILE);
+  return isPublicKeyFile(path) ? [path] : undefined;
 }
 
 /** @throws QuorateError KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID */
 export async function administratorsOf(
-  cluster: ClusterChoice,
+  caller: Caller,
   named: readonly string[] | undefined,
-): Promise<[Identity, ...Identity[]]> {
-  const files = administratorFiles(cluster, named);
+): Promise<AdministratorKeys> {
+  const files = administratorFiles(caller.cluster, named);
   if (files === undefined) {
-    const beside = besideOf(cluster);
+    const beside = besideOf(caller.cluster);
     const message = `there is no administrator key ${beside}; specify key files with --admin-key`;
     throw new QuorateError("KEY_FILE_UNREADABLE", message, { path: beside });
   }
-  return (await Promise.all(files.map(readIdentityFile))) as [Identity, ...Identity[]];
-}
-
-interface Caller {
-  readonly globals: Globals;
-  readonly io: Io;
-  readonly cluster: ClusterChoice;
+  return (await Promise.all(files.map((file) => readAdministratorKey(caller, file)))) as AdministratorKeys;
 }
 
 export async function sessionOptionsOf({ globals, io, cluster }: Caller): Promise<AdminSessionOptions> {
@@ -66,19 +66,19 @@ export async function sessionOptionsOf({ globals, io, cluster }: Caller): Promis
   };
 }
 
+/** `client` is the key that connects in place of signers, if any. */
 export async function administered<T>(
   caller: Caller,
   adminKey: readonly string[] | undefined,
-  use: (administration: Administration) => T | Promise<T>,
+  use: (administration: Administration, client: Identity | null) => T | Promise<T>,
 ): Promise<T> {
-  const administrators = await administratorsOf(caller.cluster, adminKey);
+  const administrators = await administratorsOf(caller, adminKey);
   const { Administration } = await import("../../client/admin/administration.ts");
-  const administration = await Administration.open({ ...(await sessionOptionsOf(caller)), administrators });
-  try {
-    return await use(administration);
-  } finally {
-    await administration.close();
-  }
+  const session = await sessionOptionsOf(caller);
+  const open = (identity: Identity) => Administration.open({ ...session, administrators, identity });
+  return await withConnection(caller, administrators, open, (opened, identity) =>
+    use(opened, administrators.includes(identity) ? null : identity),
+  );
 }
 
 export function orderSteps(
@@ -86,7 +86,8 @@ export function orderSteps(
   adminKey: readonly string[] | undefined,
   steps: readonly Step[],
 ): Promise<void> {
-  return administered(caller, adminKey, async (administration) => {
-    for (const step of steps) await administration.order(step);
+  return administered(caller, adminKey, async (administration, client) => {
+    if (client) refuseOwnRevocation(client, steps);
+    for (const order of await administration.prepare(steps)) await order();
   });
 }

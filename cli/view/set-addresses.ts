@@ -4,14 +4,14 @@
  */
 
 import { Command, Option } from "commander";
-import { requireAdministrators, signersOf } from "../../client/admin/statements.ts";
+import { requireAdministrators } from "../../client/admin/statements.ts";
 import { type ClusterChoice, knownAddresses, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { addressesBeside } from "../../client/files/view-file.ts";
+import { type AdministratorKey, signWith } from "../../client/signers/signer.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostFault } from "../../protocol/config/host-name.ts";
-import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import {
   encodeAddressFile,
@@ -79,9 +79,12 @@ export function setAddressesCommand(io: Io): Command {
       await followViews(globals, io, cluster);
       const known = await knownAddresses(cluster);
       const { adminKey, dryRun, signOnly } = options;
-      const administrators = await administratorsOf(cluster, adminKey);
+      const administrators = await administratorsOf({ globals, io, cluster }, adminKey);
       const partial = signOnly !== undefined;
-      const list = signedList(known, addressesOf(known, places), { administrators, partial });
+      const unsigned = listToSign(known, addressesOf(known, places), { administrators, partial });
+      const list = await signWith(nodeCrypto, dryRun ? [] : administrators, (by) =>
+        signAddressList(known.chain.genesis.cluster, unsigned, by),
+      );
       const file = dryRun ? null : (signOnly ?? addressesBeside(cluster.path));
       if (file !== null) await write(io, file, { known, list, cluster, partial });
       const { view, number, addresses } = list;
@@ -119,10 +122,10 @@ export async function putInForce(cluster: ClusterChoice, chain: ViewChain, list:
 }
 
 /** @throws QuorateError NOT_ADMINISTRATOR */
-function signedList(
+function listToSign(
   { chain, list: before }: KnownAddresses,
   addresses: readonly (Address & { id: ReplicaId })[],
-  { administrators, partial }: { readonly administrators: readonly Identity[]; readonly partial: boolean },
+  { administrators, partial }: { readonly administrators: readonly AdministratorKey[]; readonly partial: boolean },
 ) {
   const view = chain.newest;
   const next = before?.view === view.id ? before.number + 1 : 0;
@@ -137,8 +140,7 @@ function signedList(
     const message = `${need} of the cluster's administrators must sign; keys given: ${have}; ${todo}`;
     throw new QuorateError("NOT_ADMINISTRATOR", message, { have, need });
   }
-  const unsigned = { view: view.id, viewDigest: view.digest, number, addresses };
-  return signAddressList(view.cluster, unsigned, signersOf(nodeCrypto, administrators));
+  return { view: view.id, viewDigest: view.digest, number, addresses };
 }
 
 /** The named addresses, and those of an earlier list that still apply. @throws CommandExit (usage) */

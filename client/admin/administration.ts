@@ -12,7 +12,7 @@ import { isName, JOINT_WRITER_ID, NAME_RULE } from "../../protocol/governance/na
 import type { Step } from "../../protocol/governance/proposal.ts";
 import type { RuleKind } from "../../protocol/governance/rules.ts";
 import { encodeStep, STATEMENTS } from "../../protocol/governance/statements.ts";
-import type { Statement } from "../../protocol/ordering/administration.ts";
+import type { SignedStatement, Statement } from "../../protocol/ordering/administration.ts";
 import { signStatement } from "../../protocol/ordering/administration.ts";
 import { decodeListingPage, type ListedClient, type Listing } from "../../protocol/ordering/grants.ts";
 import { moveFault } from "../../protocol/ordering/move.ts";
@@ -22,11 +22,14 @@ import type { CallOptions, HistoryLimits, Key } from "../base/kv-types.ts";
 import type { Clock } from "../base/ports.ts";
 import { levelTooLow, unexpected } from "../base/results.ts";
 import type { Session } from "../session/session.ts";
+import { type AdministratorKey, isIdentity, signWith } from "../signers/signer.ts";
 import { type AdminSession, type AdminSessionOptions, openAdminSession } from "./admin-session.ts";
-import { areAdministrators, requireAdministrators, signersOf, submitStatement } from "./statements.ts";
+import { areAdministrators, requireAdministrators, submitStatement } from "./statements.ts";
 
 /** A statement is valid for the call's timeout plus this long, in cluster time. */
 const VALID_MS = 60_000;
+/** Added for signers, which may wait for a person. */
+const SIGNING_MS = 10 * 60_000;
 const ATTEMPTS_MAX = 8;
 /** How often `moveLeader` polls for the new leader. */
 const LOOK_MS = 5;
@@ -100,8 +103,10 @@ export interface LeaderMove {
 }
 
 export interface AdministrationOptions extends AdminSessionOptions {
-  /** At least `administratorThreshold` keys. The client connects with the first. */
-  readonly administrators: readonly Identity[];
+  /** At least `administratorThreshold` keys. */
+  readonly administrators: readonly AdministratorKey[];
+  /** The key that connects; by default the first administrator that is not a signer. */
+  readonly identity?: Identity | undefined;
 }
 
 /** A connection that uses administrators' keys to grant rights and change settings. Open it with `connectAdministration`. */
@@ -110,12 +115,16 @@ export class Administration implements AsyncDisposable {
   readonly #session: Session;
   readonly #timeoutMs: number;
   readonly #clock: Clock;
+  readonly #hasSigner: boolean;
+  /** The LIST that asks for the highest number. It is reused, to save signatures. */
+  #probe: SignedStatement | undefined;
 
   private constructor(options: AdministrationOptions, { session, clock, timeoutMs }: AdminSession) {
     this.#options = options;
     this.#session = session;
     this.#timeoutMs = timeoutMs;
     this.#clock = clock;
+    this.#hasSigner = !options.administrators.every(isIdentity);
   }
 
   /**
@@ -124,9 +133,9 @@ export class Administration implements AsyncDisposable {
    *   `connect`
    */
   static async open(options: AdministrationOptions): Promise<Administration> {
-    const { administrators } = options;
-    const opened = await openAdminSession(options, administrators[0], {
-      suffices: (view) => areAdministrators(view, administrators),
+    const { administrators, identity = administrators.find(isIdentity) } = options;
+    const opened = await openAdminSession(options, identity, {
+      suffices: (view) => administrators.every(isIdentity) && areAdministrators(view, administrators),
       requireKeys: (view, cause) => requireAdministrators(view, administrators, { least: 1, cause }),
     });
     return new Administration(options, opened);
@@ -186,10 +195,10 @@ export class Administration implements AsyncDisposable {
    */
   async changeHistory(next: () => Promise<HistoryLimits>): Promise<HistoryLimits> {
     for (let attempt = 1; ; attempt++) {
-      const { number } = await this.#page(LAST_ID, {});
+      const number = await this.#highest({}, 1);
       const limits = await next();
       try {
-        await this.#submit({ ...historyStep(limits), number: number + 1 }, {});
+        await this.#submit(await this.#sign({ ...historyStep(limits), number: number + 1 }, {}), {});
         return limits;
       } catch (error) {
         if (!(error instanceof QuorateError && error.code === "BUSY") || attempt === ATTEMPTS_MAX) throw error;
@@ -236,7 +245,7 @@ export class Administration implements AsyncDisposable {
   async moveLeader(replica: number, options: CallOptions = {}): Promise<LeaderMove> {
     const step = moveStep(replica);
     const { timeoutMs = this.#timeoutMs, signal } = options;
-    await this.#page(LAST_ID, options);
+    await this.#highest(options, 1);
     const fault = moveFault(this.#session.chain.newest, replica);
     if (fault !== null) throw new QuorateError("REFUSED", fault);
     const previous = this.#session.leader;
@@ -246,7 +255,7 @@ export class Administration implements AsyncDisposable {
       await pause(this.#clock, LOOK_MS, signal);
     }
     // Only an ordered request proves that the new leader works.
-    await this.#page(LAST_ID, options);
+    await this.#highest(options, 0);
     const { leader } = this.#session;
     if (leader === replica) return { previous, leader };
     const now = leader === null ? "" : `, and replica ${leader} leads`;
@@ -262,7 +271,7 @@ export class Administration implements AsyncDisposable {
     const clients: ClientRights[] = [];
     let after: string | null = null;
     for (;;) {
-      const page: Listing = await this.#page(after, options);
+      const page: Listing = await this.#page(await this.#sign(listFrom(after), options), options);
       for (const client of page.clients) clients.push(clientRightsOf(client, page.nowMs));
       if (page.next === null) return { open: page.open, clients };
       after = latin1(page.next);
@@ -283,8 +292,15 @@ export class Administration implements AsyncDisposable {
     return this.close();
   }
 
-  async #page(after: string | null, options: CallOptions): Promise<Listing> {
-    const result = await this.#submit({ ...encodeStep("list", after), number: 0 }, options);
+  /** `later` counts the statements that the caller will sign next. */
+  async #highest(options: CallOptions, later: number): Promise<number> {
+    if (!this.#hasSigner || !this.#probe || this.#probe.notAfterMs < this.nowMs + VALID_MS)
+      this.#probe = await this.#sign(listFrom(LAST_ID), options, later);
+    return (await this.#page(this.#probe, options)).number;
+  }
+
+  async #page(list: SignedStatement, options: CallOptions): Promise<Listing> {
+    const result = await this.#submit(list, options);
     if (result.type !== "listed") throw unexpected(`"${result.type}" to a list`);
     const page = decoded(() => decodeListingPage(result.page));
     if (isRejection(page)) throw unexpected(`an unreadable list (${page.code})`);
@@ -293,28 +309,51 @@ export class Administration implements AsyncDisposable {
 
   /** @internal Signs the step with the next number, and orders it. */
   async order(step: Step, options: CallOptions = {}): Promise<void> {
-    const newest = await this.#page(LAST_ID, options);
-    const number = Math.max(Math.floor(this.#session.clusterMs * 1000), newest.number + 1);
-    const result = await this.#submit({ ...step, number }, options).catch((error: unknown) => {
-      throw explainRefusal(step, error);
+    for (const signed of await this.#signSteps([step], options)) await this.#order(signed, options);
+  }
+
+  /** @internal Returns a function for each step, which orders it. A signer signs all steps now, so that its failure changes nothing. */
+  async prepare(steps: readonly Step[]): Promise<(() => Promise<void>)[]> {
+    if (!this.#hasSigner) return steps.map((step) => () => this.order(step));
+    return (await this.#signSteps(steps, {})).map((signed) => () => this.#order(signed, {}));
+  }
+
+  async #signSteps(steps: readonly Step[], options: CallOptions): Promise<SignedStatement[]> {
+    const highest = await this.#highest(options, steps.length);
+    const first = Math.max(Math.floor(this.nowMs * 1000), highest + 1);
+    const signed: SignedStatement[] = [];
+    for (const [at, step] of steps.entries())
+      signed.push(await this.#sign({ ...step, number: first + at }, options, steps.length - at - 1));
+    return signed;
+  }
+
+  async #order(signed: SignedStatement, options: CallOptions): Promise<void> {
+    const result = await this.#submit(signed, options).catch((error: unknown) => {
+      throw explainRefusal(signed, error);
     });
-    if (result.type !== "executed") throw unexpected(`"${result.type}" to a ${step.type}`);
+    if (result.type !== "executed") throw unexpected(`"${result.type}" to a ${signed.type}`);
+  }
+
+  #sign(statement: Omit<Statement, "notAfterMs">, options: CallOptions, later = 0): Promise<SignedStatement> {
+    const { crypto, administrators } = this.#options;
+    const { timeoutMs = this.#timeoutMs, signal } = options;
+    const view = this.#session.chain.newest;
+    if (this.#hasSigner) requireAdministrators(view, administrators);
+    const validMs = statement.type === "upgrade" ? UPGRADE_VALID_MS : timeoutMs + VALID_MS;
+    const whole = { ...statement, notAfterMs: Math.ceil(this.nowMs + validMs + (this.#hasSigner ? SIGNING_MS : 0)) };
+    return signWith(crypto, administrators, (by) => signStatement(view.cluster, whole, by), { later, signal });
   }
 
   /** @throws QuorateError when the statement was not executed */
-  #submit(statement: Omit<Statement, "notAfterMs">, options: CallOptions) {
-    const { crypto, administrators } = this.#options;
-    const { timeoutMs = this.#timeoutMs, signal } = options;
-    const validMs = statement.type === "upgrade" ? UPGRADE_VALID_MS : timeoutMs + VALID_MS;
-    const notAfterMs = Math.ceil(this.#session.clusterMs + validMs);
-    const { cluster } = this.#session.chain.genesis;
-    const signed = signStatement(cluster, { ...statement, notAfterMs }, signersOf(crypto, administrators));
+  #submit(signed: SignedStatement, { timeoutMs = this.#timeoutMs, signal }: CallOptions) {
     return submitStatement(this.#session, signed, { timeoutMs, signal });
   }
 }
 
-/** The preceding LIST succeeded with the same keys, so NOT_ADMINISTRATOR here means that the level is too low. */
-function explainRefusal({ type }: Step, error: unknown): unknown {
+const listFrom = (after: string | null) => ({ ...encodeStep("list", after), number: 0 });
+
+/** For keys that are known to suffice, NOT_ADMINISTRATOR means that the level is too low. */
+export function explainRefusal({ type }: Step, error: unknown): unknown {
   const { level } = STATEMENTS[type];
   if (level === FOUNDING_LEVEL || !(error instanceof QuorateError && error.code === "NOT_ADMINISTRATOR")) return error;
   if (type !== "limit") return levelTooLow(level);

@@ -2,22 +2,16 @@
 
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import {
   type AdministrationResult,
   decodeAdministrationResult,
   encodeSignedStatement,
   type SignedStatement,
-  type SigningAdministrator,
 } from "../../protocol/ordering/administration.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { unexpected } from "../base/results.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
-
-export function signersOf(crypto: Pick<Crypto, "signer">, identities: readonly Identity[]): SigningAdministrator[] {
-  return identities.map(({ signKey, signSeed }) => ({ signKey, sign: crypto.signer(signSeed) }));
-}
 
 export function areAdministrators({ administrators }: View, given: readonly Pick<Identity, "signKey">[]): boolean {
   const known = new Set(administrators.map(latin1));

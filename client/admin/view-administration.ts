@@ -19,7 +19,6 @@ import { type Change, completeReconfiguration, readyOf } from "../../protocol/me
 import {
   countersign,
   type SignedStatement,
-  type SigningAdministrator,
   signStatement,
   statementBytes,
 } from "../../protocol/ordering/administration.ts";
@@ -27,14 +26,17 @@ import type { View } from "../../protocol/ordering/view.ts";
 import { unexpected } from "../base/results.ts";
 import { followToNewest } from "../session/newest-view.ts";
 import type { Session } from "../session/session.ts";
+import { type AdministratorKey, isIdentity, signWith } from "../signers/signer.ts";
 import { type AdminSession, type AdminSessionOptions, openAdminSession } from "./admin-session.ts";
-import { requireAdministrators, signersOf, submitStatement } from "./statements.ts";
+import { requireAdministrators, submitStatement } from "./statements.ts";
 
 const FOLLOW_PAUSE_MS = 100;
 
 export interface ViewAdministrationOptions extends AdminSessionOptions {
-  /** At least `administratorThreshold` keys, unless `partial`. The client connects with the first. */
-  readonly administrators: readonly [Identity, ...Identity[]];
+  /** At least `administratorThreshold` keys, unless `partial`. */
+  readonly administrators: readonly AdministratorKey[];
+  /** The key that connects. */
+  readonly identity: Identity;
   /** How long a signed change is valid, in the cluster's time. */
   readonly validMs: number;
   /** Other administrators sign the same change elsewhere (`countersigned`). */
@@ -44,6 +46,7 @@ export interface ViewAdministrationOptions extends AdminSessionOptions {
 export class ViewAdministration {
   readonly #options: ViewAdministrationOptions & AdminSession;
   readonly #session: Session;
+  #number = 0;
 
   private constructor(options: ViewAdministrationOptions & AdminSession) {
     this.#options = options;
@@ -53,7 +56,7 @@ export class ViewAdministration {
   /** @throws QuorateError NOT_ADMINISTRATOR, and the errors of `connect` */
   static async open(options: ViewAdministrationOptions): Promise<ViewAdministration> {
     const { administrators, partial } = options;
-    const opened = await openAdminSession(options, administrators[0], {
+    const opened = await openAdminSession(options, options.identity, {
       requireKeys: (view, cause) =>
         requireAdministrators(view, administrators, { ...(partial ? { least: 1 } : {}), cause }),
     });
@@ -63,6 +66,11 @@ export class ViewAdministration {
   /** The view as of the last quorum answer. */
   get view(): View {
     return this.#session.chain.newest;
+  }
+
+  /** A signer can fail or be declined, so callers then sign all steps before they order the first. */
+  get hasSigner(): boolean {
+    return !this.#options.administrators.every(isIdentity);
   }
 
   get known(): KnownAddresses {
@@ -97,22 +105,32 @@ export class ViewAdministration {
   }
 
   /** @throws QuorateError REFUSED */
-  signChange(change: Change): SignedStatement {
+  stepOf(change: Change): Step {
     const resulting = this.#nextView(change).digest;
-    return this.sign(encodeStep("reconfigure", { expected: this.view.digest, resulting, change }));
+    return encodeStep("reconfigure", { expected: this.view.digest, resulting, change });
   }
 
-  sign(step: Step): SignedStatement {
+  /** Numbers rise in the order of the calls. `later` counts the steps that the caller will sign next. */
+  sign(step: Step, later = 0): Promise<SignedStatement> {
+    const { crypto, administrators, validMs } = this.#options;
     const nowMs = this.#session.clusterMs;
-    const times = { number: Math.floor(nowMs * 1_000), notAfterMs: Math.ceil(nowMs + this.#options.validMs) };
-    return signStatement(this.view.cluster, { ...step, ...times }, this.#signers);
+    this.#number = Math.max(Math.floor(nowMs * 1_000), this.#number + 1);
+    const statement = { ...step, number: this.#number, notAfterMs: Math.ceil(nowMs + validMs) };
+    return signWith(crypto, administrators, (by) => signStatement(this.view.cluster, statement, by), { later });
   }
 
-  countersigned(signed: SignedStatement): SignedStatement {
+  async signAll(steps: readonly Step[], later = 0): Promise<SignedStatement[]> {
+    const signed: SignedStatement[] = [];
+    for (const [at, step] of steps.entries()) signed.push(await this.sign(step, later + steps.length - at - 1));
+    return signed;
+  }
+
+  countersigned(signed: SignedStatement): Promise<SignedStatement> {
     const { crypto } = this.#options;
-    const { signatures } = signed;
-    const by = { signatures, known: this.view.administrators, administrators: this.#signers };
-    return { ...signed, signatures: countersign(crypto, statementBytes(this.view.cluster, signed), by) };
+    return signWith(crypto, this.#options.administrators, (administrators) => {
+      const by = { signatures: signed.signatures, known: this.view.administrators, administrators };
+      return { ...signed, signatures: countersign(crypto, statementBytes(this.view.cluster, signed), by) };
+    });
   }
 
   /**
@@ -142,10 +160,6 @@ export class ViewAdministration {
 
   close(): Promise<unknown> {
     return this.#session.close();
-  }
-
-  get #signers(): readonly SigningAdministrator[] {
-    return signersOf(this.#options.crypto, this.#options.administrators);
   }
 
   async #order(signed: SignedStatement): Promise<void> {

@@ -1,6 +1,7 @@
 /** Reads the cluster file, and reads and creates key files, for Node only. */
 import { readFile, writeFile } from "node:fs/promises";
 import { refuseReadable } from "../../files/key-file-access.ts";
+import { isPublicKeyFile } from "../../files/public-key-file.ts";
 import { readLimited } from "../../files/read-limited.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -25,7 +26,16 @@ export async function readClusterFile(path: string): Promise<ClusterFile> {
 }
 
 /** @throws QuorateError KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS (others may read it), KEY_FILE_INVALID */
-export async function readIdentityFile(path: string): Promise<Identity> {
+export function readIdentityFile(path: string): Promise<Identity> {
+  return readSecretKeys(path).catch((error: unknown) => {
+    if (!isPublicKeyFile(path)) throw error;
+    throw new QuorateError("KEY_FILE_INVALID", `${path} is a public key, which cannot connect; use client.key`, {
+      path,
+    });
+  });
+}
+
+async function readSecretKeys(path: string): Promise<Identity> {
   refuseKeyAsPath(path, "the name of the key file");
   let bytes: Uint8Array;
   try {

@@ -23,13 +23,21 @@ import { onAbort } from "../base/cancelling.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { timeText } from "../base/text.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
+import type { AdministratorKey } from "../signers/signer.ts";
 import { BallotBox } from "./ballot-box.ts";
 import { readUsageWarnings } from "./effects/usage.ts";
 import type { Finding } from "./finding.ts";
 import { closed, Finisher, type FinishParts } from "./finish.ts";
 import { type ChangeLog, loggedChange } from "./logged-change.ts";
 import { isOpen } from "./progress.ts";
-import { approvalBy, casterIn, proposalFileOf, proposalFileText, readProposalFile } from "./proposal-file.ts";
+import {
+  approvalBy,
+  castIn,
+  proposalFileOf,
+  proposalFileText,
+  readProposalFile,
+  requireSeat,
+} from "./proposal-file.ts";
 import type {
   ApproveOptions,
   FinishOptions,
@@ -52,17 +60,18 @@ const NO_CLIENTS: ClientList = { open: false, clients: [] };
 
 export interface GovernanceOptions extends AdminSessionOptions {
   readonly identity: Identity;
+  readonly signer?: AdministratorKey | undefined;
 }
 
 /**
  * A connection that uses one key, for changes that several administrators approve on their own machines. `connectGovernance` opens it.
  *
- * `propose`, `approve` and `reject` need an administrator's key. For the other methods, the key of a client that may read every key is
+ * `propose`, `approve` and `reject` need an administrator's key or a `signer`. For the other methods, the key of a client that may read every key is
  * enough. An `id` may be shortened to 4 digits, as long as only one proposal begins with them. Every method can throw NOT_PERMITTED,
  * QUORUM_UNAVAILABLE, ABORTED and CLOSED, and those with an `id` INVALID_ARGUMENT.
  */
 export class Governance implements AsyncDisposable {
-  readonly #identity: Identity;
+  readonly #key: AdministratorKey;
   readonly #timeoutMs: number;
   readonly #session: Session;
   readonly #members: MemberRequests;
@@ -80,7 +89,7 @@ export class Governance implements AsyncDisposable {
       ask: async (member, request) => (this.#closing.signal.aborted ? NOT_ASKED : await requests.ask(member, request)),
     };
     const known = (): KnownAddresses => session.known;
-    this.#identity = identity;
+    this.#key = options.signer ?? identity;
     this.#timeoutMs = timeoutMs;
     this.#session = session;
     this.#members = requests;
@@ -138,7 +147,7 @@ export class Governance implements AsyncDisposable {
         );
       }
       const survey = await Survey.take(this.#parts, wait);
-      this.#caster();
+      requireSeat(this.view, this.#key);
       const { level, highest } = await this.#reads.standing([], wait);
       const steps = await this.#stepsOf(survey, change, wait);
       const nowMs = Math.floor(this.nowMs);
@@ -177,10 +186,10 @@ export class Governance implements AsyncDisposable {
    */
   approve(id: string, options: ApproveOptions = {}): Promise<ProposalInfo> {
     return this.#with(id, options, async (survey, tally, wait) => {
-      const by = this.#caster();
+      requireSeat(this.view, this.#key);
       if (survey.stateOf(tally).state === "done") return survey.infoOf(tally);
       requireOpen(survey, tally);
-      const own = approvalBy(tally.approvals, by);
+      const own = approvalBy(tally.approvals, this.#key);
       if (own) return await this.#post(hex(tally.id), [own], { ...options, ...wait });
       await survey.look(tally.proposal.steps, wait);
       return await this.#approve(survey, tally.proposal, { ...options, ...wait });
@@ -193,14 +202,15 @@ export class Governance implements AsyncDisposable {
    */
   reject(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
     return this.#with(id, options, async (survey, tally, wait) => {
-      const by = this.#caster();
+      requireSeat(this.view, this.#key);
       requireOpen(survey, tally);
-      if (approvalBy(tally.approvals, by)) {
+      if (approvalBy(tally.approvals, this.#key)) {
         const message =
           "you have approved this proposal, and an approval cannot be withdrawn; ask the others to reject it";
         throw new QuorateError("REFUSED", message, { reason: "APPROVED" });
       }
-      const ballot = castRejection(this.#parts.crypto, { id: tally.id, notAfterMs: tally.proposal.notAfterMs }, by);
+      const subject = { id: tally.id, notAfterMs: tally.proposal.notAfterMs };
+      const ballot = await this.#cast(wait, (by) => castRejection(this.#parts.crypto, subject, by));
       return await this.#post(hex(tally.id), [ballot], { ...wait, finish: false });
     });
   }
@@ -306,17 +316,16 @@ export class Governance implements AsyncDisposable {
     return required ? stepsOf(crypto, change, { ...context, present: survey.present }) : steps;
   }
 
-  #caster(): Caster {
-    return casterIn(this.#parts.crypto, this.view, { administrator: this.#identity, nowMs: this.nowMs });
+  #cast({ signal }: WaitOptions, cast: (by: Caster) => Ballot): Promise<Ballot> {
+    return castIn(this.#parts.crypto, this.view, { administrator: this.#key, nowMs: this.nowMs, signal }, cast);
   }
 
   async #approve(survey: Survey, proposal: Proposal, options: ApproveOptions & WaitOptions): Promise<ProposalInfo> {
     const review = reviewOf(proposal, survey.reviewContext());
     requireApprovable(review, options);
     await options.confirm?.(review);
-    return await this.#post(review.id, [castApproval(this.#parts.crypto, proposal, this.#caster())], options, {
-      seen: survey,
-    });
+    const ballot = await this.#cast(options, (by) => castApproval(this.#parts.crypto, proposal, by));
+    return await this.#post(review.id, [ballot], options, { seen: survey });
   }
 
   /** Posts ballots and then rereads them, so that of two concurrent approvers at least one sees both approvals. */

@@ -13,7 +13,6 @@ import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import { fileText, jsonFileText } from "../../protocol/config/file-text.ts";
 import { settingFault } from "../../protocol/config/json-text.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { Identity } from "../../protocol/crypto/identity.ts";
 import {
   type Ballot,
   type Caster,
@@ -28,6 +27,7 @@ import { subjectOf } from "../../protocol/governance/record.ts";
 import { firstIssue, keySchema } from "../../protocol/membership/cluster.ts";
 import { decodeChain, encodeChain, type ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { View } from "../../protocol/ordering/view.ts";
+import { type AdministratorKey, signWith } from "../signers/signer.ts";
 import { administers, Tallies, type Tally } from "./tally.ts";
 
 /** Enough for the largest proposal with every administrator's approval, in UTF-16. */
@@ -162,28 +162,34 @@ export function readProposalFile(
 }
 
 export interface Voting {
-  readonly administrator: Identity;
+  readonly administrator: AdministratorKey;
   readonly nowMs: number;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Signs without any check of the proposal, so review it first. @throws QuorateError NOT_ADMINISTRATOR */
-export function withApproval(crypto: Crypto, file: ProposalFile, voting: Voting): ProposalFile {
-  const by = casterIn(crypto, file.chain.newest, voting);
-  if (approvalBy(file.ballots, by)) return file;
-  const others = file.ballots.filter(({ administrator }) => !sameBytes(administrator, by.administrator.signKey));
-  return withBallots(file, [...others, castApproval(crypto, file.proposal, by)]);
+export async function withApproval(crypto: Crypto, file: ProposalFile, voting: Voting): Promise<ProposalFile> {
+  if (approvalBy(file.ballots, voting.administrator)) return file;
+  const others = file.ballots.filter(({ administrator }) => !sameBytes(administrator, voting.administrator.signKey));
+  const own = await castIn(crypto, file.chain.newest, voting, (by) => castApproval(crypto, file.proposal, by));
+  return withBallots(file, [...others, own]);
+}
+
+/** @throws QuorateError NOT_ADMINISTRATOR, SIGNER_FAILED */
+export function castIn(crypto: Crypto, view: View, voting: Voting, cast: (by: Caster) => Ballot): Promise<Ballot> {
+  const { administrator: key, nowMs } = voting;
+  requireSeat(view, key);
+  return signWith(crypto, [key], ([administrator]) => cast({ cluster: view.cluster, administrator, nowMs }), voting);
 }
 
 /** @throws QuorateError NOT_ADMINISTRATOR */
-export function casterIn(crypto: Crypto, view: View, { administrator, nowMs }: Voting): Caster {
-  const { signKey, signSeed } = administrator;
+export function requireSeat(view: View, { signKey }: AdministratorKey): void {
   if (!administers(view, signKey)) {
     const message = `key ${hex(signKey).slice(0, 8)} is not an administrator key in view ${view.id}; specify an administrator key file with --admin-key`;
     throw new QuorateError("NOT_ADMINISTRATOR", message);
   }
-  return { cluster: view.cluster, administrator: { signKey, sign: crypto.signer(signSeed) }, nowMs };
 }
 
-export function approvalBy(ballots: readonly Ballot[], { administrator }: Caster): Ballot | undefined {
+export function approvalBy(ballots: readonly Ballot[], administrator: AdministratorKey): Ballot | undefined {
   return ballots.find((ballot) => ballot.vote === "approve" && sameBytes(ballot.administrator, administrator.signKey));
 }

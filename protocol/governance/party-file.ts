@@ -8,7 +8,7 @@ import { bytesOf, type Digest, fromHex, hex, latin1, utf8 } from "../base/bytes.
 import { QuorateError } from "../base/errors.ts";
 import { Writer } from "../base/layout.ts";
 import { SINCE } from "../base/levels.ts";
-import type { Crypto } from "../crypto/contract.ts";
+import type { Crypto, Signer } from "../crypto/contract.ts";
 import { clientIdOf, type Identity, type PublicKeys, publicKeysBytes, type Role } from "../crypto/identity.ts";
 import { keySchema, memberSchema, NO_CLUSTER } from "../membership/cluster.ts";
 import { addressUsed } from "../membership/next-view.ts";
@@ -62,10 +62,17 @@ export function isPartyName(text: string): boolean {
   return isName(text) && partyOf(text) === text && !text.startsWith("-");
 }
 
-export function signPartyFile(crypto: Crypto, party: NewParty, identities: Record<Role, Identity>): PartyFile {
+export function signPartyFile(
+  crypto: Crypto,
+  party: NewParty,
+  identities: Record<Role, Identity | (PublicKeys & { sign: Signer })>,
+): PartyFile {
   const keys = byRole((role) => ({ signKey: hex(identities[role].signKey), boxKey: hex(identities[role].boxKey) }));
   const signed = partyStatement({ ...party, keys });
-  const signatures = byRole((role) => hex(crypto.signer(identities[role].signSeed)(signed)));
+  const signatures = byRole((role) => {
+    const key = identities[role];
+    return hex("sign" in key ? key.sign(signed) : crypto.signer(key.signSeed)(signed));
+  });
   return partyFileSchema.parse({ format: 1, ...party, keys, signatures });
 }
 

@@ -109,7 +109,7 @@ test("two of three administrators use kv proposals to upgrade the cluster, name 
   for (const proposal of collidingProposals(chain.newest.cluster)) {
     id = hex(proposalId(nodeCrypto, chain.newest.cluster, proposal));
     const file = { id, proposal, chain, names: new Map(), ballots: [], approvers: [] };
-    writeFileSync(at("p.json"), proposalFileText(withApproval(nodeCrypto, file, liar)));
+    writeFileSync(at("p.json"), proposalFileText(await withApproval(nodeCrypto, file, liar)));
     await good(kv("proposal", "import", at("p.json")));
   }
   const atTerminal = (word: string, stdin: string): Promise<Ran> =>

@@ -7,7 +7,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { cpuUsOfStat } from "../../../cli/bench/cpu.ts";
-import { signersOf, submitStatement } from "../../../client/admin/statements.ts";
+import { submitStatement } from "../../../client/admin/statements.ts";
 import { systemClock } from "../../../client/base/clock.ts";
 import { storedViews } from "../../../client/connections/view-follower.ts";
 import { readIdentityFile } from "../../../client/files/identity-file.ts";
@@ -73,7 +73,9 @@ async function keepAllVersions(cluster: BenchCluster): Promise<void> {
     await session.ready({ timeoutMs: 10_000 });
     const body = encodeRetention({ seconds: 1_000_000, changes: HISTORY_CHANGES_MAX, bytes: 2 ** 40 });
     const times = { number: Date.now() * 1_000, notAfterMs: Date.now() + 60_000 };
-    const signed = signStatement(of.id, { type: "history", ...times, body }, signersOf(nodeCrypto, [identity]));
+    const signed = signStatement(of.id, { type: "history", ...times, body }, [
+      { signKey: identity.signKey, sign: nodeCrypto.signer(identity.signSeed) },
+    ]);
     await submitStatement(session, signed, { timeoutMs: 10_000 });
   } finally {
     await session.close();

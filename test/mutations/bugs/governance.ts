@@ -3,6 +3,15 @@ import type { Mutation } from "../mutation.ts";
 
 export const BUGS: readonly Mutation[] = [
   {
+    name: "a-signer-is-trusted",
+    breaks: "verification",
+    rule: "decision 110: each signature of a signer is verified before it is used",
+    foundBy: "test/unit/client/signer.test.ts",
+    file: "client/signers/signer.ts",
+    find: "crypto.verify(signer.signKey, message, signature)",
+    replace: "true",
+  },
+  {
     name: "one-quota-for-all",
     breaks: "availability",
     rule: "11: each administrator has its own quota",

@@ -30,7 +30,7 @@ const MISSED_PUTS = [10, 80, 80];
 const ABANDON_US = 450_000;
 const POLL_US = SECOND_US / 4;
 
-function signLimit(administration: ViewAdministration): SignedStatement {
+function signLimit(administration: ViewAdministration): Promise<SignedStatement> {
   return administration.sign(limitStep(CLIENTS_DEFAULT));
 }
 
@@ -126,7 +126,7 @@ export class Calls {
       case "removal":
         return this.#timed(
           kind,
-          this.#administer((each) => each.signChange({ type: "remove", id: faulty[0] as number })),
+          this.#administer((each) => each.sign(each.stepOf({ type: "remove", id: faulty[0] as number }))),
         );
       case "recovery":
         return this.#timed(kind, this.#recover(this.recovering as Machine));
@@ -151,9 +151,9 @@ export class Calls {
     void changes.return();
   }
 
-  async #administer(sign: (administration: ViewAdministration) => SignedStatement): Promise<void> {
+  async #administer(sign: (administration: ViewAdministration) => Promise<SignedStatement>): Promise<void> {
     const administration = await this.#connector.connectAdministrator();
-    await administration.order(sign(administration));
+    await administration.order(await sign(administration));
     void administration.close();
   }
 

@@ -30,13 +30,22 @@ export class Connector {
   }
 
   connectAdministrator(): Promise<ViewAdministration> {
-    const administrators = [identityOf("administrator")] as const;
-    return ViewAdministration.open({ administrators, validMs: TIMEOUT_MS, ...this.#optionsAt(CORRECT) });
+    const identity = identityOf("administrator");
+    return ViewAdministration.open({
+      administrators: [identity],
+      identity,
+      validMs: TIMEOUT_MS,
+      ...this.#optionsAt(CORRECT),
+    });
   }
 
   async grant(rights: Parameters<Administration["grant"]>[0]): Promise<void> {
-    const administrators = [identityOf("administrator")] as const;
-    const administration = await Administration.open({ administrators, ...this.#optionsAt(CORRECT) });
+    const identity = identityOf("administrator");
+    const administration = await Administration.open({
+      administrators: [identity],
+      identity,
+      ...this.#optionsAt(CORRECT),
+    });
     await administration.grant(rights);
     void administration.close();
   }

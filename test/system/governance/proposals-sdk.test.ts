@@ -63,7 +63,9 @@ if (SOAK)
     // The third key stays offline. A client without an administrator's key carries the file, and finishes.
     const chain = ViewChain.of(clusterOf(nodeCrypto, cluster.file).view);
     const carried = readProposalFile(nodeCrypto, utf8(await reader.export(upgrade.id)), { name: "p.json", chain });
-    const signed = proposalFileText(withApproval(nodeCrypto, carried, { administrator: keys[2], nowMs: Date.now() }));
+    const signed = proposalFileText(
+      await withApproval(nodeCrypto, carried, { administrator: keys[2], nowMs: Date.now() }),
+    );
     expect(await reader.import(signed.replaceAll("\n", "\r\n"))).toMatchObject({ state: "done" });
     expect((await cluster.agreement()).level).toBe(LEVEL_NEWEST);
 

@@ -51,10 +51,10 @@ describe("an exported governance proposal file", () => {
     const rejected = read(proposalFileText({ ...file, ballots: [...file.ballots, rejection] }));
     expect(rejected).toMatchObject({ id: file.id, approvers: { length: 2 }, ballots: { length: 3 } });
     expect([...rejected.names.values()]).toEqual(["erin"]);
-    const approved = read(proposalFileText(withApproval(crypto, rejected, voting())));
+    const approved = read(proposalFileText(await withApproval(crypto, rejected, voting())));
     expect(approved).toMatchObject({ approvers: { length: 3 }, ballots: { length: 3 } });
-    expect(withApproval(crypto, approved, voting())).toBe(approved);
-    expect(() => withApproval(crypto, approved, voting(parties.administrator(3)))).toThrow(
+    expect(await withApproval(crypto, approved, voting())).toBe(approved);
+    await expect(withApproval(crypto, approved, voting(parties.administrator(3)))).rejects.toThrow(
       "not an administrator key in view 1",
     );
     await parties.client().box.post(approved.ballots, WAIT);

@@ -36,7 +36,10 @@ beforeEach(() => {
 const kv = (...argv: string[]) => run(["--cluster", folder.in("cluster.json"), ...argv], { network });
 
 /** The text of a file that alice has approved. */
-function exported(change: ProposedChange = { type: "limitClients", maxClients: 9 }, fields: Partial<Proposal> = {}) {
+async function exported(
+  change: ProposedChange = { type: "limitClients", maxClients: 9 },
+  fields: Partial<Proposal> = {},
+) {
   const { view } = cluster;
   const nowMs = Date.now();
   const names = new Map([[hex(alice.signKey), "alice"]]);
@@ -51,10 +54,10 @@ function exported(change: ProposedChange = { type: "limitClients", maxClients: 9
   };
   const id = hex(proposalId(crypto, view.cluster, proposal));
   const empty = { id, proposal, chain: ViewChain.of(view), names, ballots: [], approvers: [] };
-  return proposalFileText(withApproval(crypto, empty, { administrator: alice, nowMs }));
+  return proposalFileText(await withApproval(crypto, empty, { administrator: alice, nowMs }));
 }
 
-test("administrative kv commands accept --propose, --note and --valid-for, except etcd, sign and view set-addresses", () => {
+test("administrative kv commands accept --propose, --note and --valid-for, except etcd, party init, sign and view set-addresses", () => {
   const below = (command: Command, path: string): [string, string[]][] => [
     [path, command.options.map(({ long }) => long as string)],
     ...command.commands.flatMap((verb) => below(verb, `${path} ${verb.name()}`)),
@@ -68,7 +71,7 @@ test("administrative kv commands accept --propose, --note and --valid-for, excep
   );
   const others = lacking.map(([path]) => path).filter((path) => !/^kv proposal | list$/.test(path));
   // `kv etcd` signs for a caller that waits for the answer, and cannot wait for approvals.
-  expect(others.sort()).toEqual(["kv etcd", "kv sign", "kv view set-addresses"]);
+  expect(others.sort()).toEqual(["kv etcd", "kv party init", "kv sign", "kv view set-addresses"]);
 });
 
 test.each([
@@ -140,7 +143,7 @@ test("kv proposal export refuses to overwrite a key file", async () => {
 
 describe("kv sign on an exported proposal for an administrative change", () => {
   test("shows the proposal, marks the party names in it as unverified, and signs only after confirmation", async () => {
-    const text = exported(undefined, { note: "\u001b[2J" });
+    const text = await exported(undefined, { note: "\u001b[2J" });
     writeFileSync(file, text);
     const shown = await kv("sign", file, "--dry-run");
     expect(shown.out).toMatch(
@@ -154,21 +157,21 @@ describe("kv sign on an exported proposal for an administrative change", () => {
   });
 
   test("prints the summary directly above the confirmation prompt", async () => {
-    writeFileSync(file, exported());
+    writeFileSync(file, await exported());
     const argv = ["--cluster", folder.in("cluster.json"), "sign", file];
     const { err } = await run(argv, { network, terminal: true, stdin: "n\n" });
     expect(err).toMatch(/\nsummary: allow at most 9 clients\n[^\n]*approve this\?/);
   });
 
   test("refuses one dated in the future even with --force, and a risky one without --force", async () => {
-    const ahead = exported(undefined, { number: (Date.now() + 1_800_000) * 1_000 });
+    const ahead = await exported(undefined, { number: (Date.now() + 1_800_000) * 1_000 });
     writeFileSync(file, ahead);
     expect(await kv("sign", file, "--yes", "--force")).toMatchObject({
       code: 4,
       err: expect.stringContaining("minutes ahead"),
     });
     expect(readFileSync(file, "utf8")).toBe(ahead);
-    writeFileSync(file, exported({ type: "administrators", keys: [alice.signKey, newIdentity(crypto).signKey] }));
+    writeFileSync(file, await exported({ type: "administrators", keys: [alice.signKey, newIdentity(crypto).signKey] }));
     expect(await kv("sign", file, "--yes")).toMatchObject({ code: 4, err: expect.stringContaining("add --force") });
     expect((await kv("sign", file, "--yes", "--force")).code).toBe(0);
   });
@@ -184,7 +187,7 @@ describe("kv sign on an exported proposal for an administrative change", () => {
     ["a byte order mark", (text) => `\ufeff${text}`],
     ["UTF-16 encoding", (text) => Buffer.from(`\ufeff${text}`, "utf16le")],
   ])("accepts a file with %s", async (_, saved) => {
-    writeFileSync(file, saved(exported()));
+    writeFileSync(file, saved(await exported()));
     expect(await kv("sign", file, "--yes")).toMatchObject({ code: 0, out: expect.stringContaining("2 of 2") });
   });
 
@@ -201,7 +204,7 @@ describe("kv sign on an exported proposal for an administrative change", () => {
     ],
     ["from another cluster", (text) => text.replace(hex(cluster.view.cluster), "1".repeat(64)), "another cluster"],
   ])("rejects a file that is %s and says why, as does kv proposal import", async (_, damaged, cause) => {
-    const text = damaged(exported());
+    const text = damaged(await exported());
     writeFileSync(file, text);
     for (const command of [
       ["sign", file, "--yes"],
@@ -213,7 +216,7 @@ describe("kv sign on an exported proposal for an administrative change", () => {
   });
 
   test("refuses a huge file without reading all of it", async () => {
-    for (const beginning of [exported(), "{"]) {
+    for (const beginning of [await exported(), "{"]) {
       writeFileSync(file, beginning);
       truncateSync(file, 8 * 1024 ** 3);
       expect(await kv("sign", file, "--yes")).toMatchObject({ code: 2, err: expect.stringContaining("too large") });
