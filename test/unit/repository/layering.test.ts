@@ -112,7 +112,16 @@ const subFolders: Record<string, readonly string[]> = {
     "base",
   ],
   protocol: ["proofs", "config", "governance", "gateway", "membership", "ordering", "store", "crypto", "base"],
-  "server/consensus": ["leader-change", "forwarding", "ordering", "suspicion", "queue", "state", "deadlines"],
+  "server/consensus": [
+    "leader-change",
+    "forwarding",
+    "ordering",
+    "suspicion",
+    "queue",
+    "state",
+    "deadlines",
+    "agreement",
+  ],
   "server/network": ["links", "gateway", "admin", "base"],
   storage: ["directory", "state", "journal", "leveldb", "base"],
   cli: [
@@ -161,6 +170,13 @@ describe("source code layering", () => {
     },
   );
 
+  it("agreement imports only itself and protocol/", () => {
+    const own = [...files].filter(([file]) => file.startsWith("server/consensus/agreement/"));
+    const specifiers = own.flatMap(([, text]) => imports(text));
+    expect(specifiers.length).toBeGreaterThan(100);
+    expect(specifiers.filter((path) => !/^(?:\.|\.\.\/\.\.\/\.\.\/protocol\/\w+)\/[\w-]+\.ts$/.test(path))).toEqual([]);
+  });
+
   it("only readVariable reads the value of a setting from the environment", () => {
     const direct = /\benv(?:\.(?:QUORATE|KV|ETCDCTL)_\w+\b(?! (?:[!=]== undefined|\?\?=))|\[(?:setting\.)?variable\])/;
     const readers = [...files].filter(([file, text]) => !/^(?:test|examples)\//.test(file) && direct.test(text));
@@ -173,7 +189,7 @@ describe("source code layering", () => {
     expect(imports(text)).toEqual(["./a.ts", "../b.ts", "./c.ts", "./d.ts", "./e.ts"]);
     expect(violations('import { x } from "../../storage/base/contract.ts";', "client/kv/kv.ts")).toHaveLength(1);
     expect(
-      violations('import { x } from "../../ports/clock.ts";', "server/consensus/ordering/ordering.ts"),
+      violations('import { x } from "../../ports/clock.ts";', "server/consensus/agreement/ordering.ts"),
     ).toHaveLength(1);
     expect(violations('import { x } from "../apps/etcd/store.ts";', "cli/main.ts")).toHaveLength(1);
     expect(violations('import { x } from "../etcd/index.ts";', "apps/mirror/routes.ts")).toHaveLength(1);

@@ -15,11 +15,11 @@ import {
 } from "../../../../protocol/ordering/messages.ts";
 import { BANDWIDTH_MBIT_MIN } from "../../../../protocol/ordering/progress.ts";
 import type { Mode } from "../../../../protocol/ordering/view.ts";
-import { ViewEnd } from "../../../../server/consensus/ordering/view-end.ts";
-import { VoteRecovery } from "../../../../server/consensus/ordering/vote-recovery.ts";
+import { type Forgotten, type Start, startOf, UNBOUNDED } from "../../../../server/consensus/agreement/restart.ts";
+import { ViewEnd } from "../../../../server/consensus/agreement/view-end.ts";
+import { VoteRecovery } from "../../../../server/consensus/agreement/vote-recovery.ts";
 import { type ContextOptions, CoreContext } from "../../../../server/consensus/state/context.ts";
 import type { CoreRecord, Input } from "../../../../server/consensus/state/contract.ts";
-import { type Forgotten, type Start, startOf, UNBOUNDED } from "../../../../server/consensus/state/restart.ts";
 import { Core } from "../../../../server/replica/core.ts";
 import { CoreCluster, copyOfDisk, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { CLUSTER, GENESIS, signerOf } from "../../../simulation/core-replica.ts";
@@ -376,7 +376,7 @@ describe("recovery from a lost or rolled-back disk", () => {
   it("a replica that learns a view's last batch from the log makes the view link from later ACCEPTs", () => {
     const context = new CoreContext(optionsOf());
     const end = new ViewEnd(context, () => undefined);
-    end.decided({ digest: GENESIS, bytes: new Uint8Array(), batch: { instance: 7 } } as never, GENESIS);
+    end.decided({ next: {}, digest: GENESIS, bytes: new Uint8Array(), batch: { instance: 7 } } as never, GENESIS);
     const vote = { ...PLACE, instance: 7, digest: GENESIS };
     for (const from of OTHERS)
       end.receive(from, { type: "SIGNED_ACCEPT", ...vote, signature: signerOf(from)(acceptStatement(CLUSTER, vote)) });

@@ -1,15 +1,15 @@
 /** Builds the core's journal records and messages. */
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import type { SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import {
   type Certificate,
   type MessageOf,
   statusStatement,
   writeStatement,
 } from "../../../protocol/ordering/messages.ts";
-import type { CoreContext } from "./context.ts";
-import type { CoreRecord, SignatureCheck } from "./contract.ts";
+import type { AgreementContext } from "./context.ts";
+import type { CoreRecord } from "./effects.ts";
 import type { Candidate, Certification } from "./running-instance.ts";
-import type { Vote } from "./votes.ts";
 
 interface ViewAndRegency {
   readonly view: number;
@@ -24,30 +24,13 @@ export function certificateOf(
   return { view, regency, instance, digest, votes: signed };
 }
 
-/** The record that must be on disk before the ACCEPT is sent. */
-export function acceptRecord(
+/** With a certificate, even a peer's, this is an *accept record*. Without one, it states only that the batch is decided. */
+export function instanceRecord(
   { view, regency }: ViewAndRegency,
-  candidate: Candidate,
-  votes: readonly Vote[],
+  { digest, batchDigest, bytes, batch: { instance } }: Candidate,
+  certificate: Certificate | null,
 ): CoreRecord {
-  const { digest, batchDigest, bytes, batch } = candidate;
-  const { instance } = batch;
-  const certificate = certificateOf({ view, regency }, { instance, digest, votes });
   return { type: "instance", view, regency, instance, digest, batchDigest, batch: bytes, certificate };
-}
-
-/** A record without a certificate: it states only that the batch is decided. */
-export function decidedRecord({ view, regency }: ViewAndRegency, candidate: Candidate): CoreRecord {
-  const { digest, batchDigest, bytes, batch } = candidate;
-  const { instance } = batch;
-  return { type: "instance", view, regency, instance, digest, batchDigest, batch: bytes, certificate: null };
-}
-
-/** A decided batch with a valid certificate from a peer is equivalent to a local accept record. */
-export function learnedRecord(candidate: Candidate, certificate: Certificate): CoreRecord {
-  const { digest, batchDigest, bytes, batch } = candidate;
-  const { view, regency } = certificate;
-  return { type: "instance", view, regency, instance: batch.instance, digest, batchDigest, batch: bytes, certificate };
 }
 
 export function acceptMessage(
@@ -59,7 +42,7 @@ export function acceptMessage(
 }
 
 export function statusMessage(
-  { view, cluster, signer }: CoreContext,
+  { view, cluster, signer }: AgreementContext,
   at: Pick<MessageOf<"STATUS">, "regency" | "decided" | "digest" | "abstainingUntil">,
 ): MessageOf<"STATUS"> {
   const statement = { view: view.id, ...at };
@@ -67,7 +50,7 @@ export function statusMessage(
 }
 
 export function writeChecks(
-  context: CoreContext,
+  context: AgreementContext,
   place: ViewAndRegency & { readonly instance: number; readonly digest: Digest },
   votes: readonly { readonly replica: number; readonly signature: Uint8Array }[],
 ): SignatureCheck[] {

@@ -18,18 +18,19 @@
  *    journal. A SYNC can be for any instance, so abstaining does not cover it.
  */
 
+import { assert } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
-import type { CoreContext } from "../state/context.ts";
-import type { Regency } from "../state/regency.ts";
-import type { Start } from "../state/restart.ts";
-import type { RunningInstance, VotingRound } from "../state/running-instance.ts";
 import type { Chain } from "./chain.ts";
+import type { AgreementContext } from "./context.ts";
 import { allowsEarly } from "./proposal.ts";
+import type { Regency } from "./regency.ts";
+import type { Start } from "./restart.ts";
+import type { RunningInstance, VotingRound } from "./running-instance.ts";
 import type { ViewEnd } from "./view-end.ts";
 import type { VoteRecovery } from "./vote-recovery.ts";
 
 export class Permission {
-  readonly #context: CoreContext;
+  readonly #context: AgreementContext;
   readonly #regency: Regency;
   readonly #chain: Chain;
   readonly #viewEnd: ViewEnd;
@@ -42,13 +43,14 @@ export class Permission {
   #started: boolean;
 
   constructor(
-    context: CoreContext,
+    context: AgreementContext,
     regency: Regency,
     chain: Chain,
     viewEnd: ViewEnd,
     voteRecovery: VoteRecovery,
     start: Start,
   ) {
+    assert(start.abstainUntil >= start.journaledUpTo, "no new WRITE is sent in an instance that the journal had");
     this.#context = context;
     this.#regency = regency;
     this.#chain = chain;
@@ -62,6 +64,7 @@ export class Permission {
   }
 
   cleanStopErased(): void {
+    assert(!this.#started, "nothing is voted on while a clean-stop record exists");
     this.#started = true;
   }
 
