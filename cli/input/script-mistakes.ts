@@ -7,7 +7,7 @@ import { takesAnyBytes } from "./exact-arguments.ts";
 import { variableOf } from "./globals.ts";
 
 /** Free text, prefixes, and lists that their commands check or trim. */
-const FREE_TEXT = ["--note", "--read", "--write", "--mirrored", "--from-etcd", "--keys", "--sign-command"];
+const FREE_TEXT = ["--note", "--read", "--write", "--mirrored", "--from-etcd", "--keys"];
 /** An empty value means "none", also if etcdctl's variable is set. */
 const MAY_BE_EMPTY = /^--etcd-/;
 
@@ -26,6 +26,8 @@ export function refuseScriptMistakes(command: Command, argv: readonly string[]):
     // The other bounds may be empty, but nothing is below an empty end.
     if (flag === "--to" && value === "") check(flag, value);
     if (takesAnyBytes(option) || FREE_TEXT.includes(flag) || (value === "" && MAY_BE_EMPTY.test(flag))) continue;
+    // Its first and last word may be quoted.
+    if (flag === "--sign-command" && value !== "") continue;
     const isVariable = command.getOptionValueSourceWithGlobals(option.attributeName()) === "env";
     check(isVariable ? variableOf(option) : flag, value);
   }
