@@ -126,16 +126,21 @@ export function newIdentity(): Identity {
 }
 
 /** Options of `connectAdministration()`. */
-export interface AdministrationConnectOptions<Key = Identity>
+export interface AdministrationConnectOptions
   extends Pick<ConnectServiceOptions, "cluster" | "views" | "viewFile" | "secure"> {
-  /** The administrators' key files, the keys themselves, or signers: at least the cluster's `administratorThreshold`. */
-  readonly administrators: readonly (string | Key)[];
-  /** The client key that connects if all administrators are signers. Defaults to `client.key` next to the cluster file. */
-  readonly identity?: string | Identity | undefined;
+  /** The administrators' key files, or the keys themselves: at least the cluster's `administratorThreshold`. */
+  readonly administrators: readonly (string | Identity)[];
   /** Milliseconds that each call waits for a quorum; 5,000 by default. */
   readonly timeoutMs?: number | undefined;
   /** Replaces the WebSocket transport. */
   readonly transport?: Transport | undefined;
+}
+
+/** Options of `connectAdministration()` that also allow signers. */
+export interface SignerConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {
+  readonly administrators: readonly (string | Identity | AdministratorSigner)[];
+  /** The client key that connects if all administrators are signers. Defaults to `client.key` next to the cluster file. */
+  readonly identity?: string | Identity | undefined;
 }
 
 /**
@@ -148,9 +153,7 @@ export interface AdministrationConnectOptions<Key = Identity>
  * await administration.close();
  * ```
  */
-export async function connectAdministration(
-  options: AdministrationConnectOptions<Identity | AdministratorSigner>,
-): Promise<Administration> {
+export async function connectAdministration(options: SignerConnectOptions): Promise<Administration> {
   const { cluster, administrators, timeoutMs, secure, transport = secure ? wssTransport : wsTransport } = options;
   const file = typeof cluster === "string" ? await readClusterFile(cluster) : cluster;
   const identities: AdministratorKey[] = [];
@@ -168,7 +171,7 @@ export async function connectAdministration(
 }
 
 /** Options of `connectGovernance()`. */
-export interface GovernanceConnectOptions extends Omit<AdministrationConnectOptions, "administrators" | "identity"> {
+export interface GovernanceConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {
   /** The key file of one administrator or of a client that may read every key, or the keys themselves. */
   readonly identity: string | Identity;
   /** Signs as the administrator, so that `identity` only connects. An approval needs one signature more than it has steps. */

@@ -44,6 +44,7 @@ export {
   connectService,
   type GovernanceConnectOptions,
   newIdentity,
+  type SignerConnectOptions,
 } from "./connect.ts";
 export type { Description, RightsWords } from "./governance/description.ts";
 export type { Governance } from "./governance/governance.ts";
