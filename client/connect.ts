@@ -22,6 +22,7 @@ import {
   type ServiceConnectionOptions,
 } from "./open.ts";
 import type { ServiceProxy } from "./session/service-proxy.ts";
+import { type AdministratorKey, type AdministratorSigner, isIdentity } from "./signers/signer.ts";
 import { wssTransport, wsTransport } from "./transports/transport-ws.ts";
 
 interface Files {
@@ -135,6 +136,13 @@ export interface AdministrationConnectOptions
   readonly transport?: Transport | undefined;
 }
 
+/** Options of `connectAdministration()` that also allow signers. */
+export interface SignerConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {
+  readonly administrators: readonly (string | Identity | AdministratorSigner)[];
+  /** The client key that connects if all administrators are signers. Defaults to `client.key` next to the cluster file. */
+  readonly identity?: string | Identity | undefined;
+}
+
 /**
  * Connects as an administrator, who may grant and revoke clients' rights.
  * @throws QuorateError NOT_ADMINISTRATOR, and the errors of `connect`
@@ -145,15 +153,16 @@ export interface AdministrationConnectOptions
  * await administration.close();
  * ```
  */
-export async function connectAdministration(options: AdministrationConnectOptions): Promise<Administration> {
+export async function connectAdministration(options: SignerConnectOptions): Promise<Administration> {
   const { cluster, administrators, timeoutMs, secure, transport = secure ? wssTransport : wsTransport } = options;
   const file = typeof cluster === "string" ? await readClusterFile(cluster) : cluster;
-  const identities: Identity[] = [];
+  const identities: AdministratorKey[] = [];
   for (const keys of administrators) identities.push(typeof keys === "string" ? await readIdentityFile(keys) : keys);
   const views = viewsFor(options);
   return Administration.open({
     cluster: file,
     administrators: identities,
+    identity: identities.length === 0 || identities.some(isIdentity) ? undefined : (await endsOf(options)).identity,
     crypto: nodeCrypto,
     transport,
     timeoutMs,
@@ -165,9 +174,17 @@ export async function connectAdministration(options: AdministrationConnectOption
 export interface GovernanceConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {
   /** The key file of one administrator or of a client that may read every key, or the keys themselves. */
   readonly identity: string | Identity;
+  /** Signs as the administrator, so that `identity` only connects. An approval needs one signature more than it has steps. */
+  readonly signer?: AdministratorSigner | undefined;
 }
 
-const GOVERNANCE_OPTIONS: Known<GovernanceConnectOptions> = { ...OWN, views: true, timeoutMs: true, transport: true };
+const GOVERNANCE_OPTIONS: Known<GovernanceConnectOptions> = {
+  ...OWN,
+  views: true,
+  timeoutMs: true,
+  transport: true,
+  signer: true,
+};
 
 /**
  * Connects with one key, to create, read, approve and finish proposals. No machine needs the keys of several administrators.
@@ -182,5 +199,5 @@ const GOVERNANCE_OPTIONS: Known<GovernanceConnectOptions> = { ...OWN, views: tru
 export async function connectGovernance(options: GovernanceConnectOptions): Promise<Governance> {
   checkOptions("connectGovernance", options, GOVERNANCE_OPTIONS);
   const { Governance } = await import("./governance/governance.ts");
-  return await Governance.open({ timeoutMs: options.timeoutMs, ...(await endsOf(options)) });
+  return await Governance.open({ timeoutMs: options.timeoutMs, signer: options.signer, ...(await endsOf(options)) });
 }

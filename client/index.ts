@@ -44,6 +44,7 @@ export {
   connectService,
   type GovernanceConnectOptions,
   newIdentity,
+  type SignerConnectOptions,
 } from "./connect.ts";
 export type { Description, RightsWords } from "./governance/description.ts";
 export type { Governance } from "./governance/governance.ts";
@@ -58,3 +59,4 @@ export { connectMirror } from "./proofs/connect-mirror-node.ts";
 export { verifyReceipt } from "./proofs/verify-receipt-node.ts";
 
 export * from "./public.ts";
+export type { AdministratorSigner, SignContext } from "./signers/signer.ts";
