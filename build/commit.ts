@@ -1,4 +1,4 @@
-/** Finds the commit that a build reports (files/version.ts). */
+/** Finds the commit that a build reports (platform/version.ts). */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";

@@ -1,9 +1,9 @@
 /** The entry point of `kv`. If the reader of stdout closes the pipe, a service keeps running, and any other command exits without an error. */
 
 import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
-import { isolateLookups } from "../files/dial-options.ts";
-import { systemCause } from "../files/system-cause.ts";
-import { completeStdoutWrites } from "../files/whole-stdout.ts";
+import { isolateLookups } from "../platform/dial-options.ts";
+import { systemCause } from "../platform/system-cause.ts";
+import { completeStdoutWrites } from "../platform/whole-stdout.ts";
 import { DIAL_EACH_ADDRESS } from "../protocol/gateway/dialling.ts";
 import { exactArguments } from "./input/exact-arguments.ts";
 import { isPartlyRead } from "./input/shared-input.ts";

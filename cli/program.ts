@@ -8,8 +8,8 @@
 import { Command } from "commander";
 import { setSecure } from "../client/admin/network.ts";
 import { knownView } from "../client/files/known-cluster.ts";
-import { readVariable } from "../files/environment.ts";
-import { BUILD, versionText } from "../files/version.ts";
+import { readVariable } from "../platform/environment.ts";
+import { BUILD, versionText } from "../platform/version.ts";
 import { alarmsBehind } from "./cluster/alarms-behind.ts";
 import { auditCommand } from "./commands/audit.ts";
 import { benchCommand } from "./commands/bench.ts";

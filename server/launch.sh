@@ -31,7 +31,7 @@ if [ -r /proc/self/cgroup ]; then
   done </proc/self/cgroup
 fi
 
-# Checks a variable, and removes the CR and trailing spaces of a .env file from it, as files/environment.ts does.
+# Checks a variable, and removes the CR and trailing spaces of a .env file from it, as platform/environment.ts does.
 number() {
   value=${2%"${2##*[![:space:]]}"}
   [ "$value" = "$2" ] || export "$1=$value"

@@ -9,10 +9,10 @@
  */
 
 import { Command, CommanderError } from "commander";
-import { collectLessOften } from "../files/garbage-limit.ts";
-import { systemCause } from "../files/system-cause.ts";
-import { BUILD, versionText } from "../files/version.ts";
-import { completeStdoutWrites } from "../files/whole-stdout.ts";
+import { collectLessOften } from "../platform/garbage-limit.ts";
+import { systemCause } from "../platform/system-cause.ts";
+import { BUILD, versionText } from "../platform/version.ts";
+import { completeStdoutWrites } from "../platform/whole-stdout.ts";
 import { QuorateError } from "../protocol/base/errors.ts";
 import { reachedAt } from "../protocol/membership/address-list.ts";
 import { memberOf, type View } from "../protocol/ordering/view.ts";

@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import { open } from "node:fs/promises";
-import { systemCause } from "../../files/system-cause.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { concat, copyOf, sameBytes, textOf, utf8 } from "../../protocol/base/bytes.ts";
 import { decode, encode, type Infer, nullable, record, u32, u53 } from "../../protocol/base/codec.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";

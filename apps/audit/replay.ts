@@ -17,7 +17,7 @@ import type { Batch } from "../../protocol/ordering/batch.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import { decodeStoreCommand, encodeStoreResult, type StoreCommand } from "../../protocol/store/store-commands.ts";
-import { statementOf } from "../../server/service/administration.ts";
+import { statementOf } from "../../server/service/administration/administration.ts";
 import type { ExecutionContext, ServiceState, StoredState } from "../../server/service/contract.ts";
 import { Executor } from "../../server/service/executor.ts";
 import { foundingOf } from "../../server/service/executor-options.ts";

@@ -9,7 +9,7 @@
 import { randomBytes } from "node:crypto";
 import { createServer, type IncomingHttpHeaders, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { limitConnections } from "../../files/connection-alarm.ts";
+import { limitConnections } from "../../platform/connection-alarm.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hasToken } from "../../server/network/admin/admin-access.ts";
 

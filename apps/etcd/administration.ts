@@ -4,7 +4,7 @@
  */
 
 import type Long from "long";
-import { crc32 } from "../../files/crc32.ts";
+import { crc32 } from "../../platform/crc32.ts";
 import { encodeStoreResult, type StoreResultOf } from "../../protocol/store/store-commands.ts";
 import type { Call } from "./calls.ts";
 import { badTransferee, codeOf, EtcdError, status } from "./errors.ts";

@@ -9,7 +9,7 @@ import { Http2ServerRequest, Http2ServerResponse, type IncomingHttpHeaders, type
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { systemClock } from "../../client/base/clock.ts";
 import type { Kv } from "../../client/kv/kv.ts";
-import { limitConnections } from "../../files/connection-alarm.ts";
+import { limitConnections } from "../../platform/connection-alarm.ts";
 import type { MoveLeader } from "./administration.ts";
 import { type TlsFiles, tlsServer } from "./certificates.ts";
 import { grpcListener, isGrpc } from "./grpc.ts";
@@ -22,7 +22,7 @@ import { routesOf } from "./routes.ts";
 import { servicesOf } from "./services.ts";
 import { Store } from "./store.ts";
 
-export { collectLessOften } from "../../files/garbage-limit.ts";
+export { collectLessOften } from "../../platform/garbage-limit.ts";
 export { EtcdClient } from "./client.ts";
 
 export interface ApiServerOptions {

@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { createServer, type Server, type TLSSocket } from "node:tls";
-import { trustedCertificates } from "../../files/trusted-certificates.ts";
+import { trustedCertificates } from "../../platform/trusted-certificates.ts";
 
 const REFUSALS_EVERY_MS = 10_000;
 

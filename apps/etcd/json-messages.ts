@@ -2,7 +2,7 @@
 
 import type { Field, Type } from "protobufjs";
 import { fromJson } from "protobufjs/ext/protojson.js";
-import { JsonObjects } from "../../files/json-objects.ts";
+import { JsonObjects } from "../../platform/json-objects.ts";
 import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { jsonFaults } from "../../protocol/config/json-text.ts";
 import { partsOf } from "./encoded-entries.ts";

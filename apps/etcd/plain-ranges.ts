@@ -3,7 +3,7 @@
  * A response with a limit also counts the rest of the range; the count is cached for the client's next page at the same revision.
  */
 
-import { GcTrigger } from "../../files/gc-trigger.ts";
+import { GcTrigger } from "../../platform/gc-trigger.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { evictOldest } from "../../protocol/base/eviction.ts";
 import { decodeStoreResult } from "../../protocol/store/store-commands.ts";

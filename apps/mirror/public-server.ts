@@ -7,7 +7,7 @@
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
-import { limitConnections } from "../../files/connection-alarm.ts";
+import { limitConnections } from "../../platform/connection-alarm.ts";
 
 export interface Answer {
   readonly status: number;

@@ -5,9 +5,9 @@ import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { decodeRequest, encodeRequest, type RequestKind } from "../../protocol/ordering/request.ts";
+import { foundingEntries } from "../../server/service/administration/founding-entries.ts";
 import { Executor } from "../../server/service/executor.ts";
 import { foundingOf } from "../../server/service/executor-options.ts";
-import { foundingEntries } from "../../server/service/founding-entries.ts";
 import { kvService } from "../../server/service/kv-service.ts";
 import { administrator, clientId, cluster, clusterFile, session, timeMs } from "./example.ts";
 

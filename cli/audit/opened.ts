@@ -2,7 +2,7 @@
 import { lstatSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Archive, logName, logNumbers, tailOf, type Visitor, walk } from "../../apps/audit/index.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { type Globals, namedCluster } from "../input/globals.ts";

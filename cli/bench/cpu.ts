@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import type { Asker } from "../../client/admin/network.ts";
 import { askReplicas, type Member, memberText } from "../../client/admin/replica-status.ts";
-import { isThisMachine } from "../../files/this-machine.ts";
+import { isThisMachine } from "../../platform/this-machine.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 
 /** Linux counts CPU time for /proc in hundredths of a second on every architecture Node runs on. */

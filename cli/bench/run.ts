@@ -4,7 +4,7 @@
  */
 
 import { knownView, newestFile } from "../../client/files/known-cluster.ts";
-import { collectLessOften } from "../../files/garbage-limit.ts";
+import { collectLessOften } from "../../platform/garbage-limit.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { askerFor } from "../cluster/asker.ts";

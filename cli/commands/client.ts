@@ -3,7 +3,7 @@
 import { Argument, Command, InvalidArgumentError, Option } from "commander";
 import type { ClientRights } from "../../client/admin/administration.ts";
 import { quotedBytes } from "../../client/base/text.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { jsonExcess } from "../../protocol/base/json-limits.ts";

@@ -7,7 +7,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Command } from "commander";
 import { knownMembers, knownView } from "../../client/files/known-cluster.ts";
-import { readVariable } from "../../files/environment.ts";
+import { readVariable } from "../../platform/environment.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";

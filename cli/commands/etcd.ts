@@ -6,7 +6,7 @@ import { Command, Option } from "commander";
 import type { ApiServerOptions, MoveLeader, ReplicaReport } from "../../apps/etcd/index.ts";
 import { loadEtcd } from "../../apps/etcd/index.ts";
 import { newestFile } from "../../client/files/known-cluster.ts";
-import { isLoopback } from "../../files/this-machine.ts";
+import { isLoopback } from "../../platform/this-machine.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { withLastingKv } from "../cluster/lasting.ts";

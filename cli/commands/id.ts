@@ -2,7 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { Command } from "commander";
-import { systemCause } from "../../files/system-cause.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { keyFileFrom } from "../../protocol/config/file-text.ts";

@@ -7,7 +7,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { Command, Option } from "commander";
 import type { Network } from "../../client/admin/network.ts";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
-import { readPublicKey } from "../../files/public-key-file.ts";
+import { readPublicKey } from "../../platform/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { encodeStep } from "../../protocol/governance/statements.ts";

@@ -4,8 +4,8 @@ import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import type { EtcdClientOptions } from "../../apps/etcd/index.ts";
 import { type EtcdError, status } from "../../apps/etcd/index.ts";
-import { readVariable } from "../../files/environment.ts";
-import { trustedCertificates } from "../../files/trusted-certificates.ts";
+import { readVariable } from "../../platform/environment.ts";
+import { trustedCertificates } from "../../platform/trusted-certificates.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 

@@ -1,8 +1,8 @@
 /** Reads the files of `kv import` and `kv restore`: JSON lines, the output of `etcdctl get -w json`, and that of `consul kv export`. */
 
 import { createReadStream, statSync } from "node:fs";
-import { JsonObjects } from "../../files/json-objects.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { JsonObjects } from "../../platform/json-objects.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { compressionOf } from "../../protocol/config/compression.ts";
 import { fileText } from "../../protocol/config/file-text.ts";

@@ -1,7 +1,7 @@
 /** Small files that may also be pipes. `-` stands for stdin or stdout. */
 import { statSync, writeFileSync } from "node:fs";
-import { readLimited } from "../../files/read-limited.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { readLimited } from "../../platform/read-limited.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { refuseProtectedFile } from "./protected-files.ts";

@@ -1,6 +1,6 @@
 /** Recognizes the files that no output may replace: keys, cluster files and a node's configuration, under any name. */
 import { existsSync, statSync } from "node:fs";
-import { readLimited } from "../../files/read-limited.ts";
+import { readLimited } from "../../platform/read-limited.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
 import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
 import { usageError } from "../terminal/exit.ts";

@@ -1,7 +1,7 @@
 /** Public keys in arguments: as hexadecimal digits, in a file that `kv admin-key` or `kv id` printed, or in a public key file. */
 
-import { publicKeyIn } from "../../files/public-key-file.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { publicKeyIn } from "../../platform/public-key-file.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { jsonFileText } from "../../protocol/config/file-text.ts";

@@ -4,7 +4,7 @@
  */
 
 import { createReadStream } from "node:fs";
-import { systemCause } from "../../files/system-cause.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { usageError } from "../terminal/exit.ts";

@@ -1,7 +1,7 @@
 /** Finds space for large temporary files: next to the data that a command reads, or else in `TMPDIR`, which every error names. */
 import { tmpdir } from "node:os";
-import { diskSpaceSync } from "../../files/disk-space.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { diskSpaceSync } from "../../platform/disk-space.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { inScratchFolder } from "./scratch-folder.ts";
 

@@ -6,7 +6,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { chmod, constants, copyFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { stringify as yamlText } from "yaml";
-import { syncPath } from "../../files/sync.ts";
+import { syncPath } from "../../platform/sync.ts";
 import { type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";

@@ -7,7 +7,7 @@
 import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { stringify as yamlText } from "yaml";
-import { systemCause } from "../../files/system-cause.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { joinFileText, rotationFileText } from "../../protocol/config/member-file.ts";
 import type { Environment } from "../../protocol/config/setting-variables.ts";

@@ -16,7 +16,7 @@ import {
   servePublic,
 } from "../../apps/mirror/index.ts";
 import { systemClock } from "../../client/base/clock.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";

@@ -1,6 +1,6 @@
 /** Implements `kv party found`. Everything is checked before the first file is written. */
 import { join } from "node:path";
-import { isPublicKeyFile } from "../../files/public-key-file.ts";
+import { isPublicKeyFile } from "../../platform/public-key-file.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";

@@ -1,6 +1,6 @@
 /** Reads a party file from disk, with a size limit. */
 
-import { systemCause } from "../../files/system-cause.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { partyFrom } from "../../protocol/config/party-text.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";

@@ -9,7 +9,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseDocument, stringify as yamlText } from "yaml";
-import { syncPath } from "../../files/sync.ts";
+import { syncPath } from "../../platform/sync.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";

@@ -6,7 +6,7 @@ import type { Command } from "commander";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import type { Governance } from "../../client/governance/governance.ts";
 import type { AdministratorKey } from "../../client/signers/signer.ts";
-import { isPublicKeyFile } from "../../files/public-key-file.ts";
+import { isPublicKeyFile } from "../../platform/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { chooseCluster, type Globals, globalsOf, requireFormat } from "../input/globals.ts";

@@ -11,7 +11,7 @@ import {
   withApproval,
 } from "../../client/governance/proposal-file.ts";
 import { type Review, requireApprovable, reviewOf } from "../../client/governance/review.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";

@@ -12,8 +12,8 @@ import {
 } from "node:fs";
 import { rename, writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
-import { syncPath } from "../../files/sync.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { syncPath } from "../../platform/sync.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { RECEIPT_FIRST_LINE } from "../../protocol/proofs/receipt.ts";
 import { isStdout } from "../input/piped-files.ts";
 import { inScratchFolder, newScratchFolder } from "../local/scratch-folder.ts";

@@ -5,7 +5,7 @@ import { writeFile } from "node:fs/promises";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { isVerdictCurrent, type Judgement, judgeFiles, type Verdict } from "../../client/proofs/judge-files.ts";
 import { contradictionRows, type Names, rowsText, verdictText } from "../../client/proofs/verdict-text.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { fingerprintOf } from "../../protocol/governance/charter.ts";

@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { addAbortSignal } from "node:stream";
 import { lengthAdvice } from "../../client/signers/signer.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 import { endTree } from "../running/process-tree.ts";
 import { type Io, readAll, writeErr } from "../terminal/io.ts";

@@ -1,8 +1,8 @@
 /** Opens an administrator's key file. A public key signs by command or agent, which only flags and variables choose (decision 110). */
 import { readIdentityFile } from "../../client/files/identity-file.ts";
 import type { AdministratorKey, AdministratorSigner } from "../../client/signers/signer.ts";
-import { readVariable } from "../../files/environment.ts";
-import { readPublicKey } from "../../files/public-key-file.ts";
+import { readVariable } from "../../platform/environment.ts";
+import { readPublicKey } from "../../platform/public-key-file.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import type { Globals } from "../input/globals.ts";
 import { type Io, writeErr } from "../terminal/io.ts";

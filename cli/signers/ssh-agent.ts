@@ -2,7 +2,7 @@
 import { connect } from "node:net";
 import { addAbortSignal } from "node:stream";
 import { lengthAdvice } from "../../client/signers/signer.ts";
-import { sshKeyBlob } from "../../files/public-key-file.ts";
+import { sshKeyBlob } from "../../platform/public-key-file.ts";
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 
 const REQUEST_IDENTITIES = 11;

@@ -9,7 +9,7 @@ import type { AdminSessionOptions } from "../../client/admin/admin-session.ts";
 import type { Administration } from "../../client/admin/administration.ts";
 import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
 import type { AdministratorKey } from "../../client/signers/signer.ts";
-import { isPublicKeyFile } from "../../files/public-key-file.ts";
+import { isPublicKeyFile } from "../../platform/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";

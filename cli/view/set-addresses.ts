@@ -8,7 +8,7 @@ import { requireAdministrators } from "../../client/admin/statements.ts";
 import { type ClusterChoice, knownAddresses, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { addressesBeside } from "../../client/files/view-file.ts";
 import { type AdministratorKey, signWith } from "../../client/signers/signer.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostFault } from "../../protocol/config/host-name.ts";

@@ -6,7 +6,7 @@
  * - With `secret`, no eavesdropper can read the answer, unless the replica's release is too old to encrypt it.
  */
 
-import { isLoopback } from "../../files/this-machine.ts";
+import { isLoopback } from "../../platform/this-machine.ts";
 import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { SEAL_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";

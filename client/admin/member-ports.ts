@@ -5,8 +5,8 @@
  * - A port whose packets are dropped delays the answer of the other port by at most `SILENT_MS`.
  */
 import { connect } from "node:net";
-import { addressesOf } from "../../files/dial-options.ts";
-import { isLoopback, isThisMachine } from "../../files/this-machine.ts";
+import { addressesOf } from "../../platform/dial-options.ts";
+import { isLoopback, isThisMachine } from "../../platform/this-machine.ts";
 import { EMPTY, fromHex, hex } from "../../protocol/base/bytes.ts";
 import { type Identity, newIdentity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";

@@ -1,9 +1,9 @@
 /** Reads the cluster file, and reads and creates key files, for Node only. */
 import { readFile, writeFile } from "node:fs/promises";
-import { refuseReadable } from "../../files/key-file-access.ts";
-import { isPublicKeyFile } from "../../files/public-key-file.ts";
-import { readLimited } from "../../files/read-limited.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { refuseReadable } from "../../platform/key-file-access.ts";
+import { isPublicKeyFile } from "../../platform/public-key-file.ts";
+import { readLimited } from "../../platform/read-limited.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { clusterFileFrom, refuseKeyAsPath } from "../../protocol/config/file-text.ts";
 import { keysFrom } from "../../protocol/config/node-keys.ts";

@@ -1,5 +1,5 @@
 /** `connectMirror` with Node's native cryptography, which is much faster. */
-import { hasSlowName } from "../../files/dial-options.ts";
+import { hasSlowName } from "../../platform/dial-options.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { Mirror } from "./mirror.ts";
 import type { MirrorOptions } from "./mirror-types.ts";

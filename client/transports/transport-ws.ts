@@ -4,7 +4,7 @@
  */
 import type { Socket } from "node:net";
 import { WebSocket } from "ws";
-import { DIAL_OPTIONS } from "../../files/dial-options.ts";
+import { DIAL_OPTIONS } from "../../platform/dial-options.ts";
 import { FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { hostFault } from "../../protocol/config/host-name.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";

@@ -1,7 +1,7 @@
 /** The files in `data/ballots/`. A write is atomic and synced, so after a crash a ballot is whole or absent. */
 import { mkdir, open, readdir, readFile, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
-import { syncFile, syncPath } from "../../files/sync.ts";
+import { syncFile, syncPath } from "../../platform/sync.ts";
 import { BALLOT_BYTES_MAX } from "../../protocol/governance/ballot.ts";
 
 const FOLDER = "ballots";

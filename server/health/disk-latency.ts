@@ -3,7 +3,7 @@
  * ticks, so a suspended process raises no false alarm.
  */
 import { utimes } from "node:fs/promises";
-import { syncPath } from "../../files/sync.ts";
+import { syncPath } from "../../platform/sync.ts";
 import type { Alarm } from "../../protocol/status.ts";
 import type { StoreName } from "../../storage/base/byte-store.ts";
 import type { DiskObserver, DiskOperation } from "../../storage/base/watched-store.ts";

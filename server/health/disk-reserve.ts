@@ -1,5 +1,5 @@
 /** Compares the free space under the data directory with `diskReserveBytes` (protocol section 8). */
-import { diskSpace } from "../../files/disk-space.ts";
+import { diskSpace } from "../../platform/disk-space.ts";
 
 /** Refusals end when the free space exceeds the reserve by this factor, or has not been below it for `SETTLED_MS`. */
 const HYSTERESIS = 1.1;

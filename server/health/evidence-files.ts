@@ -4,8 +4,8 @@
  */
 import { mkdir, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { syncPath } from "../../files/sync.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { syncPath } from "../../platform/sync.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Alarm } from "../../protocol/status.ts";
 import { exists, isMissing } from "../../storage/base/files.ts";

@@ -7,7 +7,7 @@ import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { memberOf } from "../../protocol/ordering/view.ts";
 import type { Alarm } from "../../protocol/status.ts";
 import type { DriverLogger } from "../ports/logger.ts";
-import type { Names } from "../service/names.ts";
+import type { Names } from "../service/rights/names.ts";
 
 const REPLICA_FIELDS = ["peer", "from", "leader", "donor", "sources", "replicas"];
 const TEXT_FIELDS = ["reason", "error"];

@@ -3,7 +3,7 @@
  * so a link from a lower id proves that the address works.
  */
 import { isIP } from "node:net";
-import { isLoopback, isThisMachine } from "../../files/this-machine.ts";
+import { isLoopback, isThisMachine } from "../../platform/this-machine.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Member, ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Alarm } from "../../protocol/status.ts";

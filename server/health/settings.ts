@@ -1,6 +1,6 @@
 /** The effective settings, for the log and `/status`, and a warning for each setting that is overridden, ignored or ineffective. */
-import { readVariable } from "../../files/environment.ts";
-import { usableCores } from "../../files/usable-cores.ts";
+import { readVariable } from "../../platform/environment.ts";
+import { usableCores } from "../../platform/usable-cores.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { BATCH_BYTES_MAX, DISK_RESERVE_BYTES_MIN } from "../../protocol/base/limits.ts";
 import type { Environment } from "../../protocol/config/setting-variables.ts";

@@ -1,6 +1,6 @@
 /** What a replica reports over admin HTTP: health checks, metrics, and the /status document. */
 
-import { BUILD } from "../../files/version.ts";
+import { BUILD } from "../../platform/version.ts";
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { readyText } from "../../protocol/config/member-file.ts";

@@ -1,6 +1,6 @@
 /** Connects the gateway, the port for clients, with the running replica (replica/driver.ts) for one view. */
 
-import type { ConnectionAlarm } from "../../files/connection-alarm.ts";
+import type { ConnectionAlarm } from "../../platform/connection-alarm.ts";
 import { CONNECTION_QUEUE_BYTES_MAX, CONNECTIONS_QUEUE_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { encodeAddressList } from "../../protocol/membership/address-list.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";

@@ -1,6 +1,6 @@
 /** The parts of a host (host.ts), the events that its stages receive, and how a stage ends. */
 
-import type { GcTrigger } from "../../files/gc-trigger.ts";
+import type { GcTrigger } from "../../platform/gc-trigger.ts";
 import type { Rejection } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";

@@ -1,7 +1,7 @@
 /**
  * The addresses of replicas in a view, which may have changed since the cluster file was written (protocol section 7).
  */
-import { bindableHost } from "../../files/this-machine.ts";
+import { bindableHost } from "../../platform/this-machine.ts";
 import { reachedAt } from "../../protocol/membership/address-list.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";

@@ -4,7 +4,7 @@
 
 import { isatty } from "node:tty";
 import { type Logger, pino } from "pino";
-import { readVariable } from "../../files/environment.ts";
+import { readVariable } from "../../platform/environment.ts";
 import type { LogLevel } from "../config.ts";
 import { type LogOutput, standardError } from "../ports/log-output.ts";
 import { readableLine } from "./readable-log.ts";

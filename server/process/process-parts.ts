@@ -1,6 +1,6 @@
 /** The parts of a replica that outlive its stages and views: logger, keys, metrics, and the sources of alarms. */
-import { ConnectionAlarm } from "../../files/connection-alarm.ts";
-import { socketBudget } from "../../files/socket-budget.ts";
+import { ConnectionAlarm } from "../../platform/connection-alarm.ts";
+import { socketBudget } from "../../platform/socket-budget.ts";
 import type { ServerConfig } from "../config.ts";
 import { Contact } from "../health/contact.ts";
 import { DiskLatency } from "../health/disk-latency.ts";

@@ -1,6 +1,6 @@
 /** Gives the host (host.ts) the real disk, network, clock and threads. */
-import { diskSpace } from "../../files/disk-space.ts";
-import { GcTrigger } from "../../files/gc-trigger.ts";
+import { diskSpace } from "../../platform/disk-space.ts";
+import { GcTrigger } from "../../platform/gc-trigger.ts";
 import { latin1, utf8 } from "../../protocol/base/bytes.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { voteEvidenceText } from "../../protocol/proofs/vote-evidence.ts";

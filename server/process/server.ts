@@ -1,6 +1,6 @@
 /** One replica with all its real parts: host, links, gateway and admin HTTP. library.ts is the public interface. */
 
-import { isLoopback } from "../../files/this-machine.ts";
+import { isLoopback } from "../../platform/this-machine.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";

@@ -6,7 +6,7 @@
 
 import { closeSync, openSync } from "node:fs";
 import { isatty } from "node:tty";
-import { readVariable } from "../../files/environment.ts";
+import { readVariable } from "../../platform/environment.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
 export const EXIT_AT_ONCE = 1;

@@ -12,7 +12,7 @@ import { removalsUpTo, retirementWithoutState } from "../membership/retirement.t
 import type { Views } from "../membership/views.ts";
 import type { Links } from "../network/base/contract.ts";
 import { say } from "../network/links/say.ts";
-import { storedLevel } from "../service/level.ts";
+import { storedLevel } from "../service/administration/level.ts";
 import { memoryOf } from "../transfer/memory.ts";
 import { Transfer } from "../transfer/transfer.ts";
 import type { HostParts, Peers, StageEnding } from "./host-contract.ts";

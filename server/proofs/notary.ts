@@ -28,7 +28,7 @@ import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Signed } from "../requests/intake-contract.ts";
 import type { Executor } from "../service/executor.ts";
-import { permits } from "../service/grants.ts";
+import { permits } from "../service/rights/grants.ts";
 import type { StoreHistory } from "../service/store/contract.ts";
 import { Facts } from "./facts.ts";
 

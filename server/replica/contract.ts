@@ -2,7 +2,7 @@
  * The dependencies of a running replica, and the ways it can end. All its I/O goes through them, so the simulator can run the same driver.
  */
 
-import type { GcTrigger } from "../../files/gc-trigger.ts";
+import type { GcTrigger } from "../../platform/gc-trigger.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";

@@ -5,8 +5,8 @@
  */
 import { PerformanceObserver } from "node:perf_hooks";
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
-import { isFullCollection } from "../../files/garbage-limit.ts";
-import { GcTrigger } from "../../files/gc-trigger.ts";
+import { isFullCollection } from "../../platform/garbage-limit.ts";
+import { GcTrigger } from "../../platform/gc-trigger.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Alarm, HeapUse } from "../../protocol/status.ts";
 import type { ProcessMemory } from "./process-memory.ts";

@@ -6,7 +6,7 @@
 import { readFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
-import { readVariable } from "../../files/environment.ts";
+import { readVariable } from "../../platform/environment.ts";
 
 const MIB = 1024 * 1024;
 /** These two values must match launch.sh. */

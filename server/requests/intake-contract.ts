@@ -32,7 +32,7 @@ export interface IntakeParts {
   readonly verifier: Verifier;
   readonly openIntakeStage: OpenIntakeStage;
   readonly observer: Pick<DriverObserver, "clientFault">;
-  /** Receives the size of each read's result (files/gc-trigger.ts). */
+  /** Receives the size of each read's result (platform/gc-trigger.ts). */
   readonly garbage?: { read(bytes: number): void } | undefined;
   readonly heap?: { readonly inFlightBytesMax: number; passed(bytes: number): void } | undefined;
 }

@@ -10,7 +10,7 @@ import type { Request } from "../../protocol/ordering/request.ts";
 import { encodeResults } from "../../protocol/store/commands.ts";
 import type { Charges } from "./charges.ts";
 import type { Service } from "./contract.ts";
-import { mayDoAll, missingRight, permits } from "./grants.ts";
+import { mayDoAll, missingRight, permits } from "./rights/grants.ts";
 import type { ReplicatedState } from "./state.ts";
 
 /** Once the results reach this size, the service refuses large ones. A reply thus exceeds it by at most one result and fits in a frame. */

@@ -5,7 +5,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { RecordLimits } from "../../protocol/governance/record.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { View } from "../../protocol/ordering/view.ts";
-import type { ClientTableLimits } from "./client-table.ts";
+import type { ClientTableLimits } from "./clients/client-table.ts";
 import type { ServiceFactory, StoredState } from "./contract.ts";
 
 /** The parts of the cluster file that execution needs. */

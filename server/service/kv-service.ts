@@ -25,7 +25,7 @@ import type {
   ServiceFactory,
   ServiceState,
 } from "./contract.ts";
-import type { PartyClients, SharedStore } from "./party-contract.ts";
+import type { PartyClients, SharedStore } from "./rights/party-contract.ts";
 import { accessOf, type Outcome, type Parts, rowOf } from "./store/commands.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory, Version } from "./store/contract.ts";
 import { Guard } from "./store/guard.ts";

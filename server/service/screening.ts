@@ -7,10 +7,10 @@ import { reconfigures, statementDigest } from "../../protocol/ordering/administr
 import type { Rights } from "../../protocol/ordering/grants.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import { spaceReportIn } from "../../protocol/ordering/space-report.ts";
-import { statementOf } from "./administration.ts";
-import type { Answer } from "./client-records.ts";
+import { statementOf } from "./administration/administration.ts";
+import type { Answer } from "./clients/client-records.ts";
 import type { Resource } from "./contract.ts";
-import { mayDoAll, mayReadAll } from "./grants.ts";
+import { mayDoAll, mayReadAll } from "./rights/grants.ts";
 import type { SpaceRefusal } from "./space-reports.ts";
 import type { StateParts } from "./state-parts.ts";
 

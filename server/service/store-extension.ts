@@ -1,6 +1,6 @@
 /** What the library offers to the key-value service, beyond the interface for every service (contract.ts). */
 import type { Retention } from "../../protocol/ordering/settings.ts";
-import type { PartyClients, SharedStore } from "./party-contract.ts";
+import type { PartyClients, SharedStore } from "./rights/party-contract.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory } from "./store/contract.ts";
 
 /** An estimate of the disk space that a service's state needs. No result depends on it. */

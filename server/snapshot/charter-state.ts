@@ -4,8 +4,8 @@
  */
 
 import { dirname, join } from "node:path";
-import { readLimited } from "../../files/read-limited.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { readLimited } from "../../platform/read-limited.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { LEVEL_NEWEST, levelUnknown } from "../../protocol/base/levels.ts";
@@ -24,7 +24,7 @@ import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { editsOf } from "../../protocol/membership/cluster-edits.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
 import type { ServerConfig } from "../config.ts";
-import { foundingEntries } from "../service/founding-entries.ts";
+import { foundingEntries } from "../service/administration/founding-entries.ts";
 import type { Entry } from "./newest-entries.ts";
 
 /** Null if the file is missing. An error is raised only if the replica needs its initial state. */

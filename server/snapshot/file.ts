@@ -5,8 +5,8 @@
 
 import { createHash, type Hash } from "node:crypto";
 import { type FileHandle, open } from "node:fs/promises";
-import { syncFile } from "../../files/sync.ts";
-import { systemCause } from "../../files/system-cause.ts";
+import { syncFile } from "../../platform/sync.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { type Digest, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { bytes, encode, list, record, u32, u53 } from "../../protocol/base/codec.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";

@@ -2,7 +2,7 @@
  * The sorted byte store, with atomic synced writes, under the journal and the state. Production uses LevelDB, and the simulator an
  * in-memory implementation.
  */
-import { systemCause } from "../../files/system-cause.ts";
+import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { Reader } from "../../protocol/base/layout.ts";
 

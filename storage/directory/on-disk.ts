@@ -5,7 +5,7 @@
 
 import { chmod, mkdir, open, readdir, readFile, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { syncFile, syncPath } from "../../files/sync.ts";
+import { syncFile, syncPath } from "../../platform/sync.ts";
 import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";

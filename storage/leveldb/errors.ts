@@ -6,7 +6,7 @@
 
 import { closeSync, existsSync, fsyncSync, openSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import { diskSpaceSync } from "../../files/disk-space.ts";
+import { diskSpaceSync } from "../../platform/disk-space.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { damaged, failed, type StoreName } from "../base/byte-store.ts";
 import { textOf } from "../base/files.ts";

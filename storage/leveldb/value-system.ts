@@ -3,8 +3,8 @@
 import { closeSync, existsSync, openSync, read, readSync } from "node:fs";
 import { mkdir, open, readdir, rm, stat } from "node:fs/promises";
 import { promisify } from "node:util";
-import { diskSpace } from "../../files/disk-space.ts";
-import { syncFile, syncPath } from "../../files/sync.ts";
+import { diskSpace } from "../../platform/disk-space.ts";
+import { syncFile, syncPath } from "../../platform/sync.ts";
 import { exists } from "../base/files.ts";
 import { isUnreadable, systemError } from "./errors.ts";
 import { linkOrCopy } from "./table-copy.ts";

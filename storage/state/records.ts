@@ -2,7 +2,7 @@
  * The records of the state store and the staged state (docs/internals/formats.md, "State store"). Every value is stored
  * with a digest or a CRC-32 of key and value.
  */
-import { crc32 } from "../../files/crc32.ts";
+import { crc32 } from "../../platform/crc32.ts";
 import { latin1Slice, writeLatin1 } from "../../protocol/base/bytes.ts";
 import { Malformed, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader, readU32, Writer, writeU32 } from "../../protocol/base/layout.ts";

@@ -13,7 +13,7 @@ import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { commitOf } from "../../build/commit.ts";
-import { BUILD, versionText } from "../../files/version.ts";
+import { BUILD, versionText } from "../../platform/version.ts";
 import { commandOf, startProgram } from "./benchmarks.ts";
 import { sitesIn } from "./harness/sites.ts";
 

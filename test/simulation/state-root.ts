@@ -16,7 +16,7 @@ import type {
   ServiceState,
 } from "../../server/service/contract.ts";
 import { KvService } from "../../server/service/kv-service.ts";
-import type { PartyClients, SharedStore } from "../../server/service/party-contract.ts";
+import type { PartyClients, SharedStore } from "../../server/service/rights/party-contract.ts";
 import type { OrderedReply } from "../../server/service/screening.ts";
 import { SERVICE_SPACE } from "../../server/service/state.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory } from "../../server/service/store/contract.ts";

@@ -11,7 +11,7 @@
  */
 
 import { timingSafeEqual } from "node:crypto";
-import { isThisMachine } from "../../../files/this-machine.ts";
+import { isThisMachine } from "../../../platform/this-machine.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import type { PublicKeys } from "../../../protocol/crypto/identity.ts";
 import type { BoxKeys } from "../../../protocol/crypto/noise.ts";

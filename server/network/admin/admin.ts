@@ -7,7 +7,7 @@
  *   such requests to `answerAtClientPort`.
  */
 import { createServer } from "node:http";
-import { socketBudget } from "../../../files/socket-budget.ts";
+import { socketBudget } from "../../../platform/socket-budget.ts";
 import { concat, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import type { PublicKeys } from "../../../protocol/crypto/identity.ts";
 import type { SignedGet } from "../../../protocol/gateway/admin-request.ts";

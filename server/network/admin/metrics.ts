@@ -3,7 +3,7 @@
  * plain numbers and maps, which prom-client reads only for `/metrics`.
  */
 import { Counter, Gauge, Registry } from "prom-client";
-import type { RulesReport } from "../../service/party-contract.ts";
+import type { RulesReport } from "../../service/rights/party-contract.ts";
 import type { KeptHistory } from "../../service/store/contract.ts";
 import type { Traffic } from "../base/contract.ts";
 import type { Fault } from "../base/fault-log.ts";

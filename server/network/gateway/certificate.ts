@@ -6,8 +6,8 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
-import { refuseReadable } from "../../../files/key-file-access.ts";
-import { systemCause } from "../../../files/system-cause.ts";
+import { refuseReadable } from "../../../platform/key-file-access.ts";
+import { systemCause } from "../../../platform/system-cause.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import type { Alarm } from "../../../protocol/status.ts";
 import type { DriverLogger } from "../../ports/logger.ts";

@@ -3,7 +3,7 @@
  * ws if the former has no binary or the port accepts TLS. Either can run on its own thread (thread/).
  */
 
-import { socketBudget } from "../../../files/socket-budget.ts";
+import { socketBudget } from "../../../platform/socket-budget.ts";
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Identity } from "../../../protocol/crypto/identity.ts";

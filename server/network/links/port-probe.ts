@@ -1,6 +1,6 @@
 /** Opens a TCP connection only to see whether the port accepts it. Nothing is sent. */
 import { connect, type Socket } from "node:net";
-import { DIAL_OPTIONS } from "../../../files/dial-options.ts";
+import { DIAL_OPTIONS } from "../../../platform/dial-options.ts";
 import type { ProbeResult } from "../base/contract.ts";
 
 /** Calls `then` once, unless the returned socket is destroyed first. */

@@ -5,7 +5,7 @@
  *   -> PRESENT {magic, version, cluster, newest view}   <- KNOWN {newest view}   -> LINKS from there on
  */
 import { connect as dialTcp, type Socket } from "node:net";
-import { DIAL_OPTIONS } from "../../../files/dial-options.ts";
+import { DIAL_OPTIONS } from "../../../platform/dial-options.ts";
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";

@@ -4,7 +4,7 @@
  */
 
 import { type AddressInfo, createServer, connect as dialTcp, type Server, type Socket } from "node:net";
-import { DIAL_OPTIONS } from "../../../files/dial-options.ts";
+import { DIAL_OPTIONS } from "../../../platform/dial-options.ts";
 import { type Digest, sameBytes } from "../../../protocol/base/bytes.ts";
 import { HANDSHAKE_MS_MAX, LINK_QUEUE_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { hostPort } from "../../../protocol/config/host-name.ts";

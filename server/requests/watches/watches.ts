@@ -34,7 +34,7 @@ import {
 import type { ClientConnection } from "../../network/base/contract.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Executor } from "../../service/executor.ts";
-import { missingRight, permits } from "../../service/grants.ts";
+import { missingRight, permits } from "../../service/rights/grants.ts";
 import type { StoreHistory } from "../../service/store/contract.ts";
 import type { ReadPauses } from "../read-pauses.ts";
 import type { Asked, Replies } from "../replies.ts";

@@ -24,7 +24,7 @@ import {
 import { prefixOf } from "../../../protocol/store/key-ranges.ts";
 import { keyText } from "../../../protocol/store/refusal-text.ts";
 import { JOINT_WRITER, STORE_WRITER } from "../../../protocol/store/stamp.ts";
-import { type Caller, NO_PARTIES, type PartyDirectory } from "../party-contract.ts";
+import { type Caller, NO_PARTIES, type PartyDirectory } from "../rights/party-contract.ts";
 import type { StoreWrite } from "./contract.ts";
 import type { KvStore } from "./kv-store.ts";
 import type { LeaseAccess, Sender } from "./leases.ts";

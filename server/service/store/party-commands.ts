@@ -4,7 +4,7 @@ import { type StoredRule, weightOf } from "../../../protocol/governance/rules.ts
 import { NO_COMMAND } from "../../../protocol/store/commands.ts";
 import { canonicalPrefixes, commonPrefixes } from "../../../protocol/store/key-ranges.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../../protocol/store/store-commands.ts";
-import type { Caller, PartyClients, RulesReport } from "../party-contract.ts";
+import type { Caller, PartyClients, RulesReport } from "../rights/party-contract.ts";
 import type { Guard } from "./guard.ts";
 import type { Usage } from "./usage.ts";
 import type { Work } from "./work.ts";

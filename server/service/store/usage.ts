@@ -15,7 +15,7 @@ import type { HistoryUse } from "../../../protocol/governance/party-bounds.ts";
 import { ownerNamed, partyNamed, type Succession } from "../../../protocol/governance/permissions.ts";
 import { weightOf } from "../../../protocol/governance/rules.ts";
 import { JOINT_WRITER, STORE_WRITER } from "../../../protocol/store/stamp.ts";
-import { NO_PARTIES, type PartyDirectory } from "../party-contract.ts";
+import { NO_PARTIES, type PartyDirectory } from "../rights/party-contract.ts";
 
 /** Approximate heap usage per writer. */
 const WRITER_BYTES = 250;

@@ -5,7 +5,7 @@
  *   lying-collector.ts --config FILE --way slow|lying [--delay-ms MS]
  */
 import { parseArgs } from "node:util";
-import { collectLessOften } from "../../../files/garbage-limit.ts";
+import { collectLessOften } from "../../../platform/garbage-limit.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";
 import { decodeGatewayFrame } from "../../../protocol/gateway/client-frames.ts";
 import { loadServerConfig } from "../../../server/config.ts";

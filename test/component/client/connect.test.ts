@@ -11,7 +11,7 @@ import { connect as connectBrowser } from "../../../client/browser.ts";
 import { connect, newIdentity } from "../../../client/connect.ts";
 import { readIdentityFile } from "../../../client/files/identity-file.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";
-import { DIAL_OPTIONS } from "../../../files/dial-options.ts";
+import { DIAL_OPTIONS } from "../../../platform/dial-options.ts";
 import { keyFileText } from "../../../protocol/crypto/identity.ts";
 import { CLOSE_CODES } from "../../../protocol/gateway/client-frames.ts";
 import { type ClusterFile, clusterFileText } from "../../../protocol/membership/cluster.ts";

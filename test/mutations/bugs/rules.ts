@@ -11,7 +11,7 @@ const LEAVING = `${TESTS}/leaving.test.ts`;
 const VETOES = `${TESTS}/vetoes.test.ts`;
 const GUARD = "server/service/store/guard.ts";
 const POLICY = "server/service/store/policy.ts";
-const PARTIES = "server/service/parties.ts";
+const PARTIES = "server/service/rights/parties.ts";
 
 export const BUGS: readonly Mutation[] = [
   {
@@ -154,7 +154,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "authorization",
     rule: "rules, own clients 3: a revocation is final",
     foundBy: ADDED,
-    file: "server/service/grants.ts",
+    file: "server/service/rights/grants.ts",
     find: "if (form === FINAL) this.#final.add(id);",
     replace: "",
   },
@@ -190,7 +190,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "availability",
     rule: "bounds: sessions and cached replies",
     foundBy: BOUNDS,
-    file: "server/service/party-sessions.ts",
+    file: "server/service/clients/party-sessions.ts",
     find: "if (quota === null) continue;",
     replace: "if (quota !== -1) continue;",
   },
@@ -271,7 +271,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "authorization",
     rule: "joint writes 6: only what a client wrote counts as absent",
     foundBy: VETOES,
-    file: "server/service/joint-writes.ts",
+    file: "server/service/administration/joint-writes.ts",
     find: "!!author && author.writer !== JOINT_WRITER",
     replace: "!!author",
   },
@@ -289,7 +289,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "authorization",
     rule: "11: a GRANT gives its rights and its name, or neither",
     foundBy: "test/unit/service/party-removal.test.ts",
-    file: "server/service/client-access.ts",
+    file: "server/service/rights/client-access.ts",
     find: "level.inForce >= SINCE.wholeGrants",
     replace: "false",
   },
@@ -307,7 +307,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "durability",
     rule: "rules: a joint compaction deletes no history that is newer than it",
     foundBy: "test/unit/service/rules/joint-writes.test.ts",
-    file: "server/service/joint-writes.ts",
+    file: "server/service/administration/joint-writes.ts",
     find: "level >= SINCE.datedCompactions",
     replace: "false",
   },

@@ -13,7 +13,7 @@ import { decodeAdministrationResult, statementDigest } from "../../../protocol/o
 import { decodeGrant } from "../../../protocol/ordering/grants.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import { decodeStoreCommand, decodeStoreResult, encodeStoreCommand } from "../../../protocol/store/store-commands.ts";
-import { statementOf } from "../../../server/service/administration.ts";
+import { statementOf } from "../../../server/service/administration/administration.ts";
 import type { OrderedReply } from "../../../server/service/screening.ts";
 import { type Change, JOINT, RulesModel } from "../../unit/service/rules/model.ts";
 import { Violation } from "../contract.ts";

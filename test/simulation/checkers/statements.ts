@@ -14,7 +14,7 @@ import {
 } from "../../../protocol/ordering/administration.ts";
 import { decodeGrant } from "../../../protocol/ordering/grants.ts";
 import { decodeClientLimit } from "../../../protocol/ordering/settings.ts";
-import { statementOf } from "../../../server/service/administration.ts";
+import { statementOf } from "../../../server/service/administration/administration.ts";
 import type { Executor } from "../../../server/service/executor.ts";
 import { LEVEL_6 } from "../../support/levels.ts";
 import { Violation } from "../contract.ts";

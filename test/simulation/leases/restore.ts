@@ -1,7 +1,7 @@
 /** Clusters that are founded from the state of another one, and programs that still have the ids of its leases. */
 import { fromHex, hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { ORIGIN_REVISION_OFFSET } from "../../../protocol/membership/cluster.ts";
-import { storedLevel } from "../../../server/service/level.ts";
+import { storedLevel } from "../../../server/service/administration/level.ts";
 import { needsFounding, stageOrigin } from "../../../server/snapshot/founding.ts";
 import type { StateSnapshot } from "../../../storage/base/contract.ts";
 import { AgreementChecker } from "../checkers/agreement.ts";

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
-import { socketBudget } from "../../../files/socket-budget.ts";
+import { socketBudget } from "../../../platform/socket-budget.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { compiled, Program } from "../../support/programs.ts";
 

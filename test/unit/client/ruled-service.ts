@@ -4,7 +4,7 @@ import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import { encodeStoreCommand } from "../../../protocol/store/store-commands.ts";
 import type { ExecutionContext, ServiceState } from "../../../server/service/contract.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
-import type { PartyClients, SharedStore } from "../../../server/service/party-contract.ts";
+import type { PartyClients, SharedStore } from "../../../server/service/rights/party-contract.ts";
 
 export class RuledService extends KvService {
   readonly #policy: [key: string, value: string][];

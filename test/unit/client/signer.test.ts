@@ -3,7 +3,7 @@ import { generateKeyPairSync } from "node:crypto";
 import { expect, test, vi } from "vitest";
 import { limitStep } from "../../../client/admin/administration.ts";
 import { type AdministratorSigner, signWith } from "../../../client/signers/signer.ts";
-import { publicKeyIn, sshKeyBlob } from "../../../files/public-key-file.ts";
+import { publicKeyIn, sshKeyBlob } from "../../../platform/public-key-file.ts";
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { keyFileText, newIdentity } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto as crypto } from "../../../protocol/crypto/node.ts";

@@ -1,6 +1,6 @@
 import type { NetworkInterfaceInfo } from "node:os";
 import { expect, test } from "vitest";
-import { bindableHost, isThisMachine } from "../../../files/this-machine.ts";
+import { bindableHost, isThisMachine } from "../../../platform/this-machine.ts";
 
 test.each([
   ["accepts an interface's IPv4 address", "192.0.2.1", true],

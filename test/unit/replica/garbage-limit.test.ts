@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { adaptGrowth } from "../../../files/garbage-limit.ts";
+import { adaptGrowth } from "../../../platform/garbage-limit.ts";
 
 const MIB = 2 ** 20;
 

@@ -5,7 +5,7 @@ import { dirname, join, normalize, relative } from "node:path";
 import { describe, expect, it } from "vitest";
 
 const root = join(import.meta.dirname, "../../..");
-const tops = ["protocol", "files", "storage", "client", "apps", "cli", "server", "examples", "test"];
+const tops = ["protocol", "platform", "storage", "client", "apps", "cli", "server", "examples", "test"];
 
 function sources(directory: string): string[] {
   return readdirSync(join(root, directory), { recursive: true, withFileTypes: true })
@@ -42,7 +42,7 @@ const layers = [
   "process",
 ].map((folder) => `server/${folder}`);
 const pure = ["server/consensus", "server/service", "server/recovery"];
-const shared = ["protocol", "files", "storage"];
+const shared = ["protocol", "platform", "storage"];
 
 /** The layer of a repository path: each app and each folder of the server counts on its own, as does server/config.ts. */
 function layerOf(path: string): string {
@@ -55,9 +55,9 @@ function layerOf(path: string): string {
 /** The layers and single files that each layer may import. */
 const allowed: Record<string, readonly string[]> = {
   protocol: ["protocol"],
-  files: ["protocol", "files"],
-  storage: ["protocol", "files", "storage"],
-  client: ["protocol", "files", "client"],
+  platform: ["protocol", "platform"],
+  storage: ["protocol", "platform", "storage"],
+  client: ["protocol", "platform", "client"],
   "server/config.ts": [...shared, "server/ports"],
   ...Object.fromEntries(
     layers.map((layer, height) => [
@@ -67,13 +67,13 @@ const allowed: Record<string, readonly string[]> = {
   ),
   server: [...shared, "server", "server/config.ts", ...layers],
   "apps/audit": [...shared, "server/service", "server/recovery", "server/snapshot", "apps/audit"],
-  "apps/console": ["protocol", "files", "client", "server/network/admin/admin-access.ts", "apps/console"],
-  "apps/etcd": ["protocol", "files", "client", "apps/etcd"],
-  "apps/mirror": ["protocol", "files", "client", "apps/mirror"],
+  "apps/console": ["protocol", "platform", "client", "server/network/admin/admin-access.ts", "apps/console"],
+  "apps/etcd": ["protocol", "platform", "client", "apps/etcd"],
+  "apps/mirror": ["protocol", "platform", "client", "apps/mirror"],
   cli: [
     ...["audit", "console", "etcd", "mirror"].map((app) => `apps/${app}/index.ts`),
     "protocol",
-    "files",
+    "platform",
     "client",
     "server",
     "server/config.ts",

@@ -16,7 +16,7 @@ const FOLDERS = [
   "deploy",
   "docs",
   "examples",
-  "files",
+  "platform",
   "protocol",
   "server",
   "storage",

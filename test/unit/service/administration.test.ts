@@ -12,7 +12,7 @@ import {
 } from "../../../protocol/ordering/administration.ts";
 import { encodeListing } from "../../../protocol/ordering/grants.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
-import { ADMINISTRATION_KEY } from "../../../server/service/administration.ts";
+import { ADMINISTRATION_KEY } from "../../../server/service/administration/administration.ts";
 import type { OrderedReply } from "../../../server/service/screening.ts";
 import { Reconfigured } from "../protocol/view-fixture.ts";
 import { Bench, BOB, CAROL, CLUSTER, request, viewWith } from "./fixtures.ts";

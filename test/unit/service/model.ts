@@ -12,7 +12,7 @@ import {
   type Resolution,
   type Result,
 } from "../../../protocol/store/commands.ts";
-import type { ClientTableLimits } from "../../../server/service/client-table.ts";
+import type { ClientTableLimits } from "../../../server/service/clients/client-table.ts";
 import { decodeCommand } from "./fixtures.ts";
 
 export interface ModelAnswer {

@@ -13,7 +13,7 @@ import {
 import { encodeGrant, encodeRevocation } from "../../../protocol/ordering/grants.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { encodeClientLimit } from "../../../protocol/ordering/settings.ts";
-import { type FirstState, foundingEntries } from "../../../server/service/founding-entries.ts";
+import { type FirstState, foundingEntries } from "../../../server/service/administration/founding-entries.ts";
 import { ALICE, Bench, type BenchOptions, CLUSTER, GENESIS, only, request, viewWith } from "./fixtures.ts";
 import { batchOf, NOW } from "./upgrade-fixture.ts";
 

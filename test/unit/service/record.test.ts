@@ -9,7 +9,7 @@ import { decodeRecordEntry, RECORD_LIMITS } from "../../../protocol/governance/r
 import { decodeAdministrationResult } from "../../../protocol/ordering/administration.ts";
 import { decodeListingPage } from "../../../protocol/ordering/grants.ts";
 import { DEFAULT_RETENTION, encodeRetention } from "../../../protocol/ordering/settings.ts";
-import { Names } from "../../../server/service/names.ts";
+import { Names } from "../../../server/service/rights/names.ts";
 import { numberName } from "../../../server/service/state.ts";
 import { searched } from "../../support/soak.ts";
 import { ALICE, BOB, dump } from "./fixtures.ts";

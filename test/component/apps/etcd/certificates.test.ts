@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { connect } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
 import { tlsServer } from "../../../../apps/etcd/certificates.ts";
-import { trustedCertificates } from "../../../../files/trusted-certificates.ts";
+import { trustedCertificates } from "../../../../platform/trusted-certificates.ts";
 import { temporaryFolder } from "../../../support/cluster.ts";
 import { eventually } from "../../../support/eventually.ts";
 

@@ -9,7 +9,7 @@ import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
 import { encodeJointWrite } from "../../../../protocol/governance/joint-write.ts";
 import { byRole, partyFileText, signPartyFile } from "../../../../protocol/governance/party-file.ts";
 import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
-import { foundingEntries } from "../../../../server/service/founding-entries.ts";
+import { foundingEntries } from "../../../../server/service/administration/founding-entries.ts";
 import { put } from "../../service/store/fixture.ts";
 import { History, Keys, START_MS } from "../snapshot/histories.ts";
 import { kv } from "../streams.ts";

@@ -11,7 +11,7 @@ import { encodeNaming } from "../../../../protocol/governance/names.ts";
 import { byRole, partyFileText, signPartyFile } from "../../../../protocol/governance/party-file.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { readClusterFile } from "../../../../server/config.ts";
-import { foundingEntries } from "../../../../server/service/founding-entries.ts";
+import { foundingEntries } from "../../../../server/service/administration/founding-entries.ts";
 import { History, Keys, START_MS } from "../snapshot/histories.ts";
 import { kv } from "../streams.ts";
 import { Parties } from "./parties.ts";

@@ -10,7 +10,7 @@ import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { encodeNaming } from "../../../../protocol/governance/names.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { encodeClientEncryption, encodeClientLimit } from "../../../../protocol/ordering/settings.ts";
-import { foundingEntries } from "../../../../server/service/founding-entries.ts";
+import { foundingEntries } from "../../../../server/service/administration/founding-entries.ts";
 import { LEVEL_6 } from "../../../support/levels.ts";
 import { folderPerTest, kv, testIo } from "../streams.ts";
 import { History, Keys, START_MS } from "./histories.ts";

@@ -10,8 +10,8 @@ import { clientIdOf, keyFileText, newIdentity, publicKeysBytes } from "../../../
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { rootOf } from "../../../../protocol/ordering/image.ts";
 import { imageHeaderSchema } from "../../../../protocol/ordering/messages.ts";
-import { foundingEntries } from "../../../../server/service/founding-entries.ts";
-import { encodeGrantEntry } from "../../../../server/service/grants.ts";
+import { foundingEntries } from "../../../../server/service/administration/founding-entries.ts";
+import { encodeGrantEntry } from "../../../../server/service/rights/grants.ts";
 import { GRANT_SPACE, SERVICE_SPACE } from "../../../../server/service/state.ts";
 import {
   rootsSchema,

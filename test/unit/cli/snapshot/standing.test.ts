@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { beforeEach, describe, expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { foundingEntries } from "../../../../server/service/founding-entries.ts";
+import { foundingEntries } from "../../../../server/service/administration/founding-entries.ts";
 import { LEVEL_6 } from "../../../support/levels.ts";
 import { folderPerTest, kv } from "../streams.ts";
 import { History, Keys, START_MS } from "./histories.ts";

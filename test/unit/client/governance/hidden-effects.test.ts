@@ -25,7 +25,7 @@ import { decodeBatch, encodeBatch } from "../../../../protocol/ordering/batch.ts
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { viewOf } from "../../../../protocol/ordering/view.ts";
 import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
-import type { Parties } from "../../../../server/service/parties.ts";
+import type { Parties } from "../../../../server/service/rights/parties.ts";
 import { SEARCH_MS_MAX, SEED, searched } from "../../../support/soak.ts";
 import { addressOf, crypto, memberFrom, Reconfigured } from "../../protocol/view-fixture.ts";
 import { CLUSTER, request } from "../../service/fixtures.ts";

@@ -14,7 +14,7 @@ import type { Statement } from "../../../../protocol/ordering/administration.ts"
 import { decodeBatch } from "../../../../protocol/ordering/batch.ts";
 import type { Member } from "../../../../protocol/ordering/view.ts";
 import { readHandlers } from "../../../../server/governance/reads.ts";
-import type { FirstState } from "../../../../server/service/founding-entries.ts";
+import type { FirstState } from "../../../../server/service/administration/founding-entries.ts";
 import { addressOf, crypto, Reconfigured } from "../../protocol/view-fixture.ts";
 import { ALICE, BOB, GENESIS } from "../../service/fixtures.ts";
 import { Governed, granting, idOf, limiting, naming, revoking, step, upgrading } from "../../service/record-fixture.ts";

@@ -15,7 +15,7 @@ import {
 import { encodeLink, followLinks, ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import { decodeSignedStatement, encodeSignedStatement } from "../../../../protocol/ordering/administration.ts";
 import { decodeBatch, encodeBatch } from "../../../../protocol/ordering/batch.ts";
-import { Membership } from "../../../../server/service/membership.ts";
+import { Membership } from "../../../../server/service/administration/membership.ts";
 import { crypto, Reconfigured } from "../view-fixture.ts";
 
 const INSTANCE = 100;

@@ -22,7 +22,7 @@ import {
   type StoreCommand,
   type StoreCommandOf,
 } from "../../../../protocol/store/store-commands.ts";
-import type { FirstState } from "../../../../server/service/founding-entries.ts";
+import type { FirstState } from "../../../../server/service/administration/founding-entries.ts";
 import type { OrderedReply } from "../../../../server/service/screening.ts";
 import type { KeptHistory } from "../../../../server/service/store/contract.ts";
 import { type BenchOptions, CLUSTER, request, viewWith } from "../fixtures.ts";

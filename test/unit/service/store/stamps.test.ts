@@ -17,8 +17,8 @@ import {
 } from "../../../../protocol/store/store-commands.ts";
 import { filterOf } from "../../../../server/requests/watches/filter.ts";
 import { Reports } from "../../../../server/requests/watches/reports.ts";
+import { encodeLevel } from "../../../../server/service/administration/level.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
-import { encodeLevel } from "../../../../server/service/level.ts";
 import { SINCE_ENTRY } from "../../../../server/service/state.ts";
 import type { StoreHistory } from "../../../../server/service/store/contract.ts";
 import { readChange, readStamp, writeChange, writeStamp } from "../../../../server/service/store/entries.ts";

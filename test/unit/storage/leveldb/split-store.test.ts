@@ -8,7 +8,7 @@ import { cp, type FileHandle, mkdir, open, readdir, rm, stat, truncate } from "n
 import { join } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import * as sync from "../../../../files/sync.ts";
+import * as sync from "../../../../platform/sync.ts";
 import { latin1 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
 import { type ByteStore, type Change, type Entry, WHOLE_STORE } from "../../../../storage/base/byte-store.ts";

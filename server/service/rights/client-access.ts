@@ -1,0 +1,93 @@
+/**
+ * Executes GRANT, REVOKE and NAME (protocol section 11, "Removing a party").
+ *
+ * Invariants, from level 7 on:
+ * 1. After the REVOKE of a party, no client with its name has rights, except the one that the statement exempts.
+ * 2. Statements signed before that REVOKE was executed cannot undo this, in any delivery order.
+ * 3. A GRANT with a name gives the rights and the name, or neither. Below level 10, a later NAME takes precedence.
+ */
+import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../../protocol/base/errors.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
+import { decodeNaming, encodeNaming, partyOf } from "../../../protocol/governance/names.ts";
+import { partyRevocationIn, splitGrant } from "../../../protocol/governance/party-access.ts";
+import { bars, nameSubject } from "../../../protocol/governance/record.ts";
+import {
+  type AdministrationResult,
+  administrationRefused,
+  type Statement,
+} from "../../../protocol/ordering/administration.ts";
+import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
+import type { Level } from "../administration/level.ts";
+import type { StatementRecord } from "../administration/record.ts";
+import type { BatchPlace } from "../clients/client-records.ts";
+import { type Grants, OPEN_CLUSTER } from "./grants.ts";
+import { NAMES_FULL, type Names } from "./names.ts";
+
+export interface AccessParts {
+  readonly record: StatementRecord;
+  readonly grants: Grants;
+  readonly names: Names;
+  readonly level: Level;
+  /** Called for each revoked client, to release its resources. */
+  revoked(client: Digest): void;
+}
+
+export function executeGrant(parts: AccessParts, { body, number }: Statement, place: BatchPlace): AdministrationResult {
+  const { grants, names, record, level } = parts;
+  const { grant, name } = splitGrant(body);
+  const client = level.inForce >= SINCE.partyAccess ? grants.clientOf(grant) : null;
+  if (client === null) return grants.grant(body, place.timestampMs);
+  if ([name, names.get(client)].some((each) => isBarred(parts, { client, name: each, number }))) {
+    return administrationRefused("REFUSED", "the client's party was removed after this grant was made");
+  }
+  const renames = name !== null && number > (record.numberOf(nameSubject(client)) ?? -1);
+  if (name !== null && !renames && name !== names.get(client) && level.inForce >= SINCE.wholeGrants) {
+    return administrationRefused("REFUSED", "the client's name was changed after this grant was made; make a new one");
+  }
+  if (renames && !names.hasRoomFor(client)) return NAMES_FULL;
+  const result = grants.grant(grant, place.timestampMs);
+  return renames && result.type === "executed" ? names.change(encodeNaming({ key: bytesOf(client), name })) : result;
+}
+
+/** Revoking a party succeeds even if it has no clients, because this also cancels its pending grants. */
+export function executeRevoke(parts: AccessParts, statement: Statement): AdministrationResult {
+  const revocation = parts.level.inForce >= SINCE.partyAccess ? partyRevocationIn(statement) : null;
+  if (revocation === null) return revokeClient(parts, statement.body);
+  if (parts.grants.isOpen) return administrationRefused("INVALID_ARGUMENT", OPEN_CLUSTER);
+  for (const key of parts.names.keysOf(revocation.party)) {
+    if (key !== revocation.except) revokeClient(parts, bytesOf(key));
+  }
+  return { type: "executed" };
+}
+
+/** A NAME that arrives after its party's removal has the same effect as if it had arrived before. */
+export function executeName(parts: AccessParts, { body, number }: Statement): AdministrationResult {
+  if (parts.level.inForce >= SINCE.namelessJointWriter && namesJointWriter(body)) {
+    return administrationRefused("REFUSED", "this id stands for the parties' joint writes, and cannot have a name");
+  }
+  const result = parts.names.change(body);
+  if (result.type !== "executed") return result;
+  const { key, name } = decodeNaming(body);
+  if (isBarred(parts, { client: latin1(key), name, number })) revokeClient(parts, key);
+  return result;
+}
+
+function namesJointWriter(body: Uint8Array): boolean {
+  const naming = decoded(() => decodeNaming(body));
+  return !isRejection(naming) && latin1(naming.key) === JOINT_WRITER && naming.name !== "";
+}
+
+function revokeClient(parts: AccessParts, id: Uint8Array): AdministrationResult {
+  const { result, client } = parts.grants.revoke(id);
+  if (client !== null) parts.revoked(client);
+  return result;
+}
+
+/** Whether the party of `name` was removed after the statement with this number was made. */
+function isBarred(
+  { record }: AccessParts,
+  { client, name, number }: { client: Digest; name: string | null; number: number },
+): boolean {
+  return name !== null && bars(record.removalOf(partyOf(name)), client, number);
+}
