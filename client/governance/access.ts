@@ -7,10 +7,10 @@ import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { decodeNaming, partyOf, shownName } from "../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
-import { bars } from "../../protocol/governance/record.ts";
+import { bars, type Removal } from "../../protocol/governance/record.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
+import type { ClientList } from "../admin/administration.ts";
 import { administeringParties, type NamedView, partyOfKey, sharesOf } from "./parties.ts";
-import type { Present } from "./present.ts";
 import { type PendingProposal, proposalText } from "./rivals.ts";
 
 /** Keys and client ids are in hexadecimal digits. */
@@ -47,7 +47,7 @@ export interface Reviewed {
   readonly after: NamedView;
   readonly level: number | null;
   readonly others: readonly PendingProposal[];
-  readonly present: Present | null | undefined;
+  readonly present: (ClientList & { readonly removals?: readonly Removal[] | undefined }) | null | undefined;
 }
 
 /** A NAME revokes its client if the name's party is removed after the step's date: in the past, or by the same proposal. */

@@ -9,7 +9,7 @@ import { transitionOf } from "../after-steps.ts";
 import type { Description, Field } from "../description.ts";
 import type { Finding } from "../finding.ts";
 import { seatKeysOf, seatsOf } from "../parties.ts";
-import { concernsAccess, concernsHistory, jointWriteIn, operationsIn } from "../present.ts";
+import { concernsAccess, concernsHistory, jointWriteIn, operationsIn, type Present } from "../present.ts";
 import { halfwayText } from "../shape-words.ts";
 import type { Shape } from "../standard.ts";
 import { compactionEffects, HISTORY_UNKNOWN, retentionWarnings } from "./history.ts";
@@ -26,6 +26,7 @@ interface Proposed extends Reviewed {
   readonly shape: Shape;
   /** One for each step. */
   readonly described: readonly Description[];
+  readonly present: Present | null | undefined;
 }
 
 type Findings = Record<"effects" | "warnings", Finding[]>;
