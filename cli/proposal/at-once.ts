@@ -14,7 +14,7 @@ import { refuseOwnRevocation } from "../signers/connecting.ts";
 import { writeErr, writeOut, writeReport } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { governed, type Invocation, reading } from "./connection.ts";
-import { requireConsent, requireConsentToOrder } from "./consent.ts";
+import { requireConsent, requireConsentAfterSigner, requireConsentToOrder } from "./consent.ts";
 import type { ProposeOptions } from "./options.ts";
 import { awaitReady, type Signing, withSigning } from "./signing.ts";
 import { presentAccess, summaryOf } from "./summary.ts";
@@ -55,6 +55,7 @@ export async function reviewAndApply(
         const ahead = administration.hasSigner ? steps.slice(index + 1) : [];
         const complete = await completeStep(signing, step, 1 + ahead.length);
         if (signed.length === 0) signed.push(...(await administration.signAll([complete, ...ahead])));
+        await requireConsentAfterSigner(signing, complete);
         await administration.order(signed.shift() as SignedStatement);
       } catch (error) {
         if (index > 1) writeErr(io, `kv: the steps before step ${index + 1} were applied\n`);

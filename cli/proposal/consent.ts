@@ -6,7 +6,8 @@
 import { STOPS_CLUSTER, STRANDS_CLUSTER } from "../../client/governance/absence.ts";
 import type { Finding } from "../../client/governance/review.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import type { Change } from "../../protocol/membership/reconfiguration.ts";
+import type { Step } from "../../protocol/governance/proposal.ts";
+import { type Change, decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import { ask } from "../terminal/ask.ts";
 import { writeReport } from "../terminal/io.ts";
 import type { Invocation } from "./connection.ts";
@@ -65,4 +66,10 @@ export async function requireConsentToStop(
 export async function requireConsentToOrder({ invocation, options, absence }: Signing, change: Change): Promise<void> {
   if ("ready" in change || change.type === "setF")
     await requireConsentToStop(invocation, options, await absence(change, { justReady: true }));
+}
+
+/** A signer can take minutes, in which a member may stop. */
+export async function requireConsentAfterSigner(signing: Signing, { type, body }: Step): Promise<void> {
+  if (signing.administration.hasSigner && type === "reconfigure")
+    await requireConsentToOrder(signing, decodeReconfiguration(body).change);
 }

@@ -15,7 +15,7 @@ import { type Format, writeErr, writeOut } from "../terminal/io.ts";
 import { orderSteps } from "../view/administrators.ts";
 import { writeStatementFile } from "../view/order-file.ts";
 import { planText, viewText } from "../view/text.ts";
-import { requireConsent, requireConsentToOrder } from "./consent.ts";
+import { requireConsent, requireConsentAfterSigner, requireConsentToOrder } from "./consent.ts";
 import { awaitReady, type Signing } from "./signing.ts";
 import { warningsText } from "./text.ts";
 import { readUsageWarnings } from "./usage.ts";
@@ -69,6 +69,7 @@ export async function changeMembership(signing: Signing, wanted: (view: View) =>
   const signedNames = await administration.signAll(administration.hasSigner ? names : [], 1);
   const signed = await administration.sign(step);
   if (signOnly !== undefined) return await writeStatementFile(invocation, signOnly, administration.view, signed);
+  await requireConsentAfterSigner(signing, step);
   for (const name of signedNames)
     await administration.order(name).catch((error: unknown) => Promise.reject(explainRefusal(name, error)));
   const next = await administration.order(signed);

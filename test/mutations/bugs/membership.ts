@@ -600,6 +600,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "false",
   },
   {
+    name: "no-check-after-a-signer",
+    breaks: "availability",
+    rule: "7: the members are checked again after the wait for a signer",
+    foundBy: "test/component/cli/view/absence.test.ts",
+    file: "cli/proposal/consent.ts",
+    find: "signing.administration.hasSigner",
+    replace: "false",
+  },
+  {
     name: "stranding-without-force",
     breaks: "availability",
     rule: "7: a stop that may be permanent needs --force",

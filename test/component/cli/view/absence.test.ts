@@ -2,14 +2,16 @@
 /** Warnings and confirmation prompts before a change that would stop the cluster, on fake replicas. */
 import { writeFileSync } from "node:fs";
 import { PassThrough } from "node:stream";
-import { beforeEach, expect, test, vi } from "vitest";
+import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { run as runWith } from "../../../../cli/program.ts";
+import * as keys from "../../../../cli/signers/keys.ts";
 import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
+import { readIdentityFile } from "../../../../client/files/identity-file.ts";
 import { keyFileText } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { folderPerTest, kv as run, testIo } from "../../../unit/cli/streams.ts";
-import { FakeCluster } from "../../../unit/client/fake-replicas.ts";
+import { crypto, FakeCluster } from "../../../unit/client/fake-replicas.ts";
 
 const folder = folderPerTest();
 let cluster: FakeCluster;
@@ -82,6 +84,19 @@ test("kv sign refuses if a member stops during the prompt and the change would s
   cluster.replica(3).down = true;
   io.stdin.write("yes\n");
   expect([await code, cluster.view.id]).toEqual([4, 0]);
+});
+
+test("kv view set-f refuses if a member stops while a signer is asked and the change would stop the cluster", async () => {
+  const { signKey, signSeed } = await readIdentityFile(folder.in("admin.key"));
+  const sign = async (message: Uint8Array) => {
+    cluster.replica(3).down = true;
+    return crypto.signer(signSeed)(message);
+  };
+  const read = vi.spyOn(keys, "readAdministratorKey").mockResolvedValue({ signKey, sign });
+  onTestFinished(() => read.mockRestore());
+  cluster.replica(3).down = false;
+  const { code, err } = await kv(`view set-f 0 --yes --identity ${folder.in("admin.key")}`);
+  expect([code, cluster.view.id, err]).toEqual([4, 0, expect.stringMatching(WARNING)]);
 });
 
 test("kv view set-address for a member that is down does not warn that the change would stop the cluster", async () => {
