@@ -199,5 +199,6 @@ const GOVERNANCE_OPTIONS: Known<GovernanceConnectOptions> = {
 export async function connectGovernance(options: GovernanceConnectOptions): Promise<Governance> {
   checkOptions("connectGovernance", options, GOVERNANCE_OPTIONS);
   const { Governance } = await import("./governance/governance.ts");
-  return await Governance.open({ timeoutMs: options.timeoutMs, signer: options.signer, ...(await endsOf(options)) });
+  const { timeoutMs, signer } = options;
+  return await Governance.open({ timeoutMs, voters: signer && [signer], ...(await endsOf(options)) });
 }

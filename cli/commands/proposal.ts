@@ -133,10 +133,8 @@ function rejectCommand(io: Io): Command {
     .action(async (id: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
       const { linesText, standingLines } = await import("../proposal/text.ts");
-      const [first, ...others] = await administratorsOf(invocation, options.adminKey);
-      let info = await governed(invocation, [first, ...others], (governance) => governance.reject(id));
-      for (const key of others)
-        info = await governed(invocation, [key, first, ...others], (governance) => governance.reject(info.id));
+      const keys = await administratorsOf(invocation, options.adminKey);
+      const info = await governed(invocation, keys, (governance) => governance.reject(id));
       const next =
         "the other administrators see your rejection in kv proposal list; it does not block them, so tell them your reasons";
       await writeOut(

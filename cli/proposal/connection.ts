@@ -33,14 +33,14 @@ export function invocationOf(io: Io, command: Command, formats: readonly Format[
   return { io, globals, format, cluster: chooseCluster(globals) };
 }
 
-/** The first key signs; `identity` is the one that connects. */
+/** All keys vote; `identity` is the one that connects. */
 export async function governed<T>(
   invocation: Invocation,
   keys: readonly AdministratorKey[],
   use: (governance: Governance, identity: Identity) => Promise<T>,
 ): Promise<T> {
   const { Governance } = await import("../../client/governance/governance.ts");
-  const session = { ...(await sessionOptionsOf(invocation)), signer: keys[0] };
+  const session = { ...(await sessionOptionsOf(invocation)), voters: keys };
   return await withConnection(invocation, keys, (identity) => Governance.open({ ...session, identity }), use);
 }
 
@@ -53,7 +53,7 @@ export async function reading<T>(
   const at = (name: string): string => join(dirname(invocation.cluster.path), name);
   // A public key connects with client.key too, and explains a refusal.
   const beside = ["admin.key", isPublicKeyFile(at(ADMIN_PUBLIC_FILE)) ? ADMIN_PUBLIC_FILE : "client.key"].map(at);
-  const named = adminKey?.[0] ?? invocation.globals.identity;
+  const named = adminKey?.find((file) => !isPublicKeyFile(file)) ?? adminKey?.[0] ?? invocation.globals.identity;
   const paths = named === undefined ? beside.filter((file) => existsSync(file)) : [named];
   for (const path of paths) {
     const key = await readAdministratorKey(invocation, path);

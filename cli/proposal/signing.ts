@@ -40,6 +40,8 @@ export interface Signing {
   readonly options: ProposeOptions;
   readonly administration: ViewAdministration;
   readonly network: Network;
+  /** The key that connects in place of signers, if any. */
+  readonly client: Identity | null;
   /** The warnings about members that would be absent after this change of the current view, or during a leader move. */
   readonly absence: (change: Change | "move", more?: { justReady: true }) => Promise<Finding[]>;
 }
@@ -66,8 +68,9 @@ export async function withSigning<T>(
       change === "move"
         ? leaderMoveWarnings(sources)
         : absenceWarnings(sources, [{ expected: administration.view.digest, change, ...more }]);
+    const client = administrators.includes(identity) ? null : identity;
     try {
-      return await use({ invocation, options, administration, network, absence });
+      return await use({ invocation, options, administration, network, client, absence });
     } finally {
       members.close();
     }

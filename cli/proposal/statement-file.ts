@@ -8,6 +8,7 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import { awaitsReady, decodeInvitation, decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import type { SignedStatement } from "../../protocol/ordering/administration.ts";
+import { refuseOwnRevocation } from "../signers/connecting.ts";
 import { writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
 import { levelsOf, requireEverybody } from "../view/levels.ts";
 import { outdated, signatureProgressText, writeOrderFile } from "../view/order-file.ts";
@@ -26,7 +27,7 @@ export async function signStatementFile(
 ): Promise<void> {
   const { io, globals, format } = invocation;
   await withSigning(invocation, { ...options, signOnly: path }, async (signing) => {
-    const { administration, network } = signing;
+    const { administration, network, client } = signing;
     const { view, known } = administration;
     const review = await reviewed(signing, statement, path);
     const { number, notAfterMs, steps, effects, warnings, risks, raisesLevelTo: level } = review;
@@ -37,6 +38,8 @@ export async function signStatementFile(
     if (options.dryRun) return await printReview(invocation, text, json);
     writeReport(io, "stderr", text);
     requireApprovable(review, options);
+    if (client && view.administratorThreshold <= (options.adminKey?.length ?? 1))
+      refuseOwnRevocation(client, [statement]);
     if (level !== null) {
       const reached = reachedView(known);
       requireEverybody(reached, await levelsOf(network, reached, globals.timeout), {

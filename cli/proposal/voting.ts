@@ -10,12 +10,12 @@ import { isOpen } from "../../client/governance/progress.ts";
 import type { ProposalInfo } from "../../client/governance/proposal-info.ts";
 import { type Finding, type Review, requireApprovable } from "../../client/governance/review.ts";
 import type { ProposedChange } from "../../client/governance/steps.ts";
-import type { AdministratorKey } from "../../client/signers/signer.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { networkOf } from "../cluster/session.ts";
+import { refuseOwnRevocation } from "../signers/connecting.ts";
 import { APPROVE } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
 import { writeErr, writeReport } from "../terminal/io.ts";
@@ -45,9 +45,10 @@ export async function propose(
   changeIn: (view: View) => ProposedChange | Promise<ProposedChange>,
 ): Promise<void> {
   const { io } = invocation;
-  const [key, ...others] = await administratorsOf(invocation, options.adminKey);
-  await governed(invocation, [key, ...others], async (governance, identity) => {
+  const keys = await administratorsOf(invocation, options.adminKey);
+  await governed(invocation, keys, async (governance, identity) => {
     const voting = { invocation, governance, identity, options };
+    const decides = (): boolean => governance.view.administratorThreshold <= keys.length;
     const confirm = async (review: Review): Promise<void> => {
       await requireReleases(voting, review);
       if (options.dryRun) {
@@ -55,20 +56,23 @@ export async function propose(
         throw new OnlyShown();
       }
       writeReport(io, "stderr", reviewText(review));
-      const decides = governance.view.administratorThreshold <= 1 + others.length;
       const grave = review.steps.some(({ type }) => ["reconfigure", "upgrade", "encryption"].includes(type));
       await requireConsent(invocation, options, {
         warnings: review.warnings,
         summary: () => summaryOf(review, () => presentAccess(governance)),
-        asks: Boolean(io.stdin.isTTY) || (decides && grave),
+        asks: Boolean(io.stdin.isTTY) || (decides() && grave),
         question: "propose and approve this?",
       });
     };
     const { note, validFor: validMs, dropOldClients, force } = options;
     const change = await changeIn(governance.view);
+    if (decides() && !options.dryRun && !keys.includes(identity)) {
+      const { steps, context } = await governance.plan(change);
+      refuseOwnRevocation(identity, steps, context.names);
+    }
     try {
       const info = await governance.propose(change, { note, validMs, dropOldClients, force, confirm, finish: false });
-      await finishIfApproved(voting, await approvedBy(others, voting, info));
+      await finishIfApproved(voting, info);
     } catch (error) {
       if (!(error instanceof OnlyShown)) throw error;
     }
@@ -81,8 +85,8 @@ export async function approveProposal(invocation: Invocation, id: string, option
     const why = "because an attacker can create two proposals whose ids start with the same digits";
     throw usageError(`--yes needs all 64 digits of the id, ${why}; kv proposal show prints them`);
   }
-  const [key, ...others] = await administratorsOf(invocation, options.adminKey);
-  await governed(invocation, [key, ...others], async (governance, identity) => {
+  const keys = await administratorsOf(invocation, options.adminKey);
+  await governed(invocation, keys, async (governance, identity) => {
     const voting = { invocation, governance, identity, options };
     const found = await governance.get(id);
     if (found.state === "done") return await printStanding(invocation, found);
@@ -90,7 +94,7 @@ export async function approveProposal(invocation: Invocation, id: string, option
     writeReport(io, "stderr", reviewText(found.review));
     requireApprovable(found.review, options);
     await requireReleases(voting, found.review);
-    // Prompt here, because the SDK skips its `confirm` callback if the first key has already approved.
+    // Prompt here, because the SDK skips its `confirm` callback if all keys have already approved.
     await requireConsent(invocation, options, {
       warnings: found.review.warnings,
       summary: () => summaryOf(found.review, () => presentAccess(governance)),
@@ -98,24 +102,8 @@ export async function approveProposal(invocation: Invocation, id: string, option
       otherwise: `to approve, run: ${ownCommand(invocation, `proposal approve ${found.id} --yes${options.force ? " --force" : ""}`)}`,
     });
     const info = await governance.approve(found.id, { force: options.force, finish: false });
-    await finishIfApproved(voting, await approvedBy(others, voting, info));
+    await finishIfApproved(voting, info);
   });
-}
-
-/** Approves with the user's other keys; the review was already shown. */
-async function approvedBy(
-  keys: readonly AdministratorKey[],
-  voting: Voting,
-  first: ProposalInfo,
-): Promise<ProposalInfo> {
-  const { force } = voting.options;
-  let info = first;
-  for (const key of keys) {
-    info = await governed(voting.invocation, [key, voting.identity], (other) =>
-      other.approve(first.id, { force, finish: false }),
-    );
-  }
-  return info;
 }
 
 /** Finishes the proposal if it has reached the threshold. */

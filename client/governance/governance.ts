@@ -60,7 +60,8 @@ const NO_CLIENTS: ClientList = { open: false, clients: [] };
 
 export interface GovernanceOptions extends AdminSessionOptions {
   readonly identity: Identity;
-  readonly signer?: AdministratorKey | undefined;
+  /** The keys that vote; `identity` by default. */
+  readonly voters?: readonly AdministratorKey[] | undefined;
 }
 
 /**
@@ -71,7 +72,7 @@ export interface GovernanceOptions extends AdminSessionOptions {
  * QUORUM_UNAVAILABLE, ABORTED and CLOSED, and those with an `id` INVALID_ARGUMENT.
  */
 export class Governance implements AsyncDisposable {
-  readonly #key: AdministratorKey;
+  readonly #voters: readonly AdministratorKey[];
   readonly #timeoutMs: number;
   readonly #session: Session;
   readonly #members: MemberRequests;
@@ -89,7 +90,7 @@ export class Governance implements AsyncDisposable {
       ask: async (member, request) => (this.#closing.signal.aborted ? NOT_ASKED : await requests.ask(member, request)),
     };
     const known = (): KnownAddresses => session.known;
-    this.#key = options.signer ?? identity;
+    this.#voters = [...new Map((options.voters ?? [identity]).map((key) => [hex(key.signKey), key])).values()];
     this.#timeoutMs = timeoutMs;
     this.#session = session;
     this.#members = requests;
@@ -147,7 +148,8 @@ export class Governance implements AsyncDisposable {
         );
       }
       const survey = await Survey.take(this.#parts, wait);
-      requireSeat(this.view, this.#key);
+      // A dry run needs only the proposer's seat. The others are checked when they sign.
+      for (const key of this.#voters.slice(0, 1)) requireSeat(this.view, key);
       const { level, highest } = await this.#reads.standing([], wait);
       const steps = await this.#stepsOf(survey, change, wait);
       const nowMs = Math.floor(this.nowMs);
@@ -186,13 +188,13 @@ export class Governance implements AsyncDisposable {
    */
   approve(id: string, options: ApproveOptions = {}): Promise<ProposalInfo> {
     return this.#with(id, options, async (survey, tally, wait) => {
-      requireSeat(this.view, this.#key);
+      for (const key of this.#voters) requireSeat(this.view, key);
       if (survey.stateOf(tally).state === "done") return survey.infoOf(tally);
       requireOpen(survey, tally);
-      const own = approvalBy(tally.approvals, this.#key);
-      if (own) return await this.#post(hex(tally.id), [own], { ...options, ...wait });
+      const own = this.#voters.flatMap((key) => approvalBy(tally.approvals, key) ?? []);
+      if (own.length === this.#voters.length) return await this.#post(hex(tally.id), own, { ...options, ...wait });
       await survey.look(tally.proposal.steps, wait);
-      return await this.#approve(survey, tally.proposal, { ...options, ...wait });
+      return await this.#approve(survey, tally.proposal, { ...options, ...wait }, own);
     });
   }
 
@@ -202,16 +204,16 @@ export class Governance implements AsyncDisposable {
    */
   reject(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
     return this.#with(id, options, async (survey, tally, wait) => {
-      requireSeat(this.view, this.#key);
+      for (const key of this.#voters) requireSeat(this.view, key);
       requireOpen(survey, tally);
-      if (approvalBy(tally.approvals, this.#key)) {
+      if (this.#voters.some((key) => approvalBy(tally.approvals, key))) {
         const message =
           "you have approved this proposal, and an approval cannot be withdrawn; ask the others to reject it";
         throw new QuorateError("REFUSED", message, { reason: "APPROVED" });
       }
       const subject = { id: tally.id, notAfterMs: tally.proposal.notAfterMs };
-      const ballot = await this.#cast(wait, (by) => castRejection(this.#parts.crypto, subject, by));
-      return await this.#post(hex(tally.id), [ballot], { ...wait, finish: false });
+      const ballots = await this.#cast(wait, (by) => castRejection(this.#parts.crypto, subject, by));
+      return await this.#post(hex(tally.id), ballots, { ...wait, finish: false });
     });
   }
 
@@ -316,16 +318,21 @@ export class Governance implements AsyncDisposable {
     return required ? stepsOf(crypto, change, { ...context, present: survey.present }) : steps;
   }
 
-  #cast({ signal }: WaitOptions, cast: (by: Caster) => Ballot): Promise<Ballot> {
-    return castIn(this.#parts.crypto, this.view, { administrator: this.#key, nowMs: this.nowMs, signal }, cast);
+  /** Returns the ballots of all voters or of none, because a signer can be declined. */
+  async #cast({ signal }: WaitOptions, cast: (by: Caster) => Ballot, given: Ballot[] = []): Promise<Ballot[]> {
+    const ballots = [...given];
+    for (const administrator of this.#voters)
+      if (!approvalBy(given, administrator))
+        ballots.push(await castIn(this.#parts.crypto, this.view, { administrator, nowMs: this.nowMs, signal }, cast));
+    return ballots;
   }
 
-  async #approve(survey: Survey, proposal: Proposal, options: ApproveOptions & WaitOptions): Promise<ProposalInfo> {
+  async #approve(survey: Survey, proposal: Proposal, options: ApproveOptions & WaitOptions, given?: Ballot[]) {
     const review = reviewOf(proposal, survey.reviewContext());
     requireApprovable(review, options);
     await options.confirm?.(review);
-    const ballot = await this.#cast(options, (by) => castApproval(this.#parts.crypto, proposal, by));
-    return await this.#post(review.id, [ballot], options, { seen: survey });
+    const ballots = await this.#cast(options, (by) => castApproval(this.#parts.crypto, proposal, by), given);
+    return await this.#post(review.id, ballots, options, { seen: survey });
   }
 
   /** Posts ballots and then rereads them, so that of two concurrent approvers at least one sees both approvals. */

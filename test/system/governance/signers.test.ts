@@ -23,6 +23,13 @@ function serve(holder: KeyHolder): Program {
   return server;
 }
 
+async function holderWithCluster(): Promise<KeyHolder> {
+  const cluster = await TestCluster.start({ replicas: 1, clients: "listed", level: 7 });
+  const holder = await new KeyHolder().useAgent();
+  holder.env.KV_CLUSTER = cluster.clusterPath;
+  return holder;
+}
+
 describe.skipIf(!HAS_SIGNERS)("with ssh-agent, SoftHSM and pkcs11-tool", () => {
   test.skipIf(MISSING !== null)(
     `a key file, two agents and a token found a cluster, approve a rule, and replace a party and a key${SKIPPED}`,
@@ -101,9 +108,7 @@ describe.skipIf(!HAS_SIGNERS)("with ssh-agent, SoftHSM and pkcs11-tool", () => {
   );
 
   test("without a proposal, a declined last signature leaves all steps undone", async () => {
-    const cluster = await TestCluster.start({ replicas: 1, clients: "listed", level: 7 });
-    const holder = await new KeyHolder().useAgent();
-    holder.env.KV_CLUSTER = cluster.clusterPath;
+    const holder = await holderWithCluster();
     await holder.kv("view set-administrators ~/quorate-admin.pub --yes");
     const { keys } = await holder.json("client-key ~/app.key");
     const { signKey } = await holder.json("admin-key ~/second.key");
@@ -128,6 +133,34 @@ describe.skipIf(!HAS_SIGNERS)("with ssh-agent, SoftHSM and pkcs11-tool", () => {
     expect(await holder.try(`client revoke ${(await holder.json("id")).id} ${KEY}`)).toMatchObject(
       failure("revokes the client key in use"),
     );
+  });
+
+  test("a sole administrator cannot revoke its own connection by a proposal or a signed file", async () => {
+    const holder = await holderWithCluster();
+    await holder.kv("view set-administrators ~/quorate-admin.pub --yes");
+    const revoke = `client revoke ${(await holder.json("id")).id}`;
+    await holder.kv(`${revoke} --sign-only ~/r.json ${KEY}`);
+    for (const line of [`${revoke} --propose`, "sign ~/r.json"])
+      expect
+        .soft(await holder.try(`${line} --yes ${KEY}`), line)
+        .toMatchObject(failure("revokes the client key in use"));
+    await holder.kv(`client limit 9 --propose ${KEY}`);
+  });
+
+  test("with a key file and a signer, the file connects, and a declined signature sends no ballot of either", async () => {
+    const holder = await holderWithCluster();
+    for (const name of ["a", "b"]) await holder.kv(`admin-key ~/${name}.key`);
+    await holder.kv("view set-administrators ~/quorate-admin.pub ~/a.key ~/b.key --threshold 3 --yes");
+    expect.soft(await holder.try(`name list --identity ~/missing.key ${KEY} ~/a.key`)).toMatchObject({ code: 0 });
+    const { id } = await holder.json("client limit 9 --propose --admin-key ~/b.key");
+    const both = "--admin-key ~/a.key ~/quorate-admin.pub";
+    const before = (await holder.kv("proposal list")).out;
+    for (const line of ["client limit 8 --propose", `proposal reject ${id}`, `proposal approve ${id} --yes`]) {
+      expect(await holder.try(`${line} ${both}`, { declined: 1 }), line).toMatchObject(failure("declined"));
+      expect.soft((await holder.kv("proposal list")).out, line).toBe(before);
+    }
+    expect(await holder.json(`proposal reject ${id} ${both}`)).toMatchObject({ rejections: { length: 2 } });
+    expect(await holder.json(`proposal approve ${id} --yes ${both} ~/a.key ~/b.key`)).toMatchObject({ state: "done" });
   });
 
   test("kv party init names the cause of each failure of an agent or command, and writes nothing", async () => {
