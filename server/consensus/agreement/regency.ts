@@ -10,12 +10,15 @@ import { assert } from "../../../protocol/base/errors.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import type { Start } from "./restart.ts";
 
+/** Messages and the journal have 32 bits for a regency. Only a faulty member's claim comes near this limit. */
+const REGENCY_MAX = 0xffff_ffff;
+
 /**
  * The highest regency that a correct replica may be the first to request while `installed` is the highest installed one. A MOVE skips at most
  * n-1 regencies. With n, the leader of both regencies is the same.
  */
 export function reachFrom(view: View, installed: number): number {
-  return installed + view.n;
+  return Math.min(installed + view.n, REGENCY_MAX);
 }
 
 export class Regency {

@@ -373,6 +373,16 @@ describe("recovery from a lost or rolled-back disk", () => {
     expect(voteRecovery.active).toBe(recovers);
   });
 
+  it("a joiner's requested leader term fits into 32 bits, whatever a member claims", () => {
+    const { context, voteRecovery } = alone({ self: 9, forgotten: UNBOUNDED, certified: 6 });
+    for (const from of OTHERS)
+      voteRecovery.onOffer(from, { ...offered(3, 1), yourWrite: null, wanted: from === 0 ? 0xffff_ffff : 0 });
+    completeChecks(context);
+    completeWrites(context);
+    voteRecovery.onTimers();
+    expect(completeWrites(context)[0]).toEqual({ type: "wanted", view: 0, regency: 0xffff_ffff });
+  });
+
   it("a replica that learns a view's last batch from the log makes the view link from later ACCEPTs", () => {
     const context = new CoreContext(optionsOf());
     const end = new ViewEnd(context, () => undefined);
