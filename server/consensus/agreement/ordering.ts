@@ -58,8 +58,8 @@ export class Ordering implements AgreementListener {
   readonly chain: Chain;
   readonly permission: Permission;
   readonly proposer: Proposer;
-  /** True if the SYNC selected the last decided instance, which is therefore voted on again. */
-  #revoting = false;
+  /** The decided instance that the SYNC selected. It is voted on again until the next one is decided. */
+  #revotingIn: number | null = null;
 
   constructor(
     context: AgreementContext,
@@ -170,7 +170,7 @@ export class Ordering implements AgreementListener {
 
   onRegency(): void {
     this.#running.round = new VotingRound(this.#regency.number);
-    this.#revoting = false;
+    this.#revotingIn = null;
     this.#own.regencyInstalled();
   }
 
@@ -194,7 +194,7 @@ export class Ordering implements AgreementListener {
     if (running?.instance !== instance) return;
     if (revoting && running.round.regency !== this.#regency.number)
       running.round = new VotingRound(this.#regency.number);
-    this.#revoting = revoting;
+    this.#revotingIn = revoting ? instance : null;
     running.candidates.set(candidate.digest, candidate);
     running.round.proposal ??= trustedProposal(this.#context, null, candidate);
   }
@@ -275,7 +275,7 @@ export class Ordering implements AgreementListener {
   }
 
   get #revoted(): RunningInstance | null {
-    return this.#revoting ? this.chain.previous : null;
+    return this.#revotingIn === this.chain.lastDecided.instance ? this.chain.previous : null;
   }
 
   #voted(): RunningInstance[] {
@@ -336,15 +336,14 @@ export class Ordering implements AgreementListener {
 
   /** Takes every step that has become possible, in the order of the protocol. */
   progress(): void {
-    if (this.chain.upgrading) return;
-    let before: RunningInstance;
-    do {
+    let before: RunningInstance | null = null;
+    while (this.#running !== before && !this.chain.upgrading) {
       before = this.#running;
       const revoted = this.#revoted;
       if (revoted) this.#vote(revoted);
       this.#vote(before);
       this.#decide();
-    } while (this.#running !== before);
+    }
   }
 
   #vote(running: RunningInstance): void {
@@ -407,7 +406,6 @@ export class Ordering implements AgreementListener {
     const { batch } = candidate;
     if (candidate.next) this.#viewEnd.decided(candidate, below);
     this.#own.decided(decided);
-    this.#revoting = false;
     this.#own.resumeSent();
     this.#own.resumeEarly();
     this.#context.tell((part) => part.onNextInstance?.(decided, batch));

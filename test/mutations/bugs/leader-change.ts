@@ -227,8 +227,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "4.6: votes count for one regency only: an installed one starts with an empty round",
     foundBy: { suite: "core", seed: 1 },
     file: "server/consensus/agreement/ordering.ts",
-    find: "this.#running.round = new VotingRound(this.#regency.number); this.#revoting",
-    replace: "this.#revoting",
+    find: "this.#running.round = new VotingRound(this.#regency.number); this.#revotingIn",
+    replace: "this.#revotingIn",
   },
   {
     name: "old-sync-counts",

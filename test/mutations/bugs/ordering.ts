@@ -501,4 +501,13 @@ export const BUGS: readonly Mutation[] = [
     find: ' || view.mode === "cft") return',
     replace: ") return",
   },
+  {
+    name: "revote-outlasts-its-instance",
+    breaks: "safety",
+    rule: "4.4: a decided batch is never replaced in the journal",
+    foundBy: "test/unit/consensus/ordering/after-a-decision.test.ts",
+    file: "server/consensus/agreement/ordering.ts",
+    find: "this.#revotingIn === this.chain.lastDecided.instance",
+    replace: "this.#revotingIn !== null",
+  },
 ];
