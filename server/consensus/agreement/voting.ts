@@ -192,6 +192,8 @@ export class Voting {
     assert(candidate.votable, "an invalid UPGRADE is not accepted");
     assert(certification.votes.length === (mode === "bft" ? quorum : 0), "a certificate has a quorum of WRITEs");
     assert(certification.verified || !running.lastRecord, "an unverified certificate replaces no record");
+    const isDecided = running !== this.#chain.running;
+    assert(!isDecided || running.lastRecord?.digest === candidate.digest, "a decided batch is never replaced");
     const place = { view: this.#context.view.id, regency: round.regency };
     const lastRecord: LastRecord = { digest: candidate.digest, certification, certified: true, durable: false };
     running.lastRecord = lastRecord;
