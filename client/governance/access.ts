@@ -66,7 +66,7 @@ export function revokingNames(crypto: Crypto, { number, steps, before, present }
   });
 }
 
-export function accessWarnings(crypto: Crypto, { steps, before, after, level, others }: Reviewed): string[] {
+export function accessWarnings(crypto: Crypto, { steps, before, after, level, others, present }: Reviewed): string[] {
   const changesIn = (list: readonly Step[]): AccessChange[] =>
     list.flatMap((step) => accessChangeOf(crypto, step) ?? []);
   const changes = changesIn(steps);
@@ -76,7 +76,7 @@ export function accessWarnings(crypto: Crypto, { steps, before, after, level, ot
   const unrevoked = partiesIn(before).filter((party) => !staying.includes(party) && !revoked.includes(party));
   const advice = isolates ? "" : "; at level 7 or higher, removing a party revokes its clients (kv view upgrade)";
   return [
-    ...unrevoked.map(
+    ...(present?.open ? [] : unrevoked).map(
       (party) =>
         `${party} is leaving, but only the clients that this proposal lists are revoked, so check kv client list afterwards${advice}`,
     ),

@@ -174,7 +174,7 @@ export class Governance implements AsyncDisposable {
   /** Returns one proposal, with every signed field in `review`. */
   get(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
     return this.#with(id, options, async (survey, tally, wait) => {
-      if (isOpen(survey.stateOf(tally))) await survey.look(tally.proposal.steps, wait);
+      if (isOpen(survey.stateOf(tally))) await survey.look(survey.remainingSteps(tally), wait);
       return survey.infoOf(tally);
     });
   }
@@ -191,7 +191,7 @@ export class Governance implements AsyncDisposable {
       requireOpen(survey, tally);
       const own = approvalBy(tally.approvals, this.#key);
       if (own) return await this.#post(hex(tally.id), [own], { ...options, ...wait });
-      await survey.look(tally.proposal.steps, wait);
+      await survey.look(survey.remainingSteps(tally), wait);
       return await this.#approve(survey, tally.proposal, { ...options, ...wait });
     });
   }

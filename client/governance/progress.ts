@@ -13,6 +13,7 @@ import { decodeUpgrade } from "../../protocol/ordering/administration.ts";
 import { encodeGrant } from "../../protocol/ordering/grants.ts";
 import type { ClientList } from "../admin/administration.ts";
 import { quoted, timeText } from "../base/text.ts";
+import { partyOfKey } from "./parties.ts";
 import type { ProposalInfo, StepInfo } from "./proposal-info.ts";
 import type { Outcome } from "./reads.ts";
 
@@ -29,20 +30,23 @@ export interface Facts {
 }
 
 export interface Rights {
-  /** The ids of the clients that are not revoked, in hexadecimal digits. */
-  readonly clients: ReadonlySet<string>;
+  /** The party of each client that is not revoked, by its id in hex. */
+  readonly clients: ReadonlyMap<string, string | null>;
   /** The encoded grants of those clients, as latin1 strings. */
   readonly grants: ReadonlySet<string>;
 }
 
 /** Null if every client has all rights. */
-export function rightsInForce({ open, clients }: ClientList): Rights | null {
+export function rightsInForce({ open, clients }: ClientList, names: ReadonlyMap<string, string>): Rights | null {
   if (open) return null;
   const present = clients.filter(({ state }) => state !== "revoked");
   const grants = present.flatMap(({ keys, read, write, expiresMs }) =>
     keys ? [encodeGrant({ keys, expiresMs: expiresMs ?? 0, read: read.map(latin1), write: write.map(latin1) })] : [],
   );
-  return { clients: new Set(present.map(({ id }) => id)), grants: new Set(grants.map(latin1)) };
+  return {
+    clients: new Map(present.map(({ id }) => [id, partyOfKey(names, id)])),
+    grants: new Set(grants.map(latin1)),
+  };
 }
 
 export function stepInfosOf({ steps }: Proposal, facts: Facts): StepInfo[] {
@@ -84,8 +88,6 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
     case "refused":
       return voided(`the cluster refused it: ${quoted(outcome.message)}`);
     case "overtaken":
-      // A later REVOKE of the same party supersedes this step.
-      if (facts.level >= SINCE.partyAccess && partyRevocationIn(step)) return DONE;
       return voided(
         facts.level < SINCE.statementRecord ? LATER_CHANGE : "a later change to the same subject was executed first",
       );
@@ -116,12 +118,13 @@ function viewChangeInfo({ body }: Step, chain: ViewChain): StepInfo {
 }
 
 /** A GRANT or REVOKE that will not be executed counts as done while its effect is in place. */
-export function needsRights(step: Step, { state }: Outcome): boolean {
-  const ofClient = step.type === "grant" || (step.type === "revoke" && !partyRevocationIn(step));
-  return ofClient && state !== "open" && state !== "executed";
+export function needsRights({ type }: Step, { state }: Outcome): boolean {
+  return (type === "grant" || type === "revoke") && state !== "open" && state !== "executed";
 }
 
 function isInForce({ type, body }: Step, rights: Rights): boolean {
+  const whole = partyRevocationIn({ type, body });
+  if (whole) return [...rights.clients].every(([id, party]) => party !== whole.party || id === hex(whole.except ?? ""));
   return type === "revoke" ? !rights.clients.has(hex(body)) : rights.grants.has(latin1(splitGrant(body).grant));
 }
 

@@ -98,7 +98,8 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const { number, notAfterMs, note, dropsOldClients } = proposal;
   const id = hex(proposalId(crypto, chain.newest.cluster, proposal));
   const dryRun = new DryRun(context);
-  for (const step of proposal.steps) dryRun.take(step);
+  const done = context.pending?.find((each) => each.id === id)?.done ?? [];
+  for (const [at, step] of proposal.steps.entries()) dryRun.take(step, done[at]);
   const shape = shapeOf(context, proposal.steps);
   const title = titleOf(shape, chain.newest, dryRun);
   // The successor in a change of parties has no comparison on purpose.
@@ -151,7 +152,7 @@ function explain(
   const unnamed = atAnyStage("UNNAMED_KEY", newlyUnnamed);
   const canName = (dryRun.level ?? SINCE.names) >= SINCE.names;
   const proposed = { ...proposal, shape, described, before, after: dryRun, level, present, others };
-  const { effects, warnings } = effectsOf(crypto, proposed);
+  const { effects, warnings } = effectsOf(crypto, proposed, dryRun.remaining);
   return {
     effects: [...unread, ...effects, ...(proposal.steps.some(concernsAccess) ? otherSteps(pending) : [])],
     keysToConfirm: keysToConfirm(proposed),
@@ -257,6 +258,7 @@ class DryRun implements NamedView {
   readonly #context: ReviewContext;
   readonly later: View[] = [];
   readonly steps: Description[] = [];
+  readonly remaining: Step[] = [];
   readonly refusals: Finding[] = [];
   readonly names: Map<string, string>;
   readonly given = new Set<string>();
@@ -271,7 +273,8 @@ class DryRun implements NamedView {
     this.level = context.level;
   }
 
-  take(step: Step): void {
+  take(step: Step, isDone = false): void {
+    if (!isDone) this.remaining.push(step);
     const description = describeStatement({ ...this.#context, reviews: true, later: this.later }, step);
     this.steps.push(description);
     if (description.fault !== null) return void this.#refuse("STEP_INVALID", description.fault);
@@ -285,6 +288,7 @@ class DryRun implements NamedView {
     if (change && "name" in change && change.name !== null) {
       const { key, name } = change;
       this.given.add(name || "(none)");
+      if (isDone) return;
       if (name === "") this.names.delete(key);
       else this.names.set(key, name);
     }

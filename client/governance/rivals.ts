@@ -15,6 +15,8 @@ export interface PendingProposal {
   readonly approvers: readonly Uint8Array[];
   /** True if it cannot be finished, although some of its steps can still run. */
   readonly isVoid?: boolean;
+  /** For each step, whether it is done. It then never runs again, even if a later change has undone it. */
+  readonly done?: readonly boolean[];
 }
 
 interface Contest {

@@ -34,7 +34,8 @@ export async function progressOf(
   const statements = proposals.flatMap(statementsOf);
   const { level, statements: all } = await reads.standing(statements, wait);
   const needed = statements.some((statement, index) => needsRights(statement, all[index] as Outcome));
-  const rights = needed ? rightsInForce(await reads.clients(wait)) : null;
+  const names = needed ? await reads.names(wait) : null;
+  const rights = names && rightsInForce(await reads.access(wait, names), names);
   let from = 0;
   const steps = proposals.map((proposal) => {
     const outcomes = all.slice(from, from + proposal.steps.length);
@@ -108,6 +109,10 @@ export class Survey {
     return this.#steps.get(id) ?? [];
   }
 
+  remainingSteps(tally: Tally): Step[] {
+    return tally.proposal.steps.filter((_, at) => this.stepsOf(tally)[at]?.state !== "done");
+  }
+
   /** `rivals: false` skips the slow comparison with all other proposals. */
   reviewContext({ rivals } = { rivals: true }): ReviewContext & { readonly level: number } {
     const { crypto, session, chartered } = this.#sources;
@@ -118,19 +123,11 @@ export class Survey {
         proposal: tally.proposal,
         approvers: tally.approvals.map(({ administrator }) => administrator),
         isVoid: !isOpen(this.stateOf(tally)),
+        done: this.stepsOf(tally).map(({ state }) => state === "done"),
       }));
     const { names, level, present, absence } = this;
-    return {
-      crypto,
-      chain: session.chain,
-      names,
-      nowMs: session.clusterMs,
-      level,
-      chartered,
-      pending,
-      present,
-      absence,
-    };
+    const { chain, clusterMs: nowMs } = session;
+    return { crypto, chain, names, nowMs, level, chartered, pending, present, absence };
   }
 
   stateOf(tally: Tally, steps = this.stepsOf(tally)): Pick<ProposalInfo, "state" | "reason"> {

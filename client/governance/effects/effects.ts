@@ -15,7 +15,7 @@ import type { Shape } from "../standard.ts";
 import { compactionEffects, HISTORY_UNKNOWN, retentionWarnings } from "./history.ts";
 import { ownerEffects } from "./owners.ts";
 import { counted } from "./phrases.ts";
-import { keptRightsWarnings, nameEffects, rightsEffects, ruleEffects } from "./rights.ts";
+import { keptRightsWarnings, nameEffects, rightsEffects, ruleEffects, unrevokedWarnings } from "./rights.ts";
 import { seatEffects } from "./seats.ts";
 import { predictUsage } from "./usage.ts";
 import { writeEffects } from "./writes.ts";
@@ -36,13 +36,15 @@ const USAGE_UNKNOWN: Finding = {
   text: "the usage could not be read, so it is not known whether a quota will be exceeded or the history shortened",
 };
 
-export function effectsOf(crypto: Crypto, proposed: Proposed): Findings {
+export function effectsOf(crypto: Crypto, proposed: Proposed, remaining: readonly Step[]): Findings {
   const { shape, steps, before, after, level, present } = proposed;
   const text = `the cluster is at level ${level}, where the steps may have effects that this release does not know`;
   const unknown = (level ?? 0) > LEVEL_NEWEST ? [{ code: "UNKNOWN_STEP", text }] : [];
   const revoked = revokingNames(crypto, proposed).map((text) => ({ code: "NAME_REVOKES", text }));
   const ofHistory = steps.find(concernsHistory);
-  const { effects, warnings } = ofHistory ? historyFindings(ofHistory, present) : accessFindings(crypto, proposed);
+  const { effects, warnings } = ofHistory
+    ? historyFindings(ofHistory, present)
+    : accessFindings(crypto, { ...proposed, steps: remaining });
   const halfway = halfwayText(shape);
   const partial = halfway === null ? [] : [{ code: "HALFWAY", text: `if only some steps run: ${halfway}` }];
   return {
@@ -83,7 +85,7 @@ function accessFindings(crypto: Crypto, proposed: Proposed): Findings {
       ...writeEffects(operations, { ...transition, contents: present }),
       ...usage.effects,
     ],
-    warnings: [...keptRightsWarnings(transition), ...usage.warnings],
+    warnings: [...keptRightsWarnings(transition), ...unrevokedWarnings(transition, shape), ...usage.warnings],
   };
 }
 

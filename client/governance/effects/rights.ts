@@ -1,5 +1,6 @@
 /** The effects on what clients may do: their rights, their parties, and the rules that bind them all. */
 
+import { hex } from "../../../protocol/base/bytes.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
 import type { StoredRule } from "../../../protocol/governance/rules.ts";
 import { prefixOf } from "../../../protocol/store/key-ranges.ts";
@@ -8,6 +9,7 @@ import { type ClientPermissions, permissionsIn } from "../access-state.ts";
 import { keysOfBoth, type Transition } from "../after-steps.ts";
 import type { Finding } from "../finding.ts";
 import { partyOfKey, seatKeysOf } from "../parties.ts";
+import type { Shape } from "../standard.ts";
 import { append, counted, quotedKey } from "./phrases.ts";
 
 /** A verb and its object. */
@@ -103,6 +105,15 @@ export function rightsEffects(transition: Transition, leaves: string | null): Re
       text: `${who.length > 1 ? "each of " : ""}${who.sort().join(", ")} ${text}`,
     }));
   return { gains: findings("RIGHTS_GAINED", gains), losses: findings("RIGHTS_LOST", losses) };
+}
+
+export function unrevokedWarnings({ after }: Transition, shape: Shape): Finding[] {
+  if (shape.type !== "party" || shape.leaves === null) return [];
+  const [has, joining] = [permissionsIn(after), hex(shape.joins?.client ?? "")];
+  const own = [...after.clients.keys()].filter((id) => partyOfKey(after.names, id) === shape.leaves);
+  const { length } = own.filter((id) => id !== joining && has(id).rights);
+  const text = `${counted(length, "client")} of ${shape.leaves} will keep rights; check kv client list`;
+  return length > 0 ? [{ code: "PARTY_ACCESS", text }] : [];
 }
 
 /** A NAME can run without the GRANT that narrows its client's rights, which then reach the keys of another party. */

@@ -92,7 +92,8 @@ function quotaEffects(party: string, value: string | null): Finding[] {
 
 /** A key that a joint write puts or deletes has no owner afterwards. */
 function disowned(operations: readonly JointOperation[], { before, contents }: Known): Finding[] {
-  const owned = ownedPrefixes(before);
+  // A rule for a reserved prefix gives no owners.
+  const owned = ownedPrefixes(before).filter((prefix) => ownersIn(before, prefix)("") !== undefined);
   const ownerOf = ownersIn(before, owned[0] ?? "");
   const keysByOwner = new Map<string, string[]>();
   for (const operation of operations) {

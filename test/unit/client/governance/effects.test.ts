@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { summaryLines } from "../../../../cli/proposal/summary.ts";
 import { type Present, readPresent } from "../../../../client/governance/present.ts";
 import { reviewLines } from "../../../../client/governance/review.ts";
-import type { ProposedChange } from "../../../../client/governance/steps.ts";
+import type { ProposedChange, StepContext } from "../../../../client/governance/steps.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
 import { bytesOf, hex, latin1 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
@@ -52,12 +52,17 @@ function registry(level = LEVEL_NEWEST): Shared {
 const proposed = (cluster: Shared, ...changes: (ProposedChange | Step)[]) =>
   proposedAt(NOW_MS * 1_000, cluster, changes);
 
-async function proposedAt(number: number, cluster: Shared, changes: (ProposedChange | Step)[]) {
+async function proposedAt(
+  number: number,
+  cluster: Shared,
+  changes: (ProposedChange | Step)[],
+  form: Partial<StepContext> = {},
+) {
   const sources = readsOf(cluster, withStatus(cluster));
   const { reads, chain, view } = sources;
   const context = { view, level: cluster.executor.level, names: await reads.names() };
   const stepsWith = (present?: Present) =>
-    changes.flatMap((change) => ("body" in change ? [change] : steps(change, { ...context, present })));
+    changes.flatMap((change) => ("body" in change ? [change] : steps(change, { ...context, ...form, present })));
   const present = await readPresent(sources, { ...context, steps: stepsWith() }, {});
   const signed = stepsWith(present);
   const review = reviewed(proposalOf(signed, { number }), { ...context, chain, present });
@@ -536,4 +541,27 @@ test("the review of a rule says that the leases of the keys beyond its limit are
     cluster.submit(cluster.requestBy(LONER, ...Array.from({ length: 500 }, (_, at) => put(`log/${from + at}`, ""))));
   const { warnings } = await proposed(cluster, { type: "rule", prefix: "log/", kind: "append" });
   expect(warnings).toContain("any of them may have a lease");
+});
+
+test("the review of a party's new keys warns exactly if its old clients stay", async () => {
+  const cluster = registry();
+  const party = { file: joiningParty("dave", 4, CLUSTER).file, clients: "none" } as const;
+  const change = { type: "replaceParty", name: "dave", party } as const;
+  const whole = await proposed(cluster, change);
+  const cut = await proposedAt(NOW_MS * 1_000, cluster, [change], { level: 6 });
+  expect(whole.warnings).not.toContain("will keep");
+  expect([cut.review.risks, cut.warnings]).toEqual([[], expect.stringContaining("2 clients of dave will keep")]);
+});
+
+test("a removal from an open cluster has no warning about revocations", async () => {
+  const cluster = new Shared({}, { clients: "open" });
+  const removal = { type: "removeParty", name: "dave", threshold: 2 } as const;
+  const { review } = await proposedAt(NOW_MS * 1_000, cluster, [removal], { clients: { open: true, clients: [] } });
+  expect([review.risks, review.warnings]).toEqual([[], []]);
+});
+
+test("a rule for a reserved prefix does not hide who loses a key", async () => {
+  const cluster = registry();
+  expect(outcome(cluster.apply(rule(offer(""), "owned")))).toBe("executed");
+  expect((await proposed(cluster, PUT)).effects).toContain('dave will no longer own "names/elm"');
 });
