@@ -65,10 +65,15 @@ export class BatchMaker {
       this.#hold(request, () => replica.input({ type: "request", request, envelope, replier }));
       return false;
     };
+    // The proposer looks up each chosen request once, so that lookup must lie too.
+    const authentic = queue.authentic.bind(queue);
+    let forged: ReturnType<typeof take> = [];
+    queue.authentic = (digest) => (forged[0]?.request.digest === digest ? forged.shift() : authentic(digest));
     queue.take = (...given) => {
       const taken = take(...given);
       // A batch needs nothing else from an entry.
-      return [...(this.#forge(taken) as typeof taken), ...taken];
+      forged = [...(this.#forge(taken) as typeof taken)];
+      return [...forged, ...taken];
     };
   }
 
