@@ -3,10 +3,11 @@
  * same bytes. The *envelope* accompanies the request and authenticates its sender. It is neither in batches nor in the
  * request's digest.
  */
-import { DIGEST_BYTES, type Digest, latin1Slice } from "../base/bytes.ts";
+import { type Digest, latin1Slice } from "../base/bytes.ts";
 import { Malformed } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import { REPLICAS_MAX, REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX } from "../base/limits.ts";
+import { RecentDigest } from "../base/recent-digest.ts";
 import type { Crypto } from "../crypto/contract.ts";
 import { PUBLIC_KEYS_BYTES } from "../crypto/identity.ts";
 import { TaggedWriter } from "./view.ts";
@@ -63,13 +64,17 @@ export function encodeRequest(request: RequestFields): Uint8Array {
   return writer.finish();
 }
 
+const recentCluster = new RecentDigest();
+const recentClient = new RecentDigest();
+
 /** Checks the format, the ranges and `ackedBelow <= sequence`. `known` saves computing the digest. @throws Malformed */
 export function decodeRequest(crypto: Crypto, bytes: Uint8Array, known: Digest | null = null): Request {
   if (bytes.length > REQUEST_BYTES_MAX) throw new Malformed("REQUEST_TOO_LARGE");
   const reader = new Reader(bytes);
   if (reader.u32() !== MAGIC) throw new Malformed("REQUEST_MAGIC");
-  const cluster = reader.rawLatin1(DIGEST_BYTES);
-  const client = reader.rawLatin1(DIGEST_BYTES);
+  reader.skip(NAME_AT - CLUSTER_AT);
+  const cluster = recentCluster.read(bytes, CLUSTER_AT);
+  const client = recentClient.read(bytes, CLIENT_AT);
   const session = reader.u53();
   const sequence = reader.u53();
   const ackedBelow = reader.u53();

@@ -212,7 +212,8 @@ export class SplitStore implements BareStore {
   /** Yields the changes for LevelDB, with a placeholder for each large value, and collects the large values in `large`. */
   *#split(changes: Iterable<Change>, large: FileChanges): Iterable<PlainChange> {
     for (const change of changes) {
-      const [key, value] = change;
+      // An array pattern would run an iterator for each change (decision 075).
+      const { 0: key, 1: value } = change;
       if (isFileValue(value)) {
         large.set(latin1(key), value);
         yield [key, IN_A_FILE];

@@ -100,7 +100,8 @@ function add(batch: WriteBatch, key: Uint8Array, value: Uint8Array | null): void
 
 async function addTo(batch: WriteBatch, changes: Iterable<PlainChange>): Promise<void> {
   let slice = 0;
-  for (const [key, value] of changes) {
+  // An array pattern would run an iterator for each change (decision 075).
+  for (const { 0: key, 1: value } of changes) {
     add(batch, key, value);
     slice += value === null ? DELETION : 1;
     if (slice < SLICE_CHANGES) continue;

@@ -329,7 +329,8 @@ export class StoredState implements StateStore {
   *#batch({ changes, applied }: Group): Iterable<Change> {
     const level = changes.get(LEVEL_ENTRY);
     if (level) this.#format = formatAt(level);
-    for (const [name, value] of changes) {
+    // An array pattern would run an iterator for each change (decision 075).
+    for (const { 0: name, 1: value } of changes) {
       const key = reusedEntryKey(name);
       yield [key, value && this.#sealed(key, value)];
     }

@@ -2,10 +2,11 @@
  * The entries of the store (docs/internals/formats.md, "Entries of the store"). Each value has one encoding. From level
  * 2 on, none of these names is written twice.
  */
-import { type Digest, latin1Slice } from "../../../protocol/base/bytes.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { Reader, type Writer } from "../../../protocol/base/layout.ts";
 import { KEY_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import { RecentDigest } from "../../../protocol/base/recent-digest.ts";
 import { STAMP_BYTES, STORE_WRITER, type Stamp, stampOf } from "../../../protocol/store/stamp.ts";
 import { numberName } from "../state.ts";
 
@@ -149,9 +150,10 @@ export function readBaseAuthorship(entry: Uint8Array): Authorship {
   return { valueBytes, writer: writerIn(entry, isStamped, valueBytes) };
 }
 
+const recentWriter = new RecentDigest();
+
 function writerIn(entry: Uint8Array, isStamped: boolean, valueBytes: number): Digest {
-  const end = entry.length - valueBytes;
-  return isStamped ? latin1Slice(entry, end - STORE_WRITER.length, end) : STORE_WRITER;
+  return isStamped ? recentWriter.read(entry, entry.length - valueBytes - STORE_WRITER.length) : STORE_WRITER;
 }
 
 function readHeader(reader: Reader, revision: number): ChangeHeader {

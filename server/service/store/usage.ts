@@ -70,6 +70,9 @@ export class Usage {
   readonly #free: number[] = [];
   /** The null key is for clients without a party. */
   readonly #parties = new Map<string | null, Sums>();
+  /** The last result of `numberOf`: the commands of a request have one writer. */
+  #lastId = STORE_WRITER;
+  #lastNumber = 0;
   /** By successor. */
   readonly #inherited = new Map<string | null, Sums>();
   /** What `#parties` and `#inherited` were computed for. */
@@ -97,7 +100,11 @@ export class Usage {
   /** The caller must then add usage for the writer (invariant 2). */
   numberOf(id: Digest): number {
     if (id === STORE_WRITER) return 0;
-    return this.#numbers.get(id) ?? this.#add(id, this.#free.pop() ?? this.#writers.length);
+    if (id !== this.#lastId)
+      this.#lastNumber = this.#numbers.get(id) ?? this.#add(id, this.#free.pop() ?? this.#writers.length);
+    // Also if they are equal, so that the next comparison is one of pointers.
+    this.#lastId = id;
+    return this.#lastNumber;
   }
 
   idOf(number: number): Digest | null {
@@ -214,6 +221,7 @@ export class Usage {
     const { id, own } = this.#writer(number);
     if (own.keys + own.leases + own.changes > 0) return;
     this.#numbers.delete(id);
+    this.#lastId = STORE_WRITER;
     this.#writers[number] = undefined;
     this.#free.push(number);
   }
