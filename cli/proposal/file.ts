@@ -51,7 +51,7 @@ export async function reviewedFile(
 ): Promise<{ file: ProposalFile; review: Review }> {
   const file = readProposalFile(nodeCrypto, bytes, { name: path, chain: await knownChain(cluster) });
   const { proposal, chain, names } = file;
-  const known = { chain, names, level: null, pending: null, chartered: isChartered(cluster.file) };
+  const known = { chain, names, level: null, pending: [], pendingUnread: true, chartered: isChartered(cluster.file) };
   return { file, review: reviewOf(proposal, { crypto: nodeCrypto, nowMs: Date.now(), ...known }) };
 }
 

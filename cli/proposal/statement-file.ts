@@ -78,7 +78,8 @@ async function reviewed(
     namesUnread: true,
     nowMs: Date.now(),
     level: null,
-    pending: null,
+    pending: [],
+    pendingUnread: true,
     chartered: true,
   };
   const told = await contextIfTold(invocation, options, [statement]);

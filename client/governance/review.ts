@@ -87,8 +87,9 @@ export interface ReviewContext extends Omit<DescriptionContext, "later"> {
   readonly level: number | null;
   /** True if the parties founded the cluster together, so no client of an earlier release has used it. */
   readonly chartered: boolean;
-  /** The proposals with steps that can still be executed. The reviewed one may be among them. Null if they were not read. */
-  readonly pending: readonly PendingProposal[] | null;
+  /** The proposals with steps that can still be executed. The reviewed one may be among them. */
+  readonly pending: readonly PendingProposal[];
+  readonly pendingUnread?: boolean;
   /** The warnings about members that are not running, if they were checked. */
   readonly absence?: readonly Finding[];
 }
@@ -98,7 +99,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const { number, notAfterMs, note, dropsOldClients } = proposal;
   const id = hex(proposalId(crypto, chain.newest.cluster, proposal));
   const dryRun = new DryRun(context);
-  const done = context.pending?.find((each) => each.id === id)?.done ?? [];
+  const done = context.pending.find((each) => each.id === id)?.done ?? [];
   for (const [at, step] of proposal.steps.entries()) dryRun.take(step, done[at]);
   const shape = shapeOf(context, proposal.steps);
   const title = titleOf(shape, chain.newest, dryRun);
@@ -106,7 +107,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const steps = dryRun.steps.map((step) =>
     step.type === "apply" && shape?.type !== "single" ? { ...step, warnings: [] } : step,
   );
-  const pending = context.pending?.filter((other) => other.id !== id) ?? null;
+  const pending = context.pending.filter((other) => other.id !== id);
   const found = shape ? explain(proposal, { ...context, pending }, { shape, dryRun, described: steps }) : UNEXPLAINED;
   return {
     id,
@@ -138,8 +139,7 @@ function explain(
   context: ReviewContext,
   { shape, dryRun, described }: { shape: Shape; dryRun: DryRun; described: readonly Description[] },
 ): Explanation {
-  const { crypto, chain, level, present, pending, names, namesUnread } = context;
-  const others = pending ?? [];
+  const { crypto, chain, level, present, pending: others, names, namesUnread } = context;
   const unread = namesUnread ? [NAMES_UNKNOWN] : [];
   const before = { view: chain.newest, names, namesUnread };
   // Execution can stop after any step, so check every intermediate view.
@@ -154,7 +154,11 @@ function explain(
   const proposed = { ...proposal, shape, described, before, after: dryRun, level, present, others };
   const { effects, warnings } = effectsOf(crypto, proposed, dryRun.remaining);
   return {
-    effects: [...unread, ...effects, ...(proposal.steps.some(concernsAccess) ? otherSteps(pending) : [])],
+    effects: [
+      ...unread,
+      ...effects,
+      ...(proposal.steps.some(concernsAccess) ? otherSteps(context.pendingUnread ? null : others) : []),
+    ],
     keysToConfirm: keysToConfirm(proposed),
     risks: [
       ...unguardedRemovals(before.view, dryRun.later).map((text) => ({ code: "UNGUARDED_REMOVAL", text })),

@@ -530,7 +530,7 @@ test.each<[string, Step[]]>([
   ["a quota", [writing(quota("bob", 1))]],
   ["a successor", [writing(successor("dave", "bob"))]],
 ])("in the review of %s, unread names and proposals are unchecked, not absent", (_, signed) => {
-  const review = reviewed(signed, { names: new Map(), namesUnread: true, pending: null });
+  const review = reviewed(signed, { names: new Map(), namesUnread: true, pending: [], pendingUnread: true });
   expect(summaryLines(review, null).join()).toMatch(/unchecked which party holds.*other signed steps are unchecked/);
   expect(reviewLines(review).join()).not.toMatch(/unnamed|would have no name|there is no party/);
 });
