@@ -154,11 +154,7 @@ function explain(
   const proposed = { ...proposal, shape, described, before, after: dryRun, level, present, others };
   const { effects, warnings } = effectsOf(crypto, proposed, dryRun.remaining);
   return {
-    effects: [
-      ...unread,
-      ...effects,
-      ...(proposal.steps.some(concernsAccess) ? otherSteps(context.pendingUnread ? null : others) : []),
-    ],
+    effects: [...unread, ...effects, ...(proposal.steps.some(concernsAccess) ? otherSteps(context) : [])],
     keysToConfirm: keysToConfirm(proposed),
     risks: [
       ...unguardedRemovals(before.view, dryRun.later).map((text) => ({ code: "UNGUARDED_REMOVAL", text })),
@@ -180,8 +176,8 @@ function explain(
 }
 
 /** A review describes the present state, which these proposals can change first. */
-function otherSteps(others: readonly PendingProposal[] | null): Finding[] {
-  if (!others) return [{ code: OTHER_STEPS, text: "other signed steps are unchecked, and may still run" }];
+function otherSteps({ pending: others, pendingUnread }: ReviewContext): Finding[] {
+  if (pendingUnread) return [{ code: OTHER_STEPS, text: "other signed steps are unchecked, and may still run" }];
   const changesPolicy = (step: Step): boolean =>
     step.type === "apply" ? operationsIn(step).map(rangeOf).some(reachesPolicyOrOffers) : concernsAccess(step);
   const which = others.filter(({ proposal }) => proposal.steps.some(changesPolicy)).map(proposalText);
