@@ -3,12 +3,13 @@ import { connect } from "node:net";
 import { addAbortSignal } from "node:stream";
 import { lengthAdvice } from "../../client/signers/signer.ts";
 import { sshKeyBlob } from "../../platform/public-key-file.ts";
+import { Writer } from "../../protocol/base/layout.ts";
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 
 const REQUEST_IDENTITIES = 11;
 const SIGN_REQUEST = 13;
 const SIGN_RESPONSE = 14;
-const NO_FLAGS = new Uint8Array(4);
+const NO_FLAGS = 0;
 const ANSWER_BYTES_MAX = 256 * 1024;
 const START = "start ssh-agent and load the key with ssh-add, or specify --sign-command";
 
@@ -24,7 +25,7 @@ export async function signByAgent(
   if (!keys) throw new Error(`${path} (SSH_AUTH_SOCK) does not answer as an agent; ${START}`);
   if (!keys.includes(blob))
     throw new Error("the key is not loaded, or the agent is locked; run ssh-add, or specify --sign-command");
-  const request = Buffer.concat([Buffer.of(SIGN_REQUEST), withLength(blob), withLength(message), NO_FLAGS]);
+  const request = new Writer().u8(SIGN_REQUEST).bytes(blob).bytes(message).u32(NO_FLAGS).finish();
   const answer = await exchange(path, request, signal);
   if (!answer) throw new Error(`the agent closed the connection${lengthAdvice(message)}`);
   if (answer[0] === SIGN_RESPONSE) return answer.subarray(-SIGNATURE_BYTES);
@@ -33,16 +34,10 @@ export async function signByAgent(
   );
 }
 
-function withLength(bytes: Uint8Array): Buffer {
-  const field = Buffer.concat([new Uint8Array(4), bytes]);
-  field.writeUInt32BE(bytes.length);
-  return field;
-}
-
 /** Null if the connection ends without a whole answer. */
-async function exchange(path: string, request: Buffer, signal: AbortSignal): Promise<Buffer | null> {
+async function exchange(path: string, request: Uint8Array, signal: AbortSignal): Promise<Buffer | null> {
   const socket = addAbortSignal(signal, connect({ path }));
-  socket.write(withLength(request));
+  socket.write(new Writer().bytes(request).finish());
   let received = Buffer.alloc(0);
   try {
     for await (const chunk of socket) {
