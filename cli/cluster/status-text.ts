@@ -109,18 +109,23 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
   return `${sizes}\n${tableText(header, rows)}${below.join("")}`;
 }
 
+function countVoting({ replicas }: ClusterStatus): number {
+  return replicas.filter(({ status }) => status && isVoting(status)).length;
+}
+
 /** Warns if enough replicas vote for a quorum, but fewer than the n-f that a leader change needs. */
-function leaderChangeLines({ n, f, quorum, replicas }: ClusterStatus): string[] {
-  const voting = replicas.filter(({ status }) => status && isVoting(status)).length;
+function leaderChangeLines(cluster: ClusterStatus): string[] {
+  const { n, f, quorum } = cluster;
+  const voting = countVoting(cluster);
   if (voting < quorum || voting >= n - f) return [];
   return [`warning: only ${voting} replicas report that they are voting; a leader change needs ${n - f} (n-f)`];
 }
 
-/** Only if every member reports, because `kv view upgrade` asks them all. */
+/** Only if every member reports, because `kv view upgrade` asks them all. A replica that does not vote may not know the level yet. */
 function levelLines(cluster: ClusterStatus): string[] {
   const level = levelOf(cluster);
   const supported = Math.min(...cluster.replicas.map(({ status }) => (status ? levelsIn(status).newest : 0)));
-  if (level === null || supported <= level) return [];
+  if (level === null || supported <= level || countVoting(cluster) < cluster.quorum) return [];
   const command = `kv view upgrade${supported < LEVEL_NEWEST ? ` --to ${supported}` : ""}${cluster.needsProposals ? " --propose" : ""}`;
   const where = supported > LEVEL_NEWEST ? ", after updating this program" : "";
   return [

@@ -141,6 +141,11 @@ describe("kv status", () => {
     expect((await status()).out.split("all members support ")[1] ?? null).toBe(advice);
   });
 
+  test("does not advise an upgrade while no quorum votes", async () => {
+    answer = (replica) => good(replica, { level: 0, levelNewest: 10, votes: replica < 2 });
+    expect((await status()).out).not.toContain("kv view upgrade");
+  });
+
   test("shows the range of round-trip times, and every link between members with -o table", async () => {
     const peersOf = (from: number) =>
       [0, 1, 2, 9].map((replica) => ({ replica, connected: true, roundTripMs: 0.254 + 40 * from * replica }));
