@@ -68,8 +68,9 @@ export async function requireConsentToOrder({ invocation, options, absence }: Si
     await requireConsentToStop(invocation, options, await absence(change, { justReady: true }));
 }
 
-/** A signer can take minutes, in which a member may stop. */
+/** A signer can take minutes, in which a member or the joiner may stop. */
 export async function requireConsentAfterSigner(signing: Signing, { type, body }: Step): Promise<void> {
+  const { invocation, options, absence } = signing;
   if (signing.administration.hasSigner && type === "reconfigure")
-    await requireConsentToOrder(signing, decodeReconfiguration(body).change);
+    await requireConsentToStop(invocation, options, await absence(decodeReconfiguration(body).change));
 }

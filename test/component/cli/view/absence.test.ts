@@ -86,7 +86,10 @@ test("kv sign refuses if a member stops during the prompt and the change would s
   expect([await code, cluster.view.id]).toEqual([4, 0]);
 });
 
-test("kv view set-f refuses if a member stops while a signer is asked and the change would stop the cluster", async () => {
+test.each([
+  ["set-f 0", 4],
+  ["set-address 2 --peer-port 7099", 2],
+])("kv view %s notices a member that stops while a signer is asked", async (change, exit) => {
   const { signKey, signSeed } = await readIdentityFile(folder.in("admin.key"));
   const sign = async (message: Uint8Array) => {
     cluster.replica(3).down = true;
@@ -95,8 +98,8 @@ test("kv view set-f refuses if a member stops while a signer is asked and the ch
   const read = vi.spyOn(keys, "readAdministratorKey").mockResolvedValue({ signKey, sign });
   onTestFinished(() => read.mockRestore());
   cluster.replica(3).down = false;
-  const { code, err } = await kv(`view set-f 0 --yes --identity ${folder.in("admin.key")}`);
-  expect([code, cluster.view.id, err]).toEqual([4, 0, expect.stringMatching(WARNING)]);
+  const { code, err } = await kv(`view ${change} --yes --identity ${folder.in("admin.key")}`, "no");
+  expect([code, cluster.view.id, err]).toEqual([exit, 0, expect.stringMatching(WARNING)]);
 });
 
 test("kv view set-address for a member that is down does not warn that the change would stop the cluster", async () => {
