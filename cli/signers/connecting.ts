@@ -71,11 +71,13 @@ export function refuseOwnRevocation(
   steps: readonly Step[],
   names?: ReadonlyMap<string, string>,
 ): void {
-  const id = hex(clientIdOf(nodeCrypto, client));
-  const party = partyOf(names?.get(id) ?? "");
-  if (
-    steps.some((step) => step.type === "revoke" && (hex(step.body) === id || partyRevocationIn(step)?.party === party))
-  )
+  const id = clientIdOf(nodeCrypto, client);
+  const party = partyOf(names?.get(hex(id)) ?? "");
+  const revokes = (step: Step): boolean => {
+    const revocation = partyRevocationIn(step);
+    return revocation ? revocation.party === party && revocation.except !== id : hex(step.body) === hex(id);
+  };
+  if (steps.some((step) => step.type === "revoke" && revokes(step)))
     throw usageError(
       `${CANNOT_CONNECT}, and this change revokes the client key in use; specify another with --identity`,
     );

@@ -1,7 +1,7 @@
 /** Reads the cluster file, and reads and creates key files, for Node only. */
 import { readFile, writeFile } from "node:fs/promises";
 import { refuseReadable } from "../../platform/key-file-access.ts";
-import { isPublicKeyFile } from "../../platform/public-key-file.ts";
+import { isPublicKeyFile, publicKeyIn } from "../../platform/public-key-file.ts";
 import { readLimited } from "../../platform/read-limited.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -37,7 +37,7 @@ export function readIdentityFile(path: string): Promise<Identity> {
 
 async function readSecretKeys(path: string): Promise<Identity> {
   refuseKeyAsPath(path, "the name of the key file");
-  let bytes: Uint8Array;
+  let bytes: Buffer;
   try {
     refuseReadable(path);
     bytes = await readFile(path);
@@ -50,6 +50,8 @@ async function readSecretKeys(path: string): Promise<Identity> {
         : `cannot read the key file ${path} ${systemCause(cause)}`;
     throw new QuorateError("KEY_FILE_UNREADABLE", message, { path }, cause);
   }
+  if (publicKeyIn(bytes, path))
+    throw new QuorateError("KEY_FILE_INVALID", `${path} is a public key, which must be in a regular file`, { path });
   const { role, identity } = keysFrom(bytes, path);
   if (role === "replica") {
     throw new QuorateError("KEY_FILE_INVALID", `${path} holds a replica's keys; use client.key`, { path });

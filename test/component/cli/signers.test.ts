@@ -1,0 +1,33 @@
+// Tier: component
+/** The guards of commands whose administrator key is a signer. */
+import { execFileSync } from "node:child_process";
+import { writeFile } from "node:fs/promises";
+import { expect, test } from "vitest";
+import { refuseOwnRevocation } from "../../../cli/signers/connecting.ts";
+import { readIdentityFile } from "../../../client/files/identity-file.ts";
+import { newIdentity } from "../../../client/index.ts";
+import { type Digest, hex } from "../../../protocol/base/bytes.ts";
+import { clientIdOf } from "../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { encodePartyRevocation } from "../../../protocol/governance/party-access.ts";
+import { folderPerTest } from "../../unit/cli/streams.ts";
+
+const folder = folderPerTest();
+
+test("refuses to revoke the party of the client in use, unless that client is exempt", () => {
+  const client = newIdentity();
+  const id = clientIdOf(nodeCrypto, client);
+  const names = new Map([[hex(id), "alice"]]);
+  const revoke = (except: Digest | null) => () =>
+    refuseOwnRevocation(client, [{ type: "revoke", body: encodePartyRevocation({ party: "alice", except }) }], names);
+  expect(revoke(null)).toThrow("revokes the client key in use");
+  expect(revoke(id)).not.toThrow();
+});
+
+test("a public key from a pipe gets a message that names the cause", async () => {
+  const pipe = folder.in("pipe");
+  execFileSync("mkfifo", ["-m", "600", pipe]);
+  const written = writeFile(pipe, Buffer.from(newIdentity().signKey).toString("base64"));
+  await expect(readIdentityFile(pipe)).rejects.toThrow("is a public key, which must be in a regular file");
+  await written;
+});
