@@ -8,3 +8,4 @@ export const LEVEL_6 = 6;
 export const LEVEL_7 = 7;
 export const LEVEL_8 = 8;
 export const LEVEL_9 = 9;
+export const LEVEL_10 = 10;

@@ -1,4 +1,4 @@
-/** Random requests for rules, quotas, added clients and space reports (level 7), and for what levels 8 and 9 add. The rule of commands.ts applies, too. */
+/** Random requests for rules, quotas, added clients and space reports (level 7), and for what levels 8 to 10 add. The rule of commands.ts applies, too. */
 
 import { bytesOf, type Digest, EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
@@ -11,6 +11,7 @@ import type { StatementType } from "../../../../protocol/ordering/administration
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { decodeRequest, type Request } from "../../../../protocol/ordering/request.ts";
 import { encodeSpaceReport } from "../../../../protocol/ordering/space-report.ts";
+import { JOINT_WRITER } from "../../../../protocol/store/stamp.ts";
 import { KEY_COUNT_TARGET, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import type { Random } from "../../../simulation/random.ts";
 import { LEVEL_8, LEVEL_9 } from "../../../support/levels.ts";
@@ -78,6 +79,21 @@ export class Parties {
         { [random.pick(KEYS)]: random.pick(["joint", null]) },
       ]),
     );
+  }
+
+  /** In the order of execution, each with the time by which it is backdated. */
+  statementsOfLevel10({ revision }: Known): [Unsigned, number][] {
+    const random = this.#random;
+    const app = random.pick(APPS);
+    const ageMs = random.pick([0, 1, 600_000]);
+    return random.pick<[Unsigned, number][]>([
+      [[naming(bytesOf(JOINT_WRITER), random.pick(["alice", ""])), 0]],
+      [[{ type: "apply", body: encodeJointWrite({ type: "compact", revision }) }, ageMs]],
+      [
+        [naming(bytesOf(idOf(app)), random.pick(["alice/app", "bob/app"])), 0],
+        [{ type: "grant", body: encodeNamedGrant(this.#grant(app), "bob/app") }, ageMs],
+      ],
+    ]);
   }
 
   /** Bob leaves and returns by the name of his administrator. */

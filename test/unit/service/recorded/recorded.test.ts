@@ -3,17 +3,7 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import {
-  LEVEL_1,
-  LEVEL_2,
-  LEVEL_3,
-  LEVEL_4,
-  LEVEL_5,
-  LEVEL_6,
-  LEVEL_7,
-  LEVEL_8,
-  LEVEL_9,
-} from "../../../support/levels.ts";
+import { LEVEL_10 } from "../../../support/levels.ts";
 import { sampled } from "../../../support/soak.ts";
 import { firstView, Machine, type Recording } from "./execution.ts";
 import { linesOf } from "./recording.ts";
@@ -34,9 +24,9 @@ test("replaying recorded protocol level 0 batches produces the same results and 
   }
 });
 
-test("the backward compatibility tests have recorded executions for protocol levels 1 to 9", () => {
+test("the backward compatibility tests have recorded executions for protocol levels 1 to 10", () => {
   expect(recordings.map(({ level }) => level)).toEqual(
-    expect.arrayContaining([LEVEL_1, LEVEL_2, LEVEL_3, LEVEL_4, LEVEL_5, LEVEL_6, LEVEL_7, LEVEL_8, LEVEL_9]),
+    expect.arrayContaining(Array.from({ length: LEVEL_10 }, (_, at) => at + 1)),
   );
 });
 

@@ -14,7 +14,7 @@ import { decodeResults } from "../../../../protocol/store/commands.ts";
 import { decodeStoreResult, encodeStoreCommand, type StoreResult } from "../../../../protocol/store/store-commands.ts";
 import type { OrderedReply } from "../../../../server/service/screening.ts";
 import { type Random, seeded } from "../../../simulation/random.ts";
-import { LEVEL_2, LEVEL_7 } from "../../../support/levels.ts";
+import { LEVEL_2, LEVEL_7, LEVEL_10 } from "../../../support/levels.ts";
 import { ALICE, BOB, CAROL, get, request, resolve } from "../fixtures.ts";
 import { Commands, type Known } from "./commands.ts";
 import { crowd } from "./crowds.ts";
@@ -158,11 +158,14 @@ export class Run implements Known {
   #ofParties(level: number): readonly Request[] {
     const [random, parties, { machine }] = [this.#random, this.#parties, this];
     const at = { instance: machine.instance + 1, nowMs: this.#nowMs };
-    const signed = (statement: Unsigned) => this.#administer(this.#statements.valid(statement, at.nowMs));
+    const signed = (statement: Unsigned, ageMs = 0) =>
+      this.#administer(this.#statements.valid(statement, at.nowMs, ageMs));
     const step = this.#partyBatches++;
     if (step === 0)
       return [this.#administer(this.#statements.setAdministrators(machine.view, PARTY_ADMINISTRATORS, at))];
-    if (step === 1) return FOUNDING.map(signed);
+    if (step === 1) return FOUNDING.map((statement) => signed(statement));
+    if (level >= LEVEL_10 && random.chance(0.25))
+      return parties.statementsOfLevel10(this).map((statement) => signed(...statement));
     const requests = Array.from({ length: 2 + random.below(8) }, (_, index) => {
       if (random.chance(0.15)) return signed(parties.statement(level));
       const client = random.pick(PARTY_CLIENTS);

@@ -88,9 +88,9 @@ export class Statements {
   }
 
   /** With the right signer, number and expiry. */
-  valid({ type, body }: Pick<Statement, "type" | "body">, nowMs: number): Uint8Array {
+  valid({ type, body }: Pick<Statement, "type" | "body">, nowMs: number, ageMs = 0): Uint8Array {
     this.#number = Math.max(this.#number + 1, nowMs * 1_000);
-    return signedBy(ADMINISTRATOR, { type, number: this.#number, notAfterMs: nowMs + 1_000, body });
+    return signedBy(ADMINISTRATOR, { type, number: this.#number - ageMs * 1_000, notAfterMs: nowMs + 1_000, body });
   }
 
   setAdministrators(view: View, keys: Uint8Array[], at: { instance: number; nowMs: number }): Uint8Array {
