@@ -57,7 +57,8 @@ test("new keys are rejected before the heap is full, while reads, updates, delet
   await Promise.all(Array.from({ length: 20 }, (_, index) => again.put(keyOf(index), "x".repeat(1_000_000))));
 
   // Deletes make room once the history does not contain the keys any more, whether V8 has collected them or not.
-  for (let from = 0; from < written / 2; from += KEYS_AT_ONCE) {
+  // Most must go, because compiled code has meanwhile grown by about half of their size.
+  for (let from = 0; from < written * 0.9; from += KEYS_AT_ONCE) {
     await Promise.all(Array.from({ length: KEYS_AT_ONCE }, (_, index) => again.delete(keyOf(from + index))));
   }
   // Compaction keeps the changes of the last 30 s.
