@@ -71,7 +71,9 @@ if (SOAK)
     expect(await cluster.metric(0, "quorate_ready")).toBe(0);
     expect(await cluster.kv(["status", "--timeout", "3s"])).toMatchObject({
       code: 3,
-      stderr: "kv: no quorum: 2 of 4 replicas vote, 3 are needed\n",
+      stderr: expect.stringMatching(
+        /^kv: no quorum: 2 of 4 replicas vote, 3 are needed\nkv: more than f=1 members have lost their journals.*\n$/,
+      ),
     });
 
     const local = (...args: string[]) => cluster.kv([...args, "--consistency", "local", "--timeout", "20s"]);
