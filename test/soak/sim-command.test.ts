@@ -4,6 +4,7 @@ import { fork, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { type Report, runSeed } from "../simulation/run.ts";
+import { SEARCH_MS_MAX } from "../support/soak.ts";
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const FAILURES = [
@@ -20,7 +21,7 @@ function sim(args: readonly string[], plant?: string): Promise<{ exit: number | 
   return new Promise((resolve) => child.on("close", (exit) => resolve({ exit, text })));
 }
 
-describe("npm run sim", () => {
+describe("npm run sim", { timeout: SEARCH_MS_MAX }, () => {
   it.each(FAILURES)(
     "exits with code $exit after a planted $plant, and prints one command that replays it",
     async ({ plant, exit }) => {
