@@ -44,8 +44,8 @@ export default defineConfig({
     ],
     // Nearly all that tests allocate dies young, and no core is free for the threads of the garbage collector.
     execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=32", "--single-threaded-gc"],
-    // Node.js parses this file at each start, which doubles the time of one. Tests reach only loopback.
-    env: { NODE_EXTRA_CA_CERTS: "" },
+    // Node.js parses this file at each start, which doubles the time of one. Only downloads need it.
+    env: { NODE_EXTRA_CA_CERTS: "", NPM_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS ?? "" },
     silent: "passed-only",
     reporters: report ? [...reporters, ["json", { outputFile: report }]] : reporters,
   },

@@ -13,7 +13,8 @@ import { compiled, Program } from "../support/programs.ts";
 const START_MS = 60_000;
 const { engines } = JSON.parse(readFileSync("package.json", "utf8")) as { engines: { node: string } };
 const OLDEST = `${engines.node.replace(">=", "")}.0`;
-const NEWEST = execFileSync("npm", ["view", "node", "dist-tags.latest"], { encoding: "utf8" });
+const NPM_ENV = { ...process.env, NODE_EXTRA_CA_CERTS: process.env.NPM_CA_CERTS };
+const NEWEST = execFileSync("npm", ["view", "node", "dist-tags.latest"], { encoding: "utf8", env: NPM_ENV });
 const VERSIONS = [OLDEST];
 for (let line = Number.parseInt(OLDEST, 10) + 1; line <= Number.parseInt(NEWEST, 10); line++)
   VERSIONS.push(`${line}.0.0`);
@@ -25,7 +26,10 @@ const USE_SDK = `connect({ cluster: process.env.KV_CLUSTER }).then(async (kv) =>
 
 function install(version: string): string {
   const folder = temporaryFolder();
-  execFileSync("npm", ["install", "--prefix", folder, "--no-audit", `node@${version}`], { stdio: "pipe" });
+  execFileSync("npm", ["install", "--prefix", folder, "--no-audit", `node@${version}`], {
+    stdio: "pipe",
+    env: NPM_ENV,
+  });
   return join(folder, "node_modules", "node", "bin");
 }
 
