@@ -177,7 +177,7 @@ export const BUGS: readonly Mutation[] = [
     name: "new-requests-end-every-regency",
     breaks: "availability",
     rule: "5: the backstop doubles if correct leaders overrun it",
-    foundBy: "test/simulation/tests/overload.test.ts",
+    foundBy: "test/unit/consensus/deadlines/backstop.test.ts",
     file: "server/consensus/deadlines/backstop.ts",
     find: "this.#grantedTimes(acting)",
     replace: "1",

@@ -303,7 +303,7 @@ export const BUGS: readonly Mutation[] = [
     name: "a-note-is-ahead-of-agreed-time",
     breaks: "verification",
     rule: "12: a note's time is not after agreed time",
-    foundBy: { suite: "world", seed: 6 },
+    foundBy: { suite: "world", seed: 3 },
     file: "server/proofs/notary.ts",
     find: "timeMs > executor.applied.timestampMs",
     replace: "false",
