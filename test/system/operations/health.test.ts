@@ -71,9 +71,11 @@ if (SOAK)
     expect(await cluster.metric(0, "quorate_ready")).toBe(0);
     expect(await cluster.kv(["status", "--timeout", "3s"])).toMatchObject({
       code: 3,
-      stderr: expect.stringMatching(
-        /^kv: no quorum: 2 of 4 replicas vote, 3 are needed\nkv: more than f=1 members have lost their journals.*\n$/,
-      ),
+      stderr:
+        "kv: no quorum: 2 of 4 replicas vote, 3 are needed\n" +
+        "kv: more than f=1 members have lost their journals, and cannot vote before the others decide (replica 2, 3). " +
+        "If the cluster does not resume when all members run, rescue the data with kv snapshot save, and found a new cluster: " +
+        'see "Recover from more than f losses" in docs/operating/recovery.md\n',
     });
 
     const local = (...args: string[]) => cluster.kv([...args, "--consistency", "local", "--timeout", "20s"]);

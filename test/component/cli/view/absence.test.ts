@@ -87,9 +87,9 @@ test("kv sign refuses if a member stops during the prompt and the change would s
 });
 
 test.each([
-  ["set-f 0", 4],
-  ["set-address 2 --peer-port 7099", 2],
-])("kv view %s notices a member that stops while a signer is asked", async (change, exit) => {
+  ["set-f 0", undefined, 4],
+  ["set-address 2 --peer-port 7099", "no", 2],
+])("kv view %s notices a member that stops while a signer is asked", async (change, answer, exit) => {
   const { signKey, signSeed } = await readIdentityFile(folder.in("admin.key"));
   const sign = async (message: Uint8Array) => {
     cluster.replica(3).down = true;
@@ -98,7 +98,7 @@ test.each([
   const read = vi.spyOn(keys, "readAdministratorKey").mockResolvedValue({ signKey, sign });
   onTestFinished(() => read.mockRestore());
   cluster.replica(3).down = false;
-  const { code, err } = await kv(`view ${change} --yes --identity ${folder.in("admin.key")}`, "no");
+  const { code, err } = await kv(`view ${change} --yes --identity ${folder.in("admin.key")}`, answer);
   expect([code, cluster.view.id, err]).toEqual([exit, 0, expect.stringMatching(WARNING)]);
 });
 
