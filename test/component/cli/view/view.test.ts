@@ -2,8 +2,9 @@
 /** `kv view`, and the files that `kv init` prepares for it, on fake replicas and fake admin ports. */
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { membersIn } from "../../../../cli/commands/dev.ts";
+import * as signerKeys from "../../../../cli/signers/keys.ts";
 import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { knownMembers, knownView } from "../../../../client/files/known-cluster.ts";
@@ -17,7 +18,7 @@ import { type Member, memberOf } from "../../../../protocol/ordering/view.ts";
 import { parseNodeFile } from "../../../../server/config.ts";
 import { folderPerTest, kv as run } from "../../../unit/cli/streams.ts";
 import { inVirtualTime } from "../../../unit/cli/virtual-time.ts";
-import { crypto, FakeCluster } from "../../../unit/client/fake-replicas.ts";
+import { crypto, FakeCluster, FakeReplica } from "../../../unit/client/fake-replicas.ts";
 
 const folder = folderPerTest();
 let cluster: FakeCluster;
@@ -253,6 +254,28 @@ describe("membership changes with kv view", () => {
     const { out, err } = await kvInVirtualTime("view", "add", file, "--yes", "-o", "json");
     expect(err).toMatch(/view 0 -> 1\n[\s\S]*view 1 -> 2\n/);
     expect(JSON.parse(out)).toMatchObject({ applied: true, before: { view: 1, f: 0 }, after: { view: 2, n: 5 } });
+  });
+
+  test.each([
+    ["refuses a joiner that stops", true, 4, [0, 1, 2, 3]],
+    ["accepts a joiner that keeps running", false, 0, [0, 1, 2, 3, 4]],
+  ])("with a member down, add %s while a signer is asked", async (_, stops, exit, members) => {
+    const file = await prepared(4);
+    const { member } = parseJoinFile(readFileSync(file, "utf8"), "");
+    const identityIn = (name: string) => parseKeyFile(readFileSync(folder.in(name), "utf8"), "").identity;
+    const identity = identityIn("replica-4/replica.key");
+    const joiner = new FakeReplica({ member, identity, view: cluster.view, links: () => [] });
+    cluster.replicas.push(joiner);
+    cluster.replica(3).down = true;
+    const { signKey, signSeed } = identityIn("admin.key");
+    const sign = async (message: Uint8Array) => {
+      joiner.down = stops && invitations.size > 0;
+      return crypto.signer(signSeed)(message);
+    };
+    const read = vi.spyOn(signerKeys, "readAdministratorKey").mockResolvedValue({ signKey, sign });
+    onTestFinished(() => read.mockRestore());
+    const { code, err } = await kv("view", "add", file, "--yes");
+    expect([code, ids(), err.includes("replica 4 (no answer")]).toEqual([exit, members, stops]);
   });
 
   test("add ignores a new replica's READY message that names another replica or view, or has a wrong signature", async () => {
