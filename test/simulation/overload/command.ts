@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { runPool } from "../pool.ts";
-import { listCells, nameOf, SEEDS } from "./grid.ts";
+import { listCells, listSeeds, nameOf } from "./grid.ts";
 import {
   average,
   BASELINES,
@@ -66,7 +66,7 @@ export async function runOverload(args: readonly string[]): Promise<number> {
   const tree = release ?? CURRENT;
   const saves = record || release !== undefined;
   const [recorded, baselines] = [readRecords(tree), BASELINES.map(readRecords)];
-  const tasks = cells.flatMap((cell) => SEEDS.map((seed): Task => ({ cell, seed })));
+  const tasks = cells.flatMap((cell) => listSeeds(cell).map((seed): Task => ({ cell, seed })));
   const runs = new Map<string, Figures[]>();
   let [behind, failed] = [0, 0];
   const judge = (name: string, figures: Figures): void => {
@@ -89,7 +89,7 @@ export async function runOverload(args: readonly string[]): Promise<number> {
     done({ cell }, figures) {
       const all = [...(runs.get(nameOf(cell)) ?? []), figures];
       runs.set(nameOf(cell), all);
-      if (all.length === SEEDS.length) judge(nameOf(cell), average(all));
+      if (all.length === listSeeds(cell).length) judge(nameOf(cell), average(all));
     },
     died({ cell, seed }, why) {
       console.log(`${nameOf(cell)}: seed ${seed} FAILED: ${why}`);

@@ -53,10 +53,20 @@ export const VALUES = {
 
 export type Cell = { readonly [Dimension in keyof typeof VALUES]: (typeof VALUES)[Dimension][number] };
 
-export const SEEDS = [1, 2, 3] as const;
+/** In these cells, a change of the schedule alone moves the mean of three seeds by more than the grid tolerates. */
+const NOISY_CELLS: ReadonlySet<string> = new Set([
+  "5ms/10Mbit/burst30/allPause/malicious",
+  "5ms/lossy/burst3/allPause/bft4",
+  "15s/4.2Mbit/retries/crash/bft7",
+  "30s/fast/1.5MB/crash/bft4",
+]);
 
 export function nameOf({ disks, links, load, event, cluster }: Cell): string {
   return [disks, links, load, event, cluster].join("/");
+}
+
+export function listSeeds(cell: Cell): number[] {
+  return Array.from({ length: NOISY_CELLS.has(nameOf(cell)) ? 12 : 3 }, (_, at) => at + 1);
 }
 
 export function computeInstanceS({ disks, links }: Cell): number {
