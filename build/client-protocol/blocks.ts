@@ -158,7 +158,7 @@ function requests(): Record<string, string> {
         fixed(cluster, "cluster id"),
         fixed(clientId, "client id"),
         u53(session, "session number, as in the AUTH"),
-        u53(1, "sequence number, from 1"),
+        u53(1, "sequence number, at least 1"),
         u53(1, "`ackedBelow`"),
         u8(REQUEST_KINDS.indexOf("ordered"), `kind: ${numbered(REQUEST_KINDS)}`),
         u53(0, "deadline in the cluster's time, in ms since 1970; 0 for none"),
@@ -205,7 +205,7 @@ const STATUS_MEANINGS: Readonly<Record<ReplyStatus, readonly [needs: "Q" | "W" |
   CANCELLED: ["Q", "A request of kind `resolve` has cancelled this one. It is never executed."],
   SESSION_EXPIRED: [
     "Q",
-    "The outcome is unknown, so do not repeat a write blindly. Compare only the status: each result is a u53, and they may differ. Begin a session above the W-th highest, with sequence numbers from 1.",
+    "The outcome is unknown, so do not repeat a write blindly. Compare only the status: each result is a u53, and they may differ. Begin a session above the W-th highest, and draw its first sequence number.",
   ],
   BUSY: ["W", "Pause, then send the same request again."],
   MUST_SIGN: ["W", "Send the same request again with a signed envelope, and sign all later ones."],

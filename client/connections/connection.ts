@@ -134,6 +134,8 @@ export class Connection {
   collectorHint: CollectorHint | null = null;
   /** True from a revocation until the replica accepts the client again. */
   revoked = false;
+  /** The replica closed the last channel for a newer one with the same client and session. */
+  superseded = false;
   #linksAwaited = false;
   #linksAgainAt = 0;
   #addressesAwaited = false;
@@ -193,6 +195,7 @@ export class Connection {
   open(session: number): void {
     this.#session = session;
     this.#attempts = 0;
+    this.superseded = false;
     this.#drop();
     this.#connect();
   }
@@ -364,6 +367,7 @@ export class Connection {
   #onClosed(closed: ChannelClosed): void {
     this.#channel = null;
     if (closed.code === CLOSE_CODES.NOT_A_CLIENT && closed.reason === REVOKED_REASON) this.revoked = true;
+    this.superseded = closed.code === CLOSE_CODES.SUPERSEDED;
     if (this.#closed) this.#whenDown?.();
     else this.#fail(faultOf(closed));
   }
@@ -446,6 +450,7 @@ export class Connection {
   #welcomed(channel: Channel): void {
     this.#ready = true;
     this.revoked = false;
+    this.superseded = false;
     this.handshakeMs = this.#options.clock.monotonicMs() - this.#greetedAt;
     this.#timer?.cancel();
     this.#timer = null;

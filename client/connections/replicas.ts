@@ -204,6 +204,11 @@ export class Replicas {
     this.#next = Math.floor(this.#clock.random() * n);
   }
 
+  /** Whether a correct replica has closed its connection in favour of another process with the same key and session number. */
+  get isSessionShared(): boolean {
+    return this.#connections.filter(({ superseded }) => superseded).length >= this.#view.weakQuorum;
+  }
+
   get readyCount(): number {
     let count = 0;
     for (const connection of this.connections) if (connection.ready) count++;

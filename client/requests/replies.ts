@@ -196,7 +196,8 @@ export class Replies {
 
   #end(entry: InFlight, status: EndStatus): void {
     const { clock, opening } = this.#options;
-    if (status === "WINDOW_FULL" || status === "SEQUENCE_CONFLICT") opening.mustEnd = true;
+    // After ACKED, another process may have raised the session's base above all sequence numbers of this one.
+    if (status === "WINDOW_FULL" || status === "SEQUENCE_CONFLICT" || status === "ACKED") opening.mustEnd = true;
     // The deadline has not passed locally, so the clock correction is wrong. A new session measures it again.
     if (status === "DEADLINE" && (entry.calls[0]?.deadlineMs ?? 0) > clock.wallMs()) opening.mustEnd = true;
     const again = entry.lane !== "write" && status !== "DEADLINE" && status !== "CANCELLED";

@@ -10,18 +10,25 @@ import type { Reply } from "../../protocol/gateway/client-frames.ts";
 import { LOCAL_READ, type ResolveTarget } from "../../protocol/ordering/request.ts";
 import type { Resolution } from "../../protocol/store/commands.ts";
 import { type InFlight, isUnordered, LANE_KINDS } from "./call.ts";
+import type { FirstSequences } from "./session-opening.ts";
 
 export class RequestTable {
   readonly ordered = new Map<number, InFlight>();
   readonly unordered = new Map<number, InFlight>();
   /** The highest sequence number that is finished. */
   newestFinished = 0;
-  #nextOrdered = 1;
-  #nextUnordered = 1;
+  #nextOrdered: number;
+  #nextUnordered: number;
   /** The lowest unfinished sequence number, or the next one if all are finished. */
-  #lowest = 1;
+  #lowest: number;
   #live = 0;
   #liveBytes = 0;
+
+  constructor(first: FirstSequences) {
+    this.#nextOrdered = first.ordered;
+    this.#nextUnordered = first.unordered;
+    this.#lowest = first.ordered;
+  }
 
   /** The number of writes and ordered reads with waiting callers. */
   get live(): number {
@@ -95,13 +102,13 @@ export class RequestTable {
   }
 
   /** Clears the tables for a new session, and returns their requests. */
-  reset(): InFlight[] {
+  reset(first: FirstSequences): InFlight[] {
     const entries = [...this.all()];
     this.ordered.clear();
     this.unordered.clear();
-    this.#nextOrdered = 1;
-    this.#nextUnordered = 1;
-    this.#lowest = 1;
+    this.#nextOrdered = first.ordered;
+    this.#nextUnordered = first.unordered;
+    this.#lowest = first.ordered;
     this.newestFinished = 0;
     this.#live = 0;
     this.#liveBytes = 0;

@@ -75,7 +75,7 @@ export class Requests {
   readonly #opening: SessionOpening;
   readonly #router: Router;
   readonly #slowLinks: SlowLinks;
-  readonly #table = new RequestTable();
+  readonly #table: RequestTable;
   /** When a quorum first reported this session as expired. */
   #expiredAt: number | null = null;
   #flushAskedAt: number | null = null;
@@ -89,6 +89,7 @@ export class Requests {
     this.#congestion = options.congestion;
     this.#opening = options.opening;
     this.#router = options.router;
+    this.#table = new RequestTable(options.opening.first);
     this.#slowLinks = new SlowLinks(options.replicas);
     const parts = { ...options, table: this.#table, slowLinks: this.#slowLinks, timeouts: this.timeouts };
     this.resolutions = new Resolutions(parts, {
@@ -310,8 +311,8 @@ export class Requests {
 
   /** Writes that may have been executed fail with an unknown outcome. All other commands are resent. */
   #newSession(watermark: number): void {
-    const entries = this.#table.reset();
     this.#opening.begin(watermark, this.#replicas.clockCorrectionMs);
+    const entries = this.#table.reset(this.#opening.first);
     this.#congestion.pause(this.#clock.monotonicMs());
     this.#sender.keysKnown = false;
     for (const entry of entries) {
@@ -361,6 +362,7 @@ export class Requests {
 
   disconnected(position: number): void {
     this.unexecuted.giveUp(this.#memberAt(position));
+    if (this.#replicas.isSessionShared) this.#opening.mustEnd = true;
     this.onLeaderHint();
     this.#scheduleFlush();
   }
@@ -388,7 +390,7 @@ export class Requests {
    */
   endSession(): void {
     const isSettled = this.#table.ordered.size === 0 && this.resolutions.outcomes.empty;
-    if (this.#table.nextSequence === 1 || !isSettled || !this.#replicas.quorumReady) return;
+    if (this.#table.nextSequence === this.#opening.first.ordered || !isSettled || !this.#replicas.quorumReady) return;
     const command = encodeResolve({ session: this.#opening.number, sequence: SESSION_END });
     const ignore = (): void => undefined;
     const call = this.#calls.create(command, { lane: "resolve", timeoutMs: 0 }, { settle: ignore, reject: ignore });
@@ -400,7 +402,8 @@ export class Requests {
     this.#closed = true;
     this.timer.close();
     const fail = (call: Call) => this.#calls.reject(call, interrupted(call, "CLOSED", undefined));
-    for (const { calls, waiters } of this.#table.reset()) for (const call of [...calls, ...waiters]) fail(call);
+    for (const { calls, waiters } of this.#table.reset(this.#opening.first))
+      for (const call of [...calls, ...waiters]) fail(call);
     for (const queue of this.#allQueues) for (const call of queue.drain()) fail(call);
   }
 }

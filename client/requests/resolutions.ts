@@ -5,12 +5,14 @@ import { encodeResolve, type ResolveTarget } from "../../protocol/ordering/reque
 import { decodeResolution, encodeResolution, type Resolution } from "../../protocol/store/commands.ts";
 import type { Call, Calls, InFlight } from "./call.ts";
 import { Outcomes, type RequestTable } from "./request-table.ts";
-import type { SessionOpening } from "./session-opening.ts";
+import type { Sender } from "./sender.ts";
+import { openerOf, type SessionOpening } from "./session-opening.ts";
 
 interface ResolutionsParts {
   readonly calls: Calls;
   readonly opening: SessionOpening;
   readonly table: RequestTable;
+  readonly sender: Pick<Sender, "keysKnown">;
 }
 
 interface ResolvedRequests {
@@ -24,12 +26,16 @@ export class Resolutions {
   readonly #calls: Calls;
   readonly #opening: SessionOpening;
   readonly #table: RequestTable;
+  readonly #sender: ResolutionsParts["sender"];
   readonly #requests: ResolvedRequests;
+  /** The last session that a RESOLVE has opened. */
+  #opened = 0;
 
   constructor(parts: ResolutionsParts, requests: ResolvedRequests) {
     this.#calls = parts.calls;
     this.#opening = parts.opening;
     this.#table = parts.table;
+    this.#sender = parts.sender;
     this.#requests = requests;
   }
 
@@ -50,14 +56,26 @@ export class Resolutions {
     this.#requests.armTimer();
   }
 
+  /** Opens the session first, if need be. Replicas ignore the `ackedBelow` of a RESOLVE in an unknown session, and would answer `unknown`. */
   resolve(entry: InFlight): void {
     if (entry.resolver) return;
-    const { session, sequence } = entry;
+    if (this.#sender.keysKnown || this.#opened === entry.session) {
+      this.#send(entry, entry, (resolution) => this.#requests.conclude(entry, resolution));
+      return;
+    }
+    this.#send(entry, openerOf(entry.session), () => {
+      this.#opened = entry.session;
+      entry.resolver = null;
+      this.resolve(entry);
+    });
+  }
+
+  #send(entry: InFlight, target: ResolveTarget, onAnswer: (resolution: Resolution) => void): void {
     const asked = { lane: "resolve", timeoutMs: Number.POSITIVE_INFINITY } as const;
-    entry.resolver = this.#calls.create(encodeResolve({ session, sequence }), asked, {
+    entry.resolver = this.#calls.create(encodeResolve(target), asked, {
       settle: (result) => {
         const resolution = decoded(() => decodeResolution(result));
-        this.#requests.conclude(entry, isRejection(resolution) ? { type: "unknown" } : resolution);
+        onAnswer(isRejection(resolution) ? { type: "unknown" } : resolution);
       },
       reject: (error) => this.#unresolved(entry, error),
     });

@@ -3,7 +3,12 @@
  * low bits, a safe integer until the year 2255. Replicas accept a new session only above the *watermark*, the highest
  * number of the client's sessions that they have evicted, and at most an hour ahead of the cluster's time. After a
  * refusal the client begins another session.
+ *
+ * Two processes with one key can draw the same number. Each also draws its first sequence numbers, so they share no request.
  */
+import { SESSION_WINDOW } from "../../protocol/base/limits.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { ResolveTarget } from "../../protocol/ordering/request.ts";
 import type { Clock } from "../base/ports.ts";
 
 const LOW = 1_024;
@@ -34,21 +39,67 @@ export class SessionNumbers {
   }
 }
 
+/** First sequence numbers are drawn from here to twice this, which leaves as many for the session's requests. */
+const FIRST_MIN = 2 ** 51;
+export const SEQUENCE_DRAW_BYTES = 7;
+
+export interface FirstSequences {
+  readonly ordered: number;
+  readonly unordered: number;
+}
+
+function drawSequences(crypto: Pick<Crypto, "random">): FirstSequences {
+  const append = (drawn: number, byte: number): number => (drawn % (FIRST_MIN / 256)) * 256 + byte;
+  const draw = (): number => FIRST_MIN + crypto.random(SEQUENCE_DRAW_BYTES).reduce(append, 0);
+  return { ordered: draw(), unordered: draw() };
+}
+
+/** Whether the sequence number can belong to a session that drew its first one. */
+export function isDrawnSequence(sequence: number): boolean {
+  return sequence >= FIRST_MIN && sequence < 3 * FIRST_MIN;
+}
+
+/**
+ * The target of a RESOLVE that opens `session` at the replicas. It is `cancelled` until the base of the session has risen to
+ * a drawn sequence number.
+ */
+export function openerOf(session: number): ResolveTarget {
+  return { session, sequence: 1 };
+}
+
 /** A session that is this far from the cluster's time is replaced. */
 const OFF_MS_MAX = 40 * 60_000;
+
+interface OpeningParts {
+  readonly clock: Clock;
+  readonly numbers: SessionNumbers;
+  readonly crypto: Pick<Crypto, "random">;
+}
 
 export class SessionOpening {
   /** If true, a new session begins once all requests have finished. */
   mustEnd = false;
   readonly #clock: Clock;
   readonly #numbers: SessionNumbers;
+  readonly #crypto: Pick<Crypto, "random">;
   #number: number;
+  #first: FirstSequences;
   #placed = false;
 
-  constructor(clock: Clock, numbers: SessionNumbers) {
-    this.#clock = clock;
-    this.#numbers = numbers;
-    this.#number = numbers.next(clock);
+  /** With `visits`, it continues the session of that request, from the lowest `ackedBelow` that the request can have. */
+  constructor(parts: OpeningParts, visits?: ResolveTarget) {
+    this.#clock = parts.clock;
+    this.#numbers = parts.numbers;
+    this.#crypto = parts.crypto;
+    this.#number = visits?.session ?? parts.numbers.next(parts.clock);
+    this.#first = drawSequences(parts.crypto);
+    if (!visits) return;
+    this.#first = { ...this.#first, ordered: visits.sequence - SESSION_WINDOW + 1 };
+    this.#placed = true;
+  }
+
+  get first(): FirstSequences {
+    return this.#first;
   }
 
   get number(): number {
@@ -58,6 +109,7 @@ export class SessionOpening {
   /** `watermark` is 0 unless the old session expired. Any number above it is valid, regardless of the clock. */
   begin(watermark: number, clockCorrectionMs: number): void {
     this.#number = this.#numbers.next(this.#clock, watermark, clockCorrectionMs);
+    this.#first = drawSequences(this.#crypto);
     this.#placed = watermark > 0;
     this.mustEnd = false;
   }

@@ -31,6 +31,7 @@ import { Sender } from "../requests/sender.ts";
 import { type SessionNumbers, SessionOpening } from "../requests/session-opening.ts";
 import type { Wanted } from "../watch/stream.ts";
 import { type Subscription, Watches } from "../watch/watches.ts";
+import { OtherSessions } from "./other-sessions.ts";
 import { reportedLeader } from "./reported-leader.ts";
 import { RevisionFloor } from "./revision-floor.ts";
 
@@ -50,6 +51,8 @@ export interface SessionOptions {
   readonly signed: boolean;
   /** Whether the identity is an administrator, possibly in a view that is not in `chain` yet. */
   readonly administers?: boolean;
+  /** Makes this a visitor in the session of that request (other-sessions.ts). */
+  readonly visits?: ResolveTarget;
 }
 
 export interface WaitOptions {
@@ -75,6 +78,7 @@ export class Session {
   readonly #requests: Requests;
   readonly #watches: Watches;
   readonly #polls: Polls;
+  readonly #others: OtherSessions;
   #closed: Promise<unknown> | null = null;
 
   /** Begins to connect. The connections outlive the call that opens them, so they belong to no caller. */
@@ -130,7 +134,7 @@ export class Session {
     const router = new Router(this.#replicas, clock);
     const congestion = new Congestion(clock, router.latency);
     this.#sender = new Sender({ cluster, crypto, credentials, replicas: this.#replicas, router, signed });
-    const opening = new SessionOpening(clock, numbers);
+    const opening = new SessionOpening({ clock, numbers, crypto }, options.visits);
     const parts = {
       clock,
       calls: this.#calls,
@@ -144,6 +148,15 @@ export class Session {
     const replies = new Replies({ ...parts, crypto, requests: this.#requests });
     this.#watches = new Watches({ ...parts, crypto, requests: this.#requests, floor: this.floor });
     this.#polls = new Polls({ ...parts, crypto, requests: this.#requests, chain: () => this.chain });
+    this.#others = new OtherSessions({
+      clock,
+      ask: (target, limits) => this.#ask(target, limits),
+      isOwn: (session) => session === opening.number,
+      visit: (visits) => {
+        const visitor = new Session({ ...options, chain: this.chain, list: this.known.list, store: null, visits });
+        return { ask: (target, limits) => visitor.#ask(target, limits), close: () => visitor.close() };
+      },
+    });
     this.#replicas.open(opening.number);
   }
 
@@ -218,6 +231,10 @@ export class Session {
    * session still awaits its result.
    */
   resolve(target: ResolveTarget, options: WaitOptions): Promise<Resolution> {
+    return this.#others.resolve(target, options);
+  }
+
+  #ask(target: ResolveTarget, options: WaitOptions): Promise<Resolution> {
     return new Promise((resolve, reject) => {
       const known = this.#requests.resolutions.outcomes.get(target);
       if (known) {
@@ -253,8 +270,8 @@ export class Session {
   /** Rejects all pending calls with CLOSED. Resolves when no socket and no timer is left. */
   close(): Promise<unknown> {
     if (this.#closed === null) {
-      this.#requests.endSession();
-      this.#closed = Promise.all([this.#replicas.close(), this.#views.saved]);
+      if (!this.#options.visits) this.#requests.endSession();
+      this.#closed = Promise.all([this.#replicas.close(), this.#others.close(), this.#views.saved]);
       this.#requests.close();
       this.#watches.fail(closed());
       this.#polls.close(closed());

@@ -2,11 +2,13 @@
  * The cryptography of a simulated world: real SHA-256 and cheap stand-ins for all else. Randomness comes from the run's
  * generator, so the same seed gives the same nonces. Identities are the same in every run.
  */
+
+import { SEQUENCE_DRAW_BYTES } from "../../client/requests/session-opening.ts";
 import { bytesOf, type Digest, EMPTY, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { fastCrypto, fastPublicKey } from "./fast-crypto.ts";
-import type { Random } from "./random.ts";
+import { type Random, seeded } from "./random.ts";
 import { mixed, STAND_INS } from "./stand-ins.ts";
 
 const KEY_BYTES = 32;
@@ -32,7 +34,9 @@ function signer(seed: Uint8Array): Signer {
 const expected = new Uint8Array(SIGNATURE_BYTES);
 const verify: Crypto["verify"] = (publicKey, data, signature) => sameBytes(mixed(expected, publicKey, data), signature);
 
+/** Sequence numbers have a generator of their own, so that the number of sessions does not shift the draws of a schedule. */
 export function worldCrypto(random: Random): Crypto {
+  const sequences = seeded(SEQUENCE_DRAW_BYTES);
   return {
     ...STAND_INS,
     sha256: fastCrypto.sha256,
@@ -41,7 +45,8 @@ export function worldCrypto(random: Random): Crypto {
     verifyRelayed: verify,
     boxKeyOf,
     agree: (secret, theirs) => agreed(boxKeyOf(secret), theirs),
-    random: (lengthBytes) => new Uint8Array(lengthBytes).map(() => random.below(256)),
+    random: (lengthBytes) =>
+      new Uint8Array(lengthBytes).map(() => (lengthBytes === SEQUENCE_DRAW_BYTES ? sequences : random).below(256)),
   };
 }
 

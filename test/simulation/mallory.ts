@@ -7,8 +7,9 @@
 import type { Clock } from "../../client/base/ports.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { open } from "../../client/open.ts";
-import { SessionNumbers } from "../../client/requests/session-opening.ts";
+import { SEQUENCE_DRAW_BYTES, SessionNumbers } from "../../client/requests/session-opening.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { decodeClientFrame, encodeRequestFrame } from "../../protocol/gateway/client-frames.ts";
 import { AUTHENTICATOR_BYTES, decodeEnvelope, encodeEnvelope } from "../../protocol/ordering/request.ts";
 import { altered } from "./altered-transport.ts";
@@ -30,6 +31,11 @@ class SameNumber extends SessionNumbers {
   override next(_clock: Clock, floor = 0): number {
     return Math.max(WALL_START_MS * 1_000, floor + 1);
   }
+}
+
+function withSameSequences(crypto: Crypto): Crypto {
+  const random = (length: number) => (length === SEQUENCE_DRAW_BYTES ? new Uint8Array(length) : crypto.random(length));
+  return { ...crypto, random };
 }
 
 export class Mallory {
@@ -88,7 +94,7 @@ export class Mallory {
     return open<string>({
       cluster: file,
       identity: identityOf(MALLORY_NAME),
-      crypto,
+      crypto: plain ? crypto : withSameSequences(crypto),
       transport: plain ? transport : altered(transport, (frame, { id }) => this.#twist(frame, id)),
       clock,
       sessionNumbers: plain ? new SessionNumbers() : new SameNumber(),

@@ -98,6 +98,8 @@ export interface Plan {
   readonly liesAboutClients: boolean;
   /** Do short programs come and go? */
   readonly visitors: boolean;
+  /** Do pairs of programs with one key draw the same session number? */
+  readonly namesakes?: boolean;
   /** How many sessions of one client replicas remember. Null: as many as in a release. */
   readonly sessionsMax: number | null;
   readonly leases?: LeasePlan;
@@ -141,6 +143,7 @@ const RELEASE_SALT = 0x7e1ea5e;
 const PREVIOUS_LEVEL_SALT = 0x6707;
 const STEPS_SALT = 0x3c217;
 const BANDWIDTH_SALT = 0xba2d;
+const NAMESAKES_SALT = 0x2a3e;
 const RELEASED_SHARE = 0.9;
 /** Beside f liars no disk may be lost, so some worlds go without them. */
 const LIAR_SHARE = 0.8;
@@ -159,7 +162,11 @@ export function drawPlan(seed: number, { rules = false } = {}): Plan {
     withProofs(withSteps(withLeaseTrouble(withPreviousLevel(plan, seed), seed), seed), seed),
     seed,
   );
-  const drawn = { ...withParties(withBandwidth(troubled, seed), seed, rules), shortages: drawShortages(seed) };
+  const drawn = {
+    ...withParties(withBandwidth(troubled, seed), seed, rules),
+    shortages: drawShortages(seed),
+    namesakes: seeded(seed ^ NAMESAKES_SALT).chance(0.1),
+  };
   // Leases need their time, and so do steps that come after all upgrades. Only long runs cut their logs.
   return drawn.leases || (drawn.steps && !drawn.released) || random.chance(UNLIMITED_SHARE)
     ? drawn

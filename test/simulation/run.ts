@@ -24,6 +24,7 @@ import { liars, lyingOnce } from "./liars.ts";
 import type { Machine } from "./machine.ts";
 import { MALLORY_ENDPOINTS, Mallory } from "./mallory.ts";
 import { Moves } from "./moves.ts";
+import { NAMESAKE_ENDPOINTS, Namesakes } from "./namesakes.ts";
 import { PARTIES } from "./parties/plan.ts";
 import { administratorOf, clientsOfParties, PARTY_ENDPOINTS, PartyPrograms } from "./parties/programs.ts";
 import { drawPlan, type Plan } from "./plan.ts";
@@ -223,20 +224,24 @@ function kindsOf(plan: Plan, level: number, tactics: ReadonlySet<string>): strin
     ...(plan.moves ? ["leader: moved by administrators"] : []),
     ...(plan.workload.largeShare ? ["values: large"] : []),
     ...Array.from(tactics, (name) => `tactic of a liar: ${name}`),
-    ...(["mallory", "strangers", "visitors", "crowded", "rights", "leases", "parties"] as const)
+    ...(["mallory", "strangers", "visitors", "namesakes", "crowded", "rights", "leases", "parties"] as const)
       .filter((kind) => plan[kind])
       .map((kind) => `clients: ${kind}`),
   ];
 }
 
 /** Where each kind of client begins, counted like clients. First come the one that lies and the administrator that grants it rights. */
-function endpointsOf(plan: Plan): Record<"strangers" | "crowding" | "visitors" | "leases" | "parties" | "end", number> {
+function endpointsOf(
+  plan: Plan,
+): Record<"strangers" | "crowding" | "visitors" | "leases" | "parties" | "namesakes" | "end", number> {
   const strangers = plan.clients + (plan.mallory ? MALLORY_ENDPOINTS + (plan.rights ? REGISTRAR_ENDPOINTS : 0) : 0);
   const crowding = strangers + (plan.strangers ? STRANGERS_AT_ONCE : 0);
   const visitors = crowding + (plan.crowded ? CROWDING_ENDPOINTS : 0);
   const leases = visitors + (plan.visitors ? VISITORS_AT_ONCE : 0);
   const parties = leases + (plan.leases ? LEASE_ENDPOINTS : 0);
-  return { strangers, crowding, visitors, leases, parties, end: parties + (plan.parties ? PARTY_ENDPOINTS : 0) };
+  const namesakes = parties + (plan.parties ? PARTY_ENDPOINTS : 0);
+  const end = namesakes + (plan.namesakes ? NAMESAKE_ENDPOINTS : 0);
+  return { strangers, crowding, visitors, leases, parties, namesakes, end };
 }
 
 function limitsOf({ sessionsMax, steps }: Plan): NonNullable<ExecutorOptions["limits"]> {
@@ -256,6 +261,7 @@ async function phases(world: World, plan: Plan, askers: Askers | null): Promise<
   const strangers = plan.strangers ? new Strangers(world, endpoints.strangers) : null;
   const crowding = plan.crowded ? new Crowding(world, endpoints.crowding) : null;
   const visitors = plan.visitors ? new Visitors(world, endpoints.visitors) : null;
+  const namesakes = plan.namesakes ? new Namesakes(world, endpoints.namesakes) : null;
   const leases = plan.leases && new LeaseTrouble(world, { ...plan.leases, safetyUs: plan.safetyUs }, endpoints.leases);
   const registrar = plan.mallory && plan.rights ? new Registrar(world) : null;
   const reconfigurer = plan.joining > 0 ? new Reconfigurer(world) : null;
@@ -271,6 +277,7 @@ async function phases(world: World, plan: Plan, askers: Askers | null): Promise<
   registrar?.start();
   crowding?.start();
   visitors?.start();
+  namesakes?.start();
   leases?.start();
   reconfigurer?.start();
   steps?.start();
@@ -294,6 +301,7 @@ async function phases(world: World, plan: Plan, askers: Askers | null): Promise<
   registrar?.stop();
   crowding?.stop();
   visitors?.stop();
+  namesakes?.stop();
   leases?.stop();
   reconfigurer?.stop();
   steps?.stop();

@@ -370,4 +370,13 @@ export const BUGS: readonly Mutation[] = [
     find: 'countStatus("OK") >= this.#replicas.view.quorum',
     replace: 'countStatus("OK") >= this.#replicas.view.weakQuorum',
   },
+  {
+    name: "sequences-begin-at-one-number",
+    breaks: "safety",
+    rule: "3, two processes in one session: each draws its first sequence number",
+    foundBy: "test/simulation/tests/namesakes.test.ts",
+    file: "client/requests/session-opening.ts",
+    find: "ordered: draw(), unordered: draw()",
+    replace: "ordered: FIRST_MIN, unordered: draw()",
+  },
 ];

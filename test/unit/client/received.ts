@@ -10,6 +10,12 @@ export function requestsOf(cluster: FakeCluster, id = 0) {
   return cluster.replica(id).received.filter(({ request }) => !seen.has(request.digest) && seen.add(request.digest));
 }
 
+/** The sequence number as if the first session had counted its ordered requests from 1. */
+export function countedFromOne(cluster: FakeCluster, sequence: number): number {
+  const first = cluster.replicas.flatMap(({ id }) => ordered(cluster, id).slice(0, 1));
+  return sequence - Math.min(...first.map(({ request }) => request.sequence)) + 1;
+}
+
 /** Distinct ordered requests. */
 export function ordered(cluster: FakeCluster, id = 0) {
   return requestsOf(cluster, id).filter(({ request }) => request.kind === "ordered");

@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import type { Kv } from "../../../../client/kv/kv.ts";
 import { type Answer, behaviours, type FakeClock, type FakeCluster } from "../fake-replicas.ts";
 import { awaitResult, connected } from "../fixture.ts";
+import { countedFromOne } from "../received.ts";
 
 const PUTS = 10_000;
 const REQUEST_MS = 2_000;
@@ -14,7 +15,7 @@ function slow(cluster: FakeCluster, clock: FakeClock, answered = Number.POSITIVE
     const ends = new Map<number, number>();
     let last = 0;
     replica.behaviour = (honest: Answer, { sequence }) => {
-      if (sequence > answered) return null;
+      if (countedFromOne(cluster, sequence) > answered) return null;
       const end = ends.get(sequence) ?? Math.max(last, clock.now) + REQUEST_MS;
       ends.set(sequence, end);
       last = Math.max(last, end);

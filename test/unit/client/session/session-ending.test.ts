@@ -6,7 +6,7 @@ import { CLOSE_CODES, REVOKED_REASON } from "../../../../protocol/gateway/client
 import { EVERYBODY } from "../../../../protocol/ordering/request.ts";
 import { behaviours } from "../fake-replicas.ts";
 import { awaitResult, connected, errorOf } from "../fixture.ts";
-import { LARGE, ordered, requestsOf } from "../received.ts";
+import { countedFromOne, LARGE, ordered, requestsOf } from "../received.ts";
 
 describe("a client request that goes through consensus", () => {
   test("needs a quorum of matching results: it succeeds with one silent replica of four, but not with two", async () => {
@@ -297,7 +297,7 @@ describe("a client that gets the full result from one replica and digests from t
       };
     }
     expect((await awaitResult(clock, kv.get("a", { ordered: true }), 1_000))?.value).toBe(LARGE);
-    const sequences = ordered(cluster).map(({ request }) => request.sequence);
+    const sequences = ordered(cluster).map(({ request }) => countedFromOne(cluster, request.sequence));
     expect(sequences).toEqual([1, 2, 3]);
   });
 
@@ -318,7 +318,7 @@ describe("a client that gets the full result from one replica and digests from t
     }
     const read = kv.get("a", { ordered: true, timeoutMs: 20_000 });
     await clock.advance(3_000);
-    expect(ordered(cluster).map(({ request }) => request.sequence)).toEqual([1, 2]);
+    expect(ordered(cluster).map(({ request }) => countedFromOne(cluster, request.sequence))).toEqual([1, 2]);
     for (const replica of cluster.replicas) if (replica.id > 0) replica.behaviour = null;
     expect((await awaitResult(clock, read, 6_000))?.value).toBe(LARGE);
   });

@@ -6,7 +6,7 @@ import { SessionNumbers } from "../../../../client/requests/session-opening.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { behaviours, FakeClock, type FakeCluster } from "../fake-replicas.ts";
 import { awaitResult, connected, errorOf } from "../fixture.ts";
-import { ordered, requestsOf } from "../received.ts";
+import { countedFromOne, ordered, requestsOf } from "../received.ts";
 
 describe("timeouts and aborts in the SDK", () => {
   test("a read that no replica answers fails with TIMEOUT, not with an unknown outcome", async () => {
@@ -40,7 +40,8 @@ describe("timeouts and aborts in the SDK", () => {
     controller.abort();
     const error = await errorOf(clock, put);
     expect(error).toBeInstanceOf(UnknownOutcomeError);
-    expect(error).toMatchObject({ code: "ABORTED", outcome: "unknown", requestId: { sequence: 1, index: 0 } });
+    const sequence = ordered(cluster)[0]?.request.sequence;
+    expect(error).toMatchObject({ code: "ABORTED", outcome: "unknown", requestId: { sequence, index: 0 } });
     await clock.advance(10_000);
     expect(cluster.replica(0).received).toHaveLength(1);
   });
@@ -74,7 +75,7 @@ describe("unknown write outcomes in the SDK", () => {
     await clock.settle();
     cluster.resume();
     await awaitResult(clock, third);
-    const acked = () => ordered(cluster).map(({ request }) => request.ackedBelow);
+    const acked = () => ordered(cluster).map(({ request }) => countedFromOne(cluster, request.ackedBelow));
     expect(acked()).toEqual([1, 2, 2]);
     expect(await awaitResult(clock, kv.outcome(error.requestId))).toMatchObject({ type: "replied", status: "OK" });
     await awaitResult(clock, kv.put("d", "1"));
@@ -251,7 +252,7 @@ describe("unknown write outcomes in the SDK", () => {
       const say = (cluster: FakeCluster) => {
         for (const [id, upTo] of reports.entries()) {
           if (upTo === null) cluster.advise(cluster.replica(id), "SESSION_EXPIRED");
-          else cluster.expire(cluster.replica(id), upTo);
+          else cluster.expire(cluster.replica(id), upTo && upTo - countedFromOne(cluster, 0));
         }
       };
       expect(await ending(say)).toBe(outcome);

@@ -5,7 +5,7 @@ import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { encodeCommand } from "../../../../protocol/store/commands.ts";
 import { type Answer, behaviours } from "../fake-replicas.ts";
 import { awaitResult, connected } from "../fixture.ts";
-import { ordered } from "../received.ts";
+import { countedFromOne, ordered } from "../received.ts";
 
 describe("the SDK's quorum reads, which bypass consensus", () => {
   test("complete on a quorum of matching replies, although one replica lies", async () => {
@@ -72,9 +72,10 @@ describe("the SDK's quorum reads, which bypass consensus", () => {
 
   test("have their own sequence numbers, so they do not use up those of writes", async () => {
     const { clock, cluster, kv } = await connected();
+    await awaitResult(clock, kv.put("a", "0"));
     for (let at = 0; at < 1_100; at++) await awaitResult(clock, kv.get("a"));
     await awaitResult(clock, kv.put("a", "1"));
-    expect(cluster.executed[0]?.sequence).toBe(1);
+    expect(cluster.executed.map(({ sequence }) => countedFromOne(cluster, sequence))).toEqual([1, 2]);
     expect(new Set(cluster.replica(0).sessions).size).toBe(1);
   });
 
