@@ -14,6 +14,7 @@ import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { checkKey } from "../input/keys.ts";
+import { integerIn } from "../input/numbers.ts";
 import { startGuard } from "../running/guarding.ts";
 import { passingTo } from "../running/passing-signals.ts";
 import { endTree } from "../running/process-tree.ts";
@@ -29,7 +30,13 @@ export interface LockTask {
   readonly words: readonly string[];
   readonly globals: Pick<Globals, "cluster" | "identity">;
   readonly wait?: { readonly ms: number; readonly until: number } | undefined;
+  readonly conflictExitCode?: number | undefined;
   readonly signals: Signals;
+}
+
+interface LockOptions {
+  readonly wait?: number;
+  readonly conflictExitCode?: number;
 }
 
 export function lockCommand(io: Io, end: (code: number) => void): Command {
@@ -44,11 +51,17 @@ export function lockCommand(io: Io, end: (code: number) => void): Command {
         "how long to wait for the lock; 0 tries once without waiting (default: forever)",
       ).argParser((text) => (/^0+(ms|s|m|h)?$/.test(text) ? 0 : parseDurationMs(text))),
     )
+    .option(
+      "-E, --conflict-exit-code <code>",
+      "with --wait: the exit code if another client has the lock, from 0 to 255 (default: 3)",
+      integerIn({ min: 0, max: 255 }),
+    )
     .addHelpText(
       "after",
       helpTail({
         notes:
           "Clients acquire the lock in the order in which they requested it. The exit code is that of COMMAND, or 3 if --wait times out.\n" +
+          "--conflict-exit-code tells a held lock from a cluster that does not answer, for which the exit code stays 3.\n" +
           "If the lock may have been lost, COMMAND and its children receive SIGTERM, then SIGKILL after 5 s, and the exit code is 4. They\n" +
           "are also terminated if kv itself exits.\n" +
           "COMMAND gets two environment variables. KV_FENCING_NUMBER is a fencing token that increases with each holder: any external\n" +
@@ -57,10 +70,11 @@ export function lockCommand(io: Io, end: (code: number) => void): Command {
         examples: [
           "kv lock reports -- ./make-reports.sh",
           `kv lock reports --wait 10s -- sh -c 'echo "holder $KV_FENCING_NUMBER"'`,
+          "kv lock nightly --wait 0 --conflict-exit-code 0 -- ./nightly.sh",
         ],
       }),
     )
-    .action(async (_name: string, _words: unknown, options: { wait?: number }, command: Command) => {
+    .action(async (_name: string, _words: unknown, options: LockOptions, command: Command) => {
       const globals = globalsOf(command);
       requireFormat(globals, ["simple"]);
       const { own, after: words } = wordsOf(command);
@@ -71,16 +85,23 @@ export function lockCommand(io: Io, end: (code: number) => void): Command {
       checkKey(utf8(name));
       const wait =
         options.wait === undefined ? undefined : { ms: options.wait, until: performance.now() + options.wait };
-      const hold = (kv: BytesKv, signals: Signals) => runHolding(kv, io, { name, words, globals, wait, signals });
+      const task = { name, words, globals, wait, conflictExitCode: options.conflictExitCode };
+      const hold = (kv: BytesKv, signals: Signals) => runHolding(kv, io, { ...task, signals });
       end((await withLastingKv(globals, io, hold, { until: wait?.until })) ?? codeOfSignal("SIGINT"));
     });
 }
 
 type Locking = Pick<BytesKv, "lock" | "tryLock">;
 
-/** Returns the exit code of the command. */
+/** Returns the exit code of the command, or `conflictExitCode`. */
 export async function runHolding(kv: Locking, io: Io, task: LockTask): Promise<number> {
   const lock = await taken(kv, task);
+  if (!lock) {
+    const still = task.wait?.ms ? `still has the lock after ${formatDurationMs(task.wait.ms)}` : "has the lock";
+    if (task.conflictExitCode === undefined) throw new CommandExit(EXIT.UNAVAILABLE, `another client ${still}`);
+    writeErr(io, `kv: another client ${still}\n`);
+    return task.conflictExitCode;
+  }
   try {
     return await run(lock, io, task);
   } finally {
@@ -92,7 +113,8 @@ export async function runHolding(kv: Locking, io: Io, task: LockTask): Promise<n
   }
 }
 
-async function taken(kv: Locking, { name, wait, signals: { asked } }: LockTask): Promise<Lock> {
+/** Null if another client has the lock when the wait ends. */
+async function taken(kv: Locking, { name, wait, signals: { asked } }: LockTask): Promise<Lock | null> {
   if (!wait) return await kv.lock(name, { signal: asked });
   // `--wait` does not limit the first attempt, so a free lock is always acquired.
   let obstacle: Error | null = null;
@@ -114,8 +136,8 @@ async function taken(kv: Locking, { name, wait, signals: { asked } }: LockTask):
   } finally {
     clearTimeout(timer);
   }
-  const still = wait.ms === 0 ? "has the lock" : `still has the lock after ${formatDurationMs(wait.ms)}`;
-  throw obstacle ?? new CommandExit(EXIT.UNAVAILABLE, `another client ${still}`);
+  if (obstacle) throw obstacle;
+  return null;
 }
 
 async function run(lock: Lock, io: Io, { words, globals, signals }: LockTask): Promise<number> {

@@ -195,3 +195,20 @@ test("kv lock reports a failed release and still exits with the command's code",
   expect(await ended).toBe(5);
   expect(io.err()).toBe("kv: failed to release the lock, so it remains held for up to 30 s: no answer\\x1b\n");
 });
+
+describe("kv lock --conflict-exit-code", () => {
+  test.each([
+    [0, 0, "has the lock"],
+    [75, 1, "still has the lock after 1 ms"],
+  ])("exits with %i if another client has the lock after %i ms", async (conflictExitCode, ms, text) => {
+    const { io, ended } = run('echo ran >"$OUT"', client(never), { ...waitOf(ms), conflictExitCode });
+    expect([await ended, io.err(), written()]).toEqual([conflictExitCode, `kv: another client ${text}\n`, ""]);
+  });
+
+  test.each([0, 1])("does not apply if the cluster has not answered after %i ms", async (ms) => {
+    const it = client(never);
+    it.kv.tryLock = () => Promise.reject(new QuorateError("QUORUM_UNAVAILABLE", "no quorum"));
+    const { ended } = run("true", it, { ...waitOf(ms), conflictExitCode: 0 });
+    await expect(ended).rejects.toMatchObject({ code: "QUORUM_UNAVAILABLE" });
+  });
+});
