@@ -169,6 +169,11 @@ export class AuthService {
     return { header: await this.#store.newestHeader(), enabled: false, authRevision: 1 };
   }
 
+  /** The list of users or roles. It asks the cluster, because some clients test their connection with it. */
+  async emptyList(): Promise<Answer> {
+    return { header: await this.#store.newestHeader() };
+  }
+
   /** Accepts any credentials, because many clients give up on etcd's "authentication is not enabled". */
   async authenticate(): Promise<Answer & { readonly token: string }> {
     return { header: this.#store.header(), token: TOKEN };

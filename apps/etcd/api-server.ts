@@ -54,7 +54,7 @@ const QUIET_MS = 10_000;
 export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Promise<ApiServer> {
   const { host, port, tls, ask, warn } = options;
   const clock = systemClock();
-  const store = new Store(kv, options.connect, clock);
+  const store = new Store(kv, options.connect, clock, warn);
   await store.compaction.firstRevision();
   const scheme = tls ? "https" : "http";
   const sockets = new Set<Socket>();
@@ -75,7 +75,7 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
   const address = addressText(listener.address() as AddressInfo);
   const reports = new Reports(ask);
   const leader = new Leader(store, clock);
-  const routes = routesOf(servicesOf(store, scheme, reports, options.moveLeader), leader);
+  const routes = routesOf(servicesOf(store, scheme, reports, options.moveLeader), leader, store);
   const grpc = grpcListener(routes, address);
   const json = new JsonServer(routes, new Monitoring({ store, reports, leader, routes }), address);
   // A watch's request body may stay open. Other upgrade requests, as from `curl --http2`, get a plain response.

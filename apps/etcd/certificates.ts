@@ -3,8 +3,7 @@
 import { readFileSync } from "node:fs";
 import { createServer, type Server, type TLSSocket } from "node:tls";
 import { trustedCertificates } from "../../platform/trusted-certificates.ts";
-
-const REFUSALS_EVERY_MS = 10_000;
+import { refusalLog } from "./refusal-log.ts";
 
 /** The paths of PEM files. With `ca`, clients need a certificate from this authority. */
 export interface TlsFiles {
@@ -36,19 +35,12 @@ export function tlsServer(files: TlsFiles, accept: (socket: TLSSocket) => void, 
   });
 }
 
-/** Logs a refused handshake, at most once in `REFUSALS_EVERY_MS`. A connection that merely closes, like a port probe, is not one. */
+/** A connection that merely closes, like a port probe, is not a refused handshake. */
 function refusalLogger(warn: (text: string) => void): (error: Error & { code?: string }, socket: TLSSocket) => void {
-  let loggedMs = Number.NEGATIVE_INFINITY;
-  let unlogged = 0;
+  const log = refusalLog(warn, () => performance.now());
   return ({ code = "failed" }, { authorizationError, remoteAddress }) => {
     if (!authorizationError && code === "ECONNRESET") return;
-    unlogged++;
-    if (performance.now() < loggedMs + REFUSALS_EVERY_MS) return;
-    const others = unlogged > 1 ? `, and ${unlogged - 1} others since the last message` : "";
-    warn(
-      `refused a TLS handshake${remoteAddress ? ` from ${remoteAddress}` : ""} (${authorizationError ?? code})${others}`,
-    );
-    [loggedMs, unlogged] = [performance.now(), 0];
+    log(`refused a TLS handshake${remoteAddress ? ` from ${remoteAddress}` : ""} (${authorizationError ?? code})`);
   };
 }
 

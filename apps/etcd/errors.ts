@@ -32,6 +32,15 @@ export class EtcdError extends Error {
   }
 }
 
+/** Clients expect etcd's text, so the reason is only logged. */
+export class PermissionDenied extends EtcdError {
+  readonly reason: string;
+  constructor(reason: string) {
+    super(status.PERMISSION_DENIED, "etcdserver: permission denied");
+    this.reason = reason;
+  }
+}
+
 const etcd = (code: number, text: string) => (): EtcdError => new EtcdError(code, `etcdserver: ${text}`);
 
 export const emptyKey = etcd(status.INVALID_ARGUMENT, "key is not provided");
@@ -49,7 +58,6 @@ export const tooManyRequests = etcd(status.RESOURCE_EXHAUSTED, "too many request
 export const leaseNotFound = etcd(status.NOT_FOUND, "requested lease not found");
 export const leaseExists = etcd(status.FAILED_PRECONDITION, "lease already exists");
 export const leaseTooLong = etcd(status.OUT_OF_RANGE, "too large lease TTL");
-export const permissionDenied = etcd(status.PERMISSION_DENIED, "permission denied");
 export const authenticationOff = etcd(status.FAILED_PRECONDITION, "authentication is not enabled");
 export const badTransferee = etcd(status.FAILED_PRECONDITION, "bad leader transferee");
 export const noLeader = etcd(status.UNAVAILABLE, "no leader");
@@ -72,7 +80,6 @@ const COUNTERPARTS: Readonly<Partial<Record<ErrorCode, () => EtcdError>>> = {
   HISTORY_FULL: tooManyRequests,
   LEASE_NOT_FOUND: leaseNotFound,
   LEASE_EXISTS: leaseExists,
-  NOT_PERMITTED: permissionDenied,
   QUORUM_UNAVAILABLE: noLeader,
   CLOSED: stopped,
   TIMEOUT: timedOut,
@@ -96,8 +103,9 @@ export function etcdErrorOf(error: unknown): EtcdError {
   // The write was sent before the quorum was lost, so it may still be executed.
   if (code === "QUORUM_UNAVAILABLE" && detail?.outcome === "unknown") return timedOut();
   if (code === "REFUSED" && detail?.reason === "CONFLICT") return keyNotFound();
+  if (code === "NOT_PERMITTED") return new PermissionDenied(message);
   // Too few replicas accept the API server's key.
-  if (code === "REFUSED" && detail?.need !== undefined) return permissionDenied();
+  if (code === "REFUSED" && detail?.need !== undefined) return new PermissionDenied(message);
   if (code === "ABORTED") return new EtcdError(status.CANCELLED, message);
   if (code === "TXN_TOO_LARGE" || code === "INVALID_ARGUMENT") return new EtcdError(status.INVALID_ARGUMENT, message);
   const counterpart = COUNTERPARTS[code as ErrorCode];

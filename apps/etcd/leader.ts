@@ -3,7 +3,7 @@
  * so that clients try another endpoint, or with "permission denied" if the replicas refuse the API server's key.
  */
 import type { Clock } from "../../client/base/ports.ts";
-import { codeOf, type EtcdError, noLeader, permissionDenied } from "./errors.ts";
+import { codeOf, type EtcdError, noLeader, PermissionDenied } from "./errors.ts";
 import type { Store } from "./store.ts";
 
 /**
@@ -11,6 +11,7 @@ import type { Store } from "./store.ts";
  */
 export const ANSWER_MS = 5_000;
 const ASK_EVERY_MS = 1_000;
+const KEY_REFUSED = "the replicas refuse the client key of kv etcd; kv client list shows whether it has rights";
 
 export class Leader {
   readonly #store: Store;
@@ -34,7 +35,7 @@ export class Leader {
 
   #failure(): EtcdError {
     this.#isRefused ||= this.#store.isRefused;
-    return this.#isRefused ? permissionDenied() : noLeader();
+    return this.#isRefused ? new PermissionDenied(KEY_REFUSED) : noLeader();
   }
 
   /** Runs a stream, and ends it when the cluster stops answering. @throws EtcdError */

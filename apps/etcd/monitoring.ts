@@ -1,6 +1,6 @@
 /** etcd's HTTP endpoints for probes and for Prometheus: /version, /health, /livez, /readyz and /metrics. */
 import { CLUSTER_VERSION, ETCD_VERSION } from "./administration.ts";
-import { etcdErrorOf, status } from "./errors.ts";
+import { status } from "./errors.ts";
 import { ANSWER_MS, type Leader } from "./leader.ts";
 import { ALARM, type Reports } from "./reports.ts";
 import type { Routes } from "./routes.ts";
@@ -73,7 +73,7 @@ export class Monitoring {
       await this.#store.history({ serializable, timeoutMs: ANSWER_MS });
       return null;
     } catch (error) {
-      return etcdErrorOf(error).details;
+      return this.#store.failureOf("a probe", error).details;
     }
   }
 

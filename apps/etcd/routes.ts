@@ -1,9 +1,10 @@
-/** Binds each call to its message types, and handles what all calls share: `hasleader` and metrics. */
+/** Binds each call to its message types, and handles what all calls share: `hasleader`, metrics and the log of denials. */
 import type { Method, Type } from "protobufjs";
 import { loadDefinitions, typesOf } from "./definitions/load.ts";
-import { EtcdError, etcdErrorOf, status } from "./errors.ts";
+import { EtcdError, status } from "./errors.ts";
 import type { Leader } from "./leader.ts";
 import type { Handler, Services } from "./services.ts";
+import type { Store } from "./store.ts";
 import { UNSERVED } from "./unserved.ts";
 
 export interface Route {
@@ -22,7 +23,7 @@ interface Counts {
 /** Routes by gRPC path, such as `/etcdserverpb.KV/Range`. */
 export type Routes = ReadonlyMap<string, Route>;
 
-export function routesOf(services: Services, leader: Leader): Routes {
+export function routesOf(services: Services, leader: Leader, store: Store): Routes {
   const definitions = loadDefinitions();
   const routes = new Map<string, Route>();
   for (const [service, handlers] of Object.entries(services)) {
@@ -30,7 +31,7 @@ export function routesOf(services: Services, leader: Leader): Routes {
       const method = definitions.lookupService(service).methods[name] as Method;
       const counts: Counts = { started: 0, ended: new Map() };
       routes.set(`/${service}/${name}`, {
-        handler: guarded(handler, leader, counts),
+        handler: guarded(handler, leader, counts, (error) => store.failureOf(name, error)),
         method,
         counts,
         ...typesOf(method),
@@ -50,7 +51,7 @@ export function routeOf(routes: Routes, path: string): Route {
   );
 }
 
-function guarded(handler: Handler, leader: Leader, counts: Counts): Handler {
+function guarded(handler: Handler, leader: Leader, counts: Counts, failureOf: (error: unknown) => EtcdError): Handler {
   const counted = async <T>(requiresLeader: boolean, answer: () => Promise<T>): Promise<T> => {
     counts.started++;
     let code: number = status.OK;
@@ -58,7 +59,7 @@ function guarded(handler: Handler, leader: Leader, counts: Counts): Handler {
       if (requiresLeader) leader.require();
       return await answer();
     } catch (error) {
-      code = etcdErrorOf(error).code;
+      code = failureOf(error).code;
       throw error;
     } finally {
       counts.ended.set(code, (counts.ended.get(code) ?? 0) + 1);

@@ -71,6 +71,8 @@ export function servicesOf(store: Store, scheme: "http" | "https", reports: Repo
     "etcdserverpb.Auth": {
       AuthStatus: unary(() => auth.authStatus()),
       Authenticate: unary(() => auth.authenticate()),
+      UserList: unary(() => auth.emptyList()),
+      RoleList: unary(() => auth.emptyList()),
     },
     "v3lockpb.Lock": {
       Lock: unary((request, call) => lock.lock(request, call)),

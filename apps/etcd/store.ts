@@ -17,9 +17,11 @@ import { bytesOf, fromHex } from "../../protocol/base/bytes.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { StoreCommand, StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { Compaction } from "./compaction.ts";
+import { type EtcdError, etcdErrorOf, PermissionDenied } from "./errors.ts";
 import { GroupCommit } from "./group-commit.ts";
 import type { Header } from "./messages.ts";
 import { PreviousEntries } from "./previous-entries.ts";
+import { refusalLog } from "./refusal-log.ts";
 import { type Connection, WatchConnections } from "./watch-connections.ts";
 
 export interface CallOptions {
@@ -37,6 +39,7 @@ export class Store {
   readonly #commands: Commands;
   readonly #groups: GroupCommit;
   readonly #clusterId: Long;
+  readonly #logDenial: (text: string) => void;
   /** The API server's id as the only member: the first bytes of its client id. */
   readonly memberId: Long;
   readonly watches: WatchConnections;
@@ -49,7 +52,8 @@ export class Store {
   #revision = 0;
 
   /** `open` opens further connections with the client key of `kv`. */
-  constructor(kv: Kv<unknown>, open: () => Promise<Connection>, clock: Clock) {
+  constructor(kv: Kv<unknown>, open: () => Promise<Connection>, clock: Clock, warn: (text: string) => void) {
+    this.#logDenial = refusalLog(warn, () => clock.monotonicMs());
     this.compaction = new Compaction(this, clock);
     this.watches = new WatchConnections(kv, open);
     this.#kv = kv;
@@ -83,6 +87,13 @@ export class Store {
 
   get isRefused(): boolean {
     return isKeyRefused(this.#kv.replicas(), this.view);
+  }
+
+  /** The error with which `call` is answered. Logs the reason of a "permission denied". */
+  failureOf(call: string, error: unknown): EtcdError {
+    const failure = etcdErrorOf(error);
+    if (failure instanceof PermissionDenied) this.#logDenial(`permission denied for ${call} (${failure.reason})`);
+    return failure;
   }
 
   header(revision = this.#revision): Header {

@@ -8,7 +8,7 @@
 import Long from "long";
 import type { StreamCall } from "./calls.ts";
 import { isFiller } from "./compaction.ts";
-import { codeOf, compacted, etcdErrorOf } from "./errors.ts";
+import { codeOf, compacted } from "./errors.ts";
 import { type Bounds, boundsOf, compareBytes } from "./key-range.ts";
 import type { Header, KeyRange, KeyValue } from "./messages.ts";
 import { numberOf } from "./numbers.ts";
@@ -156,7 +156,7 @@ class Watches {
       const code = codeOf(error);
       // Other cluster errors end the whole call, and the client retries.
       if (code !== undefined && code !== "NOT_PERMITTED") throw error;
-      const cancel_reason = code ? etcdErrorOf(error).details : (error as Error).message;
+      const cancel_reason = code ? this.#store.failureOf("Watch", error).details : (error as Error).message;
       await this.#send({ watch_id: NO_WATCH, created: true, canceled: true, cancel_reason });
       return;
     }
@@ -201,7 +201,7 @@ class Watches {
     } catch (error) {
       const code = codeOf(error);
       if (code === "COMPACTED") await this.#endCompacted(watcher);
-      else if (code === "NOT_PERMITTED") await this.#end(watcher, 0, etcdErrorOf(error).details);
+      else if (code === "NOT_PERMITTED") await this.#end(watcher, 0, this.#store.failureOf("Watch", error).details);
       else throw error;
     }
   }

@@ -23,6 +23,8 @@ service Maintenance {
 service Auth {
   rpc AuthStatus(AuthStatusRequest) returns (AuthStatusResponse);
   rpc Authenticate(AuthenticateRequest) returns (AuthenticateResponse);
+  rpc UserList(AuthUserListRequest) returns (AuthUserListResponse);
+  rpc RoleList(AuthRoleListRequest) returns (AuthRoleListResponse);
 }
 
 message Member {
@@ -132,6 +134,20 @@ message AuthenticateRequest {
 message AuthenticateResponse {
   ResponseHeader header = 1;
   string token = 2;
+}
+
+message AuthUserListRequest {}
+
+message AuthUserListResponse {
+  ResponseHeader header = 1;
+  repeated string users = 2;
+}
+
+message AuthRoleListRequest {}
+
+message AuthRoleListResponse {
+  ResponseHeader header = 1;
+  repeated string roles = 2;
 }
 `;
 

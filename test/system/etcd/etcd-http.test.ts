@@ -56,7 +56,9 @@ test("kv etcd serves the JSON API over HTTP/1.1, HTTP/2 and WebSocket, and rejec
   }
   expect(await ask("/v3/kv/other", {})).toMatchObject({ status: 404 });
   const unserved = { status: 501, body: { message: expect.stringContaining("kv client grant") } };
-  expect(await ask("/v3/auth/user/list", {})).toMatchObject(unserved);
+  expect(await ask("/v3/auth/user/add", {})).toMatchObject(unserved);
+  for (const path of ["/v3/auth/user/list", "/v3/auth/role/list"])
+    expect(await ask(path, {})).toMatchObject({ status: 200, body: { header: {} } });
   const urls = [`http://${address}`];
   expect((await ask("/v3/cluster/member/list", {})).body).toMatchObject({
     members: [{ peerURLs: urls, clientURLs: urls }],

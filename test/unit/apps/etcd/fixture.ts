@@ -46,6 +46,7 @@ export interface ApiServer {
   /** Gets a page such as `/health?serializable=true`. */
   page(url: string): Promise<Answer>;
   readonly store: Store;
+  readonly logged: readonly string[];
 }
 
 interface CallOptions {
@@ -69,15 +70,22 @@ export async function startApiServer(
   service?: Awaited<ReturnType<typeof connectedToService>>,
 ): Promise<ApiServer> {
   const { clock, kv } = service ?? (await connectedToService());
-  const store = new Store(kv, async () => kv, clock);
+  const logged: string[] = [];
+  const store = new Store(
+    kv,
+    async () => kv,
+    clock,
+    (text) => logged.push(text),
+  );
   const reports = new Reports(async () => reported);
   const leader = new Leader(store, clock);
-  const routes = routesOf(servicesOf(store, "http", reports), leader);
+  const routes = routesOf(servicesOf(store, "http", reports), leader, store);
   const monitoring = new Monitoring({ store, reports, leader, routes });
   const handlerOf = (path: string) => routeOf(routes, `/${path}`);
   return {
     clock,
     store,
+    logged,
     async page(url) {
       const [path = "", query] = url.split("?");
       const page = monitoring.page(path, new URLSearchParams(query));

@@ -141,7 +141,12 @@ test.for(["shareLease", "grantLease"] as const)(
     cluster.grant("stranger", { read: ["c/"], write: [] });
     const storeOf = (label: string): Store => {
       const kv = Object.defineProperty(clientOf(cluster, label), "view", { value: { cluster: "c".repeat(32) } });
-      return new Store(kv, async () => kv, systemClock());
+      return new Store(
+        kv,
+        async () => kv,
+        systemClock(),
+        () => {},
+      );
     };
     const owner = storeOf("alice");
     const { id } = as(

@@ -110,6 +110,12 @@ test.for<[string, string]>([
   for (const requiresLeader of [true, false])
     await expect(apiServer.call("etcdserverpb.KV/Put", KEY, { requiresLeader })).rejects.toMatchObject(denied);
   expect(await apiServer.page("/health")).toMatchObject({ code: 503, body: { reason: denied.details } });
+  expect(apiServer.logged).toEqual([
+    expect.stringMatching(/^permission denied for LeaseKeepAlive \(the replicas refuse the client key/),
+  ]);
+  await clock.advance(10_000);
+  await apiServer.page("/health");
+  expect(apiServer.logged.at(-1)).toMatch(/^permission denied for a probe \(the replicas refuse the client key/);
   for (const replica of cluster.replicas) replica.closeCode = null;
   await clock.advance(60_000);
   expect(await apiServer.page("/health")).toMatchObject({ code: 200 });
