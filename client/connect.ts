@@ -22,7 +22,7 @@ import {
   type ServiceConnectionOptions,
 } from "./open.ts";
 import type { ServiceProxy } from "./session/service-proxy.ts";
-import { type AdministratorKey, type AdministratorSigner, isIdentity } from "./signers/signer.ts";
+import { type AdministratorKey, type AdministratorSigner, isIdentity, usableKey } from "./signers/signer.ts";
 import { wssTransport, wsTransport } from "./transports/transport-ws.ts";
 
 interface Files {
@@ -157,7 +157,8 @@ export async function connectAdministration(options: SignerConnectOptions): Prom
   const { cluster, administrators, timeoutMs, secure, transport = secure ? wssTransport : wsTransport } = options;
   const file = typeof cluster === "string" ? await readClusterFile(cluster) : cluster;
   const identities: AdministratorKey[] = [];
-  for (const keys of administrators) identities.push(typeof keys === "string" ? await readIdentityFile(keys) : keys);
+  for (const keys of administrators)
+    identities.push(typeof keys === "string" ? await readIdentityFile(keys) : usableKey(keys));
   const views = viewsFor(options);
   return Administration.open({
     cluster: file,
@@ -200,5 +201,5 @@ export async function connectGovernance(options: GovernanceConnectOptions): Prom
   checkOptions("connectGovernance", options, GOVERNANCE_OPTIONS);
   const { Governance } = await import("./governance/governance.ts");
   const { timeoutMs, signer } = options;
-  return await Governance.open({ timeoutMs, voters: signer && [signer], ...(await endsOf(options)) });
+  return await Governance.open({ timeoutMs, voters: signer && [usableKey(signer)], ...(await endsOf(options)) });
 }

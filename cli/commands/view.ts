@@ -268,7 +268,7 @@ function setAdministratorsCommand(io: Io): Command {
       ),
     )
     .action((words: readonly string[], { name, threshold }: AdministratorsOptions, command: Command) => {
-      const keys = words.map(signKeyIn);
+      const keys = words.map((word) => signKeyIn(io, word));
       if (new Set(keys.map(latin1)).size < keys.length) throw usageError("the same key is given twice");
       if (keys.length > ADMINISTRATORS_MAX)
         throw usageError(`there can be at most ${ADMINISTRATORS_MAX} administrators`);

@@ -1,6 +1,6 @@
 /** Public keys in arguments: as hexadecimal digits, in a file that `kv admin-key` or `kv id` printed, or in a public key file. */
 
-import { publicKeyIn } from "../../platform/public-key-file.ts";
+import { PUBLIC_KEY_FORMS, publicKeyIn } from "../../platform/public-key-file.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -9,26 +9,38 @@ import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { usageError } from "../terminal/exit.ts";
+import { type Io, writeErr } from "../terminal/io.ts";
+import { oneLine } from "../terminal/text.ts";
 import { readInput } from "./piped-files.ts";
 
+const FORMS = `specify a file that kv admin-key wrote, a file with its output, or ${PUBLIC_KEY_FORMS}`;
+const printed = new WeakMap<Io, Set<string>>();
+
+/** Prints each warning once, although a command may read a key file several times. */
+export function keyFileWarner(io: Io): (text: string) => void {
+  return (text) => {
+    const texts = printed.get(io) ?? new Set();
+    if (!texts.has(text)) writeErr(io, `kv: warning: ${oneLine(text)}\n`);
+    printed.set(io, texts.add(text));
+  };
+}
+
 /** The key that a name refers to: a client id or an administrator's key. @throws like `signKeyIn` */
-export function namedKeyIn(path: string): string {
-  const json = readKeyJson(path);
+export function namedKeyIn(io: Io, path: string): string {
+  const json = readKeyJson(io, path);
   const { keys } = (JSON.parse(json) ?? {}) as { keys?: unknown };
   if (typeof keys !== "string" || !/^[0-9a-f]{128}$/.test(keys)) return hex(safeKey(path, signKeyOf(json)));
   return hex(clientIdOf(nodeCrypto, publicKeysFrom(fromHex(keys))));
 }
 
 /** @throws CommandExit (usage), QuorateError CONFIG_MISSING */
-export function signKeyIn(name: string): Uint8Array {
-  return safeKey(name, /^[0-9a-fA-F]{64}$/.test(name) ? name : signKeyOf(readKeyJson(name)));
+export function signKeyIn(io: Io, name: string): Uint8Array {
+  return safeKey(name, /^[0-9a-fA-F]{64}$/.test(name) ? name : signKeyOf(readKeyJson(io, name)));
 }
 
 function safeKey(name: string, text: string | null): Uint8Array {
   if (text === null) {
-    throw usageError(
-      `${name} does not contain an administrator's key; specify a file that kv admin-key wrote, or a file with its output`,
-    );
+    throw usageError(`${name} does not contain an administrator's key; ${FORMS}`);
   }
   const key = fromHex(text);
   if (isSmallOrder(key))
@@ -44,15 +56,16 @@ function signKeyOf(text: string): string | null {
 }
 
 /** Converts a public key file to what `kv admin-key` prints. */
-function readKeyJson(path: string): string {
+function readKeyJson(io: Io, path: string): string {
   const bytes = readBytes(path);
-  const key = publicKeyIn(bytes, path);
-  return key ? JSON.stringify({ signKey: hex(key) }) : readJson(path, bytes);
+  const key = publicKeyIn(bytes, path, keyFileWarner(io));
+  if (key) return JSON.stringify({ signKey: hex(key) });
+  return jsonFileText(bytes, (why) => new QuorateError("CONFIG_INVALID", `${path} ${why}; ${FORMS}`, { path }));
 }
 
 /** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID */
-export function readJson(path: string, bytes = readBytes(path)): string {
-  return jsonFileText(bytes, (why) => new QuorateError("CONFIG_INVALID", `${path} ${why}`, { path }));
+export function readJson(path: string): string {
+  return jsonFileText(readBytes(path), (why) => new QuorateError("CONFIG_INVALID", `${path} ${why}`, { path }));
 }
 
 function readBytes(path: string): Buffer {

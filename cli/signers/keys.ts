@@ -1,10 +1,16 @@
 /** Opens an administrator's key file. A public key signs by command or agent, which only flags and variables choose (decision 110). */
+import { statSync } from "node:fs";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
 import type { AdministratorKey, AdministratorSigner } from "../../client/signers/signer.ts";
 import { readVariable } from "../../platform/environment.ts";
-import { readPublicKey } from "../../platform/public-key-file.ts";
+import { PUBLIC_KEY_FORMS, readPublicKey } from "../../platform/public-key-file.ts";
+import { readLimited } from "../../platform/read-limited.ts";
 import { hex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { compressedText } from "../../protocol/config/compression.ts";
+import { fileText } from "../../protocol/config/file-text.ts";
 import type { Globals } from "../input/globals.ts";
+import { keyFileWarner } from "../input/public-keys.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 
 /** Takes the place of admin.key in a party's directory. */
@@ -18,8 +24,25 @@ interface User {
 
 /** @throws QuorateError KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID */
 export async function readAdministratorKey(user: User, path: string): Promise<AdministratorKey> {
-  const signKey = readPublicKey(path);
-  return signKey ? signerFor(user, signKey) : await readIdentityFile(path);
+  const signKey = readPublicKey(path, keyFileWarner(user.io));
+  if (signKey) return signerFor(user, signKey);
+  return await readIdentityFile(path).catch((error: unknown) => {
+    throw unknownForm(path) ?? error;
+  });
+}
+
+/** Advice on file modes and backups would mislead for a file that has no secret key. Null if it may have one. */
+function unknownForm(path: string): QuorateError | null {
+  try {
+    if (!statSync(path).isFile()) return null;
+    const bytes = readLimited(path);
+    if (compressedText(bytes) !== null || /signSeed|boxSecret/.test(fileText(bytes))) return null;
+    const forms = `specify a secret key file such as admin.key, or ${PUBLIC_KEY_FORMS}`;
+    const what = bytes.length === 0 ? "is empty" : "has no key in a known form";
+    return new QuorateError("KEY_FILE_INVALID", `${path} ${what}; ${forms}`, { path });
+  } catch {
+    return null;
+  }
 }
 
 function signerFor({ globals, io }: User, signKey: Uint8Array): AdministratorSigner {
@@ -41,9 +64,9 @@ function signerFor({ globals, io }: User, signKey: Uint8Array): AdministratorSig
         if (command !== undefined) return await signByCommand({ command, io }, message, signal);
         return await signByAgent({ path: readVariable(io.env, "SSH_AUTH_SOCK"), signKey }, message, signal);
       } catch (error) {
-        if (!signal.aborted) throw error;
         const todo = "check whether it waits for a confirmation or a PIN, or raise --sign-timeout";
-        throw new Error(`${who} did not answer within ${signTimeout / 1_000} s; ${todo}`);
+        const late = `${who} did not answer within ${signTimeout / 1_000} s; ${todo}`;
+        throw new QuorateError("SIGNER_FAILED", signal.aborted ? late : (error as Error).message, {}, error);
       }
     },
   };

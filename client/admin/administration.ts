@@ -16,11 +16,12 @@ import type { SignedStatement, Statement } from "../../protocol/ordering/adminis
 import { signStatement } from "../../protocol/ordering/administration.ts";
 import { decodeListingPage, type ListedClient, type Listing } from "../../protocol/ordering/grants.ts";
 import { moveFault } from "../../protocol/ordering/move.ts";
-import { pause } from "../base/cancelling.ts";
+import { onAbort, pause } from "../base/cancelling.ts";
 import { clientIdIn, grantBody } from "../base/grant-arguments.ts";
 import type { CallOptions, HistoryLimits, Key } from "../base/kv-types.ts";
 import type { Clock } from "../base/ports.ts";
 import { levelTooLow, unexpected } from "../base/results.ts";
+import { warnOfStars } from "../base/stars.ts";
 import type { Session } from "../session/session.ts";
 import { type AdministratorKey, isIdentity, signWith } from "../signers/signer.ts";
 import { type AdminSession, type AdminSessionOptions, openAdminSession } from "./admin-session.ts";
@@ -116,6 +117,7 @@ export class Administration implements AsyncDisposable {
   readonly #timeoutMs: number;
   readonly #clock: Clock;
   readonly #hasSigner: boolean;
+  readonly #closing = new AbortController();
   /** The LIST that asks for the highest number. It is reused, to save signatures. */
   #probe: SignedStatement | undefined;
 
@@ -147,7 +149,9 @@ export class Administration implements AsyncDisposable {
    * (another statement came first), DEADLINE, UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE
    */
   async grant(options: GrantOptions): Promise<void> {
-    await this.order(grantStep(options), options);
+    const step = grantStep(options);
+    warnOfStars(options.read, options.write);
+    await this.order(step, options);
   }
 
   /**
@@ -251,7 +255,8 @@ export class Administration implements AsyncDisposable {
     const previous = this.#session.leader;
     await this.order(step, options);
     const untilMs = this.#clock.monotonicMs() + timeoutMs;
-    while (this.#session.leader !== replica && this.#clock.monotonicMs() < untilMs && !signal?.aborted) {
+    while (this.#session.leader !== replica && this.#clock.monotonicMs() < untilMs) {
+      if (signal?.aborted || this.#closing.signal.aborted) break;
       await pause(this.#clock, LOOK_MS, signal);
     }
     // Only an ordered request proves that the new leader works.
@@ -283,8 +288,9 @@ export class Administration implements AsyncDisposable {
     return this.#session.clusterMs;
   }
 
-  /** Closes the connection. */
+  /** Closes the connection. Pending calls reject with CLOSED, also while they wait for a signer. */
   async close(): Promise<void> {
+    this.#closing.abort();
     await this.#session.close();
   }
 
@@ -334,14 +340,24 @@ export class Administration implements AsyncDisposable {
     if (result.type !== "executed") throw unexpected(`"${result.type}" to a ${signed.type}`);
   }
 
-  #sign(statement: Omit<Statement, "notAfterMs">, options: CallOptions, later = 0): Promise<SignedStatement> {
+  async #sign(statement: Omit<Statement, "notAfterMs">, options: CallOptions, later = 0): Promise<SignedStatement> {
     const { crypto, administrators } = this.#options;
     const { timeoutMs = this.#timeoutMs, signal } = options;
     const view = this.#session.chain.newest;
     if (this.#hasSigner) requireAdministrators(view, administrators);
     const validMs = statement.type === "upgrade" ? UPGRADE_VALID_MS : timeoutMs + VALID_MS;
     const whole = { ...statement, notAfterMs: Math.ceil(this.nowMs + validMs + (this.#hasSigner ? SIGNING_MS : 0)) };
-    return signWith(crypto, administrators, (by) => signStatement(view.cluster, whole, by), { later, signal });
+    const stop = new AbortController();
+    const forget = [signal, this.#closing.signal].map((each) => onAbort(each, () => stop.abort(each?.reason)));
+    try {
+      const context = { later, signal: stop.signal };
+      return await signWith(crypto, administrators, (by) => signStatement(view.cluster, whole, by), context);
+    } catch (error) {
+      if (!this.#closing.signal.aborted) throw error;
+      throw new QuorateError("CLOSED", "the connection was closed", { outcome: "not-executed" }, error);
+    } finally {
+      for (const each of forget) each();
+    }
   }
 
   /** @throws QuorateError when the statement was not executed */

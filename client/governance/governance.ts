@@ -21,6 +21,7 @@ import { type MemberProblem, MemberRequests } from "../admin/member-requests.ts"
 import { submitStatement } from "../admin/statements.ts";
 import { onAbort } from "../base/cancelling.ts";
 import type { CallOptions } from "../base/kv-types.ts";
+import { warnOfStars } from "../base/stars.ts";
 import { timeText } from "../base/text.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
 import type { AdministratorKey } from "../signers/signer.ts";
@@ -313,6 +314,8 @@ export class Governance implements AsyncDisposable {
     const clients = OF_PARTIES.includes(change.type) ? await this.#reads.clients(wait) : NO_CLIENTS;
     const context = { view: this.view, level: survey.level, names: survey.names, clients };
     const steps = stepsOf(crypto, change, context);
+    if (change.type === "grant") warnOfStars(change.read, change.write);
+    if (change.type === "rule" && change.kind) warnOfStars([change.prefix]);
     const required = steps[0]?.type === "apply" && !("compare" in change && change.compare === false);
     await survey.look(steps, wait, { required });
     return required ? stepsOf(crypto, change, { ...context, present: survey.present }) : steps;

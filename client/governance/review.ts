@@ -48,6 +48,7 @@ import { concernsAccess, operationsIn, reachesPolicyOrOffers } from "./present.t
 import { type PendingProposal, proposalText, rivalries } from "./rivals.ts";
 import { titleOf } from "./shape-words.ts";
 import { type Shape, shapeOf } from "./standard.ts";
+import { starFindings } from "./star-findings.ts";
 
 export type { Finding } from "./finding.ts";
 export type { PendingProposal } from "./rivals.ts";
@@ -164,6 +165,7 @@ function explain(
     warnings: [
       ...unread,
       ...warnings,
+      ...starFindings(proposal.steps),
       ...atAnyStage("NEW_KEYS", newKeys),
       ...(canName ? [] : unnamed),
       ...atAnyStage("THRESHOLD", weakThreshold),

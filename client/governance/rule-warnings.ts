@@ -65,7 +65,7 @@ export function leaseWarnings(
   ];
 }
 
-function ruleSetBy(operation: JointOperation): StoredRule | null {
+export function ruleSetBy(operation: JointOperation): StoredRule | null {
   const { from: key } = rangeOf(operation);
   if (operation.type !== "put" || !key.startsWith(RULE_PREFIX)) return null;
   const rule = ruleIn(key.slice(RULE_PREFIX.length), latin1(operation.value));

@@ -10,6 +10,7 @@ import type { StoreResult, StoreResultOf } from "../../protocol/store/store-comm
 import { clientIdIn, grantBody } from "../base/grant-arguments.ts";
 import type { CallOptions, Deleted, Key, ReadOptions, WriteOptions, Written } from "../base/kv-types.ts";
 import { deletedOf, refusal, writtenOf } from "../base/results.ts";
+import { warnOfStars } from "../base/stars.ts";
 import { isBelowLevel } from "../commands/stamps.ts";
 import { checkCall } from "./kv-options.ts";
 import type { KvParts } from "./kv-parts.ts";
@@ -115,6 +116,7 @@ export abstract class PartyCalls {
     if (!isName(name)) throw invalid(NAME_RULE);
     const identity = await this.#identityOf(options.identity);
     const grant = grantBody({ ...options, keys: publicKeysBytes(identity) });
+    warnOfStars(options.read, options.write);
     if (grant.length > ADDED_GRANT_BYTES_MAX)
       throw invalid(`the rights of an added client are limited to ${ADDED_GRANT_BYTES_MAX} bytes; use fewer prefixes`);
     const signed = consentBytes({ cluster: view.cluster, parent: latin1(fromHex(clientId)) });

@@ -11,8 +11,9 @@ import type { SigningAdministrator } from "../../protocol/ordering/administratio
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";
 
-/** `pkcs11-tool` signs no more than this. */
-const SHORT_MESSAGE_BYTES = 1_024;
+/** The longest messages that some OpenPGP tokens and `pkcs11-tool` sign. */
+const TOKEN_BYTES_MAX = 256;
+const PKCS11_TOOL_BYTES_MAX = 1_024;
 
 /** An administrator's key whose secret stays elsewhere, such as in a token or a key service. It cannot open a connection. */
 export interface AdministratorSigner {
@@ -26,13 +27,25 @@ export interface AdministratorSigner {
 export interface SignContext {
   /** How many signatures the call expects to need from this key, including this one. */
   readonly remaining: number;
-  /** Aborts with the call. The call's `timeoutMs` does not limit a signer, which may wait for a person. */
+  /** Aborts with the call, and when its connection is closed. The call's `timeoutMs` does not limit a signer, which may wait for a person. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export type AdministratorKey = Identity | AdministratorSigner;
 
 export const isIdentity = (key: AdministratorKey): key is Identity => "signSeed" in key;
+
+/** WebCrypto returns keys and signatures as an ArrayBuffer, which may be of another realm. */
+function bytesFrom(given: Uint8Array): Uint8Array {
+  return Object.prototype.toString.call(given) === "[object ArrayBuffer]" ? new Uint8Array(given) : given;
+}
+
+/** The key as the SDK uses it, even if a signer's `signKey` is an ArrayBuffer. */
+export function usableKey(key: AdministratorKey): AdministratorKey {
+  const signKey = bytesFrom(key.signKey);
+  if (signKey === key.signKey || isIdentity(key)) return key;
+  return { signKey, sign: (message, context) => key.sign(message, context) };
+}
 
 /**
  * Runs a synchronous encoder with asynchronous keys. A message can contain earlier signatures, so `build` runs again after each one, with
@@ -85,19 +98,20 @@ async function verifiedSignature(
   const outcome = "not-executed";
   let forget: (() => void) | undefined;
   try {
-    const signature = await new Promise<Uint8Array>((resolve, reject) => {
+    const answer = await new Promise<Uint8Array>((resolve, reject) => {
       forget = onAbort(signal, reject);
       if (!signal?.aborted) Promise.resolve(signer.sign(Uint8Array.from(message), context)).then(resolve, reject);
     });
+    const signature = bytesFrom(answer);
     if (signature?.length !== SIGNATURE_BYTES) throw new Error(`the signer must return ${SIGNATURE_BYTES} bytes`);
     if (crypto.verify(signer.signKey, message, signature)) return Uint8Array.from(signature);
-    throw new Error(
-      `the signature is invalid: the signer uses another key, or not plain Ed25519${lengthAdvice(message)}`,
-    );
+    throw new Error("the signature is invalid: the signer uses another key, or not plain Ed25519");
   } catch (cause) {
     if (signal?.aborted) throw new QuorateError("ABORTED", aborted(signal).message, { outcome }, signal.reason);
     const key = hex(signer.signKey);
-    const why = cause instanceof Error ? cause.message : String(cause);
+    // The signers of `kv` know which of their failures the length can cause.
+    const isExplained = cause instanceof QuorateError && cause.code === "SIGNER_FAILED";
+    const why = `${cause instanceof Error ? cause.message : String(cause)}${isExplained ? "" : lengthAdvice(message)}`;
     throw new QuorateError("SIGNER_FAILED", `cannot sign with key ${key.slice(0, 8)}: ${why}`, { key, outcome }, cause);
   } finally {
     forget?.();
@@ -106,6 +120,8 @@ async function verifiedSignature(
 
 /** The end of an error text, for failures that a long message can cause. */
 export function lengthAdvice({ length }: Uint8Array): string {
-  if (length <= SHORT_MESSAGE_BYTES) return "";
+  if (length <= TOKEN_BYTES_MAX) return "";
+  if (length <= PKCS11_TOOL_BYTES_MAX)
+    return `; the message has ${length} bytes, and some OpenPGP tokens sign at most ${TOKEN_BYTES_MAX}: if yours is one, keep the key elsewhere`;
   return `; the message has ${length} bytes, which may be too long for this signer: split the change, or let other administrators sign it`;
 }

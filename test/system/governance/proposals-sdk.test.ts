@@ -3,7 +3,7 @@
 
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import type { Transport } from "../../../client/base/ports.ts";
 import { proposalFileText, readProposalFile, withApproval } from "../../../client/governance/proposal-file.ts";
 import { connectGovernance, type Governance, type Identity, newIdentity } from "../../../client/index.ts";
@@ -141,4 +141,17 @@ test("the SDK reports a governance proposal as done although it replaces its pro
   expect(handedOver).toMatchObject({ state: "done" });
   expect(owner.view.administrators.map(hex)).toEqual([hex(signKey)]);
   expect(lost).toBeGreaterThan(0);
+}, 120_000);
+
+test("a proposed rule or grant whose prefix ends with a star is applied, with a warning", async () => {
+  const cluster = await TestCluster.start({ ...ANY_SIZE, clients: "listed" });
+  const identity = join(cluster.directory, "admin.key");
+  await using owner = await connectGovernance({ cluster: cluster.clusterPath, identity, timeoutMs: 30_000 });
+  const emitted = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+  onTestFinished(() => emitted.mockRestore());
+  const keys = publicKeysBytes(newIdentity());
+  expect(await owner.propose({ type: "rule", prefix: "log/*", kind: "append" })).toMatchObject({ state: "done" });
+  expect(await owner.propose({ type: "grant", keys, write: ["app/*"] })).toMatchObject({ state: "done" });
+  await owner.propose({ type: "rule", prefix: "log/*", kind: null });
+  expect(emitted.mock.calls.map(([text]) => /mean "(.*)"/.exec(`${text}`)?.[1])).toEqual(["log/", "app/"]);
 }, 120_000);

@@ -1,6 +1,7 @@
 /** `Administration` on fake replicas: results and error messages. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { Administration } from "../../../../client/admin/administration.ts";
+import type { SignContext } from "../../../../client/signers/signer.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
@@ -59,6 +60,21 @@ test("the admin client reports an unknown outcome if the replicas reject its key
     detail: { outcome: "unknown" },
   });
   await awaitResult(clock, administration.close());
+});
+
+test("close() ends a call that waits for its signer, and tells the signer", async () => {
+  const clock = new FakeClock();
+  const cluster = new FakeCluster({ clock });
+  const sign = vi.fn((_: Uint8Array, _context: SignContext) => new Promise<Uint8Array>(() => {}));
+  const administrators = cluster.world.administrators.map(({ signKey }) => ({ signKey, sign }));
+  const options = { cluster: cluster.file, administrators, crypto, clock, transport: cluster };
+  const administration = await awaitResult(clock, Administration.open({ ...options, identity: newIdentity(crypto) }));
+  const failure = administration.upgrade(1).catch((error) => error);
+  await clock.advance(100);
+  await awaitResult(clock, administration.close());
+  expect(await awaitResult(clock, failure)).toMatchObject({ code: "CLOSED", detail: { outcome: "not-executed" } });
+  expect(await errorOf(clock, administration.list())).toMatchObject({ code: "CLOSED" });
+  expect(sign.mock.calls.map(([, { signal }]) => signal?.aborted)).toEqual([true]);
 });
 
 test("kv.level() returns protocol level 0 for a new cluster, and the new level after an upgrade", async () => {

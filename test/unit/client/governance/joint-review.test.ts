@@ -187,3 +187,17 @@ it("a proposal's review warns if the cluster's current state could not be read",
   const { warnings } = reviewed(steps({ type: "revoke", id: appId }), { present: null });
   expect(warnings.map(({ code }) => code)).toEqual(["PRESENT_UNKNOWN"]);
 });
+
+const keys = publicKeysBytes(app);
+
+it.each<[string, ProposedChange, string | null]>([
+  ["a rule", { type: "rule", prefix: "log/*", kind: "append" }, 'mean "log/"'],
+  ["a rule that is written as a key", { type: "write", do: [op.put(".quorate/rule/a**", "joint")] }, 'mean "a"'],
+  ["a grant", { type: "grant", keys, read: ["*"], write: ["app/*"], name: "bob/app" }, '"*" (and of 1 more)'],
+  ["the deletion of a rule", { type: "rule", prefix: "log/*", kind: null }, null],
+  ["a star inside a prefix", { type: "grant", keys, read: ["a*b"] }, null],
+  ["the default quota", { type: "quota", party: "*", bytes: 1_000_000 }, null],
+])("a review warns only of a new prefix that ends with a star: %s", (_, change, text) => {
+  const found = reviewed(steps(change)).warnings.filter(({ code }) => code === "LITERAL_STAR");
+  expect(found).toMatchObject(text === null ? [] : [{ text: expect.stringContaining(text) }]);
+});
