@@ -79,13 +79,23 @@ export function membersOf(node: Declared): readonly Member[] {
   return node.members.filter((each) => isPublic(each) && !hidden.has(nameOf(each)) && !docOf(each).internal);
 }
 
+/** The signature of a function that is declared as a constant with the type of a method: `{ call(): void }["call"]`. */
+export function methodTypeOf(node: Declared | Member): ts.MethodSignature | undefined {
+  const type = ts.isVariableStatement(node) ? node.declarationList.declarations[0]?.type : undefined;
+  if (!type || !ts.isIndexedAccessTypeNode(type) || !ts.isTypeLiteralNode(type.objectType)) return undefined;
+  return type.objectType.members.find(ts.isMethodSignature);
+}
+
 /** A declaration without its body or value. */
 export function headOf(node: Declared | Member): string {
+  const method = methodTypeOf(node);
+  if (method) return headOf(method).replace(/^\w+/, `function ${nameOf(node)}`);
   const file = node.getSourceFile();
   const start = node.getStart();
   const indent = " ".repeat(file.getLineAndCharacterOfPosition(start).character);
   const head = file.text.slice(start, endOfHead(node)).replaceAll(`\n${indent}`, "\n").trim();
   return head
+    .replace(/^ *\/\/ biome-ignore .*\n/gm, "")
     .replace(/^export /, "")
     .replace(/\basync \*?/, "")
     .replace(/;$/, "");

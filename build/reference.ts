@@ -5,7 +5,18 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import ts from "@typescript/typescript6";
-import { type Declared, docOf, exportsOf, fileDocOf, find, headOf, type Member, membersOf, nameOf } from "./exports.ts";
+import {
+  type Declared,
+  docOf,
+  exportsOf,
+  fileDocOf,
+  find,
+  headOf,
+  type Member,
+  membersOf,
+  methodTypeOf,
+  nameOf,
+} from "./exports.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 
@@ -22,7 +33,7 @@ export const PAGES: Readonly<Record<string, Readonly<Record<string, string>>>> =
 };
 
 const GROUPS: readonly [string, (node: Declared) => boolean][] = [
-  ["Functions", ts.isFunctionDeclaration],
+  ["Functions", (node) => ts.isFunctionDeclaration(node) || methodTypeOf(node) !== undefined],
   ["Classes", (node) => ts.isClassDeclaration(node) && !/ extends \w*Error\b/.test(headOf(node))],
   ["Errors", ts.isClassDeclaration],
   ["Values", ts.isVariableStatement],

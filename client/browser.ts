@@ -6,8 +6,8 @@
 import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypto/identity.ts";
 import { portableCrypto } from "../protocol/crypto/portable.ts";
 import type { ClusterFile } from "../protocol/membership/cluster.ts";
+import { checkOptions, type Known } from "./base/options.ts";
 import type { Kv } from "./kv/kv.ts";
-import { checkOptions, type Known } from "./kv/kv-options.ts";
 import {
   type ConnectionOptions,
   type Ends,

@@ -6,12 +6,12 @@ import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypt
 import { nodeCrypto } from "../protocol/crypto/node.ts";
 import type { ClusterFile } from "../protocol/membership/cluster.ts";
 import { Administration } from "./admin/administration.ts";
+import { checkOptions, type Known } from "./base/options.ts";
 import type { Transport } from "./base/ports.ts";
 import { readClusterFile, readIdentityFile, readOrCreateKeyFile } from "./files/identity-file.ts";
 import { addressesBeside, viewFile, viewsBeside } from "./files/view-file.ts";
 import type { Governance } from "./governance/governance.ts";
 import type { Kv } from "./kv/kv.ts";
-import { checkOptions, type Known } from "./kv/kv-options.ts";
 import {
   type ConnectionOptions,
   type Ends,
@@ -143,6 +143,14 @@ export interface SignerConnectOptions extends Omit<AdministrationConnectOptions,
   readonly identity?: string | Identity | undefined;
 }
 
+const ADMINISTRATION_OPTIONS: Known<SignerConnectOptions> = {
+  ...OWN,
+  views: true,
+  timeoutMs: true,
+  transport: true,
+  administrators: true,
+};
+
 /**
  * Connects as an administrator, who may grant and revoke clients' rights.
  * @throws QuorateError NOT_ADMINISTRATOR, and the errors of `connect`
@@ -153,7 +161,11 @@ export interface SignerConnectOptions extends Omit<AdministrationConnectOptions,
  * await administration.close();
  * ```
  */
-export async function connectAdministration(options: SignerConnectOptions): Promise<Administration> {
+export const connectAdministration: {
+  // The type of a method, so that a stub may also take `AdministrationConnectOptions`.
+  call(options: SignerConnectOptions): Promise<Administration>;
+}["call"] = async (options) => {
+  checkOptions("connectAdministration", options, ADMINISTRATION_OPTIONS);
   const { cluster, administrators, timeoutMs, secure, transport = secure ? wssTransport : wsTransport } = options;
   const file = typeof cluster === "string" ? await readClusterFile(cluster) : cluster;
   const identities: AdministratorKey[] = [];
@@ -169,7 +181,7 @@ export async function connectAdministration(options: SignerConnectOptions): Prom
     timeoutMs,
     views,
   });
-}
+};
 
 /** Options of `connectGovernance()`. */
 export interface GovernanceConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {

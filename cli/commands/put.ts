@@ -80,7 +80,7 @@ export function putCommand(io: Io): Command {
         return await submitJoint(io, command, {
           type: "write",
           if: conditions,
-          do: [op.put(keyBytes, valueBytes, settings)],
+          do: [op.put(keyBytes, valueBytes, expiryOf(options))],
         });
       }
       await writeWithReceipt(

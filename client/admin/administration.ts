@@ -19,6 +19,7 @@ import { moveFault } from "../../protocol/ordering/move.ts";
 import { onAbort, pause } from "../base/cancelling.ts";
 import { clientIdIn, grantBody } from "../base/grant-arguments.ts";
 import type { CallOptions, HistoryLimits, Key } from "../base/kv-types.ts";
+import { CALL, checkOptions, type Known, kindOf, warnOnce } from "../base/options.ts";
 import type { Clock } from "../base/ports.ts";
 import { levelTooLow, unexpected } from "../base/results.ts";
 import { warnOfStars } from "../base/stars.ts";
@@ -48,6 +49,8 @@ export interface GrantOptions extends CallOptions {
   /** When the rights expire, in milliseconds since 1970 in the cluster's time. By default never. */
   readonly expiresMs?: number | undefined;
 }
+
+const GRANT: Known<GrantOptions> = { ...CALL, keys: true, read: true, write: true, expiresMs: true };
 
 /** One client and its rights in the cluster. */
 export interface ClientRights {
@@ -149,6 +152,7 @@ export class Administration implements AsyncDisposable {
    * (another statement came first), DEADLINE, UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE
    */
   async grant(options: GrantOptions): Promise<void> {
+    checkOptions("grant", options, GRANT);
     const step = grantStep(options);
     warnOfStars(options.read, options.write);
     await this.order(step, options);
@@ -159,6 +163,7 @@ export class Administration implements AsyncDisposable {
    * @throws the errors of `grant`
    */
   async revoke(id: string, options: CallOptions = {}): Promise<void> {
+    checkOptions("revoke", options, CALL);
     await this.order(revocationStep(id), options);
   }
 
@@ -168,6 +173,7 @@ export class Administration implements AsyncDisposable {
    * @throws QuorateError REFUSED (`level` is not the current level plus 1), and the errors of `grant`
    */
   async upgrade(level: number, options: CallOptions = {}): Promise<void> {
+    checkOptions("upgrade", options, CALL);
     await this.order(encodeStep("upgrade", level), options);
   }
 
@@ -177,6 +183,7 @@ export class Administration implements AsyncDisposable {
    * @throws the errors of `grant`; REFUSED also if the cluster is at level 0
    */
   async limitClients(maxClients: number, options: CallOptions = {}): Promise<void> {
+    checkOptions("limitClients", options, CALL);
     await this.order(limitStep(maxClients), options);
   }
 
@@ -190,6 +197,7 @@ export class Administration implements AsyncDisposable {
    * ```
    */
   async limitHistory(limits: HistoryLimits, options: CallOptions = {}): Promise<void> {
+    checkOptions("limitHistory", options, CALL);
     await this.order(historyStep(limits), options);
   }
 
@@ -220,7 +228,8 @@ export class Administration implements AsyncDisposable {
    * ```
    */
   async requireEncryption(required: boolean, options: CallOptions = {}): Promise<void> {
-    await this.order(encodeStep("encryption", required), options);
+    checkOptions("requireEncryption", options, CALL);
+    await this.order(encryptionStep(required), options);
   }
 
   /**
@@ -233,6 +242,7 @@ export class Administration implements AsyncDisposable {
    * ```
    */
   async name(key: string, name: string, options: CallOptions = {}): Promise<void> {
+    checkOptions("name", options, CALL);
     await this.order(nameStep({ key, name }), options);
   }
 
@@ -247,6 +257,7 @@ export class Administration implements AsyncDisposable {
    * ```
    */
   async moveLeader(replica: number, options: CallOptions = {}): Promise<LeaderMove> {
+    checkOptions("moveLeader", options, CALL);
     const step = moveStep(replica);
     const { timeoutMs = this.#timeoutMs, signal } = options;
     await this.#highest(options, 1);
@@ -273,6 +284,7 @@ export class Administration implements AsyncDisposable {
    * @throws the errors of `grant`
    */
   async list(options: CallOptions = {}): Promise<ClientList> {
+    checkOptions("list", options, CALL);
     const clients: ClientRights[] = [];
     let after: string | null = null;
     for (;;) {
@@ -416,6 +428,12 @@ export function namingFault(key: string, name: string): string | null {
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
+export function encryptionStep(required: boolean): Step {
+  if (typeof required !== "boolean")
+    warnOnce("requireEncryption", `expects true or false, and takes ${kindOf(required)} as ${Boolean(required)}`);
+  return encodeStep("encryption", required);
+}
+
 export function limitStep(maxClients: number): Step {
   if (!Number.isInteger(maxClients) || maxClients < 1 || maxClients > CLIENTS_MAX) {
     throw new QuorateError("INVALID_ARGUMENT", `the client limit must be from 1 to ${CLIENTS_MAX}`);

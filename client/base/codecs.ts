@@ -1,6 +1,8 @@
 /** Codecs for values. They throw on invalid bytes, and never replace them. */
+
 import { isBytes, sameBytes, textOf, utf8 as utf8Bytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { checkOptions } from "./options.ts";
 import { sameValue } from "./same-value.ts";
 import { emitWarning } from "./warning.ts";
 
@@ -93,8 +95,11 @@ export const bytes: Codec<Uint8Array> = {
  */
 export function json<T>(
   schema?: StandardSchema<T>,
-  options?: { readonly checkRoundTrip?: boolean | undefined },
+  // biome-ignore lint/complexity/noBannedTypes: `Object` admits the index that `schemas.map(json)` passes.
+  options?: { readonly checkRoundTrip?: boolean | undefined } & Object,
 ): Codec<T> {
+  if (options !== undefined && typeof options !== "number")
+    checkOptions<object>("json", options, { checkRoundTrip: true });
   const checked = (value: unknown, code: "INVALID_ARGUMENT" | "DECODE_FAILED"): T => {
     if (!schema) return value as T;
     const result = schema["~standard"].validate(value);

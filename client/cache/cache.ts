@@ -4,6 +4,7 @@
  * 2. Listeners get every difference between two such states once, in order.
  * 3. A cache that has ended answers no read, so it cannot stay out of date unnoticed.
  */
+
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { WireChange } from "../../protocol/store/store-commands.ts";
@@ -11,6 +12,7 @@ import { countOf, numberOf, timeoutOf } from "../base/arguments.ts";
 import { inBackground } from "../base/background.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";
 import type { CallOptions, Entry } from "../base/kv-types.ts";
+import { CALL, checkOptions } from "../base/options.ts";
 import { levelTooLow } from "../base/results.ts";
 import { emitWarning } from "../base/warning.ts";
 import type { Commands } from "../commands/commands.ts";
@@ -133,6 +135,7 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
    * @throws QuorateError TIMEOUT, ABORTED, and the cache's `error`
    */
   waitFor(revision: bigint, options: CallOptions = {}): Promise<void> {
+    checkOptions("waitFor", options, CALL);
     return this.#reach(revision, options, ASK_AFTER_MS);
   }
 

@@ -2,13 +2,13 @@
  * Reads and deletes ranges. All pages show the revision of the first, except below level 2, where the store keeps no
  * history.
  */
+
 import { hex } from "../../protocol/base/bytes.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { ResultOf } from "../../protocol/store/commands.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
-import { AT, continuationKey, countOf, readRevisionOf } from "../base/arguments.ts";
+import { AT, boundOf, continuationKey, countOf, readRevisionOf } from "../base/arguments.ts";
 import type {
-  Bounds,
   CountOptions,
   DeletedRange,
   Entry,
@@ -22,6 +22,7 @@ import type {
 import { expected, refusal, unexpected } from "../base/results.ts";
 import type { Commands } from "./commands.ts";
 import { type Decoding, entryOf, ownersOf, withWriter } from "./decoding.ts";
+import { deleteRangeCommand } from "./deletion-bounds.ts";
 import type { Scope, WireEntry } from "./scope.ts";
 import { isBelowLevel, readStamped } from "./stamps.ts";
 import { addTimeLeft } from "./time-left.ts";
@@ -173,10 +174,6 @@ export async function countKeys(commands: Commands, scope: Scope<unknown>, optio
   }
 }
 
-export function deleteRangeCommand(scope: Scope<unknown>, bounds: Bounds): StoreCommandOf<"deleteRange"> {
-  return { type: "deleteRange", ...scope.range(bounds) };
-}
-
 export const deletedRangeOf = expected("deletedRange");
 
 /** Sends as many commands as needed, because each deletes a limited number of keys. */
@@ -189,7 +186,7 @@ export async function deletePrefix(
   let deleted = 0;
   let rest: { from?: Uint8Array } = {};
   for (;;) {
-    const command = () => ({ ...deleteRangeCommand(scope, { prefix }), ...rest });
+    const command = () => ({ ...deleteRangeCommand(scope, { prefix: boundOf(prefix) }), ...rest });
     const result = await commands.write(options, command, deletedRangeOf);
     deleted += result.deleted;
     if (result.next === null) return { deleted, revision: BigInt(result.revision) };

@@ -1,4 +1,5 @@
 /** Proposals for one administrator, or for a client that may read everything (protocol section 11). */
+
 import { hex, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -21,6 +22,7 @@ import { type MemberProblem, MemberRequests } from "../admin/member-requests.ts"
 import { submitStatement } from "../admin/statements.ts";
 import { onAbort } from "../base/cancelling.ts";
 import type { CallOptions } from "../base/kv-types.ts";
+import { CALL, checkOptions } from "../base/options.ts";
 import { warnOfStars } from "../base/stars.ts";
 import { timeText } from "../base/text.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
@@ -29,6 +31,7 @@ import { BallotBox } from "./ballot-box.ts";
 import { readUsageWarnings } from "./effects/usage.ts";
 import type { Finding } from "./finding.ts";
 import { closed, Finisher, type FinishParts } from "./finish.ts";
+import { APPROVE, checkChange, FINISH, IMPORT, LOG, PROPOSE } from "./governance-options.ts";
 import { type ChangeLog, loggedChange } from "./logged-change.ts";
 import { isOpen } from "./progress.ts";
 import {
@@ -140,6 +143,7 @@ export class Governance implements AsyncDisposable {
    * ```
    */
   propose(change: ProposedChange, options: ProposeOptions = {}): Promise<ProposalInfo> {
+    checkOptions("propose", options, PROPOSE);
     return this.#call(options, async (wait) => {
       const { note = "", validMs = PROPOSAL_VALID_MS, dropOldClients: dropsOldClients = false } = options;
       if (!(validMs >= 1 && validMs <= PROPOSAL_VALID_MS_MAX)) {
@@ -168,6 +172,7 @@ export class Governance implements AsyncDisposable {
 
   /** Lists all proposals that the replicas keep, oldest first. Unlike `get`, it does not check them against each other or the present keys. */
   list(options: CallOptions = {}): Promise<ProposalInfo[]> {
+    checkOptions("list", options, CALL);
     return this.#call(options, async (wait) => {
       const survey = await Survey.take(this.#parts, wait);
       return survey.tallies.map((tally) => survey.infoOf(tally, { rivals: false }));
@@ -176,6 +181,7 @@ export class Governance implements AsyncDisposable {
 
   /** Returns one proposal, with every signed field in `review`. */
   get(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
+    checkOptions("get", options, CALL);
     return this.#with(id, options, async (survey, tally, wait) => {
       if (isOpen(survey.stateOf(tally))) await survey.look(survey.remainingSteps(tally), wait);
       return survey.infoOf(tally);
@@ -188,6 +194,7 @@ export class Governance implements AsyncDisposable {
    * @throws QuorateError NOT_ADMINISTRATOR; REFUSED if the review refuses it, or it is void or expired; the errors of `finish`
    */
   approve(id: string, options: ApproveOptions = {}): Promise<ProposalInfo> {
+    checkOptions("approve", options, APPROVE);
     return this.#with(id, options, async (survey, tally, wait) => {
       for (const key of this.#voters) requireSeat(this.view, key);
       if (survey.stateOf(tally).state === "done") return survey.infoOf(tally);
@@ -204,6 +211,7 @@ export class Governance implements AsyncDisposable {
    * @throws QuorateError NOT_ADMINISTRATOR; REFUSED if you have approved it, or it is done, void or expired
    */
   reject(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
+    checkOptions("reject", options, CALL);
     return this.#with(id, options, async (survey, tally, wait) => {
       for (const key of this.#voters) requireSeat(this.view, key);
       requireOpen(survey, tally);
@@ -225,11 +233,13 @@ export class Governance implements AsyncDisposable {
    * LEVEL_UNKNOWN (too few replicas run the new release), UNKNOWN_OUTCOME
    */
   finish(id: string, options: FinishOptions = {}): Promise<ProposalInfo> {
+    checkOptions("finish", options, FINISH);
     return this.#with(id, options, (survey, tally, wait) => this.#finish(survey, tally, { ...options, ...wait }));
   }
 
   /** Returns the text of a file with the proposal, its ballots and the chain of views, which `kv sign` signs without a connection. */
   export(id: string, options: CallOptions = {}): Promise<string> {
+    checkOptions("export", options, CALL);
     return this.#with(id, options, async ({ names }, tally) =>
       proposalFileText(proposalFileOf(this.#parts.crypto, tally, { chain: this.#session.chain, names })),
     );
@@ -240,6 +250,7 @@ export class Governance implements AsyncDisposable {
    * @throws QuorateError CONFIG_INVALID, CLUSTER_MISMATCH, REFUSED if the proposal has expired; the errors of `finish`
    */
   import(file: string | Uint8Array, options: ImportOptions = {}): Promise<ProposalInfo> {
+    checkOptions("import", options, IMPORT);
     return this.#call(options, async (wait) => {
       const { name = "the file" } = options;
       await this.#reads.standing([], wait);
@@ -256,6 +267,7 @@ export class Governance implements AsyncDisposable {
 
   /** Returns the audit log: what administrators changed, when, and who signed. */
   log(options: LogOptions = {}): Promise<ChangeLog> {
+    checkOptions("log", options, LOG);
     return this.#call(options, async (wait) => {
       const [page, names] = await Promise.all([this.#reads.log({ ...options, ...wait }), this.#reads.names(wait)]);
       const context = { crypto: this.#parts.crypto, chain: this.known.chain, names };
@@ -265,11 +277,13 @@ export class Governance implements AsyncDisposable {
 
   /** The names of members, administrators and clients, by signing key or client id in hexadecimal digits. Any client may read them. */
   names(options: CallOptions = {}): Promise<ReadonlyMap<string, string>> {
+    checkOptions("names", options, CALL);
     return this.#call(options, (wait) => this.#reads.names(wait));
   }
 
   /** Lists the founding clients and all clients with a grant, sorted by id. */
   clients(options: CallOptions = {}): Promise<ClientList> {
+    checkOptions("clients", options, CALL);
     return this.#call(options, (wait) => this.#reads.clients(wait));
   }
 
@@ -310,6 +324,7 @@ export class Governance implements AsyncDisposable {
 
   /** Builds the steps twice: the first pass shows which keys a joint write must compare. */
   async #stepsOf(survey: Survey, change: ProposedChange, wait: WaitOptions): Promise<Step[]> {
+    checkChange(change);
     const { crypto } = this.#parts;
     const clients = OF_PARTIES.includes(change.type) ? await this.#reads.clients(wait) : NO_CLIENTS;
     const context = { view: this.view, level: survey.level, names: survey.names, clients };

@@ -19,8 +19,10 @@ import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../pro
 import { boundOf, isPermanent, numberOf } from "../base/arguments.ts";
 import { bytes, type Codec, utf8 } from "../base/codecs.ts";
 import type { Key } from "../base/kv-types.ts";
+import { deleteRangeCommand } from "../commands/deletion-bounds.ts";
 import { Scope } from "../commands/scope.ts";
 import type { Condition, Operation } from "../commands/txn-types.ts";
+import { checkOperation } from "../kv/kv-options.ts";
 import { comparisonOf } from "../kv/transaction.ts";
 import { rangeOf } from "./after-steps.ts";
 import { idOf, isInertPolicyKey, type Present, rangesAtStake } from "./present.ts";
@@ -119,8 +121,9 @@ function operationsOf(change: Exclude<JointChange, { type: "compact" }>): JointO
     return setting(RULE_PREFIX + latin1(boundOf(prefix)), kind && ruleValue({ kind, shared }));
   }
   return change.do.map((operation) => {
+    checkOperation(operation);
     if (operation.type === "delete") return { type: "delete", key: scope.key(operation.key) };
-    if (operation.type === "deleteRange") return { type: "deleteRange", ...scope.range(operation) };
+    if (operation.type === "deleteRange") return deleteRangeCommand(scope, operation);
     if (operation.type === "put" && isPermanent(operation))
       return { type: "put", key: scope.key(operation.key), value: scope.value(operation.value) };
     throw new QuorateError(

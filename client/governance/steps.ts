@@ -31,6 +31,7 @@ import { encodeGrant, type Grant } from "../../protocol/ordering/grants.ts";
 import { faultsTolerated, type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import {
   type ClientList,
+  encryptionStep,
   type GrantOptions,
   grantStep,
   historyStep,
@@ -144,7 +145,7 @@ export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepCon
     case "limitHistory":
       return [historyStep(change.limits)];
     case "requireEncryption":
-      return [encodeStep("encryption", change.required)];
+      return [encryptionStep(change.required)];
     case "moveLeader":
       return [moveStep(change.replica)];
     case "upgrade":

@@ -1,10 +1,7 @@
-/**
- * Warns of misspelt options: `ifrevision` would silently make a write unconditional. It warns once instead of throwing, so
- * that programs that pass extra options keep working.
- */
+/** The options of each method of `Kv` and each operation of a transaction, so that any other gets a warning. */
 
 import type {
-  CallOptions,
+  Bounds,
   CasOptions,
   CountOptions,
   DeleteOptions,
@@ -21,38 +18,30 @@ import type {
   UpdateOptions,
   WriteOptions,
 } from "../base/kv-types.ts";
-import { emitWarning } from "../base/warning.ts";
+import { CALL, checkOptions, type Known } from "../base/options.ts";
 import type { CacheOptions } from "../cache/cache-types.ts";
+import { boundsFault } from "../commands/deletion-bounds.ts";
+import type { Operation, PageOperationOptions } from "../commands/txn-types.ts";
 import type { WatchOptions } from "../commands/watch-types.ts";
 import type { LockOptions } from "../locking/lock.ts";
 import type { ReceiptOptions } from "../proofs/receipt-types.ts";
 import type { AddClientOptions } from "./party-types.ts";
 
-/** The names of all options of `O`; the compiler checks that none is missing. */
-export type Known<O> = Readonly<Record<keyof Required<O>, true>>;
-
-const CALL: Known<CallOptions> = { signal: true, timeoutMs: true };
+const BOUNDS: Known<Bounds> = { prefix: true, from: true, to: true };
 const READ: Known<ReadOptions> = { ...CALL, consistency: true, ordered: true };
 const PAST: Known<PastOptions> = { ...READ, revision: true };
 const ENTRY: Known<EntryOptions> = { stamps: true, owner: true, timeLeft: true, onInvalid: true };
 const GET: Known<GetOptions> = { ...PAST, ...ENTRY };
 const WRITE: Known<WriteOptions> = { ...CALL, deadlineMs: true };
 const DELETE: Known<DeleteOptions> = { ...WRITE, ifRevision: true };
-export const EXPIRY: Known<ExpiryOptions> = { lease: true, ttl: true, keepTtl: true };
+const EXPIRY: Known<ExpiryOptions> = { lease: true, ttl: true, keepTtl: true };
 const PUT: Known<PutOptions> = { ...DELETE, ifAbsent: true, ...EXPIRY };
 const UPDATE: Known<UpdateOptions> = { ...CALL, ...EXPIRY };
 const CAS: Known<CasOptions<unknown>> = { ...WRITE, expect: true, value: true, ...EXPIRY };
-const COUNT: Known<CountOptions> = { ...PAST, prefix: true, from: true, to: true };
+const COUNT: Known<CountOptions> = { ...PAST, ...BOUNDS };
 const RANGE = { ...COUNT, limit: true, reverse: true, keysOnly: true, ...ENTRY } as const;
 const LIST: Known<ListOptions> = { ...GET, prefix: true, delimiter: true, limit: true, keysOnly: true };
-const CACHE: Known<CacheOptions> = {
-  ...CALL,
-  prefix: true,
-  from: true,
-  to: true,
-  ...ENTRY,
-  maxBytes: true,
-};
+const CACHE: Known<CacheOptions> = { ...CALL, ...BOUNDS, ...ENTRY, maxBytes: true };
 const PAGE: Known<PageOptions> = { ...RANGE, continuation: true };
 const SCAN: Known<ScanOptions> = { ...RANGE, pageSize: true };
 const HISTORY: Known<HistoryOptions> = {
@@ -67,9 +56,7 @@ const LOCK: Known<LockOptions> = { signal: true, lease: true, onQuorum: true };
 
 const WATCH: Known<WatchOptions> = {
   key: true,
-  prefix: true,
-  from: true,
-  to: true,
+  ...BOUNDS,
   fromRevision: true,
   puts: true,
   deletes: true,
@@ -85,9 +72,7 @@ const WATCH: Known<WatchOptions> = {
 const RECEIPT: Known<ReceiptOptions> = {
   ...CALL,
   key: true,
-  prefix: true,
-  from: true,
-  to: true,
+  ...BOUNDS,
   ranges: true,
   revision: true,
   changesAfter: true,
@@ -102,6 +87,8 @@ const ADD_CLIENT: Known<AddClientOptions> = {
   write: true,
   expiresMs: true,
 };
+
+const OP_PAGE: Known<PageOperationOptions> = { ...BOUNDS, limit: true, reverse: true, keysOnly: true, revision: true };
 
 const OPTIONS = {
   put: PUT,
@@ -139,37 +126,31 @@ const OPTIONS = {
   cancelOffer: WRITE,
   addClient: ADD_CLIENT,
   revokeClient: WRITE,
+  level: READ,
+  compare: BOUNDS,
+  "op.put": EXPIRY,
+  "op.get": { revision: true },
+  "op.page": { ...OP_PAGE, continuation: true },
+  "op.count": { ...BOUNDS, revision: true },
 } as const;
 
 export function checkCall(method: keyof typeof OPTIONS, options: object): void {
   checkOptions<object>(method, options, OPTIONS[method]);
 }
 
-const WARNED_MAX = 100;
-const warned = new Set<string>();
+/** The fields of each operation. Programs also build operations themselves, or add to those of `op`. */
+const FIELDS = {
+  put: { type: true, key: true, value: true, ...EXPIRY },
+  get: { type: true, key: true, revision: true },
+  delete: { type: true, key: true },
+  page: { type: true, ...OPTIONS["op.page"] },
+  count: { type: true, ...OPTIONS["op.count"] },
+  deleteRange: { type: true, ...BOUNDS },
+  txn: { type: true, conditions: true, success: true, failure: true },
+} as const;
 
-export function checkOptions<O extends object>(call: string, options: O, known: Known<O>): void {
-  for (const name in options) if (!Object.hasOwn(known, name)) warn(call, name, Object.keys(known));
-}
-
-function warn(call: string, name: string, known: readonly string[]): void {
-  const place = `${call}.${name}`;
-  if (warned.has(place) || warned.size >= WARNED_MAX) return;
-  warned.add(place);
-  const meant = known.find((other) => resembles(other, name));
-  const advice = meant ? `did you mean ${meant}?` : `it has ${known.join(", ")}`;
-  emitWarning(`${call}() has no option ${JSON.stringify(name)}, and ignores it; ${advice}`);
-}
-
-const letters = (name: string): string => name.toLowerCase().replace(/[^a-z]/g, "");
-
-/** Whether the names differ only in case and punctuation, or in one letter. */
-function resembles(known: string, name: string): boolean {
-  const [a, b] = [letters(known), letters(name)];
-  if (a === b) return true;
-  const [long, short] = a.length >= b.length ? [a, b] : [b, a];
-  let at = 0;
-  while (at < short.length && long[at] === short[at]) at++;
-  const rest = long.slice(at + 1);
-  return rest === short.slice(long.length === short.length ? at + 1 : at);
+export function checkOperation(operation: Operation<unknown>): void {
+  // An invalid operation is refused instead.
+  if (Object.hasOwn(FIELDS, operation.type) && !(operation.type === "deleteRange" && boundsFault(operation)))
+    checkOptions<object>(`op.${operation.type}`, operation, FIELDS[operation.type]);
 }

@@ -37,6 +37,7 @@ import type {
   Written,
 } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
+import { checkSurplus } from "../base/options.ts";
 import { deletedOf, writtenOf } from "../base/results.ts";
 import { getEntry, getMany, historyStateOf, levelOf, oldestOf, versionsOf } from "../commands/history.ts";
 import { countKeys, deletePrefix, readPage, readRange } from "../commands/ranges.ts";
@@ -194,6 +195,7 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
   /**
    * Deletes all keys with a prefix; an empty prefix matches all keys. Up to 32,768 keys are deleted at one revision (below level 4:
    * 10,000). If there are more keys, they are deleted in several steps, and other clients can see the intermediate states.
+   * A prefix that is undefined gets INVALID_ARGUMENT.
    * @throws the errors of `put`, except CONFLICT. After an error some of the keys may be deleted, and it is safe to call this method again.
    * @example
    * ```ts
@@ -215,6 +217,8 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   cas(key: Key, options: CasOptions<T>): Promise<Swap> {
+    // biome-ignore lint/complexity/noArguments: a parameter would change the public signature.
+    checkSurplus("cas", arguments[2], "put all options into the object with expect and value");
     checkCall("cas", options);
     return cas(this.#parts, key, options);
   }
@@ -319,6 +323,8 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
    * ```
    */
   txn(): Txn<T> {
+    // biome-ignore lint/complexity/noArguments: a parameter would change the public signature.
+    checkSurplus("txn", arguments[0], "pass conditions to if(), operations to do() and options to commit()");
     return new Txn(this.#parts, { conditions: [], success: [], failure: [] });
   }
 
@@ -572,6 +578,7 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
    * @throws the errors of `page`
    */
   level(options: ReadOptions = {}): Promise<number> {
+    checkCall("level", options);
     return levelOf(this.#parts.commands, options);
   }
 

@@ -2,6 +2,8 @@
 
 import type { Bounds, ExpiryOptions, Key } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
+import { checkSurplus, USE_COMPARE } from "../base/options.ts";
+import { deleteRangeOperation } from "../commands/deletion-bounds.ts";
 import type {
   Condition,
   CountOperation,
@@ -13,7 +15,7 @@ import type {
   PutOperation,
   Relation,
 } from "../commands/txn-types.ts";
-import { checkOptions, EXPIRY } from "./kv-options.ts";
+import { checkCall } from "./kv-options.ts";
 
 /** The object that `compare` returns. Each method creates a condition on the key or range. */
 export interface Comparable {
@@ -77,7 +79,11 @@ export interface Operations {
   page<const O extends PageOperationOptions>(options: O): PageOperation & O;
   /** Counts the keys of a range. The result is `Counted`. */
   count(options: Bounds & { readonly revision?: bigint | undefined }): CountOperation;
-  /** Deletes all keys of a range, at most 32,768 (below level 4: 10,000). The result is `DeletedRange`. */
+  /**
+   * Deletes all keys of a range, at most 32,768 (below level 4: 10,000). The result is `DeletedRange`. If all bounds are undefined, it
+   * deletes every key and warns; `{ prefix: "" }` does so without a warning. Any argument other than bounds fails the transaction with
+   * INVALID_ARGUMENT.
+   */
   deleteRange(bounds: Bounds): DeleteRangeOperation;
 }
 
@@ -90,14 +96,28 @@ export interface Operations {
  */
 export const op: Operations = {
   put: (key, value, options = {}) => {
+    checkCall("op.put", options);
     const { lease, ttl, keepTtl } = options;
-    // After a misspelling, the key would become permanent without notice.
-    for (const name in options) if (/ttl/i.test(name)) checkOptions<object>("op.put", { [name]: true }, EXPIRY);
     return { type: "put", key, value, lease, ttl, keepTtl };
   },
-  get: (key, { revision } = {}) => ({ type: "get", key, revision }),
-  delete: (key) => ({ type: "delete", key }),
-  page: (options) => ({ ...options, type: "page" }),
-  count: (options) => ({ ...options, type: "count" }),
-  deleteRange: (bounds) => ({ ...bounds, type: "deleteRange" }),
+  get: (key, options = {}) => {
+    checkCall("op.get", options);
+    return { type: "get", key, revision: options.revision };
+  },
+  delete: (key, surplus?: unknown) => {
+    checkSurplus("op.delete", surplus, USE_COMPARE);
+    return { type: "delete", key };
+  },
+  page: (options) => {
+    checkCall("op.page", options);
+    return { ...options, type: "page" };
+  },
+  count: (options) => {
+    checkCall("op.count", options);
+    return { ...options, type: "count" };
+  },
+  deleteRange: (bounds, surplus?: unknown) => {
+    checkSurplus("op.deleteRange", surplus, "it takes one object with prefix, or from and to");
+    return deleteRangeOperation(bounds);
+  },
 };

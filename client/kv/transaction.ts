@@ -3,7 +3,7 @@
  * "Transactions").
  */
 
-import { EMPTY, isBytes } from "../../protocol/base/bytes.ts";
+import { EMPTY, isBytes, sameBytes } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { TXN_DEPTH_MAX, TXN_LIST_MAX, TXN_PARTS_MAX } from "../../protocol/base/limits.ts";
 import { isRead, type StoreOperation } from "../../protocol/store/operations.ts";
@@ -17,21 +17,15 @@ import {
 } from "../../protocol/store/store-commands.ts";
 import { keyOf, leaseIdOf, numberOf, readRevisionOf, valueBytes } from "../base/arguments.ts";
 import type { WriteOptions } from "../base/kv-types.ts";
+import { warnOnce } from "../base/options.ts";
 import { deletedOf, refusal, unexpected, writtenOf } from "../base/results.ts";
+import { deleteRangeCommand } from "../commands/deletion-bounds.ts";
 import { entryAtOf, getAtCommand } from "../commands/history.ts";
-import {
-  countCommand,
-  countedOf,
-  decodedPage,
-  deletedRangeOf,
-  deleteRangeCommand,
-  pageCommand,
-  wirePageOf,
-} from "../commands/ranges.ts";
+import { countCommand, countedOf, decodedPage, deletedRangeOf, pageCommand, wirePageOf } from "../commands/ranges.ts";
 import { foundOf, type Scope, type WireRange } from "../commands/scope.ts";
 import type { Condition, NestedTxn, Operation, TxnResult } from "../commands/txn-types.ts";
 import { type Draft, noLease, putOperation, putResultOf, withOwnBytes } from "../leases/expiring-writes.ts";
-import { checkCall } from "./kv-options.ts";
+import { checkCall, checkOperation } from "./kv-options.ts";
 import type { KvParts } from "./kv-parts.ts";
 
 /**
@@ -76,6 +70,7 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
    * ```
    */
   do<const O extends readonly Operation<T>[]>(...operations: O): Txn<T, [...S, ...O], F> {
+    this.#checkNested("do", operations);
     return this.#with({ ...this.#content, success: [...this.success, ...operations] });
   }
 
@@ -87,6 +82,7 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
    * ```
    */
   else<const O extends readonly Operation<T>[]>(...operations: O): Txn<T, S, [...F, ...O]> {
+    this.#checkNested("else", operations);
     return this.#with({ ...this.#content, failure: [...this.failure, ...operations] });
   }
 
@@ -113,6 +109,13 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
     const decode = (result: StoreResult) => resultOf(scope, this, result) as TxnResult<T, S, F>;
     if (found.writes) return expiring.write(options, { ttls: [...found.ttls], command: draft }, decode);
     return commands.read({ ...options, consistency: "linearizable" }, () => draft(noLease), decode);
+  }
+
+  #checkNested(call: string, operations: readonly Operation<T>[]): void {
+    for (const each of operations) {
+      if (each instanceof Txn && #parts in each && !sameBytes(each.#parts.scope.prefix, this.#parts.scope.prefix))
+        warnOnce(call, "ignores the namespace of a nested transaction, and uses that of the outer one");
+    }
   }
 
   get #content() {
@@ -163,6 +166,7 @@ interface Findings {
 }
 
 function draftOf<T>(scope: Scope<T>, operation: Operation<T>, found: Findings): Draft {
+  checkOperation(operation);
   if (operation.type === "put") {
     const { key, value, lease, ttl, keepTtl } = operation;
     const put = withOwnBytes(scope.put(key, value, { lease, ttl, keepTtl }));
@@ -227,7 +231,10 @@ export function comparisonOf<T>(scope: Scope<T>, condition: Condition<T>): Compa
 
 /** A single key becomes a range that holds only that key. */
 function rangeOf<T>(scope: Scope<T>, { of, whole }: Condition<T>): WireRange {
-  if (typeof of !== "string" && !isBytes(of)) return scope.range(of);
+  if (typeof of !== "string" && !isBytes(of)) {
+    checkCall("compare", of);
+    return scope.range(of);
+  }
   const from = whole ? keyOf(of) : scope.key(of);
   return { from, to: new Uint8Array([...from, 0]) };
 }

@@ -1,4 +1,5 @@
 /** `ServiceProxy` sends opaque commands to a replicated service (docs/guides/own-service.md). `Kv` is built on it. */
+
 import { hex } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { REPLY_STATUSES, type ReplyStatus } from "../../protocol/gateway/client-frames.ts";
@@ -7,6 +8,7 @@ import { decodeResults } from "../../protocol/store/commands.ts";
 import { deadlineOf, timeoutOf } from "../base/arguments.ts";
 import type { RequestId } from "../base/errors.ts";
 import type { CallOptions, Consistency, WriteOptions } from "../base/kv-types.ts";
+import { CALL, checkOptions } from "../base/options.ts";
 import type { QuorumListener, QuorumNews } from "../base/quorum-news.ts";
 import { unexpected } from "../base/results.ts";
 import type { ReplicaState } from "../connections/replicas.ts";
@@ -135,6 +137,7 @@ export class ServiceProxy implements AsyncDisposable {
    * @throws QuorateError REQUEST_TOO_LARGE, BUSY, DEADLINE, STORAGE_FULL, REFUSED, TIMEOUT, QUORUM_UNAVAILABLE (the command was not sent)
    */
   invokeOrdered(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
+    checkInvocation("invokeOrdered", options, ORDERED);
     return this.#submit(command, () => this.#ordered(options, { everybody: true }));
   }
 
@@ -144,6 +147,7 @@ export class ServiceProxy implements AsyncDisposable {
    * @throws the errors of `invokeOrdered`
    */
   invokeOrderedHashed(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
+    checkInvocation("invokeOrderedHashed", options, ORDERED);
     return this.#submit(command, () => this.#ordered(options, { everybody: false }));
   }
 
@@ -155,6 +159,7 @@ export class ServiceProxy implements AsyncDisposable {
    * CLOSED
    */
   invokeUnordered(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
+    checkInvocation("invokeUnordered", options, UNORDERED);
     return this.#submit(command, () => this.#unordered(options, { everybody: true }));
   }
 
@@ -163,6 +168,7 @@ export class ServiceProxy implements AsyncDisposable {
    * @throws the errors of `invokeUnordered`
    */
   invokeUnorderedHashed(command: Uint8Array, options: UnorderedOptions = {}): Promise<Uint8Array> {
+    checkInvocation("invokeUnorderedHashed", options, UNORDERED);
     return this.#submit(command, () => this.#unordered(options, { everybody: false }));
   }
 
@@ -171,6 +177,7 @@ export class ServiceProxy implements AsyncDisposable {
    * command.
    */
   invokeOrderedAsync(command: Uint8Array, options: OrderedOptions & { hashed?: boolean } = {}): OrderedInvocation {
+    checkInvocation("invokeOrderedAsync", options, { ...ORDERED, hashed: true });
     const everybody = options.hashed !== true;
     const invocation = this.#invocation(options, async (signal) =>
       this.#session.submit(command, this.#ordered({ ...options, signal }, { everybody })),
@@ -183,6 +190,7 @@ export class ServiceProxy implements AsyncDisposable {
    * command.
    */
   invokeUnorderedAsync(command: Uint8Array, options: UnorderedOptions & { hashed?: boolean } = {}): Invocation {
+    checkInvocation("invokeUnorderedAsync", options, { ...UNORDERED, hashed: true });
     const everybody = options.hashed !== true;
     return this.#invocation(options, (signal) =>
       this.#submit(command, () => this.#unordered({ ...options, signal }, { everybody })),
@@ -195,6 +203,7 @@ export class ServiceProxy implements AsyncDisposable {
    * @throws QuorateError INVALID_ARGUMENT; TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED: retry
    */
   async outcome(requestId: RequestId, options: CallOptions = {}): Promise<ServiceOutcome> {
+    checkOptions("outcome", options, CALL);
     const { session, sequence, index = 0 } = requestId;
     if (!Number.isSafeInteger(session) || session < 1 || !Number.isSafeInteger(sequence) || sequence < 1) {
       throw new QuorateError(
@@ -319,4 +328,13 @@ export class ServiceProxy implements AsyncDisposable {
       throw error;
     }
   }
+}
+
+const ORDERED = { ...CALL, onReply: true, deadlineMs: true };
+const UNORDERED = { ...CALL, onReply: true, consistency: true, ordered: true, immutable: true };
+
+/** Skips the commands of `Kv`, which have an internal option: their callers' options are already checked. */
+function checkInvocation(call: string, options: InvokeOptions, known: object): void {
+  const isOwn = typeof options === "object" && options !== null && ("tally" in options || "crowdedOut" in options);
+  if (!isOwn) checkOptions<object>(call, options, known);
 }

@@ -1,0 +1,306 @@
+/** A wrong argument never widens a write, and a call warns of what it ignores. */
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { Administration } from "../../../../client/admin/administration.ts";
+import { Governance } from "../../../../client/governance/governance.ts";
+import { checkChange } from "../../../../client/governance/governance-options.ts";
+import { jointStep } from "../../../../client/governance/joint-steps.ts";
+import { compare, type Kv, op } from "../../../../client/index.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { crypto } from "../fake-replicas.ts";
+import { awaitResult, outcomeOf } from "../fixture.ts";
+import { connectedToService } from "../real-store.ts";
+
+let warnings: string[] = [];
+beforeEach(() => {
+  warnings = [];
+  vi.spyOn(process, "emitWarning").mockImplementation((text) => void warnings.push(String(text)));
+});
+afterEach(() => vi.restoreAllMocks());
+
+const KEYS = ["a", "in/cache/1", "in/users/1", "z"];
+const LEASE = "0000000000000001";
+const CLIENT = "0".repeat(64);
+
+async function filled() {
+  const { clock, cluster, kv } = await connectedToService(() => LEVEL_NEWEST);
+  // The fake watches cannot decode the queries of a receipt.
+  cluster.onUnordered = () => false;
+  const fill = () => awaitResult(clock, Promise.all(KEYS.map((key) => kv.put(key, "x"))), 100);
+  await fill();
+  /** The code of the call's error, or "ok". An iterator is read once. */
+  const run = async (call: () => unknown): Promise<string> => {
+    const running = (async () => {
+      const result = call() as AsyncGenerator | undefined;
+      return result?.next ? result.next() : result;
+    })();
+    running.catch(() => undefined);
+    await vi.dynamicImportSettled();
+    const outcome = await outcomeOf(clock, running, 200);
+    return "error" in outcome ? ((outcome.error as { code?: string }).code ?? (outcome.error as Error).name) : "ok";
+  };
+  const left = async () =>
+    (await awaitResult(clock, kv.page(), 100)).entries.map(({ key }) => key).filter((key) => KEYS.includes(key));
+  return { clock, cluster, kv, fill, run, left };
+}
+
+type Method = (...given: unknown[]) => unknown;
+const methodOf = (owner: object, name: string): Method => (Reflect.get(owner, name) as Method).bind(owner);
+
+const CALL = "signal timeoutMs";
+const WRITE = `${CALL} deadlineMs`;
+const READ = `${CALL} consistency ordered`;
+const EXPIRY = "lease ttl keepTtl";
+const BOUNDS = "prefix from to";
+const ENTRY = "stamps owner timeLeft onInvalid";
+const RANGE = `${READ} revision ${BOUNDS} ${ENTRY} limit reverse keysOnly`;
+const WATCH = `signal key ${BOUNDS} fromRevision puts deletes keysOnly stamps onInvalid previous progress onQuorum`;
+const LOCK = "signal lease onQuorum";
+
+/** For each method: valid arguments before its options, and its options. No valid call deletes one of `KEYS`. */
+const METHODS: Record<string, readonly [readonly unknown[], string]> = {
+  put: [["k", "v"], `${WRITE} ${EXPIRY} ifRevision ifAbsent`],
+  get: [["k"], `${READ} revision ${ENTRY}`],
+  getMany: [[["k"]], `${READ} revision ${ENTRY}`],
+  delete: [["k"], `${WRITE} ifRevision`],
+  deletePrefix: [["k"], WRITE],
+  cas: [["k"], `${WRITE} ${EXPIRY} expect value`],
+  update: [["k", () => "v"], `${CALL} ${EXPIRY}`],
+  page: [[], `${RANGE} continuation`],
+  range: [[], `${RANGE} pageSize`],
+  count: [[], `${READ} revision ${BOUNDS}`],
+  history: [["k"], `${READ} limit before keysOnly stamps onInvalid`],
+  lease: [[60], WRITE],
+  leases: [[], READ],
+  renewLease: [[LEASE], CALL],
+  revokeLease: [[LEASE], `${WRITE} owner`],
+  lock: [["k"], LOCK],
+  tryLock: [["k"], LOCK],
+  elect: [["k", "v"], LOCK],
+  leader: [["k"], READ],
+  compact: [[1n], WRITE],
+  raiseRevision: [[1n], WRITE],
+  historyState: [[], READ],
+  now: [[], CALL],
+  level: [[], READ],
+  outcome: [[{ session: 1, sequence: 1 }], CALL],
+  watch: [[], WATCH],
+  watchRevisions: [[], WATCH],
+  list: [[], `${READ} revision ${ENTRY} prefix delimiter limit keysOnly`],
+  cache: [[], `${CALL} ${BOUNDS} ${ENTRY} maxBytes`],
+  receipt: [[], `${CALL} key ${BOUNDS} ranges revision changesAfter graceMs`],
+  whoami: [[], CALL],
+  rules: [[], READ],
+  offer: [["k", "bob"], WRITE],
+  cancelOffer: [["k"], WRITE],
+  addClient: [[], `${WRITE} identity name read write expiresMs`],
+  revokeClient: [[CLIENT], WRITE],
+  commit: [[], WRITE],
+  "op.put": [["k", "v"], EXPIRY],
+  "op.get": [["k"], "revision"],
+  "op.page": [[], `${BOUNDS} limit reverse keysOnly revision continuation`],
+  "op.count": [[], `${BOUNDS} revision`],
+  compare: [[], BOUNDS],
+};
+const WITHOUT_OPTIONS = ["constructor", "withCodec", "namespace", "clientId", "view", "replicas", "txn", "close"];
+const ALL_OPTIONS = [...new Set(Object.values(METHODS).flatMap(([, options]) => options.split(" ")))];
+
+function callOf(kv: Kv<string>, name: string): Method {
+  if (name === "commit") return methodOf(kv.txn().do(op.put("k", "v")), name);
+  if (name === "compare")
+    return (of) =>
+      kv
+        .txn()
+        .if(compare(of as never).exists())
+        .commit();
+  if (!name.startsWith("op.")) return methodOf(kv, name);
+  return (...given) =>
+    kv
+      .txn()
+      .do(methodOf(op, name.slice(3))(...given) as never)
+      .commit();
+}
+
+test("the table has every method of Kv", async () => {
+  const names: string[] = [];
+  for (let of = Object.getPrototypeOf((await filled()).kv); of !== Object.prototype; of = Object.getPrototypeOf(of))
+    names.push(...Object.getOwnPropertyNames(of));
+  expect(names.filter((name) => !(name in METHODS) && !WITHOUT_OPTIONS.includes(name))).toEqual([]);
+});
+
+test.each(Object.entries(METHODS))(
+  "%s refuses wrong arguments, warns of wrong options and those of its siblings, and deletes nothing",
+  async (name, [valid, own]) => {
+    const { kv, run, left } = await filled();
+    const call = callOf(kv, name);
+    const signal = AbortSignal.abort();
+    const stopped = own.includes("signal") ? { signal } : {};
+    await run(() =>
+      call(...valid, { ...Object.fromEntries(ALL_OPTIONS.map((option) => [option, undefined])), ...stopped }),
+    );
+    const foreign = ALL_OPTIONS.filter((option) => !own.split(" ").includes(option));
+    expect(warnings.map((text) => text.split(",")[0])).toEqual(
+      foreign.map((option) => `${name}() has no option "${option}"`),
+    );
+    for (const at of valid.keys()) {
+      for (const wrong of [undefined, null, true]) {
+        const given = valid.map((each, index) => (index === at ? wrong : each));
+        expect(await run(() => call(...given, {})), `argument ${at} is ${wrong}`).not.toBe("ok");
+      }
+    }
+    // A watch or lock that is not aborted waits until the connection is closed.
+    const start = (options: unknown) => void (async () => call(...valid, options))().catch(() => undefined);
+    for (const [wrong, kind] of [
+      [7n, "bigint"],
+      [60, "number"],
+      [["k"], "Array"],
+      [Promise.resolve({}), "Promise"],
+    ]) {
+      warnings = [];
+      start(wrong);
+      expect(warnings[0]).toBe(`${name}() expects an object, not a value of type ${kind}`);
+    }
+    for (const missing of [undefined, null]) start(missing);
+    expect(await left()).toEqual(KEYS);
+    await run(() => kv.close());
+  },
+);
+
+describe("deleting a range", () => {
+  const ways: Record<string, (kv: Kv<string>, operation: never) => unknown> = {
+    do: (kv, operation) => kv.txn().do(operation).commit(),
+    else: (kv, operation) => kv.txn().if(compare("k").exists()).else(operation).commit(),
+    nested: (kv, operation) => kv.txn().do(kv.txn().do(operation)).commit(),
+    namespace: (kv, operation) => kv.namespace("in/").txn().do(operation).commit(),
+    joint: (_, operation) => jointStep({ type: "write", do: [operation] }),
+  };
+  const NO_BOUNDS = [
+    ...[undefined, null, "cache/", "", 7, true, () => "cache/", [], ["a", "b"], new Uint8Array(0), Uint8Array.of(1)],
+    ...[
+      Promise.resolve({ prefix: "a" }),
+      new Map([["prefix", "a"]]),
+      /cache/,
+      { key: "a" },
+      { Prefix: "a" },
+      { type: "a" },
+    ],
+    ...[{ prefix: null }, { from: null }, { from: null, to: "b" }, { to: null }, { prefix: 7 }],
+  ];
+
+  test.each(Object.entries(ways))("in %s refuses anything but bounds", async (_, send) => {
+    const { kv, run, left } = await filled();
+    const own = [{ key: "a" }, { from: null }].map((fields) => ({ type: "deleteRange", ...fields }));
+    for (const [at, operation] of [...NO_BOUNDS.map((bounds) => op.deleteRange(bounds as never)), ...own].entries())
+      expect(await run(() => send(kv, operation as never)), `case ${at}`).toBe("INVALID_ARGUMENT");
+    expect(await left()).toEqual(KEYS);
+    expect(warnings).toEqual([]);
+  });
+
+  test("by deletePrefix refuses anything but a key", async () => {
+    const { kv, run, left } = await filled();
+    for (const store of [kv, kv.namespace("in/")]) {
+      for (const prefix of [undefined, null, 7, [], {}, { prefix: "a" }])
+        expect(await run(() => store.deletePrefix(prefix as never))).toBe("INVALID_ARGUMENT");
+    }
+    expect(await left()).toEqual(KEYS);
+  });
+
+  test.each(Object.entries(ways))("in %s warns each time that all bounds are undefined", async (way, send) => {
+    const { kv, run, left, fill } = await filled();
+    for (const bounds of [{}, { prefix: undefined }, { from: undefined, to: undefined }, { prefix: "" }]) {
+      await fill();
+      warnings = [];
+      expect(await run(() => send(kv, op.deleteRange(bounds) as never))).toBe("ok");
+      expect(warnings).toEqual(
+        bounds.prefix === "" ? [] : [expect.stringContaining("op.deleteRange() deletes every key")],
+      );
+      expect(await left()).toEqual({ joint: KEYS, namespace: ["a", "z"] }[way] ?? []);
+    }
+  });
+
+  class Cached {
+    get prefix(): string {
+      return "in/cache/";
+    }
+  }
+
+  test.each([
+    ["an open end", { from: "in/u", to: undefined }, ["a", "in/cache/1"], []],
+    ["an inherited bound", new Cached(), ["a", "in/users/1", "z"], []],
+    ["an unknown field", { prefix: "in/", limit: 1 }, ["a", "z"], [expect.stringContaining('has no option "limit"')]],
+  ])("with %s deletes what the bounds select", async (_, bounds, kept, warned) => {
+    const { kv, run, left } = await filled();
+    await run(() => kv.txn().do(op.deleteRange(bounds)).commit());
+    expect([await left(), warnings]).toEqual([kept, warned]);
+  });
+});
+
+test.each<[string, (kv: Kv<string>) => unknown]>([
+  ["op.delete() ignores its extra argument", () => methodOf(op, "delete")("k", { ifRevision: 1n })],
+  ["op.deleteRange() ignores its extra argument", () => methodOf(op, "deleteRange")({ from: "a" }, { to: "b" })],
+  ["txn() ignores its extra argument", (kv) => methodOf(kv, "txn")(compare("k").missing())],
+  ["cas() ignores its extra argument", (kv) => methodOf(kv, "cas")("k", { expect: 0n, value: "v" }, { ttl: 60 })],
+  [
+    'op.delete() has no option "ifRevision", and ignores it; in a transaction, pass conditions to if()',
+    (kv) =>
+      kv
+        .txn()
+        .do({ ...op.delete("k"), ifRevision: 1n })
+        .commit(),
+  ],
+  [
+    'op.put() has no option "ifNew"',
+    () => jointStep({ type: "write", do: [{ ...op.put("k", "v"), ifNew: true } as never] }),
+  ],
+  ["do() ignores the namespace of a nested transaction", (kv) => kv.txn().do(kv.namespace("in/").txn())],
+  ["else() ignores the namespace of a nested transaction", (kv) => kv.namespace("in/").txn().else(kv.txn())],
+  ['propose() has no option "conditions"', () => checkChange({ type: "write", do: [], conditions: [] } as never)],
+  ["propose() deletes the quota", () => checkChange({ type: "quota", party: "bob" } as never)],
+  [
+    'invokeOrdered() has no option "deadline"',
+    (kv) => kv.service.invokeOrdered(Uint8Array.of(0), { deadline: 1 } as never),
+  ],
+])("a call warns once: %s", async (text, call) => {
+  const { kv, run } = await filled();
+  for (let time = 0; time < 2; time++) await run(() => call(kv));
+  expect(warnings).toEqual([expect.stringContaining(text)]);
+});
+
+test("operations can be passed to map without a warning", () => {
+  expect(["a"].map(op.delete)).toEqual([{ type: "delete", key: "a" }]);
+  expect([{ prefix: "a" }].map(op.deleteRange)).toEqual([{ type: "deleteRange", prefix: "a" }]);
+  expect(warnings).toEqual([]);
+});
+
+test("the methods of administrators warn of options that they ignore, and of a missing flag", async () => {
+  const { clock, cluster, run } = await filled();
+  const { administrators } = cluster.world;
+  const options = { cluster: cluster.file, crypto, clock, transport: cluster };
+  const administration = await awaitResult(clock, Administration.open({ ...options, administrators }));
+  const governance = await awaitResult(clock, Governance.open({ ...options, identity: newIdentity(crypto) }));
+  const ignored = { expires: 1, signal: AbortSignal.abort() };
+  const methods = [
+    [
+      administration,
+      {
+        grant: 0,
+        list: 0,
+        revoke: 1,
+        upgrade: 1,
+        limitClients: 1,
+        limitHistory: 1,
+        requireEncryption: 1,
+        moveLeader: 1,
+        name: 2,
+      },
+    ],
+    [governance, { log: 0, names: 0, clients: 0, propose: 1, approve: 1, reject: 1, finish: 1, export: 1, import: 1 }],
+  ] as const;
+  for (const [owner, positions] of methods) {
+    for (const [name, position] of Object.entries(positions)) {
+      await run(() => methodOf(owner, name)(...Array(position).fill(undefined), ignored));
+      expect(warnings).toContainEqual(expect.stringContaining(`${name}() has no option "expires"`));
+    }
+  }
+  expect(warnings).toContain("requireEncryption() expects true or false, and takes undefined as false");
+});
