@@ -3,8 +3,10 @@
 const [QUOTE, BACKSLASH, OPEN_OBJECT, CLOSE_OBJECT, OPEN_LIST, CLOSE_LIST] = Buffer.from('"\\{}[]');
 
 export class JsonObjects {
-  /** The text outside the objects, with each object replaced by 0. Syntax is not checked: parse each object, and finally this text. */
+  /** The text outside the objects, with each object replaced by 0. Syntax is not checked: parse each object, and this text. */
   around = "";
+  /** `around` moves here whenever the list or object that encloses the objects ends. Remove what you have read. */
+  readonly documents: string[] = [];
   readonly #depth: number;
   #open = 0;
   #inText = false;
@@ -36,12 +38,18 @@ export class JsonObjects {
         this.#keep(piece.subarray(from, at));
         this.#pieces = [];
         from = at;
-      } else if ((byte === CLOSE_OBJECT || byte === CLOSE_LIST) && --this.#open === this.#depth && this.#pieces) {
-        objects.push(Buffer.concat([...this.#pieces, piece.subarray(from, at + 1)]));
-        this.around += "0";
-        this.#pieces = null;
-        this.#bytes = 0;
-        from = at + 1;
+      } else if (byte === CLOSE_OBJECT || byte === CLOSE_LIST) {
+        if (--this.#open === this.#depth && this.#pieces) {
+          objects.push(Buffer.concat([...this.#pieces, piece.subarray(from, at + 1)]));
+          this.around += "0";
+          this.#pieces = null;
+          this.#bytes = 0;
+          from = at + 1;
+        } else if (this.#open === 0 && this.#depth > 0) {
+          this.documents.push(this.around + Buffer.from(piece.subarray(from, at + 1)).toString());
+          this.around = "";
+          from = at + 1;
+        }
       }
     }
     this.#keep(piece.subarray(from));

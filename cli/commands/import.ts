@@ -17,6 +17,7 @@ import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globa
 import { recordLine } from "../input/jsonl.ts";
 import { base64Option } from "../input/keys.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
+import { parseTtl } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
 import { progressOn } from "../terminal/progress.ts";
@@ -42,7 +43,7 @@ type Copy = (kv: BytesKv, arrival: Arrival) => Promise<Imported>;
 
 export function importCommand(io: Io): Command {
   const leased =
-    "how to import keys that have a lease: copy the lease (default with --from-etcd), skip them (default for files), make them permanent, or give them the TTL of --ttl";
+    "how to import keys that have a lease: copy the lease (default with --from-etcd), skip them (default for files), make them permanent, or import them and give every key, permanent ones too, the TTL of --ttl";
   return new Command("import")
     .description("import keys from a file or from a running etcd cluster")
     .argument(
@@ -60,6 +61,11 @@ export function importCommand(io: Io): Command {
     .option("--etcd-key <file>", "private key for the client certificate (PEM; default: ETCDCTL_KEY)")
     .option("--etcd-user <name>", "etcd user name; the password is read from ETCDCTL_PASSWORD (default: ETCDCTL_USER)")
     .addOption(new Option("--leased-keys <how>", leased).choices(LEASED_KEYS))
+    .option(
+      "--leased-ttl <time>",
+      "import keys that have a lease or TTL with this new TTL, such as 90, 10m or 12h; other keys stay permanent",
+      parseTtl,
+    )
     .addOption(ttlOption("each key of the file").conflicts("fromEtcd"))
     .addOption(keepTtlOption().conflicts("fromEtcd"))
     .option("--keep-revision", "do not raise the cluster's revision above etcd's revision")
@@ -78,7 +84,8 @@ export function importCommand(io: Io): Command {
           "To migrate from etcd, stop its writers and run: kv import --from-etcd 127.0.0.1:2379\n" +
           "Before writing etcd data, the import raises the cluster's revision above etcd's and deletes the cluster's history. A watch\n" +
           "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights and level 6. The history is kept\n" +
-          "if the input is incomplete or has no key to import, so the input is read to its end first; a pipe must fit in memory.",
+          "if the input is incomplete or has no key to import, so the input is read to its end first; a pipe must then fit in memory.\n" +
+          "Keys are written as they arrive if the cluster is new or has been raised already, and with --keep-revision.",
         json:
           '{"imported":60000,"repeated":0,"seconds":12.3,"recordsPerSecond":4878,"leftOut":0}; --from-etcd adds ' +
           '"etcdRevision":"70211","leases":2,"equal":60000; "incomplete":true if the source has keys that the import could not see',
@@ -91,23 +98,33 @@ export function importCommand(io: Io): Command {
     .action(async (file: string | undefined, options: ImportOptions, command: Command) => {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "json"]);
-      const { fromEtcd, keepRevision = false, leasedKeys = fromEtcd === undefined ? "skip" : "lease" } = options;
+      const { fromEtcd, keepRevision = false, leasedTtl, yes } = options;
       if (file !== undefined && fromEtcd !== undefined) throw usageError("specify a file or --from-etcd, not both");
-      if (leasedKeys === "ttl" && options.ttl === undefined)
-        throw usageError("--leased-keys ttl needs a file and --ttl");
+      const leasedKeys = leasedKeysOf(options);
       const copy =
         fromEtcd === undefined
           ? await fileCopy(file, options, { globals, io })
           : await etcdCopy(fromEtcd, options, { globals, io });
       const started = performance.now();
       const run = async (kv: BytesKv): Promise<Imported> => {
-        const arrival = new Arrival(kv, io, { leasedKeys, keepRevision, yes: options.yes });
+        const arrival = new Arrival(kv, io, { leasedKeys, leasedTtl, keepRevision, yes });
         const imported = await copy(kv, arrival).finally(() => arrival.tellLeftOut());
         return { ...imported, leftOut: arrival.leftOut.count, ...(arrival.incomplete ? { incomplete: true } : {}) };
       };
       const imported = await withKv(globals, io, run, { timeoutMs: IMPORT_TIMEOUT_MS });
       await writeOut(io, importText(format, { ...imported, elapsedMs: performance.now() - started }));
     });
+}
+
+/** @throws CommandExit (usage) */
+function leasedKeysOf({ leasedKeys, leasedTtl, ttl, fromEtcd }: ImportOptions): ArrivalOptions["leasedKeys"] {
+  if (leasedTtl !== undefined) {
+    if (leasedKeys === undefined || leasedKeys === "ttl") return "ttl";
+    throw usageError(`--leased-ttl cannot be used together with --leased-keys ${leasedKeys}`);
+  }
+  if (leasedKeys === "ttl" && ttl === undefined)
+    throw usageError("--leased-keys ttl needs a TTL; use --leased-ttl TIME");
+  return leasedKeys ?? (fromEtcd === undefined ? undefined : "lease");
 }
 
 /** @throws CommandExit (usage) */
@@ -123,10 +140,12 @@ async function fileCopy(
     throw usageError("--prefix and the options that begin with --etcd- need --from-etcd");
   }
   if (leasedKeys === "lease")
-    throw usageError("a file does not contain the TTLs of its leases; use --leased-keys skip, permanent or ttl");
+    throw usageError(
+      "a file does not contain the TTLs of its leases; use --leased-ttl TIME, or --leased-keys skip or permanent",
+    );
   if (leasedKeys === "permanent" && (options.ttl ?? options.keepTtl) !== undefined)
     throw usageError(
-      "--leased-keys permanent cannot be used together with --ttl or --keep-ttl; use --leased-keys ttl --ttl TIME",
+      "--leased-keys permanent cannot be used together with --ttl or --keep-ttl; to make only leased keys expire, use --leased-ttl TIME",
     );
   // A file is opened first, so that a wrong one is diagnosed even without a cluster. Stdin is read last, so that a
   // wrong cluster file is reported at once.
@@ -135,10 +154,10 @@ async function fileCopy(
   return (kv, arrival) => {
     const { expectRevision: onEtcdRevision, checkExtent: onExtent, spareHistory: onPartial, note, omit } = arrival;
     const target: ImportTarget = {
-      put: (key, value) => kv.put(key, value, expiryOf(options)),
+      put: (key, value, own) => kv.put(key, value, { ...expiryOf(options), ttl: own?.ttl ?? options.ttl }),
       outcome: (...request) => kv.outcome(...request),
     };
-    return source({ onPartial, onEtcdRevision, onExtent, note, omit }, (groups) =>
+    return source({ risksHistory: arrival.risksHistory, onPartial, onEtcdRevision, onExtent, note, omit }, (groups) =>
       importRecords(target, arrival.withoutLeases(groups), progressOn(io, { label: "imported", unit: "records" })),
     );
   };
@@ -194,7 +213,7 @@ export function exportCommand(io: Io): Command {
           "All records are read at one revision, even while clients are writing. Below level 2 (kv status shows the level), the file may\n" +
           "contain only some of the concurrent writes, so stop the writers first.\n" +
           'Output has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
-          'A key with a lease also has a "lease" field; kv import skips such keys unless you pass --leased-keys permanent or ttl.\n' +
+          'A key with a lease also has a "lease" field; kv import skips such keys unless you pass --leased-ttl TIME or --leased-keys permanent.\n' +
           'The first record also has "version":{"exportOf":PREFIX}, and the last "version":{"exportedKeys":COUNT,"keysSum":SUM}. By these marks, kv restore\n' +
           "recognizes a file that is cut short or covers another prefix. An export without keys is empty.",
         examples: [

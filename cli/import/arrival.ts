@@ -13,12 +13,15 @@ import { eraseLine } from "../terminal/progress.ts";
 import { printable } from "../terminal/text.ts";
 import type { Extent } from "./extent.ts";
 import { NamedKeys } from "./named-keys.ts";
-import type { RecordGroup } from "./records.ts";
+import type { ImportRecord, RecordGroup } from "./records.ts";
 
 export const LEASED_KEYS = ["lease", "skip", "permanent", "ttl"] as const;
 
 export interface ArrivalOptions {
-  readonly leasedKeys: (typeof LEASED_KEYS)[number];
+  /** By default, keys with a lease are skipped, and those that only show their time left are imported with a warning. */
+  readonly leasedKeys: (typeof LEASED_KEYS)[number] | undefined;
+  /** The TTL of keys that expire in the source, in seconds. Without it, "ttl" means that all keys get the one of `--ttl`. */
+  readonly leasedTtl?: number | undefined;
   readonly keepRevision: boolean;
   readonly yes?: boolean | undefined;
 }
@@ -30,6 +33,11 @@ export interface ArrivalOptions {
 const REVISION_STEP = 1_000_000_000;
 const READS_IN_FLIGHT_MAX = 64;
 
+const ALL_EXPIRE =
+  "permanent keys get the TTL of --ttl too, and will be deleted; to keep them, import again with only --leased-ttl TIME";
+const TIME_LEFT_IS_LOST =
+  "keys that expire lose their time left, and become permanent without --ttl; use --leased-ttl TIME or --leased-keys skip";
+
 const nullBelowLevel = (error: QuorateError) => (error.code === "LEVEL_TOO_LOW" ? null : Promise.reject(error));
 
 export function emptyingWarning(command: "import" | "restore", firstKey: string): string {
@@ -40,6 +48,7 @@ export const INERT_POLICY = "rules and quotas have no effect, so set them with k
 
 export class Arrival {
   readonly leasedKeys: ArrivalOptions["leasedKeys"];
+  readonly leasedTtl: number | undefined;
   readonly leftOut = new NamedKeys();
   /** True if the source has data that the import could not read. */
   incomplete = false;
@@ -49,14 +58,17 @@ export class Arrival {
   readonly #io: Io;
   readonly #yes: boolean;
   #begin: number;
-  #etcdRevision = 0;
+  /** The revision to raise the cluster to; 0 unless the source is from etcd. */
+  #wantedBegin = 0;
   #checksEmptyValues = true;
   #sawValue = false;
   #sawRecord = false;
+  #warnedOfExpiry = false;
 
-  constructor(kv: BytesKv, io: Io, { leasedKeys, keepRevision, yes = false }: ArrivalOptions) {
+  constructor(kv: BytesKv, io: Io, { leasedKeys, leasedTtl, keepRevision, yes = false }: ArrivalOptions) {
     this.#yes = yes;
     this.leasedKeys = leasedKeys;
+    this.leasedTtl = leasedTtl;
     this.#kv = kv;
     this.#io = io;
     this.#begin = keepRevision ? Number.POSITIVE_INFINITY : 0;
@@ -81,7 +93,8 @@ export class Arrival {
   };
 
   readonly expectRevision = (etcdRevision: number): void => {
-    this.#etcdRevision = Math.max(this.#etcdRevision, etcdRevision);
+    if (etcdRevision > 0)
+      this.#wantedBegin = Math.max(this.#wantedBegin, Math.ceil(etcdRevision / REVISION_STEP + 0.5) * REVISION_STEP);
   };
 
   /** Call if the source turns out to lack keys. The revision is then raised only if that deletes no history. */
@@ -91,15 +104,19 @@ export class Arrival {
     this.note(`${why}, so the cluster keeps its history, and its revision is not raised above etcd's`);
   };
 
-  async risksHistory(): Promise<boolean> {
-    if (this.#begin > 0) return false;
-    return (await this.#kv.historyState().catch(nullBelowLevel))?.revision !== 0n;
-  }
+  /** Whether the next write would delete history. It would not in a new cluster, or in one that an earlier import has raised. */
+  readonly risksHistory = async (): Promise<boolean> => {
+    if (this.#wantedBegin <= this.#begin) return false;
+    const history = await this.#kv.historyState().catch(nullBelowLevel);
+    if (history === null || history.oldest < this.#wantedBegin) return history?.revision !== 0n;
+    this.#begin = this.#wantedBegin;
+    return false;
+  };
 
   /** Call at the end of the source. @throws QuorateError */
   async finish(): Promise<void> {
-    if (!this.#sawRecord && this.#etcdRevision > 0) await this.spareHistory("there is no key to import");
-    await this.#beginAbove(this.#etcdRevision);
+    if (!this.#sawRecord) await this.spareHistory("there is no key to import");
+    await this.#raiseRevision();
   }
 
   /**
@@ -113,7 +130,7 @@ export class Arrival {
     this.#sawValue ||= empty.length < records.length;
     for (let at = 0; at < empty.length && this.#checksEmptyValues; at += READS_IN_FLIGHT_MAX)
       await this.#warnOfEmptying(empty.slice(at, at + READS_IN_FLIGHT_MAX));
-    await this.#beginAbove(this.#etcdRevision);
+    await this.#raiseRevision();
   }
 
   async #warnOfEmptying(records: readonly KeyValue[]): Promise<void> {
@@ -124,7 +141,7 @@ export class Arrival {
     if (!lost) return;
     this.#checksEmptyValues = false;
     const key = printable(lost.key.subarray(0, 100));
-    const keysOnly = this.#etcdRevision > 0 && !this.#sawValue;
+    const keysOnly = this.#wantedBegin > 0 && !this.#sawValue;
     const hint = keysOnly ? "; a file from etcdctl must be written without --keys-only" : "";
     const which = present[at] ? key : `${key}, which this client cannot read`;
     this.note(`warning: ${emptyingWarning("import", which)}${hint}`);
@@ -132,9 +149,9 @@ export class Arrival {
       await ask(this.#io, ["overwrite values with empty ones"], { question: "continue?" });
   }
 
-  async #beginAbove(etcdRevision: number): Promise<void> {
-    const begin = Math.ceil(etcdRevision / REVISION_STEP + 0.5) * REVISION_STEP;
-    if (!(etcdRevision > 0 && begin > this.#begin)) return;
+  async #raiseRevision(): Promise<void> {
+    const begin = this.#wantedBegin;
+    if (begin <= this.#begin) return;
     try {
       await this.#kv.raiseRevision(BigInt(begin));
     } catch (error) {
@@ -161,18 +178,33 @@ export class Arrival {
     return this.#hasPolicy ? records.filter((record) => !isReserved(record)) : records;
   }
 
-  /** Leaves out the records that have a lease, or drops their lease. */
+  /** Leaves out the records that expire, drops their lease, or replaces it with a TTL. */
   async *withoutLeases(groups: AsyncIterable<RecordGroup>): AsyncGenerator<RecordGroup> {
     for await (const { records, share } of groups) {
-      const kept = (await this.withoutPolicy(records)).flatMap(({ key, value, lease }) => {
-        if (lease === undefined || this.leasedKeys !== "skip") return { key, value };
-        this.leftOut.add(key);
-        return [];
-      });
+      const kept = (await this.withoutPolicy(records)).flatMap((record) => this.#withoutLease(record));
       await this.prepareFor(kept);
       yield { records: kept, share };
     }
     await this.finish();
+  }
+
+  #withoutLease({ key, value, lease, hasTimeLeft }: KeyValue): ImportRecord[] {
+    const { leasedKeys, leasedTtl } = this;
+    if (lease === undefined && !hasTimeLeft) {
+      if (leasedKeys === "ttl" && leasedTtl === undefined) this.#warnOfExpiry(key, ALL_EXPIRE);
+      return [{ key, value }];
+    }
+    if (leasedKeys === "skip" || (leasedKeys === undefined && lease !== undefined)) {
+      this.leftOut.add(key);
+      return [];
+    }
+    if (leasedKeys === undefined) this.#warnOfExpiry(key, TIME_LEFT_IS_LOST);
+    return [{ key, value, ttl: leasedTtl }];
+  }
+
+  #warnOfExpiry(key: Uint8Array, text: string): void {
+    if (!this.#warnedOfExpiry) this.note(`warning: beginning with ${printable(key.subarray(0, 100))}, ${text}`);
+    this.#warnedOfExpiry = true;
   }
 
   tellLeftOut(): void {
@@ -182,7 +214,7 @@ export class Arrival {
     const why =
       this.leasedKeys === "lease"
         ? "whose lease has ended in etcd"
-        : "with a lease; --leased-keys permanent imports such keys without their lease, and --leased-keys ttl --ttl TIME those of a file with a new TTL";
+        : "with a lease; --leased-keys permanent imports such keys without their lease, and --leased-ttl TIME with a new TTL";
     this.note(`skipped ${this.leftOut} ${why}`);
   }
 }

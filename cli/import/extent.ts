@@ -52,7 +52,9 @@ export class Extent {
   #statedSum = 0;
   #sum = 0;
   #hasChanges = false;
-  #endsBeforeStart = false;
+  /** The latest closing mark that came before its opening mark, and the totals up to it. */
+  #earlyEnd: { exportedKeys: number; keysSum: number; records: number; sum: number } | null = null;
+  #isSpliced = false;
 
   /** @throws LineError if the line has a damaged mark */
   add(fields: Fields): void {
@@ -64,17 +66,30 @@ export class Extent {
     const mark = version as Fields;
     if ("exportOf" in mark || "exportOfBase64" in mark) {
       const prefix = part(mark, "exportOf");
-      this.#prefixes.push(latin1(prefix));
       this.#sum = addSums(this.#sum, hashOf("prefix", prefix));
+      if (this.#prefixes.length < this.#ends) this.#isSpliced ||= !this.#endsReversedExport(part(fields, "key"));
+      this.#prefixes.push(latin1(prefix));
     }
     const { exportedKeys, keysSum } = mark;
     if (exportedKeys === undefined) return;
     if (!Number.isSafeInteger(exportedKeys) || (exportedKeys as number) < 1)
       throw new LineError("exportedKeys is not a positive integer");
-    this.#endsBeforeStart ||= !this.isOpen;
+    if (!this.isOpen) {
+      const totals = { records: this.#records, sum: this.#sum };
+      this.#earlyEnd = { exportedKeys: exportedKeys as number, keysSum: Number(keysSum), ...totals };
+    }
     this.#ends++;
     this.#exported += exportedKeys as number;
     this.#statedSum = addSums(this.#statedSum, Number(keysSum));
+  }
+
+  /** Whether the records from the early closing mark to this key are the exported ones, or more than those. */
+  #endsReversedExport(key: Uint8Array): boolean {
+    if (this.#earlyEnd === null) return false;
+    const { exportedKeys, keysSum, records, sum } = this.#earlyEnd;
+    return (
+      this.#records + 1 - records > exportedKeys || addSums(this.#sum, hashOf("key", key)) === addSums(sum, keysSum)
+    );
   }
 
   addRecord({ key }: KeyValue): void {
@@ -100,7 +115,7 @@ export class Extent {
     const sorted = this.#prefixes.filter((each) => this.#isEdited || overlap(each, prefix)).sort();
     if (sorted.some((each, at) => sorted[at + 1]?.startsWith(each)))
       return `the file has exports that overlap, ${MIXTURE}`;
-    const hasOthers = this.#isEdited && !this.isOpen && (this.#endsBeforeStart || this.#records > this.#exported);
+    const hasOthers = this.#isEdited && !this.isOpen && (this.#earlyEnd !== null || this.#records > this.#exported);
     return hasOthers ? `the file has other keys than those that were exported, ${MIXTURE}` : null;
   }
 
@@ -110,7 +125,7 @@ export class Extent {
     if (this.#prefixes.length < this.#ends) return "the first line of the export is missing";
     if (this.#records < this.#exported)
       return `the file has only ${this.#records} of the ${this.#exported} keys that were exported`;
-    if (this.#endsBeforeStart && this.#records > this.#exported)
+    if (this.#isSpliced && this.#records > this.#exported)
       return "the file has the end of one export and the beginning of another";
     const folders = new NamedKeys("folder");
     for (const folder of this.#folders) if (overlap(folder, prefix)) folders.add(bytesOf(folder));

@@ -40,13 +40,16 @@ export interface FileEvents {
   readonly onExtent?: (extent: Extent) => void;
   /** Called if the source is proven to have all keys of the cluster. */
   readonly onProven?: () => void;
-  /** Called before the first record, if a check has found the output of etcdctl damaged or incomplete. */
+  /** Whether importing a record now would delete the cluster's history. */
+  readonly risksHistory?: () => Promise<boolean>;
+  /** Called before such a record, if a check has found the output of etcdctl damaged or incomplete. */
   readonly onPartial?: (why: string) => Promise<void>;
 }
 
 export type Reader = (events: FileEvents) => AsyncIterable<RecordGroup>;
 
 const HEAD_BYTES = 64;
+const DAMAGED = "the file is truncated, or the JSON around its records is invalid";
 const ETCD_SNAPSHOT = { at: 16, magic: "\xed\xda\x0c\xed" };
 const ETCD_SNAPSHOT_ADVICE =
   "this is an etcd snapshot, which only etcd can read. Run: etcdutl snapshot restore FILE --data-dir restored " +
@@ -64,7 +67,8 @@ function compressionAdvice(begin: Uint8Array): string | null {
 export async function peeked({ stream, bytesTotal }: ImportFile): Promise<ImportFile & { readonly begin: Uint8Array }> {
   const pieces = stream[Symbol.asyncIterator]();
   let head = Buffer.alloc(0);
-  while (head.length < HEAD_BYTES) {
+  // A whole line of JSON is enough, so that a short record in an open pipe does not wait for the next.
+  while (head.length < HEAD_BYTES && !/^\s*[{[].*[}\]]\r?\n/s.test(fileText(head))) {
     const { done, value } = await pieces.next();
     if (done) break;
     head = Buffer.concat([head, Buffer.from(value)]);
@@ -128,7 +132,7 @@ async function* lineRecords(file: ImportFile, { note, onExtent }: FileEvents): A
   let last: LineRecord | null = null;
   const inspect = (fields: Fields): void => {
     extent.add(fields);
-    if (isListing || !("modRevision" in fields) || "type" in fields) return;
+    if (isListing || !("modRevision" in fields) || "type" in fields || "timeLeftMs" in fields) return;
     isListing = true;
     note(
       "kv range, list and get do not print leases, so all these keys become permanent unless kv import gets --ttl; kv export includes them",
@@ -172,14 +176,16 @@ function* groupOf(texts: readonly Uint8Array[], share: number | null, parse: (te
   }
 }
 
-/** Yields the records that `objects` extracts, and returns the remaining JSON, which may be several documents. */
+/** Yields the records that `objects` extracts. `onDocument` gets the remaining JSON of each document, after its records. */
 async function* objectRecords(
   file: ImportFile,
   objects: JsonObjects,
   recordOf: (fields: Fields) => KeyValue,
-): AsyncGenerator<RecordGroup, readonly unknown[]> {
+  onDocument: (document: unknown) => void,
+): AsyncGenerator<RecordGroup> {
   let number = 0;
   let bytesRead = 0;
+  let isInRecords = true;
   try {
     for await (const { chunk, read } of decodedPieces(file.stream)) {
       bytesRead += read;
@@ -188,16 +194,23 @@ async function* objectRecords(
         return checkedRecord(recordOf(parsed(text)));
       });
       if (objects.pendingBytes > LINE_BYTES_MAX) throw new LineError(`longer than ${LINE_BYTES_MAX} bytes`, true);
+      isInRecords = false;
+      for (const text of objects.documents.splice(0)) onDocument(parsedDocument(text));
+      isInRecords = true;
     }
   } catch (error) {
+    if (!isInRecords) throw error;
     throw placed(error, `record ${error instanceof LineError && error.unread ? number + 1 : number}`);
   }
+  if (objects.pendingBytes > 0 || objects.around.trim() !== "") throw new LineError(DAMAGED);
+}
+
+function parsedDocument(text: string): unknown {
   try {
-    if (objects.pendingBytes === 0) return JSON.parse(`[${objects.around.replace(/(?<=[}\]])\s*(?=[{[])/g, ",")}]`);
+    return JSON.parse(text.replace(/^\s*,/, ""));
   } catch {
-    // Fall through to a clearer error.
+    throw new LineError(DAMAGED);
   }
-  throw new LineError("the file is truncated, or the JSON around its records is invalid");
 }
 
 function parsed(text: Uint8Array): Fields {
@@ -213,7 +226,7 @@ const ETCD_FIELDS = /^(key|version|lease|(create|mod)(_r|R)evision)$/;
 async function* etcdRecords(file: ImportFile, { onEtcdRevision, note, omit }: FileEvents): AsyncGenerator<RecordGroup> {
   const objects = new JsonObjects(2);
   let [count, withValue] = [0, 0];
-  const groups = objectRecords(file, objects, (fields) => {
+  const recordOf = (fields: Fields): KeyValue => {
     const { key, value = "", lease = 0 } = fields;
     // etcd omits empty values, so a misspelled `value` field would import as an empty value.
     const unknown = value === "" && Object.keys(fields).find((name) => name !== "value" && !ETCD_FIELDS.test(name));
@@ -223,27 +236,35 @@ async function* etcdRecords(file: ImportFile, { onEtcdRevision, note, omit }: Fi
     // `JSON.parse` has rounded the id of the lease, but only its presence matters.
     const leased = Number(lease) === 0 ? {} : { lease: "etcd" };
     return { key: fromBase64(key, "key"), value: fromBase64(value, "value"), ...leased };
-  });
-  try {
-    let step = await groups.next();
-    for (let isTold = false; !step.done; step = await groups.next()) {
-      if (!isTold && count > 0) onEtcdRevision(revisionOf(/.*"revision":\s*"?([^\s",}]+)/s.exec(objects.around)?.[1]));
-      isTold = count > 0;
-      yield step.value;
+  };
+  let [missing, lacking] = [0, 0];
+  let [hasMore, isTold] = [false, false];
+  const onAnswer = (document: unknown): void => {
+    const answer = document as EtcdAnswer;
+    if (!isEtcdAnswer(answer)) throw new LineError(`the file contains data other than etcd keys; ${UNCHANGED_ETCD}`);
+    onEtcdRevision(revisionOf(answer.header?.revision));
+    const found = Number(answer.count ?? 0);
+    const own = Math.max(0, found - (answer.kvs?.length ?? 0));
+    // A response that continues the previous one counts as its next page.
+    missing += own - (found === lacking ? lacking : 0);
+    hasMore = Boolean(answer.more);
+    lacking = hasMore ? own : 0;
+    isTold = false;
+  };
+  for await (const group of objectRecords(file, objects, recordOf, onAnswer)) {
+    // The revision is needed before the records, when their response may not have ended yet.
+    if (group.records.length > 0 && (!isTold || objects.documents.length > 0)) {
+      for (const text of [...objects.documents, objects.around])
+        onEtcdRevision(revisionOf(/"revision":\s*"?([^\s",}]+)[\s",}]/.exec(text)?.[1]));
+      isTold = true;
     }
-    const answers = step.value as readonly EtcdAnswer[];
-    if (!answers.every(isEtcdAnswer))
-      throw new LineError(`the file contains data other than etcd keys; ${UNCHANGED_ETCD}`);
-    const missing = missingIn(answers);
-    const todo = "write it without --limit and --count-only";
-    if (missing > 0 && count === 0) throw new LineError(`the file has none of the keys that etcd found; ${todo}`);
-    for (const { header } of answers) onEtcdRevision(revisionOf(header?.revision));
-    if (missing > 0) omit(`the file has only ${count} of the ${count + missing} keys that etcd found; ${todo}`);
-    else if (answers.at(-1)?.more) omit(`etcd has more keys than the file; ${todo}`);
-    if (count > 0 && withValue === 0) note("all values in the file are empty; was it written with --keys-only?");
-  } finally {
-    await groups.return([]);
+    yield group;
   }
+  const todo = "write it without --limit and --count-only";
+  if (missing > 0 && count === 0) throw new LineError(`the file has none of the keys that etcd found; ${todo}`);
+  if (missing > 0) omit(`the file has only ${count} of the ${count + missing} keys that etcd found; ${todo}`);
+  else if (hasMore) omit(`etcd has more keys than the file; ${todo}`);
+  if (count > 0 && withValue === 0) note("all values in the file are empty; was it written with --keys-only?");
 }
 
 /** An etcdctl response whose records `JsonObjects` has extracted and replaced with 0 in `kvs`. */
@@ -260,18 +281,6 @@ function isEtcdAnswer(answer: EtcdAnswer): boolean {
 
 function hasOnlyRecords(list: unknown): boolean {
   return Array.isArray(list) && list.every((each) => each === 0);
-}
-
-/** Counts the keys missing from the file. A response that continues the previous one counts as its next page. */
-function missingIn(answers: readonly EtcdAnswer[]): number {
-  let [missing, lacking] = [0, 0];
-  for (const { count = 0, kvs, more } of answers) {
-    const isNextPage = Number(count) === lacking;
-    const own = Math.max(0, Number(count) - (kvs?.length ?? 0));
-    missing += own - (isNextPage ? lacking : 0);
-    lacking = more ? own : 0;
-  }
-  return missing;
 }
 
 function revisionOf(field: unknown): number {
@@ -296,7 +305,7 @@ function listAdvice(fields: Fields): string {
 
 async function* consulRecords(file: ImportFile, { note }: FileEvents): AsyncGenerator<RecordGroup> {
   let flagged = 0;
-  const lists = yield* objectRecords(file, new JsonObjects(1), (fields) => {
+  const recordOf = (fields: Fields): KeyValue => {
     const { key, flags, value, ...others } = fields;
     // Require `flags`, or the plain-text values of another format would be decoded as base64.
     if (flags === undefined)
@@ -311,11 +320,13 @@ async function* consulRecords(file: ImportFile, { note }: FileEvents): AsyncGene
       value: fromBase64(value ?? "", "value"),
       ...(isLock ? { lease: "consul" } : {}),
     };
-  });
-  if (!lists.every(hasOnlyRecords))
+  };
+  yield* objectRecords(file, new JsonObjects(1), recordOf, (list) => {
+    if (hasOnlyRecords(list)) return;
     throw new LineError(
       "the file contains data other than a list of records; import the unchanged output of consul kv export",
     );
+  });
   if (flagged > 0) note(`the flags of ${flagged} of the keys were not copied, because keys have no flags here`);
   note(
     "the Consul export does not record which keys were held by sessions; only lock and semaphore keys were recognized",

@@ -39,6 +39,7 @@ interface Begun extends Move {
   readonly revision: number;
   readonly count: number;
   readonly leases: CopiedLeases;
+  readonly begunMs: number;
 }
 
 /** @throws CommandExit, QuorateError, EtcdError */
@@ -56,7 +57,7 @@ export async function copyEtcd(move: Move): Promise<EtcdCopy> {
   arrival.note(`copying the ${count} keys that etcd has at revision ${revision}`);
   const leases = new CopiedLeases(kv, (id) => etcd.leaseSeconds(id));
   try {
-    const begun = { ...move, revision, count, leases };
+    const begun = { ...move, revision, count, leases, begunMs: performance.now() };
     const imported = await importRecords(kv, recordsOf(begun), progressOn(io, { label: "copied", unit: "keys" }));
     arrival.note(`copied ${imported.imported} keys; comparing both sides`);
     const equal = await compare(begun);
@@ -92,8 +93,9 @@ function noteV2Keys(arrival: Arrival, keys: readonly string[] | null): void {
 }
 
 /** The record to write for an etcd entry; null if it is skipped. */
-function wantedFor({ key, value, lease }: EtcdEntry, { arrival, leases }: Begun): KeyValue | null {
+function wantedFor({ key, value, lease }: EtcdEntry, { arrival, leases }: Begun): ImportRecord | null {
   if (lease === undefined || arrival.leasedKeys === "permanent") return { key, value };
+  if (arrival.leasedTtl !== undefined) return { key, value, ttl: arrival.leasedTtl };
   const id = leases.idOf(lease);
   return id === undefined ? null : { key, value, lease: id };
 }
@@ -170,6 +172,10 @@ function queueOf({ key, lease }: EtcdEntry): string | undefined {
   return end && name.slice(0, -end.length);
 }
 
+function mayHaveExpired({ ttl }: ImportRecord, { begunMs }: Begun): boolean {
+  return ttl !== undefined && performance.now() - begunMs >= ttl * 1_000;
+}
+
 /** Returns the number of equal keys. @throws CommandExit if a key differs */
 async function compare(begun: Begun): Promise<number> {
   const { kv, etcd, bounds, revision, count, arrival, io } = begun;
@@ -186,8 +192,9 @@ async function compare(begun: Begun): Promise<number> {
         for (; here && Buffer.compare(here.key, wanted.key) < 0; here = (await entries.next()).value)
           further.add(here.key);
         const found = here && sameBytes(here.key, wanted.key) ? here : null;
-        if (found && sameBytes(found.value, wanted.value) && found.lease === wanted.lease) equal++;
-        else different.add(wanted.key);
+        const expiresAlike = wanted.ttl === undefined ? found?.lease === wanted.lease : found?.lease !== undefined;
+        if (found && sameBytes(found.value, wanted.value) && expiresAlike) equal++;
+        else if (found || !mayHaveExpired(wanted, begun)) different.add(wanted.key);
         if (found) here = (await entries.next()).value;
       }
       progress.update(() => ({ count: equal, share: equal / Math.max(1, count) }));

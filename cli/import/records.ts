@@ -24,6 +24,8 @@ export type ImportTarget = Pick<BytesKv, "put" | "outcome">;
 export interface ImportRecord extends KeyValue {
   /** Records of the same queue are written one after the other. */
   readonly queue?: string;
+  /** In seconds. */
+  readonly ttl?: number | undefined;
 }
 
 export interface RecordGroup {
@@ -96,7 +98,7 @@ class PutWindow {
     return this.#keys.size < RECORDS_IN_FLIGHT_MAX && this.#bytes < BYTES_IN_FLIGHT_MAX && !this.#keys.has(key);
   }
 
-  start(key: string, record: KeyValue): void {
+  start(key: string, record: ImportRecord): void {
     const size = record.key.length + record.value.length;
     this.#keys.add(key);
     this.#bytes += size;
@@ -127,7 +129,7 @@ class PutWindow {
     while (this.#keys.size > 0) await this.change();
   }
 
-  async #put(record: KeyValue): Promise<void> {
+  async #put(record: ImportRecord): Promise<void> {
     let unknown: UnknownOutcomeError | null = null;
     for (let attempt = 1; ; attempt++) {
       try {
@@ -136,7 +138,7 @@ class PutWindow {
           unknown = null;
           this.repeated += 1;
         }
-        await this.#target.put(record.key, record.value, { lease: record.lease });
+        await this.#target.put(record.key, record.value, { lease: record.lease, ttl: record.ttl });
         return;
       } catch (error) {
         if (await awaitsHistory(error)) attempt--;

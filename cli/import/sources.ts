@@ -1,6 +1,6 @@
 /** Opens what `kv import` and `kv restore` read: a snapshot of this cluster, a file with records, or stdin. */
 import { closeSync, openSync, readSync } from "node:fs";
-import { Readable } from "node:stream";
+import { deserialize, serialize } from "node:v8";
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
@@ -13,10 +13,13 @@ import { doubtAbout, warningsText } from "../snapshot/text.ts";
 import { knownViews, withVerified } from "../snapshot/verified.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
-import { type FileEvents, type ImportFile, isFromEtcdctl, openFile, peeked, readerOf } from "./files.ts";
+import { type FileEvents, type ImportFile, isFromEtcdctl, openFile, peeked, type Reader, readerOf } from "./files.ts";
 import type { RecordGroup } from "./records.ts";
 
 const GROUP_BYTES = 64 * 1024;
+const INCOMPLETE = "the input is incomplete";
+const WAITING =
+  "reading the input to its end first, to protect the cluster's history; --keep-revision writes keys as they arrive";
 const FROM_SNAPSHOT =
   "create a cluster from it with: kv init --from-snapshot FILE (parties: kv party found --from-snapshot FILE)";
 
@@ -26,7 +29,7 @@ export type Source = <T>(events: FileEvents, use: (groups: AsyncIterable<RecordG
 interface SourceOptions {
   /** Keys without this latin1 prefix may be left out. */
   readonly prefix?: string;
-  /** Read the output of etcdctl to its end first, because importing its first record deletes the cluster's history. */
+  /** Read the output of etcdctl to its end before a record that deletes the cluster's history is imported. */
   readonly checksEtcd?: boolean;
 }
 
@@ -42,40 +45,64 @@ export async function openSource(
     const input = await peeked(unread);
     if (latin1(input.begin).startsWith(SNAPSHOT_MAGIC))
       return await openSnapshot(io, globals, { file, prefix, pipe: input.stream });
-    if (checksEtcd && isFromEtcdctl(input.begin)) return await openCheckedEtcd(file, input);
+    const isChecked = checksEtcd && isFromEtcdctl(input.begin);
     const reader = await readerOf(input);
-    return (events, use) => use(reader(events));
+    if (isChecked && input.bytesTotal !== null) return await openCheckedEtcd(file, reader);
+    return (events, use) => use(isChecked ? heldWhileRisky(reader, events) : reader(events));
   };
   if (!isStdin(file)) return await open(openFile(file));
   return async (events, use) => (await open({ stream: io.stdin, bytesTotal: null }))(events, use);
 }
 
-/** Input that can be read only once is kept in memory, as it was by etcdctl. @throws CommandExit (usage) for a damaged regular file */
-async function openCheckedEtcd(file: string, input: ImportFile): Promise<Source> {
-  const kept = input.bytesTotal === null ? await Readable.from(input.stream).toArray() : null;
-  const again = (): ImportFile => (kept ? { stream: Readable.from(kept), bytesTotal: null } : openFile(file));
-  let [raisesRevision, isWhole] = [false, true];
+/** Reads a regular file twice. @throws CommandExit (usage) if it is damaged */
+async function openCheckedEtcd(file: string, reader: Reader): Promise<Source> {
+  let [etcdRevision, isWhole] = [0, true];
   const check: FileEvents = {
     note() {},
     onEtcdRevision(revision) {
-      raisesRevision ||= revision > 0;
+      etcdRevision = Math.max(etcdRevision, revision);
     },
     omit() {
       isWhole = false;
     },
   };
   try {
-    for await (const _ of (await readerOf(kept ? again() : input))(check));
+    for await (const _ of reader(check));
   } catch (error) {
     if (!(error instanceof LineError)) throw error;
-    if (raisesRevision && !kept)
+    if (etcdRevision > 0)
       throw usageError(`${error.message} (nothing was imported; kv import - < FILE imports the records before it)`);
-    isWhole = false;
   }
   return async (events, use) => {
-    if (raisesRevision && !isWhole) await events.onPartial?.("the input is incomplete");
-    return await use((await readerOf(again()))(events));
+    events.onEtcdRevision(etcdRevision);
+    if (!isWhole) await events.onPartial?.(INCOMPLETE);
+    return await use((await readerOf(openFile(file)))(events));
   };
+}
+
+/** For input that can be read only once. Passes records on until one would delete history, and keeps the rest until the input ends. */
+async function* heldWhileRisky(reader: Reader, events: FileEvents): AsyncGenerator<RecordGroup> {
+  // Serialized, because as objects a large input would exhaust the heap.
+  const held: Buffer[] = [];
+  let isWhole = true;
+  let damage: LineError | null = null;
+  const omit = (text: string): void => {
+    isWhole = false;
+    events.omit(text);
+  };
+  try {
+    for await (const group of reader({ ...events, omit })) {
+      if (group.records.length === 0) continue;
+      if (held.length === 0 && !(await events.risksHistory?.())) yield group;
+      else if (held.push(serialize(group)) === 1) events.note(WAITING);
+    }
+  } catch (error) {
+    if (!(error instanceof LineError)) throw error;
+    damage = error;
+  }
+  if (damage || !isWhole) await events.onPartial?.(INCOMPLETE);
+  for (const group of held) yield deserialize(group);
+  if (damage) throw damage;
 }
 
 async function openSnapshot(

@@ -13,6 +13,8 @@ export interface KeyValue {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly lease?: string | undefined;
+  /** The key expires, by a line of `kv get --time-left`, which does not name the lease. */
+  readonly hasTimeLeft?: true;
 }
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -108,6 +110,7 @@ export function parseRecordLine(line: Uint8Array, inspect?: (fields: Fields) => 
   // Lines made from etcd's JSON may have a number here, with 0 for no lease.
   const lease = [0, "0", false].includes(fields.lease as string) ? "" : String(fields.lease ?? "");
   const record = checkedRecord({ key: part(fields, "key"), value: part(fields, "value"), ...(lease ? { lease } : {}) });
+  if (typeof fields.timeLeftMs === "number") return { ...record, hasTimeLeft: true };
   return type === "put" && revision !== undefined ? { ...record, revision: Number(revision) } : record;
 }
 

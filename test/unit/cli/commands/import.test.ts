@@ -353,7 +353,7 @@ describe("kv import --from-etcd", () => {
     readAgain = entries,
     other: Partial<EtcdSource> = {},
   ) {
-    const target = newCluster();
+    const target = newCluster(leasedKeys === "ttl" ? LEVEL_NEWEST : undefined);
     const io = testIo({ network: target.network });
     const kv = await openKv({ cluster: target.cluster, timeout: 20_000, output: "simple" }, io);
     onTestFinished(() => kv.close());
@@ -367,7 +367,11 @@ describe("kv import --from-etcd", () => {
       v2Keys: async () => [],
       ...other,
     };
-    const arrival = new Arrival(kv, io, { leasedKeys, keepRevision: false });
+    const arrival = new Arrival(kv, io, {
+      leasedKeys,
+      leasedTtl: leasedKeys === "ttl" ? 3_600 : undefined,
+      keepRevision: false,
+    });
     return { ...target, io, arrival, copy: () => copyEtcd({ kv, etcd, bounds: ALL_KEYS, arrival, io }) };
   }
 
@@ -405,6 +409,14 @@ describe("kv import --from-etcd", () => {
     const { kv, copy } = await moving(leasedKeys);
     expect(await copy()).toMatchObject({ imported: count, leases: 0, equal: count });
     expect((await kv("export")).out).not.toContain("lease");
+  });
+
+  test("gives only the keys with a lease the TTL of --leased-ttl", async () => {
+    const { kv, copy } = await moving("ttl");
+    expect(await copy()).toMatchObject({ imported: 5, leases: 0, equal: 5 });
+    const leftMs = async (key: string) => JSON.parse((await kv(`get ${key} --time-left -o json`)).out).timeLeftMs;
+    expect(await leftMs("a")).toBe(null);
+    expect(await leftMs("other")).toBeGreaterThan(3_000_000);
   });
 
   test.for([
@@ -505,7 +517,7 @@ test("kv import --leased-keys ttl gives expiring keys a new TTL", async () => {
   const { kv } = newCluster(LEVEL_NEWEST);
   await kv("put a 1 --ttl 600");
   const { out } = await kv("export");
-  expect((await kv("import - --ttl 1h", out)).err).toContain("--leased-keys ttl");
+  expect((await kv("import - --ttl 1h", out)).err).toContain("--leased-ttl TIME");
   expect(await kv("import - --leased-keys ttl", out)).toMatchObject({ code: 2 });
   expect(await kv("import - --leased-keys ttl --ttl 1h", out)).toMatchObject({ code: 0, err: "" });
   expect(JSON.parse((await kv("get a --time-left -o json")).out).timeLeftMs).toBeGreaterThan(3_000_000);

@@ -75,6 +75,14 @@ describe("the marks of an export", () => {
       [0, OTHER],
       [0, OTHER],
     ],
+    ...[0, 2, 9].map(
+      (at): Row => [
+        `a reversed export with a record added at position ${at}`,
+        of(EXPORT, (all) => [...all.reverse().slice(0, at), '{"key":"z","value":"old"}', ...all.slice(at)]),
+        [0, OTHER],
+        [0, OTHER],
+      ],
+    ),
     [
       "an export with a renamed key",
       of(EXPORT, (all) => all.map((line) => line.replace("p/b", "p/c"))),
@@ -200,7 +208,7 @@ describe("the output of other commands", () => {
     ["kv range --stamps --owner --reverse -o json", of("range --stamps --owner --reverse -o json"), LEASES, LEASES],
     ["kv range --limit 2 -o json", of("range --limit 2 -o json"), LEASES, [0, "the restore deletes 4 keys"]],
     ["kv get -o json", of("get p/a -o json"), LEASES, [0, "the restore deletes 4 keys"]],
-    ["kv get --time-left -o json", of("get p/a --time-left -o json"), LEASES, LEASES],
+    ["kv get --time-left -o json", of("get p/a --time-left -o json"), OK, [0, "the restore deletes 4 keys"]],
     ["kv list -o json with a folder", of("list p/ -o json"), ...both(0, "does not print the keys in 1 folder (p/d/)")],
     ["kv list -o json that begins with a folder", of("list -o json", (all) => all.slice(1)), LEASES, NO_KEY],
     ["kv list -o json without folders", of("list p/ --delimiter : -o json"), LEASES, UNMARKED],
