@@ -1,5 +1,5 @@
 /** The errors of the SDK. docs/reference/errors.md explains their codes. */
-import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
+import { type ErrorCode, QuorateError, recognizeAcrossCopies } from "../../protocol/base/errors.ts";
 
 export { type ErrorCode, QuorateError };
 
@@ -23,6 +23,7 @@ export class ConflictError extends QuorateError {
     this.revision = revision;
   }
 }
+recognizeAcrossCopies(ConflictError, "ConflictError");
 
 /** The advice in an UnknownOutcomeError's message. The CLI replaces it with its own. */
 export const ASK_OUTCOME = "call outcome(error.requestId) before writing again";
@@ -56,3 +57,4 @@ export class UnknownOutcomeError extends QuorateError {
     this.outcome = outcome;
   }
 }
+recognizeAcrossCopies(UnknownOutcomeError, "UnknownOutcomeError");

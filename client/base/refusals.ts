@@ -2,7 +2,7 @@
  * Gives refusals typed details. The replicas of all levels agree only on a code and a text, so the details come from that text
  * (server/service/store/guard.ts). A quoted key is the only part of it that a client can choose freely.
  */
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { QuorateError, recognizeAcrossCopies } from "../../protocol/base/errors.ts";
 import type { RuleKind } from "../../protocol/governance/rules.ts";
 import type { StoreCommand } from "../../protocol/store/store-commands.ts";
 import { textOfKey } from "./arguments.ts";
@@ -45,6 +45,7 @@ export class RefusedError extends QuorateError {
     this.refusal = refusal;
   }
 }
+recognizeAcrossCopies(RefusedError, "RefusedError");
 
 const QUOTED = String.raw`"((?:[^"\\]|\\.)*)"(\.\.\.)?`;
 const TEXT = new RegExp(

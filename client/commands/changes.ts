@@ -1,12 +1,13 @@
 /** Converts changes, as replicas send them, to the objects of `Kv.history` and `Kv.watch`. */
 
 import { bytesField, hex } from "../../protocol/base/bytes.ts";
+import { withJson } from "../../protocol/base/json-form.ts";
 import type { WireChange } from "../../protocol/store/store-commands.ts";
 import { textOfKey } from "../base/arguments.ts";
 import type { Entry, KeyEntry } from "../base/kv-types.ts";
 import type { LeaseId } from "../base/lease.ts";
 import { type Decoding, undecoded } from "./decoding.ts";
-import { StoredEntry, StoredKey, stampJson, withJson } from "./entries.ts";
+import { StoredEntry, StoredKey, stampJson } from "./entries.ts";
 import { sifted } from "./invalid.ts";
 import type { Scope } from "./scope.ts";
 import { withStamp } from "./stamps.ts";

@@ -62,7 +62,3 @@ export class StoredEntry<T> extends StoredKey implements Entry<T> {
 export function stampJson({ writer, timeMs }: Stamped): Stamped {
   return writer === undefined ? {} : { writer, timeMs: timeMs ?? null };
 }
-
-export function withJson<T extends object>(value: T, toJSON: () => object): T {
-  return Object.defineProperty(value, "toJSON", { value: toJSON });
-}

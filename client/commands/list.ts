@@ -2,14 +2,15 @@
  * `Kv.list`: reads one level below a prefix. The replicas skip the keys of each folder. Below level 9, and for a long delimiter, the client
  * instead jumps over the last folder of each page.
  */
-import { bytesField, bytesOf, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
+
+import { bytesOf, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { withJson } from "../../protocol/base/json-form.ts";
 import { DELIMITER_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import { folderOf } from "../../protocol/store/key-ranges.ts";
 import { boundOf, countOf, textOfKey } from "../base/arguments.ts";
 import type { Child, Entry, KeyEntry, ListOptions, Page, PageOptions } from "../base/kv-types.ts";
 import type { Commands } from "./commands.ts";
-import { withJson } from "./entries.ts";
 import { type Folders, pageDecoder, pageReader } from "./ranges.ts";
 import type { Scope, WireEntry } from "./scope.ts";
 import { isBelowLevel } from "./stamps.ts";
@@ -75,7 +76,7 @@ export async function* listChildren<T>(
 function folderChild(prefix: string): Child<never> {
   const keyBytes = new Uint8Array(bytesOf(prefix));
   const type = "folder";
-  return withJson({ type, key: textOfKey(keyBytes), keyBytes }, () => ({ type, ...bytesField("key", keyBytes) }));
+  return withJson({ type, key: textOfKey(keyBytes), keyBytes });
 }
 
 function childOf<E extends KeyEntry>(entry: E): Child<E> {

@@ -1,6 +1,8 @@
 /** `Kv.watch`: reads the options, and converts proven changes for the caller (docs/internals/store.md, "Watches"). */
+
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { withJson } from "../../protocol/base/json-form.ts";
 import { rangeOfKey } from "../../protocol/store/key-ranges.ts";
 import type { WireChange } from "../../protocol/store/store-commands.ts";
 import { conditionOf } from "../base/arguments.ts";
@@ -11,7 +13,6 @@ import { compacted } from "../watch/ending.ts";
 import { changeOf } from "./changes.ts";
 import type { Commands } from "./commands.ts";
 import { entryOf, withWriter } from "./decoding.ts";
-import { withJson } from "./entries.ts";
 import { needsStamps } from "./invalid.ts";
 import type { Scope, WireEntry } from "./scope.ts";
 import { readStamped } from "./stamps.ts";
@@ -91,7 +92,7 @@ export async function* watchRevisions<T, O extends WatchOptions>(
   const group = () => {
     const own = { revision, changes };
     changes = [];
-    return withJson(own, () => ({ ...own, revision: `${own.revision}` })) as unknown as RevisionChanges<T, O>;
+    return withJson(own) as unknown as RevisionChanges<T, O>;
   };
   for await (const told of watch(commands, scope, options, { endsRevisions: true })) {
     const change = told as Change<T> | Progress;
@@ -198,7 +199,7 @@ async function entryBefore(
 
 function progressAt(upTo: number): object {
   const type = "progress";
-  return withJson({ type, revision: BigInt(upTo) }, () => ({ type, revision: `${upTo}` }));
+  return withJson({ type, revision: BigInt(upTo) });
 }
 
 /** `entry` is the previous entry: null if there was none, undefined if not requested. */

@@ -2,6 +2,7 @@
 
 import { hex, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { withJson } from "../../protocol/base/json-form.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { type Ballot, type Caster, castApproval, castRejection } from "../../protocol/governance/ballot.ts";
@@ -278,7 +279,10 @@ export class Governance implements AsyncDisposable {
   /** The names of members, administrators and clients, by signing key or client id in hexadecimal digits. Any client may read them. */
   names(options: CallOptions = {}): Promise<ReadonlyMap<string, string>> {
     checkOptions("names", options, CALL);
-    return this.#call(options, (wait) => this.#reads.names(wait));
+    return this.#call(options, async (wait) => {
+      const names = new Map(await this.#reads.names(wait));
+      return withJson(names, () => Object.fromEntries(names));
+    });
   }
 
   /** Lists the founding clients and all clients with a grant, sorted by id. */

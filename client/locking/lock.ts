@@ -72,6 +72,11 @@ export class Lock implements AsyncDisposable {
     this.#release = release;
   }
 
+  /** @internal */
+  toJSON(): object {
+    return { fencingNumber: `${this.fencingNumber}` };
+  }
+
   /** @internal @see Lease.safeUntil */
   get safeUntil(): number {
     return this.#lease.safeUntil;

@@ -5,6 +5,7 @@
 
 import { bytesOf, hex, textOf } from "../../protocol/base/bytes.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
+import { withJson } from "../../protocol/base/json-form.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { encodeChain, encodeLink } from "../../protocol/membership/view-chain.ts";
 import type { ProvenEntry } from "../../protocol/proofs/proof-check.ts";
@@ -115,7 +116,7 @@ export class Mirror<T = string> {
     const request = requestOf(keys);
     const { url, head, parts, entries, next } = await this.#askAll(request, numberOf(minRevision), signal);
     const following = entries[request.limit]?.key ?? next;
-    return {
+    return withJson({
       entries: entries.slice(0, request.limit).flatMap((entry) => this.#validEntryOf(entry, { onInvalid }) ?? []),
       continuation: following === null ? null : AT + hex(following),
       revision: BigInt(head.note.revision),
@@ -126,7 +127,7 @@ export class Mirror<T = string> {
       get receipt() {
         return receiptText({ ...parts, links: head.chain.upTo(head.view.id).linksFrom(0).map(encodeLink) });
       },
-    };
+    });
   }
 
   async #askAll(request: MirrorRequest, minRevision: number, signal: AbortSignal | undefined) {

@@ -2,8 +2,10 @@
  * `Kv.receipt`: collects the replicas' signatures into a receipt (protocol section 12, "Signing notes"). It orders one `now` request,
  * unless the caller specifies a revision.
  */
+
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { withJson } from "../../protocol/base/json-form.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { encodeLink } from "../../protocol/membership/view-chain.ts";
 import { type Member, memberOf } from "../../protocol/ordering/view.ts";
@@ -134,12 +136,12 @@ function receiptOf(crypto: Crypto, collected: Collected): Receipt {
     signedNoteOf(crypto, { note, view, text, signatures: [{ replica, signature }] }),
   );
   const trust = { crypto, genesis: note.genesis, chain };
-  return {
+  return withJson({
     text: collectedText(crypto, collected),
     revision: BigInt(note.revision),
     timeMs: note.timeMs,
     view: note.view,
     signers: signatures.map(({ replica }) => replica),
     evidence: others.length === 0 ? null : noteEvidence(trust, signedNoteOf(crypto, collected), others),
-  };
+  });
 }

@@ -1,6 +1,8 @@
 /** Verifies a receipt without a connection, and reports what it proves. */
+
 import { bytesOf, type Digest, hex, isBytes, latin1, textOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { jsonFields, withJson } from "../../protocol/base/json-form.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { encodeChain } from "../../protocol/membership/view-chain.ts";
 import { withRepaired } from "../../protocol/proofs/mailed.ts";
@@ -104,7 +106,7 @@ export function receiptOf(crypto: Crypto, checked: CheckedNote, parts: ReceiptPa
   // Decode each value once; several entries may share it.
   const decoded = new Map([...values].map(([hash, bytes]) => [hash, { bytes, text: textOf(bytes) }]));
   const entries = noted.map((entry) => receiptEntry(entry, decoded));
-  return {
+  const receipt: VerifiedReceipt = {
     kind: note.kind,
     cluster: hex(note.genesis),
     revision: BigInt(note.revision),
@@ -125,6 +127,7 @@ export function receiptOf(crypto: Crypto, checked: CheckedNote, parts: ReceiptPa
       return entries[noted.findLastIndex((entry) => entry.key === wanted)] ?? null;
     },
   };
+  return withJson(receipt, () => jsonFields({ ...receipt, ranges: receipt.ranges.map(jsonFields) }));
 }
 
 interface DecodedValue {
@@ -141,9 +144,9 @@ function receiptEntry(entry: NoteEntry, values: ReadonlyMap<Digest, DecodedValue
     writer: entry.writer === null ? null : hex(entry.writer),
     timeMs: entry.timeMs === 0 ? null : entry.timeMs,
   };
-  if (entry.type === "delete") return { type: "delete", ...change };
+  if (entry.type === "delete") return withJson({ type: "delete", ...change });
   const value = values.get(entry.valueHash);
-  return {
+  return withJson({
     type: "put",
     ...change,
     createRevision: BigInt(entry.createRevision),
@@ -151,5 +154,5 @@ function receiptEntry(entry: NoteEntry, values: ReadonlyMap<Digest, DecodedValue
     value: value?.text ?? null,
     valueBytes: value?.bytes ?? null,
     valueHash: hex(entry.valueHash),
-  };
+  });
 }

@@ -2,6 +2,7 @@
  * The three kinds of error: `InvariantViolation` is a bug, `QuorateError` is an operating error with a stable code, and
  * `Rejection` is a fault of another replica or a client, which exported functions return and never throw.
  */
+import { jsonFields, withJson } from "./json-form.ts";
 
 /** Only the driver's outermost function catches this error, and the process then exits. */
 export class InvariantViolation extends Error {
@@ -94,8 +95,27 @@ export class QuorateError extends Error {
   constructor(code: ErrorCode, message: string, detail: Readonly<Record<string, unknown>> = {}, cause?: unknown) {
     super(message, cause === undefined ? undefined : { cause });
     this.code = code;
-    this.detail = detail;
+    this.detail = Object.values(detail).some((field) => typeof field === "bigint") ? withJson({ ...detail }) : detail;
   }
+
+  /** @internal Omits the stack and the cause, because the result may be sent to a stranger. */
+  toJSON(): object {
+    return { ...jsonFields(this), message: this.message };
+  }
+}
+recognizeAcrossCopies(QuorateError, "QuorateError");
+
+/** Makes `instanceof type` hold for the errors of every copy of the SDK, since a bundler may load several. `name` must never change. */
+export function recognizeAcrossCopies(type: { readonly prototype: Error }, name: string): void {
+  const brand = Symbol.for(`quorate.${name}`);
+  Object.defineProperty(type.prototype, brand, { value: true });
+  Object.defineProperty(type, Symbol.hasInstance, {
+    value(this: unknown, value: unknown): boolean {
+      // A program's subclass inherits this method.
+      if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
+      return typeof value === "object" && value !== null && brand in value;
+    },
+  });
 }
 
 /** Why input from a replica or client was rejected. `punish` closes the sender's connection; `ignore` only counts the fault. */
