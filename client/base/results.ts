@@ -99,7 +99,7 @@ export function writtenOf(result: StoreResult): Written {
   if (result.type === "conflict") throw new ConflictError(BigInt(result.modRevision));
   if (result.type !== "written") throw refusal(result);
   const { modRevision, createRevision, version } = result;
-  return { revision: BigInt(modRevision), createRevision: BigInt(createRevision), version: BigInt(version) };
+  return withJson({ revision: BigInt(modRevision), createRevision: BigInt(createRevision), version: BigInt(version) });
 }
 
 export function deletedOf(result: StoreResult): Deleted {

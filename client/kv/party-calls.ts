@@ -2,7 +2,6 @@
 
 import { bytesOf, concat, fromHex, hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { withJson } from "../../protocol/base/json-form.ts";
 import { ADDED_GRANT_BYTES_MAX, KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { clientIdOf, type Identity, publicKeysBytes } from "../../protocol/crypto/identity.ts";
 import { consentBytes } from "../../protocol/governance/added-clients.ts";
@@ -81,11 +80,7 @@ export abstract class PartyCalls {
     if (!hasPolicy)
       throw invalid("only a key covered by a rule of kind owned can be offered, and this cluster has no rules");
     const command = { type: "put", key: offer, value: utf8(party), ifRevision: null } as const;
-    return this.#parts.commands.write(
-      options,
-      () => command,
-      (result) => withJson(writtenOf(result)),
-    );
+    return this.#parts.commands.write(options, () => command, writtenOf);
   }
 
   /**

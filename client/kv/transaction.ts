@@ -256,7 +256,7 @@ function resultOf<T>(scope: Scope<T>, txn: NestedTxn<T>, result: StoreResult): u
 function operationResult<T>(scope: Scope<T>, operation: Operation<T>, result: StoreResult): unknown {
   switch (operation.type) {
     case "put":
-      return withJson(writtenOf(putResultOf(result)));
+      return writtenOf(putResultOf(result));
     case "get": {
       if (operation.revision !== undefined) {
         const { entry } = entryAtOf(result);

@@ -22,7 +22,7 @@ describe("the JSON form", () => {
     const json = async (call: Promise<unknown>) => sent(await awaitResult(clock, call, 500));
     const entry = { key: "a", value: "1", createRevision: "1", modRevision: "1", version: 1 };
     const page = { entries: [entry], revision: "1", continuation: null };
-    await awaitResult(clock, kv.put("a", "1"));
+    expect(await json(kv.put("a", "1"))).toEqual({ revision: "1", createRevision: "1", version: 1 });
     expect(await json(kv.page())).toEqual(page);
     expect(await json(kv.cas("a", { expect: "absent", value: "2" }))).toEqual({ swapped: false, revision: "1" });
     const inner = kv.txn().do(op.delete("x"), op.deleteRange({ prefix: "y" }));
