@@ -362,7 +362,7 @@ export class Requests {
 
   disconnected(position: number): void {
     this.unexecuted.giveUp(this.#memberAt(position));
-    if (this.#replicas.isSessionShared) this.#opening.mustEnd = true;
+    if (this.#replicas.isSessionShared && !this.#opening.isVisit) this.#opening.mustEnd = true;
     this.onLeaderHint();
     this.#scheduleFlush();
   }
@@ -389,6 +389,7 @@ export class Requests {
    * unknown, because another program may query it.
    */
   endSession(): void {
+    if (this.#opening.isVisit) return;
     const isSettled = this.#table.ordered.size === 0 && this.resolutions.outcomes.empty;
     if (this.#table.nextSequence === this.#opening.first.ordered || !isSettled || !this.#replicas.quorumReady) return;
     const command = encodeResolve({ session: this.#opening.number, sequence: SESSION_END });

@@ -79,6 +79,8 @@ interface OpeningParts {
 export class SessionOpening {
   /** If true, a new session begins once all requests have finished. */
   mustEnd = false;
+  /** A visitor is of use only in the session that it visits, and leaves its end to the owner. */
+  readonly isVisit: boolean;
   readonly #clock: Clock;
   readonly #numbers: SessionNumbers;
   readonly #crypto: Pick<Crypto, "random">;
@@ -93,6 +95,7 @@ export class SessionOpening {
     this.#crypto = parts.crypto;
     this.#number = visits?.session ?? parts.numbers.next(parts.clock);
     this.#first = drawSequences(parts.crypto);
+    this.isVisit = visits !== undefined;
     if (!visits) return;
     this.#first = { ...this.#first, ordered: visits.sequence - SESSION_WINDOW + 1 };
     this.#placed = true;

@@ -6,15 +6,19 @@
  * Invariants:
  * 1. Every answer is the replicas' answer to a RESOLVE of the target. The other requests only prepare it.
  * 2. A visitor's `ackedBelow` is not above that of the target, so it acknowledges nothing that the session's owner still needs.
- * 3. A session has one visitor at a time, because each would close the other's connections.
+ * 3. A session is prepared once, for all callers, and beyond their timeouts. So a retry needs one round, and no two visitors compete.
  */
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { evictOldest } from "../../protocol/base/eviction.ts";
 import type { ResolveTarget } from "../../protocol/ordering/request.ts";
 import type { Resolution } from "../../protocol/store/commands.ts";
-import { pause } from "../base/cancelling.ts";
+import { inBackground } from "../base/background.ts";
+import { aborted, onAbort } from "../base/cancelling.ts";
 import type { Clock } from "../base/ports.ts";
 import { isDrawnSequence, openerOf } from "../requests/session-opening.ts";
 
-const VISITOR_WAIT_MS = 200;
+const PREPARED_MAX = 1_024;
+const UNLIMITED: Limits = { timeoutMs: Number.POSITIVE_INFINITY };
 
 interface Limits {
   readonly timeoutMs: number;
@@ -34,42 +38,68 @@ interface Parts extends Pick<Visitor, "ask"> {
 
 export class OtherSessions {
   readonly #parts: Parts;
-  readonly #visitors = new Map<number, Visitor>();
+  readonly #preparations = new Map<number, Promise<void> | "done">();
+  readonly #visitors = new Set<Visitor>();
   #closed = false;
 
   constructor(parts: Parts) {
     this.#parts = parts;
   }
 
-  async resolve(target: ResolveTarget, { timeoutMs, signal }: Limits): Promise<Resolution> {
+  async resolve(target: ResolveTarget, limits: Limits): Promise<Resolution> {
     const { clock, ask, isOwn } = this.#parts;
-    const endsAt = clock.monotonicMs() + timeoutMs;
-    const left = (): Limits => ({ timeoutMs: Math.max(0, endsAt - clock.monotonicMs()), signal });
-    for (;;) {
-      const resolution = await ask(target, left());
-      if (resolution.type !== "unknown" || !isDrawnSequence(target.sequence) || isOwn(target.session))
-        return resolution;
-      const { type } = await ask(openerOf(target.session), left());
-      // The base may have risen since the first answer.
-      if (type !== "cancelled" || this.#closed) return ask(target, left());
-      if (this.#visitors.has(target.session)) await pause(clock, Math.min(VISITOR_WAIT_MS, left().timeoutMs), signal);
-      else await this.#raiseBase(target, left());
+    if (!isDrawnSequence(target.sequence) || isOwn(target.session) || limits.signal?.aborted)
+      return ask(target, limits);
+    const endsAt = clock.monotonicMs() + limits.timeoutMs;
+    const left = (): Limits => ({ timeoutMs: Math.max(0, endsAt - clock.monotonicMs()), signal: limits.signal });
+    const preparation = this.#preparations.get(target.session) ?? this.#begin(target);
+    const resolution = await ask(target, limits);
+    if (resolution.type !== "unknown" || preparation === "done") return resolution;
+    await this.#wait(preparation, left());
+    return ask(target, left());
+  }
+
+  #begin(target: ResolveTarget): Promise<void> {
+    const preparation = inBackground(() => this.#prepare(target));
+    this.#preparations.set(target.session, preparation);
+    preparation.then(
+      () => this.#preparations.set(target.session, "done"),
+      () => this.#preparations.delete(target.session),
+    );
+    evictOldest(this.#preparations, PREPARED_MAX);
+    return preparation;
+  }
+
+  async #prepare(target: ResolveTarget): Promise<void> {
+    const opener = openerOf(target.session);
+    if ((await this.#parts.ask(opener, UNLIMITED)).type !== "cancelled" || this.#closed) return;
+    const visitor = this.#parts.visit(target);
+    this.#visitors.add(visitor);
+    try {
+      await visitor.ask(opener, UNLIMITED);
+    } finally {
+      await visitor.close();
+      this.#visitors.delete(visitor);
     }
   }
 
-  async #raiseBase(target: ResolveTarget, limits: Limits): Promise<void> {
-    const visitor = this.#parts.visit(target);
-    this.#visitors.set(target.session, visitor);
-    try {
-      await visitor.ask(openerOf(target.session), limits);
-    } finally {
-      await visitor.close();
-      this.#visitors.delete(target.session);
-    }
+  #wait(preparation: Promise<void>, { timeoutMs, signal }: Limits): Promise<void> {
+    const cleanUp: (() => void)[] = [];
+    return new Promise<void>((resolve, reject) => {
+      preparation.then(resolve, reject);
+      const message = "timed out: no quorum answered in the session of this request; try again";
+      const timer = this.#parts.clock.after(timeoutMs, () => reject(new QuorateError("TIMEOUT", message)));
+      cleanUp.push(
+        () => timer.cancel(),
+        onAbort(signal, () => reject(aborted(signal))),
+      );
+    }).finally(() => {
+      for (const each of cleanUp) each();
+    });
   }
 
   close(): Promise<unknown> {
     this.#closed = true;
-    return Promise.all([...this.#visitors.values()].map((visitor) => visitor.close()));
+    return Promise.all([...this.#visitors].map((visitor) => visitor.close()));
   }
 }

@@ -270,7 +270,7 @@ export class Session {
   /** Rejects all pending calls with CLOSED. Resolves when no socket and no timer is left. */
   close(): Promise<unknown> {
     if (this.#closed === null) {
-      if (!this.#options.visits) this.#requests.endSession();
+      this.#requests.endSession();
       this.#closed = Promise.all([this.#replicas.close(), this.#others.close(), this.#views.saved]);
       this.#requests.close();
       this.#watches.fail(closed());

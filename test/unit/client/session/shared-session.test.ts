@@ -5,7 +5,7 @@ import type { Kv } from "../../../../client/kv/kv.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
 import { CollidingNumbers } from "../../../simulation/namesakes.ts";
-import { crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
+import { behaviours, crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
 import { awaitResult, errorOf, opened, outcomeOf } from "../fixture.ts";
 import { ordered, requestsOf } from "../received.ts";
 
@@ -107,6 +107,32 @@ describe("the lost first writes of a session", () => {
     expect(cluster.openChannels).toBe(4);
     const late = ordered(cluster).map(({ request }) => cluster.executor.screening.lookup(request)?.status);
     expect(late).toEqual(["CANCELLED", "CANCELLED", "CANCELLED"]);
+  });
+
+  test("are cancelled by a retry of outcome(), if one round takes more than half the timeout", async () => {
+    const { clock, cluster, session, start, lose } = world();
+    const earlier = await start();
+    const [id] = await lose(earlier, "a");
+    await awaitResult(clock, earlier.close());
+    const kv = await start(session + 1);
+    for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(600);
+    const ask = () => kv.outcome(id as RequestId, { timeoutMs: 1_000 });
+    expect(await errorOf(clock, ask(), 1_100)).toMatchObject({ code: "TIMEOUT" });
+    expect(await awaitResult(clock, ask(), 1_100)).toEqual({ type: "cancelled" });
+  });
+
+  test("time out for each caller, without further requests, while the visitor gets no answer", async () => {
+    const { clock, cluster, session, start, lose } = world();
+    const earlier = await start();
+    const [id] = await lose(earlier, "a");
+    await awaitResult(clock, earlier.close());
+    const kv = await start(session + 1);
+    for (const replica of cluster.replicas) replica.closeCode = CLOSE_CODES.TOO_MANY_CONNECTIONS;
+    for (const timeoutMs of [1_000, 300]) {
+      const outcome = kv.outcome(id as RequestId, { timeoutMs });
+      expect(await errorOf(clock, outcome, timeoutMs + 20)).toMatchObject({ code: "TIMEOUT" });
+    }
+    expect(requestsOf(cluster).filter(({ request }) => request.kind === "resolve")).toHaveLength(3);
   });
 
   test("leave no connection open if the later process closes during the visit", async () => {
