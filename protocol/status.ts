@@ -26,6 +26,7 @@ const usageSchema = z
 
 export const EXPIRY_WARNING_MS = 7 * 24 * 60 * 60 * 1000;
 export const EXPIRING_SHOWN = 10;
+export const OBSERVATIONS_MAX = 256;
 
 /** The fields of `/status` that `kv` uses. Older releases leave out the optional ones. */
 const statusSchema = z.object({
@@ -118,6 +119,20 @@ const statusSchema = z.object({
     .array(z.object({ replica: count, code: z.string().max(64), count }))
     .max(100)
     .optional(),
+  /** The lies and disputes that this replica saw (protocol/ordering/lies.ts). `leader` is null except in a dispute. */
+  observations: z
+    .array(
+      z.object({
+        replica: count,
+        signKey: keySchema,
+        kind: z.string().max(32),
+        leader: count.nullable(),
+        count,
+        lastMs: timeMs,
+      }),
+    )
+    .max(OBSERVATIONS_MAX)
+    .optional(),
   /** The times of the steps of a few recent instances (server/replica/instance-steps.ts). */
   steps: z
     .array(
@@ -184,6 +199,7 @@ export type CheckpointStatus = Field<"checkpoints">;
 export type HistoryStatus = Field<"history">;
 export type InstanceSteps = Field<"steps">[number];
 export type PlainClientsStatus = Field<"plainClients">;
+export type ReportedObservation = Field<"observations">[number];
 export type RecoveryStatus = Field<"recovery">;
 export type TreeStatus = Field<"mirrored">[number];
 export type TransferPhase = "offers" | "checkpoint" | "log" | "verify" | "install";

@@ -32,6 +32,7 @@ import { expiringIn } from "./expiring.ts";
 import type { HostView, Stage } from "./host-view.ts";
 import type { LogNames } from "./log-names.ts";
 import type { Monitor } from "./monitor.ts";
+import type { Observations } from "./observations.ts";
 import type { PlainClients } from "./plain-clients.ts";
 import { stateOf } from "./replica-state.ts";
 import type { Settings } from "./settings.ts";
@@ -51,6 +52,7 @@ export interface HealthParts {
   readonly monitor: Monitor;
   readonly voters: Voters;
   readonly evidence: { readonly accused: readonly number[] };
+  readonly observations: Pick<Observations, "list">;
   readonly heap: Heap;
   readonly disk: { readonly stalled: boolean };
   readonly settings: Pick<Settings, "status">;
@@ -170,6 +172,7 @@ export class Health implements AdminRoutes {
     metrics.plainClients = this.#parts.plainClients.status.count;
     metrics.alarms = this.#alarms.length;
     metrics.accused = this.#parts.evidence.accused;
+    metrics.observations = this.#parts.observations.list(this.#view);
     metrics.logLinesLost = standardError().linesLost;
     for (const [name, bytes] of Object.entries(await this.#diskUse())) {
       metrics.setDiskBytes(name.replace(/Bytes$/, ""), bytes);
@@ -300,6 +303,7 @@ export class Health implements AdminRoutes {
       nextKey: this.#nextKey,
       peers: this.#peers(),
       faults: this.#parts.metrics.faultsOfReplicas(FAULT_KINDS_MAX),
+      observations: this.#parts.observations.list(this.#view),
       plainClients: this.#parts.plainClients.status,
       recovery: host.recovery,
       alarms: this.#alarms,

@@ -1,5 +1,6 @@
 /** What a running replica reports to the metrics, or to the checkers of the simulator. */
 import type { Digest } from "../../protocol/base/bytes.ts";
+import type { Observation } from "../../protocol/ordering/lies.ts";
 import type { Equivocation } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 
@@ -11,6 +12,7 @@ export interface DriverObserver {
   clientFault(client: Digest, code: string): void;
   /** Reports an equivocation, after both signatures were verified. */
   equivocated(equivocation: Equivocation): void;
+  observed(observation: Observation): void;
   suspected(leader: ReplicaId, reason: string): void;
   regencyInstalled(regency: number, leader: ReplicaId): void;
   /** Administrators requested this leader. If `hindrance` is set, this replica does not support the move. */

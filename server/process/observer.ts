@@ -1,5 +1,6 @@
 /** Counts the reports of a running replica in the metrics, and logs the important ones. */
 import { shortId } from "../../protocol/membership/cluster.ts";
+import type { Observations } from "../health/observations.ts";
 import type { Metrics } from "../network/admin/metrics.ts";
 import type { FaultLog } from "../network/base/fault-log.ts";
 import type { DriverLogger } from "../ports/logger.ts";
@@ -12,12 +13,13 @@ export interface Reporting {
 }
 
 export function observerOf(
-  { metrics, faults, logger }: Reporting,
+  { metrics, faults, logger, observations }: Reporting & { readonly observations: Observations },
   disk: { readonly journalIsLate: boolean },
   equivocated: DriverObserver["equivocated"],
 ): DriverObserver {
   return {
     equivocated,
+    observed: (observation) => observations.add(observation),
     decided: (batch) => metrics.observeBatch(batch),
     phase: (name, seconds) => metrics.observePhase(name, seconds),
     fault: (source, from, code) => faults.report({ source, from, code, remote: `replica ${from}` }),

@@ -5,6 +5,7 @@ import type { ServerConfig } from "../config.ts";
 import { Contact } from "../health/contact.ts";
 import { DiskLatency } from "../health/disk-latency.ts";
 import { DuplicateReplicas } from "../health/duplicate-replicas.ts";
+import { Observations } from "../health/observations.ts";
 import { EvidenceFiles } from "../health/evidence-files.ts";
 import { FoundingWatch } from "../health/founding-watch.ts";
 import { LogNames } from "../health/log-names.ts";
@@ -57,6 +58,7 @@ export async function openProcessParts(config: ServerConfig, output: DriverLogge
     voters: new Voters(config, contact),
     connections: new ConnectionAlarm(logger, socketBudget(), () => Date.now()),
     plainClients: new PlainClients(() => Date.now()),
+    observations: new Observations(logger, () => Date.now()),
     evidence: new EvidenceFiles({ dataDir, logger, wallMs: () => Date.now() }),
     certificate: config.tls && new Certificate(config.tls, { logger, nowMs: () => Date.now() }),
     disk: new DiskLatency({ dataDir, logger }),

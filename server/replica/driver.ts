@@ -34,6 +34,7 @@ import { CrashProbe } from "./crash-probe.ts";
 import { Effects } from "./effects.ts";
 import { type Executed, Execution } from "./execution.ts";
 import { followFounding } from "./founding.ts";
+import { Witness } from "./witness.ts";
 import { StepRecorder } from "./instance-steps.ts";
 import { LeaderHint } from "./leader-hint.ts";
 import { Readiness } from "./readiness.ts";
@@ -74,8 +75,11 @@ export class Driver {
   /** The encryption requirements last applied to the links and the gateway. */
   #encrypts = { links: false, clients: false };
   readonly #recent = new RecentInputs();
+  readonly #witness: Witness;
 
-  constructor(parts: ReplicaParts) {
+  constructor(given: ReplicaParts) {
+    this.#witness = new Witness(given.cluster.view, given.self, given.observer);
+    const parts = { ...given, observer: this.#witness.observer };
     this.#parts = parts;
     const { crypto, cluster, self, identity, views, start, executor, hooks } = parts;
     const foundingUpgrade = followFounding(parts.foundingUpgrades, executor);
@@ -158,6 +162,7 @@ export class Driver {
       space,
       audience,
       steps,
+      witness: this.#witness,
       authenticity,
       wakeUp,
       shutdown,
@@ -239,6 +244,7 @@ export class Driver {
     if (!message) return;
     if (isFor("core", message)) {
       this.steps.received(from, message);
+      this.#witness.received(from, message);
       this.#crashProbe.received(from, message);
       this.input({ type: "message", from, message });
     } else if (isFor("replies", message)) this.#collect(from, message);

@@ -15,6 +15,7 @@ import { possibleOnFullDisk } from "./full-disk.ts";
 import type { StepRecorder } from "./instance-steps.ts";
 import type { Shutdown } from "./shutdown.ts";
 import type { WakeUp } from "./wake-up.ts";
+import type { Witness } from "./witness.ts";
 
 type Parts = Pick<ReplicaParts, "clock" | "observer" | "verifier" | "storage" | "rolledBack" | "remembered">;
 
@@ -22,6 +23,7 @@ interface Targets {
   readonly space: Pick<Space, "diskFull">;
   readonly audience: Pick<Audience, "send" | "broadcast">;
   readonly steps: Pick<StepRecorder, "sent" | "decided">;
+  readonly witness: Pick<Witness, "sent">;
   readonly execution: Pick<Execution, "decided" | "durable">;
   readonly archive: Pick<Archive, "log" | "stillFetches" | "offer" | "serve" | "root">;
   readonly viewTransition: Pick<ViewTransition, "adopt">;
@@ -53,6 +55,7 @@ export class Effects {
         return;
       case "broadcast":
         this.#to.steps.sent(effect.message);
+        this.#to.witness.sent(effect.message);
         this.#to.audience.broadcast(effect.message);
         return;
       case "throttle":

@@ -39,6 +39,7 @@ import {
 } from "./core-replica.ts";
 import { fastCrypto } from "./fast-crypto.ts";
 import { type Random, seeded } from "./random.ts";
+import { REJECTIONS } from "../../protocol/ordering/lies.ts";
 
 export { Violation } from "./contract.ts";
 export { CLUSTER, copyOfDisk, ENVELOPE, GENESIS, type SimulatedReplica, signerOf } from "./core-replica.ts";
@@ -178,6 +179,13 @@ export class CoreCluster {
   }
 
   /** Correct and not a twin, so that what it does is checked. */
+  /** A `liar` hook or an injected message may speak for any member, so only runs with known attackers are judged. */
+  #checkAccusation(witness: SimulatedReplica, { replica, code }: { replica: number; code: string }): void {
+    if (!this.#options.attackers || this.#options.liar || !REJECTIONS[code]) return;
+    if (this.trusted(witness.slot) && this.trusted(replica))
+      throw new Violation("verdicts", `replica ${witness.id} accuses replica ${replica}, which is correct: ${code}`);
+  }
+
   trusted(slot: number): boolean {
     return !this.#untrusted.has(slot);
   }
@@ -280,6 +288,7 @@ export class CoreCluster {
         this.suspicions.push({ at: replica.id, reason: effect.reason });
         return;
       case "misbehaved":
+        this.#checkAccusation(replica, effect);
         this.misbehaviour.push({ at: replica.id, replica: effect.replica, code: effect.code });
         return;
       case "regency":

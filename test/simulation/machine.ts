@@ -21,6 +21,8 @@ import { RoundTrips } from "../../server/health/round-trips.ts";
 import type { Gateway, TimedLinks } from "../../server/network/base/contract.ts";
 import { VOCABULARY } from "../../server/network/links/vocabulary.ts";
 import type { Clock } from "../../server/ports/clock.ts";
+import type { Observation } from "../../protocol/ordering/lies.ts";
+import { Observations } from "../../server/health/observations.ts";
 import { Host } from "../../server/process/host.ts";
 import type { HostParts, LinkListener, Peers } from "../../server/process/host-contract.ts";
 import type { Driver } from "../../server/replica/driver.ts";
@@ -46,6 +48,8 @@ import { brief, short } from "./words.ts";
 
 /** What a machine reports while it is correct, and how its processes end. */
 export interface MachineWatcher {
+  rejected(machine: Machine, from: ReplicaId, code: string): void;
+  observed(machine: Machine, observation: Observation): void;
   effects(machine: Machine, effects: readonly Effect[]): void;
   executed(machine: Machine, event: Parameters<Executor["execute"]>[0], digest: string, root: string): void;
   voted(machine: Machine, message: Message, to: ReplicaId): void;
@@ -106,6 +110,8 @@ export class Machine {
   attacker: Attacker | null = null;
   /** Byzantine, or played by two machines: its own faults prove nothing. */
   trusted = true;
+  /** Outlives its processes, which a real one does not, so that the judge sees all of them together. */
+  readonly observations = new Observations({ warn() {}, error() {} }, () => WALL_START_MS);
   /** Its disk was rolled back, and it does not know yet: it may contradict its earlier votes. */
   forgetful = false;
   /** It has learned of the rollback, and this process or its disk remembers that. */
@@ -255,7 +261,14 @@ export class Machine {
       observer: {
         decided: () => undefined,
         phase: () => undefined,
-        fault: (_source, from, code) => trace.count(`rejected: ${code} of ${from === self ? "self" : "peer"}`),
+        fault: (_source, from, code) => {
+          trace.count(`rejected: ${code} of ${from === self ? "self" : "peer"}`);
+          watcher.rejected(this, from, code);
+        },
+        observed: (observation) => {
+          this.observations.add(observation);
+          watcher.observed(this, observation);
+        },
         clientFault: (_client, code) => trace.count(`rejected: ${code} of a client`),
         equivocated: () => undefined,
         suspected: (_leader, reason) => trace.count(`suspected: ${reason.split(" ")[0]}`),

@@ -19,6 +19,7 @@ import type { ConsensusOptions, Effect } from "../../server/consensus/state/cont
 import type { StoreName } from "../../storage/base/byte-store.ts";
 import type { RunObserver } from "./checkers/events.ts";
 import { LinkRepetitions, type Sent, withRepetitionsChecked } from "./checkers/repetitions.ts";
+import { checkObservation, checkVerdicts, isCorrect } from "./checkers/verdicts.ts";
 import { VotesChecker } from "./checkers/votes.ts";
 import { type CallRecord, SimulatedClient, simulatedClientId, type Workload } from "./client.ts";
 import { type Attacker, Stall, Violation } from "./contract.ts";
@@ -402,6 +403,14 @@ export class World {
     }
   }
 
+  #judge(check: () => void): void {
+    try {
+      if (!this.options.exceedsFaultBound) check();
+    } catch (error) {
+      this.scheduler.fail(error);
+    }
+  }
+
   #guarded(): RunObserver {
     return {
       pending: (event) => this.#told((observer) => observer.pending?.(event)),
@@ -415,6 +424,13 @@ export class World {
 
   #watcher(): MachineWatcher {
     return {
+      rejected: ({ trusted }, from, code) => {
+        if (trusted && isCorrect(this, from)) this.trace.count(`earned by a correct replica: ${code}`);
+      },
+      observed: (machine, observation) => {
+        if (machine.trusted) this.trace.count(`observed: ${observation.kind}`);
+        this.#judge(() => checkObservation(this, machine, observation));
+      },
       effects: (machine, effects) => this.#effects(machine, effects),
       executed: (machine, batch, digest, root) => {
         const { instance } = batch;
@@ -528,6 +544,7 @@ export class World {
   #sample(): void {
     this.scheduler.after(SAMPLE_US, () => {
       this.onSample();
+      this.#judge(() => checkVerdicts(this));
       for (const { replica, storage, trusted, self } of this.machines) {
         if (!replica || !storage || !trusted) continue;
         const { pendingRequests, pendingBytes, bufferedMessages } = replica.core.state;

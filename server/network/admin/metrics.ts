@@ -3,6 +3,7 @@
  * plain numbers and maps, which prom-client reads only for `/metrics`.
  */
 import { Counter, Gauge, Registry } from "prom-client";
+import type { ReportedObservation } from "../../../protocol/status.ts";
 import type { RulesReport } from "../../service/rights/party-contract.ts";
 import type { KeptHistory } from "../../service/store/contract.ts";
 import type { Traffic } from "../base/contract.ts";
@@ -81,6 +82,7 @@ export class Metrics {
   alarms = 0;
   /** The members against which this replica has evidence. */
   accused: readonly number[] = [];
+  observations: readonly ReportedObservation[] = [];
   logLinesLost = 0;
   /** Null unless a state transfer is running. */
   transfer: TransferGauges | null = null;
@@ -402,6 +404,23 @@ export class Metrics {
         for (const { source, from, code, count } of rejected.values()) this.inc({ source, from, code }, count);
       },
     });
+    const observed = [
+      ["quorate_lies_total", "Lies of the labelled replica that this one saw, until 48 hours after the last", "kind"],
+      ["quorate_disputes_total", "Votes of the labelled replica for a batch that only its leader may have sent", "leader"],
+    ] as const;
+    for (const [name, help, label] of observed) {
+      const counter: Counter = new Counter({
+        name,
+        help,
+        labelNames: ["replica", label],
+        registers,
+        collect: () => {
+          counter.reset();
+          for (const seen of this.observations.filter(({ leader }) => (leader === null) === (label === "kind")))
+            counter.inc({ replica: seen.replica, [label]: String(seen[label]) }, seen.count);
+        },
+      });
+    }
     const links = () =>
       this.peers.map(({ replica, connected, roundTripMs = null }) => {
         return { replica, up: Number(connected), seconds: roundTripMs === null ? null : roundTripMs / 1_000 };

@@ -126,6 +126,7 @@ class World {
         fault: unexpectedCall,
         clientFault: unexpectedCall,
         equivocated: unexpectedCall,
+        observed: unexpectedCall,
         suspected: unexpectedCall,
         regencyInstalled: unexpectedCall,
         moveOrdered: unexpectedCall,
