@@ -169,7 +169,7 @@ export class Commands {
    */
   async readPast(options: CallOptions, command: StoreCommandOf<"rangeAt">): Promise<StoreResult> {
     const asked = { ...options, consistency: "linearizable" } as const;
-    const submit = { ...asked, crowdedOut, immutable: command.revision > 0 };
+    const submit = { ...asked, crowdedOut, immutable: command.revision > 0, tally: undefined };
     const result = readResult(await this.service.invokeUnorderedHashed(encodeStoreCommand(command), submit));
     if (result.type === "pageAt") return result;
     return this.read(

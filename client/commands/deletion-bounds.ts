@@ -16,7 +16,7 @@ export function deleteRangeOperation(bounds: Bounds): DeleteRangeOperation & Del
   const invalid = boundsFault(bounds);
   if (invalid !== null) return { type: "deleteRange", invalid };
   // A spread alone would lose inherited bounds, such as the getters of a class.
-  const given = NAMES.filter((name) => name in bounds).map((name) => [name, bounds[name]]);
+  const given = NAMES.filter((name) => has(bounds, name)).map((name) => [name, bounds[name]]);
   return { ...bounds, ...Object.fromEntries(given), type: "deleteRange" };
 }
 
@@ -41,10 +41,22 @@ export function boundsFault(bounds: Bounds): string | null {
   if (typeof bounds !== "object" || bounds === null) return kindOf(bounds);
   const nulled = NAMES.find((name) => bounds[name] === null);
   if (nulled) return `{ ${nulled}: null }`;
-  if (NAMES.some((name) => name in bounds)) return null;
+  if (NAMES.some((name) => has(bounds, name))) return null;
   if (!isRecord(bounds)) return kindOf(bounds);
-  for (const name in bounds) {
-    if (name !== "type" || Reflect.get(bounds, name) !== "deleteRange") return `the field ${JSON.stringify(name)}`;
-  }
-  return null;
+  const field = fieldsOf(bounds).find((name) => name !== "type" || Reflect.get(bounds, name) !== "deleteRange");
+  return field === undefined ? null : `the field ${JSON.stringify(field)}`;
+}
+
+/** A proxy may supply a value that `in` does not find. */
+function has(bounds: Bounds, name: keyof Bounds): boolean {
+  return name in bounds || bounds[name] !== undefined;
+}
+
+/** Includes getters, which are the only fields of some classes, such as `Cache`. */
+function fieldsOf(object: object | null): string[] {
+  if (object === null) return [];
+  const own = Object.entries(Object.getOwnPropertyDescriptors(object))
+    .filter(([name, { enumerable, get }]) => enumerable || (get && name !== "__proto__"))
+    .map(([name]) => name);
+  return [...own, ...fieldsOf(Object.getPrototypeOf(object))];
 }

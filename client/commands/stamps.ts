@@ -126,7 +126,11 @@ export async function readName(
   }
   const command = { type: "name", client: fromHex(writer) } as const;
   try {
-    const bytes = await service.invokeUnordered(encodeStoreCommand(command), { crowdedOut, ...options });
+    const bytes = await service.invokeUnordered(encodeStoreCommand(command), {
+      crowdedOut,
+      tally: undefined,
+      ...options,
+    });
     const result = atLevel(command, readResult(bytes));
     if (result.type !== "name") throw refusal(result);
     // Validate the name: it is displayed, and a local read trusts one replica.

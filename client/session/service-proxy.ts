@@ -331,10 +331,10 @@ export class ServiceProxy implements AsyncDisposable {
 }
 
 const ORDERED = { ...CALL, onReply: true, deadlineMs: true };
-const UNORDERED = { ...CALL, onReply: true, consistency: true, ordered: true, immutable: true };
+const UNORDERED = { ...CALL, onReply: true, consistency: true, ordered: true, crowdedOut: true, immutable: true };
 
 /** Skips the commands of `Kv`, which have an internal option: their callers' options are already checked. */
 function checkInvocation(call: string, options: InvokeOptions, known: object): void {
-  const isOwn = typeof options === "object" && options !== null && ("tally" in options || "crowdedOut" in options);
+  const isOwn = typeof options === "object" && options !== null && "tally" in options;
   if (!isOwn) checkOptions<object>(call, options, known);
 }

@@ -196,6 +196,21 @@ describe("deleting a range", () => {
     expect(warnings).toEqual([]);
   });
 
+  test("refuses an object that has only getters of other fields", async () => {
+    const { clock, kv, run, left } = await filled();
+    const cache = await awaitResult(clock, kv.cache({ prefix: "in/cache/" }), 200);
+    expect(
+      await run(() =>
+        kv
+          .txn()
+          .do(op.deleteRange(cache as never))
+          .commit(),
+      ),
+    ).toBe("INVALID_ARGUMENT");
+    expect(await left()).toEqual(KEYS);
+    cache.close();
+  });
+
   test("by deletePrefix refuses anything but a key", async () => {
     const { kv, run, left } = await filled();
     for (const store of [kv, kv.namespace("in/")]) {
@@ -227,6 +242,12 @@ describe("deleting a range", () => {
   test.each([
     ["an open end", { from: "in/u", to: undefined }, ["a", "in/cache/1"], []],
     ["an inherited bound", new Cached(), ["a", "in/users/1", "z"], []],
+    [
+      "a bound from a proxy",
+      new Proxy({}, { get: (_, name) => Reflect.get(new Cached(), name) }),
+      ["a", "in/users/1", "z"],
+      [],
+    ],
     ["an unknown field", { prefix: "in/", limit: 1 }, ["a", "z"], [expect.stringContaining('has no option "limit"')]],
   ])("with %s deletes what the bounds select", async (_, bounds, kept, warned) => {
     const { kv, run, left } = await filled();
@@ -260,10 +281,23 @@ test.each<[string, (kv: Kv<string>) => unknown]>([
     'invokeOrdered() has no option "deadline"',
     (kv) => kv.service.invokeOrdered(Uint8Array.of(0), { deadline: 1 } as never),
   ],
+  [
+    'invokeUnordered() has no option "consistensy"',
+    (kv) => kv.service.invokeUnordered(Uint8Array.of(0), { crowdedOut: () => false, consistensy: "local" } as never),
+  ],
 ])("a call warns once: %s", async (text, call) => {
   const { kv, run } = await filled();
   for (let time = 0; time < 2; time++) await run(() => call(kv));
   expect(warnings).toEqual([expect.stringContaining(text)]);
+});
+
+test("the later pages of a range add no warning", async () => {
+  const { kv, run } = await filled();
+  const keys: string[] = [];
+  await run(async () => {
+    for await (const { key } of kv.range({ prefix: "in/", pageSize: 1 })) keys.push(key);
+  });
+  expect([keys, warnings]).toEqual([["in/cache/1", "in/users/1"], []]);
 });
 
 test("operations can be passed to map without a warning", () => {
