@@ -31,6 +31,11 @@ export function withPlainMembers(source: string): string {
   /** `names` has the new names of the private members that `node` can use. */
   const visit = (node: ts.Node, names: ReadonlyMap<string, string>): void => {
     if (ts.isPrivateIdentifier(node)) replace(node, names.get(node.text) ?? node.text);
+    if (ts.isBinaryExpression(node) && ts.isPrivateIdentifier(node.left)) {
+      replace(node.left, JSON.stringify(names.get(node.left.text)));
+      visit(node.right, names);
+      return;
+    }
     const getters = ts.isClassLike(node) ? plainGetters(node) : NO_GETTERS;
     const inner = ts.isClassLike(node) ? new Map([...names, ...plainNames(node, getters)]) : names;
     const removed = new Set<ts.Node>(getters.values());

@@ -17,6 +17,11 @@ describe("the build's JavaScript optimisations", () => {
     expect(runInNewContext(withPlainMembers(source))).toBe("1,2");
   });
 
+  it("keeps the result of a check for a private member", () => {
+    const source = "class A { #a; static has(o) { return #a in o; } } [A.has(new A()), A.has({})].join()";
+    expect(runInNewContext(withPlainMembers(source))).toBe("true,false");
+  });
+
   it("turn a getter that only returns a private field into that field", () => {
     const source =
       "class A { #n = 1; get count() { return this.#n; } add() { this.#n++; } } const a = new A(); a.add(); a.count";
