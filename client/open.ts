@@ -16,6 +16,7 @@ import { storedViews, type ViewStore } from "./connections/view-follower.ts";
 import { Kv } from "./kv/kv.ts";
 import { type KvParts, partsOf } from "./kv/kv-parts.ts";
 import { SessionNumbers } from "./requests/session-opening.ts";
+import type { WrongAnswer } from "./requests/wrong-answers.ts";
 import { ServiceProxy } from "./session/service-proxy.ts";
 import { Session } from "./session/session.ts";
 
@@ -38,6 +39,11 @@ export interface ServiceConnectionOptions {
    * from the one in the cluster file.
    */
   readonly views?: ViewStore | undefined;
+  /**
+   * Called for each answer that proves a replica faulty, even if it arrives just after the quorum. The call itself gets the quorum's
+   * result. Errors of the listener are ignored. Never called in crash mode.
+   */
+  readonly onWrongAnswer?: ((answer: WrongAnswer) => void) | undefined;
   /** Aborts the attempt to connect. */
   readonly signal?: AbortSignal | undefined;
   /** Replaces the WebSocket transport. */
@@ -61,6 +67,7 @@ export const SERVICE_OPTIONS: Known<ServiceConnectionOptions> = {
   signed: true,
   consistency: true,
   views: true,
+  onWrongAnswer: true,
   signal: true,
   transport: true,
   clock: true,
@@ -75,6 +82,7 @@ export interface Ends {
   readonly transport: Transport;
   readonly keyFile?: KvParts<unknown>["keyFile"];
   readonly trace?: TraceChannel;
+  readonly isStore?: boolean;
 }
 
 const TIMEOUT_MS = 5_000;
@@ -101,6 +109,8 @@ export async function openService(options: ServiceConnectionOptions & Ends): Pro
     clock,
     numbers: options.sessionNumbers ?? processNumbers,
     signed: options.signed ?? cluster.signedRequests,
+    isStore: options.isStore,
+    onWrongAnswer: options.onWrongAnswer,
   });
   try {
     await session.ready({ timeoutMs, signal, ...(consistency === "local" ? { need: 1 } : {}) });
@@ -120,7 +130,7 @@ export async function open<T>(options: ConnectionOptions<T> & Ends): Promise<Kv<
   const codec = options.codec ?? (utf8 as Codec<unknown> as Codec<T>);
   const clock = options.clock ?? systemClock();
   const random = (lengthBytes: number): Uint8Array => options.crypto.random(lengthBytes);
-  const parts = partsOf(await openService({ ...options, clock }), codec, {
+  const parts = partsOf(await openService({ ...options, clock, isStore: true }), codec, {
     clock,
     random,
     orderedReads,

@@ -47,6 +47,7 @@ export type {
 } from "./proofs/verified-receipt.ts";
 export type { ReplicaReply } from "./requests/call.ts";
 export { SessionNumbers } from "./requests/session-opening.ts";
+export type { WrongAnswer } from "./requests/wrong-answers.ts";
 export {
   type Invocation,
   type InvokeOptions,

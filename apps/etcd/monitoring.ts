@@ -91,6 +91,7 @@ export class Monitoring {
     const handled = calls.flatMap(({ labels, counts }) =>
       [...counts.ended].map(([code, count]): Sample => [`grpc_code="${codeName(code)}",${labels}`, count]),
     );
+    const wrong = store.replicas.map(({ replica, wrongAnswers = 0 }): Sample => [`replica="${replica}"`, wrongAnswers]);
     return [
       metric("etcd_server_has_leader", "1 if a quorum of replicas is responding", one(fault ? 0 : 1)),
       metric("etcd_server_version", "The version of the API", one(1, `server_version="${ETCD_VERSION}"`)),
@@ -98,6 +99,7 @@ export class Monitoring {
       metric("etcd_mvcc_db_total_size_in_bytes", "The size of the store on a replica's disk", one(bytes)),
       metric("grpc_server_started_total", "Calls started", started),
       metric("grpc_server_handled_total", "Calls completed", handled),
+      metric("quorate_client_wrong_answers_total", "Provably wrong answers from each replica", wrong),
       metric("process_cpu_seconds_total", "CPU time of the API server", one((user + system) / 1e6)),
       metric("process_resident_memory_bytes", "Resident memory of the API server", one(process.memoryUsage.rss())),
       metric(

@@ -8,6 +8,7 @@ import type { Clock } from "../../client/base/ports.ts";
 import { refusal, unexpected } from "../../client/base/results.ts";
 import { Commands } from "../../client/commands/commands.ts";
 import { isKeyRefused } from "../../client/connections/refused-key.ts";
+import type { ReplicaState } from "../../client/connections/replicas.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { LeaseGranting } from "../../client/leases/lease-granting.ts";
 import { waitUntilDeleted } from "../../client/locking/wait-until-deleted.ts";
@@ -83,6 +84,10 @@ export class Store {
 
   get isConnected(): boolean {
     return this.#kv.replicas().filter(({ connected }) => connected).length >= this.view.quorum;
+  }
+
+  get replicas(): ReplicaState[] {
+    return this.#kv.replicas();
   }
 
   get isRefused(): boolean {

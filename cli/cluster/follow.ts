@@ -7,6 +7,7 @@ import { dirname, join } from "node:path";
 import type { ChannelEvents, Transport } from "../../client/base/ports.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
 import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
+import type { ServiceProxy } from "../../client/session/service-proxy.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
@@ -20,22 +21,24 @@ const NEVER_SENT = { session: 1, sequence: Number.MAX_SAFE_INTEGER, index: 0 };
 
 /** Saves newer views next to the cluster file. If no replica answers, the next request reports the problem. */
 export async function followViews(globals: Globals, io: Io, cluster: ClusterChoice, views?: ViewStore): Promise<void> {
-  await visit(globals, io, cluster, false, views);
+  await visit(globals, io, cluster, { views, timeoutMs: FOLLOW_MS }, async () => undefined);
 }
 
 /** Whether the cluster orders a request that changes nothing. */
 export function orders(globals: Globals, io: Io, cluster: ClusterChoice, views?: ViewStore): Promise<boolean> {
-  return visit(globals, io, cluster, true, views);
+  const options = { views, ordering: true, timeoutMs: globals.timeout ?? DEFAULT_TIMEOUT_MS };
+  return visit(globals, io, cluster, options, (service, signal) => service.outcome(NEVER_SENT, { signal }));
 }
 
-/** Connects to one replica, or with `ordering` to a quorum. False if that fails. */
-async function visit(
+/** Connects to one replica, or with `ordering` to a quorum, and calls `use`. False if that fails. */
+export async function visit(
   globals: Globals,
   io: Io,
   cluster: ClusterChoice,
-  ordering: boolean,
-  views = viewStoreOf(cluster),
+  options: { ordering?: boolean; timeoutMs: number; views?: ViewStore | undefined },
+  use: (service: ServiceProxy, signal: AbortSignal) => Promise<unknown>,
 ): Promise<boolean> {
+  const { ordering, timeoutMs, views = viewStoreOf(cluster) } = options;
   const { connectService, newIdentity } = await import("../../client/index.ts");
   const { storedViews } = await import("../../client/connections/view-follower.ts");
   const key = globals.identity ?? join(dirname(cluster.path), "client.key");
@@ -49,12 +52,11 @@ async function visit(
       identity: existsSync(key) ? key : newIdentity(),
       views,
       transport: watched(transport, ordering ? blocking : n, () => hopeless.abort()),
-      timeoutMs: ordering ? (globals.timeout ?? DEFAULT_TIMEOUT_MS) : FOLLOW_MS,
+      timeoutMs,
       consistency: ordering ? "linearizable" : "local",
       signal,
     });
-    if (ordering) await service.outcome(NEVER_SENT, { signal }).finally(() => service.close());
-    else await service.close();
+    await use(service, signal).finally(() => service.close());
     return true;
   } catch (error) {
     if (error instanceof QuorateError) return false;

@@ -136,6 +136,7 @@ export class Connection {
   revoked = false;
   /** The replica closed the last channel for a newer one with the same client and session. */
   superseded = false;
+  lies: { readonly wrongAnswers: number; readonly lastWrongAnswerMs?: number } = { wrongAnswers: 0 };
   #linksAwaited = false;
   #linksAgainAt = 0;
   #addressesAwaited = false;
@@ -250,12 +251,14 @@ export class Connection {
     return reply.replica === this.member.id && credentials.verify(position, reply);
   }
 
-  /**
-   * Authenticates a reply from this connection (by MAC, unless it is encrypted). Success resets the backoff; failure closes the channel.
-   */
+  /** Authenticates a reply from this connection: by MAC, unless it is encrypted. */
+  hasSent(reply: Reply): boolean {
+    return this.encrypted ? reply.replica === this.member.id : this.hasMade(reply);
+  }
+
+  /** Like `hasSent`, but success resets the backoff, and failure closes the channel. */
   authenticates(reply: Reply): boolean {
-    const proven = this.encrypted ? reply.replica === this.member.id : this.hasMade(reply);
-    if (!proven) {
+    if (!this.hasSent(reply)) {
       this.#punish("its reply has an invalid MAC");
       return false;
     }

@@ -44,6 +44,10 @@ export interface ReplicaState {
   readonly faults: number;
   /** Why the replica is not connected, or null. */
   readonly fault: ConnectionFault | null;
+  /** How many provably wrong answers this client has got from the replica; see `onWrongAnswer`. Always 0 in crash mode. */
+  readonly wrongAnswers?: number;
+  /** When it got the last one, in milliseconds since 1970. Missing if it got none. */
+  readonly lastWrongAnswerMs?: number;
 }
 
 /** Connection status, for error messages. */
@@ -243,13 +247,14 @@ export class Replicas {
   }
 
   get states(): ReplicaState[] {
-    return this.connections.map(({ member, dialled: { host, clientPort }, answers, encrypted, faults, fault }) => ({
+    return this.connections.map(({ member, dialled, answers, encrypted, faults, fault, lies }) => ({
       replica: member.id,
-      address: hostPort(host, clientPort),
+      address: hostPort(dialled.host, dialled.clientPort),
       connected: answers,
       encrypted,
       faults,
       fault,
+      ...lies,
     }));
   }
 

@@ -12,6 +12,8 @@ import { createList } from "../base/short-lived-list.ts";
 export class Votes {
   readonly #replies = createList<Reply | undefined>();
   #voters = 0;
+  /** By position, the first OK that a member has replaced with another reply. Null if there is none. */
+  retracted: (Reply | undefined)[] | null = null;
 
   constructor(n: number) {
     for (let position = 0; position < n; position++) this.#replies.push(undefined);
@@ -28,6 +30,9 @@ export class Votes {
       earlier.resultDigest === reply.resultDigest
     ) {
       return;
+    } else if (earlier.status === "OK" && (reply.status !== "OK" || earlier.resultDigest !== reply.resultDigest)) {
+      this.retracted ??= [];
+      this.retracted[position] ??= earlier;
     }
     this.#replies[position] = reply;
   }
@@ -76,6 +81,18 @@ export class Votes {
       if (reply?.body === "gone" && reply.status === status && reply.resultDigest === resultDigest) count++;
     }
     return count;
+  }
+
+  /** The `Reply.position` that `need` members name for this OK result, or -1. */
+  positionOf(resultDigest: Digest, need: number): number {
+    for (const candidate of this.#replies) {
+      let count = 0;
+      for (const reply of this.#replies) {
+        if (reply?.status !== "OK" || reply.position !== candidate?.position) continue;
+        if (reply.resultDigest === resultDigest && ++count >= need) return reply.position;
+      }
+    }
+    return -1;
   }
 
   /** The position of a member that sent the bytes, or -1. */

@@ -15,10 +15,12 @@ import { endedWith, interrupted, lostSession, refusedBy, resultGone, undecodable
 import type { Requests, RequestsOptions } from "./requests.ts";
 import { allowanceMs } from "./router.ts";
 import { type EndStatus, judgeLocal, judgeOrdered, judgeUnordered, type Verdict } from "./verdict.ts";
+import type { WrongAnswers } from "./wrong-answers.ts";
 
 export interface RepliesOptions extends RequestsOptions {
   readonly crypto: Crypto;
   readonly requests: Requests;
+  readonly wrongAnswers: WrongAnswers;
 }
 
 export class Replies {
@@ -30,7 +32,7 @@ export class Replies {
     this.#requests = options.requests;
   }
 
-  /** Replies to finished requests are dropped before the MAC check. */
+  /** Replies to finished requests are no votes, and need no MAC check unless they contradict the result. */
   receive(position: number, reply: Reply): void {
     const { view, connections } = this.#options.replicas;
     const connection = connections[position];
@@ -41,6 +43,7 @@ export class Replies {
       return;
     }
     const entry = this.#requests.answeredBy(reply);
+    if (entry === undefined) this.#options.wrongAnswers.late(position, reply);
     if (entry === undefined || !connection.authenticates(reply)) return;
     if (reply.status === "SESSION_EXPIRED") this.#requests.unexecuted.giveUp(reply.replica);
     if (reply.view > view.id) connection.onNamedView(reply.view);
@@ -53,7 +56,7 @@ export class Replies {
     }
     entry.votes.add(position, reply);
     const verdict = this.#judge(entry, reply);
-    if (verdict.type === "result") this.#answer(entry, verdict.result);
+    if (verdict.type === "result") this.#answer(entry, reply, verdict.result);
     else if (verdict.type !== "wait") {
       this.#actOn(entry, verdict);
       this.#requests.timer.arm(this.#options.clock.monotonicMs());
@@ -71,6 +74,7 @@ export class Replies {
   receiveCollected(position: number, { own, others }: CollectedReply): void {
     const { view, connections } = this.#options.replicas;
     const entry = this.#requests.answeredBy(own);
+    if (entry === undefined) this.#options.wrongAnswers.late(position, own);
     if (entry === undefined || own.view !== view.id || !connections[position]?.authenticates(own)) return;
     entry.votes.add(position, own);
     for (const reply of others) {
@@ -79,7 +83,7 @@ export class Replies {
       if (at !== position && connections[at]?.hasMade(reply)) entry.votes.add(at, reply);
     }
     const verdict = this.#judge(entry, own);
-    if (verdict.type === "result") this.#answer(entry, verdict.result);
+    if (verdict.type === "result") this.#answer(entry, own, verdict.result);
     else if (wasAskedAlone(entry, position)) this.#fallBack(entry);
   }
 
@@ -103,16 +107,20 @@ export class Replies {
     return judgeUnordered(judge, reply, replicas.unanswered(votes), need);
   }
 
-  #answer(entry: InFlight, result: Uint8Array): void {
-    const { clock, calls: promises, sender } = this.#options;
+  #answer(entry: InFlight, reply: Reply, result: Uint8Array): void {
+    const { clock, calls: promises, sender, replicas, wrongAnswers } = this.#options;
     const now = clock.monotonicMs();
     this.#requests.timeouts.served(entry, now);
-    const { calls, lane } = entry;
+    const { calls, lane, route, votes } = entry;
     if (lane === "resolve" || lane === "administer") {
       this.#requests.conclude(entry, { type: "unknown" });
       for (const call of calls) promises.settle(call, result);
       return;
     }
+    // On a shortcut, a bare quorum is unanimous, and nobody else was asked.
+    const isShortcut = route.type === "leader" || route.type === "quorum";
+    const isUnanimous = isShortcut && votes.voters <= replicas.view.quorum && votes.retracted === null;
+    if (!isUnanimous && lane !== "local") wrongAnswers.confirmed(votes, reply, result);
     if (!isUnordered(lane)) sender.keysKnown = true;
     this.#requests.measure(entry, now);
     const results = decoded(() => decodeResults(result));

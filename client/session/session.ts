@@ -29,6 +29,7 @@ import { Requests } from "../requests/requests.ts";
 import { Router } from "../requests/router.ts";
 import { Sender } from "../requests/sender.ts";
 import { type SessionNumbers, SessionOpening } from "../requests/session-opening.ts";
+import { type WrongAnswerOptions, WrongAnswers } from "../requests/wrong-answers.ts";
 import type { Wanted } from "../watch/stream.ts";
 import { type Subscription, Watches } from "../watch/watches.ts";
 import { OtherSessions } from "./other-sessions.ts";
@@ -37,7 +38,7 @@ import { RevisionFloor } from "./revision-floor.ts";
 
 const QUEUE_BYTES_MAX = 256 * 1024 * 1024;
 
-export interface SessionOptions {
+export interface SessionOptions extends WrongAnswerOptions {
   /** The cluster as the cluster file describes it, with the first view. */
   readonly cluster: Cluster;
   readonly chain: ViewChain;
@@ -145,7 +146,8 @@ export class Session {
       opening,
     };
     this.#requests = new Requests(parts);
-    const replies = new Replies({ ...parts, crypto, requests: this.#requests });
+    const wrongAnswers = new WrongAnswers({ ...options, replicas: this.#replicas });
+    const replies = new Replies({ ...parts, crypto, requests: this.#requests, wrongAnswers });
     this.#watches = new Watches({ ...parts, crypto, requests: this.#requests, floor: this.floor });
     this.#polls = new Polls({ ...parts, crypto, requests: this.#requests, chain: () => this.chain });
     this.#others = new OtherSessions({
