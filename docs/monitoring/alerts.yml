@@ -86,8 +86,28 @@ groups:
           summary: "{{ $labels.instance }} is {{ $value }} instances behind"
           todo: If the replica is fetching a checkpoint, wait. Otherwise check its disk, its CPU and its connections.
 
-      # A fault counter starts at its first value, which increase() does not see. The codes after `unless` also count delays and
-      # crashes of correct replicas, so they must be frequent.
+      # Lasts until 48 hours after the last lie, or until the reporting replica restarts. Two signed votes have their own alert.
+      - alert: QuorateReplicaLies
+        expr: quorate_lies_total{kind!="contradiction"} > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} reports that replica {{ $labels.replica }} has lied ({{ $labels.kind }})"
+          todo: Confirm it with kv status before anybody stops a replica, because a liar can report anything. Then follow docs/operating/recovery.md.
+
+      # `for` is longer than the range, so one dispute does not fire. A reported lie of either member already has an alert.
+      - alert: QuorateDisputesRecur
+        expr: |
+          sum by (job, replica, leader) (increase(quorate_disputes_total[10m])) > 0
+          unless on (job, replica) quorate_lies_total
+          unless on (job, leader) label_replace(quorate_lies_total, "leader", "$1", "replica", "(.*)")
+        for: 12m
+        labels: { severity: warning }
+        annotations:
+          summary: "Replica {{ $labels.replica }} and the leader, replica {{ $labels.leader }}, keep disagreeing on what was proposed"
+          todo: Stop neither, because one may be correct. If kv status shows the dispute, move the leader to a third member, and see whom it follows.
+
+      # The listed codes fire at once: no correct replica earns them, and releases up to 0.6.0 have no quorate_lies_total. Other codes also
+      # count delays, crashes and the faults of others, so they must be frequent. A counter starts at its first value, which increase() misses.
       - alert: QuorateReplicaMisbehaves
         expr: |
           sum by (job, from, code) (
@@ -95,13 +115,13 @@ groups:
               increase(quorate_rejected_total{source="message", from!="unknown"}[10m]) > 0
               or quorate_rejected_total{source="message", from!="unknown"} > 0 unless quorate_rejected_total offset 10m
             )
-            unless quorate_rejected_total{code=~".*_OVERDUE|HELD_.*|NO_SYNC|LEADER_DOWN|LEADER_SILENT|SLOW_LEADER|CLIENT_NEGLECTED|REQUEST_UNPROVEN|BALLOT_DIVIDED|NOT_A_MEMBER"}
+            and quorate_rejected_total{code=~"ACCEPT_CONFLICT|WRITE_SIGNATURE|ACCEPT_SIGNATURE|STATUS_SIGNATURE|ROOT_SIGNATURE|STOPDATA_SIGNATURE|STOPDATA_INVALID|SYNC_INVALID|HISTORY_CERTIFICATE|PROPOSE_NOT_LEADER|SYNC_NOT_SYNCHRONIZER|PROPOSE_ENVELOPES|PROPOSE_CLUSTER"}
           )
           or sum by (job, from, code) (increase(quorate_rejected_total{source="message", from!="unknown"}[10m])) > 20
         labels: { severity: warning }
         annotations:
           summary: "Other replicas reject messages from replica {{ $labels.from }} ({{ $labels.code }})"
-          todo: Open the console with kv ui. It shows whether the replica contradicts the others, or is only slow.
+          todo: Do not stop it unless kv status accuses it. It may only be slow, or another replica may be at fault.
 
       - alert: QuorateContradiction
         expr: quorate_contradiction > 0

@@ -52,6 +52,10 @@ const UNREADY: Replica = { ...IDLE, ready: changesTo(1, 0) };
 const fault = (code: string, values: string): Replica => ({
   [`rejected_total source="message",from="2",code="${code}"`]: values,
 });
+const lie = (replica: number, kind: string): Replica => ({
+  [`lies_total replica="${replica}",kind="${kind}"`]: "_x4 1x30",
+});
+const disputes = (values: string): Replica => ({ 'disputes_total replica="2",leader="1"': values });
 const quota = (used: number): Replica => ({
   'party_quota_bytes party="alice"': always(1_000),
   'party_used_bytes party="alice"': always(used),
@@ -96,11 +100,22 @@ const SITUATIONS: Readonly<Record<string, readonly [(id: number) => Replica, str
   "one disk is low": [onReplica0({ refuses_puts: changesTo(0, 1), alarms: changesTo(0, 1) }), "Alarm"],
   "all disks are low": [() => ({ refuses_puts: changesTo(0, 1) }), "PutsRefused"],
   "the first invalid signature is seen": [onReplica0(fault("WRITE_SIGNATURE", "_x4 1x30")), "ReplicaMisbehaves"],
+  "a correct replica earns one vote conflict": [() => fault("VOTE_CONFLICT", "_x4 1x30"), ""],
+  "a correct leader earns one invalid proposal": [() => fault("PROPOSE_INVALID", "_x4 1x30"), ""],
+  "one replica has seen one lie": [onReplica0(lie(2, "vote")), "ReplicaLies"],
+  "there was one dispute": [onReplica0(disputes("_x2 1x32")), ""],
+  "there was one burst of disputes": [onReplica0(disputes("_x2 1 50x31")), ""],
+  "disputes recur": [onReplica0(disputes("0+1x35")), "DisputesRecur"],
+  "disputes recur with a voter that lies": [onReplica0({ ...disputes("0+1x35"), ...lie(2, "vote") }), "ReplicaLies"],
+  "disputes recur with a leader that lies": [onReplica0({ ...disputes("0+1x35"), ...lie(1, "vote") }), "ReplicaLies"],
   "a leader has crashed once": [() => fault("LEADER_DOWN", "_x4 1x30"), ""],
   "a leader has frozen once": [() => fault("LEADER_SILENT", "_x4 1x30"), ""],
   "a request was overdue once": [() => fault("REQUEST_OVERDUE", "_x4 1x30"), ""],
   "a leader is repeatedly slow": [() => fault("SLOW_LEADER", "0+2x35"), "ReplicaMisbehaves"],
-  "a replica has signed two votes": [onReplica0({ 'contradiction replica="2"': "_x4 1x30" }), "Contradiction"],
+  "a replica has signed two votes": [
+    onReplica0({ 'contradiction replica="2"': "_x4 1x30", ...lie(2, "contradiction") }),
+    "Contradiction",
+  ],
   "states differ": [onReplica0({ root_mismatches_total: changesTo(0, 1) }), "StatesDiffer"],
   "leaders change often": [() => ({ regency_changes_total: "0+1x35" }), "LeaderChangesOften"],
   "administrators move the leader often": [
