@@ -29,6 +29,7 @@ export const RELEASE = {
   v0_3_0: "c5c64f63",
   v0_4_0: "57dc4726",
   v0_5_0: "66f96db2",
+  v0_6_0: "6d65461a",
 } as const;
 export type Release = (typeof RELEASE)[keyof typeof RELEASE];
 export const RELEASES: readonly Release[] = Object.values(RELEASE);
@@ -40,6 +41,7 @@ const VERSIONS: Readonly<Record<Release, string>> = {
   [RELEASE.v0_3_0]: "0.3.0",
   [RELEASE.v0_4_0]: "0.4.0",
   [RELEASE.v0_5_0]: "0.5.0",
+  [RELEASE.v0_6_0]: "0.6.0",
 };
 
 export interface ReleasedPrograms {

@@ -18,6 +18,7 @@ const CASES = variants(
     [RELEASE.v0_3_0, 2],
     [RELEASE.v0_4_0, 2],
     [RELEASE.v0_5_0, 2],
+    [RELEASE.v0_6_0, 2],
   ],
 );
 

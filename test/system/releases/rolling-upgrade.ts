@@ -3,6 +3,7 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
+import { judge } from "../../../client/admin/judge.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";
 import type { TestCluster } from "../../support/cluster.ts";
@@ -96,14 +97,27 @@ async function refusesRollback(cluster: TestCluster, program: URL, error: string
 }
 
 async function losesDisk(cluster: TestCluster, id: number, program: URL): Promise<void> {
+  await accusesNobody(cluster);
   await cluster.wipe(id);
   await cluster.startOne(id, { program });
   await cluster.isBack(id);
 }
 
+/** A restart forgets observations, so call this before each. */
+async function accusesNobody(cluster: TestCluster): Promise<void> {
+  const ask = async (replica: number) => ({ replica, status: await cluster.status(replica) });
+  const reports = await Promise.all(cluster.ids.map(ask));
+  for (const { replica, status } of reports) {
+    const lies = (status.observations ?? []).filter(({ kind }) => kind !== "dispute");
+    expect(lies, `lies that replica ${replica} reports`).toEqual([]);
+  }
+  const verdicts = judge({ cluster: cluster.file, reports, nowMs: Date.now() });
+  expect(verdicts.filter(({ verdict }) => verdict !== "disputed")).toEqual([]);
+}
+
 export function testRollingUpgrade(release: Release, level: number, modes: readonly Mode[]): void {
   test.skipIf(MISSING !== null).for(modes)(
-    `in %s mode, a rolling upgrade from release ${release} loses no write, and can be rolled back until the protocol level is raised${SKIPPED}`,
+    `in %s mode, a rolling upgrade from release ${release} loses no write, accuses nobody, and can be rolled back until the protocol level is raised${SKIPPED}`,
     { timeout: TIMEOUT_MS },
     async (mode, { annotate }) => {
       const replicas = mode === "bft" ? 4 : 3;
@@ -140,6 +154,7 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
         const rollsBack = SOAK || id === order[0];
         for (const program of rollsBack ? [today, released.server, today] : [today]) {
           await load.progress(needsBusyLeader ? 300 : 10);
+          await accusesNobody(cluster);
           expect(await cluster.kill(id, "SIGTERM")).toEqual({ code: 0, signal: null });
           await cluster.startOne(id, { program });
           await cluster.isBack(id);
@@ -159,6 +174,7 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
       await load.progress(20);
       await everydayCommands(cluster, released.kv, "released-at-the-new-level");
       await backup(cluster, "at-the-new-level");
+      await accusesNobody(cluster);
       if (levelRises) await refusesRollback(cluster, released.server, encrypts ? "LEVEL_UNKNOWN" : "STORAGE_FORMAT");
       await load.stop();
       for (const { acknowledged, errors, lost } of await Promise.all(oldClients.map((old) => old.stop()))) {
@@ -166,6 +182,7 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
         expect(acknowledged).toBeGreaterThan(0);
       }
       await load.verify(await cluster.connect());
+      await accusesNobody(cluster);
 
       // A replica whose data the released kv set aside fetches everything from the others.
       await cluster.kill(1, "SIGTERM");
@@ -173,6 +190,7 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
       await cluster.startOne(1);
       await cluster.isBack(1);
       await cluster.agreement();
+      await accusesNobody(cluster);
       for (const id of cluster.ids) expect(await cluster.metric(id, "quorate_root_mismatches_total")).toBe(0);
     },
   );

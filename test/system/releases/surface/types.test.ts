@@ -39,6 +39,7 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
   ],
   [RELEASE.v0_4_0]: PARTS,
   [RELEASE.v0_5_0]: [],
+  [RELEASE.v0_6_0]: [],
 };
 
 const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];
