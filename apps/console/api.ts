@@ -23,6 +23,8 @@ export interface ClusterAnswer {
 
 /** Response to GET /api/status. */
 export interface StatusReport {
+  /** The newest verified view, whose members were asked. */
+  readonly cluster: ClusterFile;
   readonly replicas: readonly StatusAnswer[];
   readonly parties: Parties;
   /** Null unless a `kv dev` runs this cluster on this machine. */

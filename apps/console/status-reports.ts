@@ -56,7 +56,8 @@ export class StatusReports {
   }
 
   async read(): Promise<Omit<StatusReport, "local">> {
-    const replicas = await askReplicas(await newestFile(this.#cluster), ANSWER_MS_MAX, this.#asker, this.#ask);
+    const cluster = await newestFile(this.#cluster);
+    const replicas = await askReplicas(cluster, ANSWER_MS_MAX, this.#asker, this.#ask);
     if (performance.now() >= this.#renewAtMs)
       await Promise.race([this.#renew(replicas), pause(NAMES_WAIT_MS, null, { ref: false })]);
     const known = await knownAddresses(this.#cluster);
@@ -69,7 +70,8 @@ export class StatusReports {
       ...named(signKey),
     }));
     const byName = administrators.map(named).sort((a, b) => ((a.name ?? a.key) < (b.name ?? b.key) ? -1 : 1));
-    return { replicas, parties: { members, administrators: byName, threshold, knowsNames: this.#names !== null } };
+    const parties = { members, administrators: byName, threshold, knowsNames: this.#names !== null };
+    return { cluster, replicas, parties };
   }
 
   async #renew(replicas: readonly StatusAnswer[]): Promise<void> {

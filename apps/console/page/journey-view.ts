@@ -18,13 +18,15 @@ const MEANINGS: Readonly<Record<Mode, Partial<Record<Stage, string>>>> = {
   },
 };
 
+const OTHER_VOTE = "a vote for another batch, which a correct replica can also send";
+
 export class JourneyView {
   readonly element: HTMLElement;
   readonly #title = make("h2", {}, "Progress of one batch");
   readonly #about = make("p", { class: "quiet" }, "Waiting for the first batch…");
   readonly #lanes = make("ol", { class: "lanes" });
   readonly #hold = button("Hold", () => this.#toggle(), { "aria-pressed": "false", hidden: true });
-  readonly #other = make("li", { class: "mark other", hidden: true }, "a vote for another batch");
+  readonly #other = make("li", { class: "mark other", hidden: true }, OTHER_VOTE);
   #held = false;
 
   constructor(mode: Mode) {

@@ -1,16 +1,15 @@
 /**
  * The page of `kv ui`. It connects to all replicas with the SDK, which verifies each response with a quorum. The local server supplies
- * governance data and the status reports, which the page cross-checks.
+ * governance data and the status reports, which the page passes to the judge.
  */
+import { judge } from "../../../client/admin/judge.ts";
 import { bytes, connect, identityFromKeyFile, type Kv, type ViewStore } from "../../../client/browser.ts";
 import { isKeyRefused } from "../../../client/connections/refused-key.ts";
 import { quorumOf, weakQuorumOf } from "../../../protocol/ordering/view.ts";
 import type { ClusterAnswer, StatusReport } from "../api.ts";
-import type { LocalReplica } from "../conditions.ts";
 import { isOfKeys, routeIn } from "./address.ts";
 import { ClusterView } from "./cluster-view.ts";
 import { set, write } from "./dom.ts";
-import { Evidence } from "./evidence.ts";
 import { Series, Throughput } from "./figures.ts";
 import { GovernanceView } from "./governance/governance-view.ts";
 import { commandsWith } from "./governance/parts.ts";
@@ -24,6 +23,8 @@ import { VerifyView } from "./verify-view.ts";
 const INTERVAL_MS = 1_000;
 const HIDDEN_INTERVAL_MS = 10_000;
 const CONNECT_AGAIN_MS = 1_000;
+/** A replica counts as answering for this long after its last reply to this page. */
+const ANSWERING_MS = 10_000;
 /** Time for the browser to paint the first frame. */
 const DRAW_MS = 30;
 
@@ -87,7 +88,7 @@ function onDroppedFiles(take: (files: File[]) => void): void {
 class Page {
   readonly #server: Server;
   readonly #cluster: ClusterAnswer;
-  readonly #evidence = new Evidence();
+  readonly #repliedMs = new Map<number, number>();
   readonly #throughput = new Throughput();
   readonly #writeMs = new Series();
   readonly #readMs = new Series();
@@ -106,8 +107,6 @@ class Page {
   #reads = 0;
   /** Consecutive writes of this page without an answer; null before the first write. */
   #writesFailed: number | null = null;
-  /** The replicas that `kv dev` has put in lying mode. */
-  readonly #liars = new Set<number>();
 
   constructor(server: Server, cluster: ClusterAnswer) {
     this.#server = server;
@@ -210,14 +209,12 @@ class Page {
 
   async #measure(kv: Kv<Uint8Array>): Promise<void> {
     this.#reads++;
-    const { readMs, writeMs, replies } = await measure(kv);
-    const nowMs = Date.now();
+    const { readMs, writeMs, replied } = await measure(kv);
     this.#readMs.add(readMs);
     this.#writeMs.add(writeMs);
     this.#writesFailed = writeMs === null ? (this.#writesFailed ?? 0) + 1 : 0;
     this.#refused = readMs === null && (this.#refused || isKeyRefused(kv.replicas(), kv.view));
-    this.#evidence.read(replies, kv.view.quorum, nowMs);
-    this.#evidence.connections(kv.replicas(), nowMs);
+    for (const replica of replied) this.#repliedMs.set(replica, Date.now());
     this.#tried = true;
   }
 
@@ -226,14 +223,6 @@ class Page {
       if (this.#report) this.#throughput.add(this.#report.replicas, this.#reads, Date.now());
       await pause(document.hidden ? HIDDEN_INTERVAL_MS : INTERVAL_MS);
       await this.#look();
-    }
-  }
-
-  /** Drops the evidence against a lying `kv dev` replica once it runs normally again. */
-  #forgetCured(local: readonly LocalReplica[], nowMs: number): void {
-    for (const { replica, condition } of local) {
-      if (condition === "lying") this.#liars.add(replica);
-      else if (this.#liars.delete(replica)) this.#evidence.forget(replica, nowMs);
     }
   }
 
@@ -247,17 +236,19 @@ class Page {
       say("bad", ...failureText(error as Error));
       return;
     }
-    const { replicas: answers, local, parties } = this.#report;
+    const { cluster, replicas: answers, local, parties } = this.#report;
     const nowMs = Date.now();
-    this.#forgetCured(local ?? [], nowMs);
-    this.#evidence.reports(answers, nowMs);
+    const wrongAnswers = (this.#kv?.replicas() ?? []).flatMap(({ replica, lastWrongAnswerMs: lastMs }) =>
+      lastMs ? [{ replica, lastMs }] : [],
+    );
+    const answering = [...this.#repliedMs].filter(([, repliedMs]) => nowMs - repliedMs <= ANSWERING_MS);
     const view = this.#kv?.view ?? sizesOf(this.#cluster);
     const picture = pictureOf({
       view,
       answers,
       local,
-      contradictions: this.#evidence.contradictions(view.weakQuorum, nowMs),
-      answering: this.#evidence.answering(nowMs),
+      verdicts: judge({ cluster, reports: answers, wrongAnswers, nowMs }),
+      answering: new Set(answering.map(([replica]) => replica)),
       problem: this.#problem,
       refused: this.#refused,
       writesFailed: this.#writesFailed,

@@ -3,6 +3,7 @@
  * tests need no browser.
  */
 
+import { explain, type Verdict } from "../../../client/admin/judge.ts";
 import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
 import { cutOff, isVoting, needsNewLeader } from "../../../client/admin/serving.ts";
 import { credibleMaximum } from "../../../client/requests/quorum.ts";
@@ -10,7 +11,6 @@ import type { View } from "../../../protocol/ordering/view.ts";
 import type { ReportedStatus } from "../../../protocol/status.ts";
 import type { Condition, LocalReplica } from "../conditions.ts";
 import { ALARM_ADVICE } from "./alarm-advice.ts";
-import type { Contradiction, Kind } from "./evidence.ts";
 
 export type Tone = "good" | "busy" | "bad";
 
@@ -49,7 +49,7 @@ export interface Known {
   readonly view: Pick<View, "n" | "f" | "quorum" | "weakQuorum" | "mode"> & { readonly rotation?: number };
   readonly answers: readonly StatusAnswer[];
   readonly local: readonly LocalReplica[] | null;
-  readonly contradictions: readonly Contradiction[];
+  readonly verdicts: readonly Verdict[];
   /** The replicas that have recently responded to this page directly. */
   readonly answering: ReadonlySet<number>;
   readonly problem: string | null;
@@ -64,6 +64,8 @@ const WRITES_FAILED_MAX = 1;
 
 /** A lag of fewer instances counts as up to date, because the reports are not from the same moment. */
 const LAG_SHOWN = 100;
+
+const TIME = { dateStyle: "medium", timeStyle: "medium" } as const;
 
 const NUMBERS = ["no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine"];
 
@@ -82,28 +84,40 @@ function capital(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-const CLAIMS: Readonly<Record<Kind, (found: Contradiction) => string>> = {
-  reads: ({ count }) =>
-    `Its answers to reads differ from those of a quorum. This page has noticed ${count === 1 ? "one wrong answer" : `${count} wrong answers`}.`,
-  frames: ({ count }) => `It has sent this page ${count === 1 ? "an invalid message" : `${count} invalid messages`}.`,
-  votes: ({ what, witnesses }) =>
-    `In instance ${what} it voted for a different batch than the one that was decided. ${capital(named(witnesses))} reported this.`,
-  messages: ({ what, witnesses }) =>
-    `It has sent messages that no correct replica sends (${what}). ${capital(named(witnesses))} refused them.`,
-  history: ({ what, witnesses }) => `After instance ${what} its history differs from that of ${named(witnesses)}.`,
-};
+/** Null unless `kv dev` controls the replica. It does not if someone else has started one that it had stopped. */
+function localOf({ local, answers }: Known, id: number): LocalReplica | null {
+  const listed = local?.find(({ replica }) => replica === id) ?? null;
+  const reports = answers.some(({ replica, status }) => replica === id && status);
+  return reports && listed?.condition === "stopped" && !listed.changing ? null : listed;
+}
 
-function liarNotes(known: Known): Note[] {
-  const liars = [...new Set(known.contradictions.map(({ replica }) => replica))];
-  return liars.map((replica) => {
-    const claims = known.contradictions.filter((found) => found.replica === replica);
-    return {
-      id: `liar ${replica}`,
-      tone: "bad",
-      title: `Replica ${replica} contradicts the others`,
-      text: claims.map((found) => CLAIMS[found.kind](found)).join(" "),
-      todo: "Its machine is faulty, or somebody else controls it. Stop the replica, and check its log, disk and software.",
-    };
+/** An accusation outlasts the lie, but `kv dev` knows whom it makes lie. Nothing else can tell in crash mode. */
+function liarsOf(known: Known): number[] {
+  const lies = (id: number): boolean => {
+    const accused = known.verdicts.some(({ verdict, replica }) => replica === id && verdict !== "disputed");
+    const own = localOf(known, id);
+    return own ? own.condition === "lying" && (accused || known.view.mode === "cft") : accused;
+  };
+  return known.answers.map(({ replica }) => replica).filter(lies);
+}
+
+const CURED =
+  "kv dev does not make it lie now. The others remember a lie for 48 hours, so kv status names it until you restart kv dev.";
+
+function verdictNotes({ verdicts }: Known, liars: readonly number[]): Note[] {
+  return verdicts.map((found) => {
+    const { replica, witnesses, lastMs } = found;
+    const { what, advice } = explain(found, (id) => `replica ${id}`);
+    const own = found.verdict !== "disputed" && found.kinds.includes("answer") ? ["this page"] : [];
+    const seen = [...own, ...(witnesses.length > 0 ? [named(witnesses)] : [])].join(" and by ");
+    const text = `${capital(what)}. Seen by ${seen}, last on ${new Date(lastMs).toLocaleString("en-GB", TIME)}.`;
+    const note = { id: `verdict ${replica}`, tone: "busy", text, todo: `${capital(advice)}.` } as const;
+    if (found.verdict === "disputed") {
+      const title = `A dispute between ${named([replica, found.leader].sort((a, b) => a - b))} accuses neither`;
+      return { ...note, id: `dispute ${replica} ${found.leader}`, title };
+    }
+    if (liars.includes(replica)) return { ...note, tone: "bad", title: `Replica ${replica} has lied` };
+    return { ...note, title: `Replica ${replica} lied earlier`, todo: CURED };
   });
 }
 
@@ -163,8 +177,8 @@ function stateText(
   return state === "voting" ? behind : `${does}, ${behind}`;
 }
 
-function rowsOf(known: Known, leader: number | null): Row[] {
-  const { answers, answering, local, contradictions } = known;
+function rowsOf(known: Known, leader: number | null, liars: readonly number[]): Row[] {
+  const { answers, answering } = known;
   // The highest instance that a correct replica has certainly executed.
   const top = credibleMaximum(
     known.view,
@@ -172,17 +186,15 @@ function rowsOf(known: Known, leader: number | null): Row[] {
   );
   return answers.map((answer) => {
     const { replica, status } = answer;
-    const listed = local?.find((each) => each.replica === replica) ?? null;
-    // Someone else has started a replica that `kv dev` had stopped, so `kv dev` cannot control it.
-    const own = status && listed?.condition === "stopped" && !listed.changing ? null : listed;
+    const own = localOf(known, replica);
     const lag = status ? Math.max(0, top - status.executed) : 0;
-    const lies = contradictions.some((found) => found.replica === replica);
+    const lies = liars.includes(replica);
     const works = status !== null && (status.state ?? "voting") === "voting";
     return {
       replica,
       tone: lies || !status ? "bad" : works && lag < LAG_SHOWN ? "good" : "busy",
       leads: replica === leader && status !== null,
-      state: lies && !own?.changing ? "contradicts the others" : stateText(answer, { answering, own, lag }),
+      state: lies && status && !own?.changing ? "has lied" : stateText(answer, { answering, own, lag }),
       revision: status ? Number(status.revision).toLocaleString("en") : "",
       local: own,
     };
@@ -228,11 +240,11 @@ function connectionNotes({ problem }: Known): Note[] {
 }
 
 export function pictureOf(known: Known): Picture {
-  const { view, answers, contradictions, answering } = known;
+  const { view, answers, answering } = known;
   const leader = leaderOf(answers);
-  const rows = rowsOf(known, leader);
-  const notes = [...liarNotes(known), ...alarmNotes(known), ...connectionNotes(known)];
-  const liars = [...new Set(contradictions.map(({ replica }) => replica))];
+  const liars = liarsOf(known);
+  const rows = rowsOf(known, leader, liars);
+  const notes = [...verdictNotes(known, liars), ...alarmNotes(known), ...connectionNotes(known)];
   const silent = answers
     .filter(({ replica, status }) => !status && (isDown(known.local, replica) || !answering.has(replica)))
     .map(({ replica }) => replica);
@@ -271,11 +283,11 @@ export function pictureOf(known: Known): Picture {
     return say("bad", "The cluster cannot replace its leader", detail, false);
   }
   const liarsMax = view.mode === "cft" ? 0 : view.f;
+  const lied = `${capital(named(liars))} ${liars.length === 1 ? "has" : "have"} lied`;
   if (liars.length > liarsMax) {
-    const verb = liars.length === 1 ? "contradicts" : "contradict";
     const cluster = view.mode === "cft" ? "a cluster in crash mode" : "this cluster";
     const tolerated = liarsMax === 0 ? "none" : word(liarsMax);
-    const detail = `${capital(named(liars))} ${verb} the others, and ${cluster} tolerates ${tolerated}. Its answers may be wrong.`;
+    const detail = `${lied}, and ${cluster} tolerates ${tolerated}. Its answers may be wrong.`;
     return say("bad", "More replicas lie than this cluster tolerates", detail, false);
   }
   if (known.problem !== null || (known.writesFailed ?? 0) > WRITES_FAILED_MAX) {
@@ -283,14 +295,8 @@ export function pictureOf(known: Known): Picture {
       "The replicas report a quorum. Check that this browser can reach their client ports, and the rights of your key.";
     return say("bad", "The cluster is not responding to this page", detail, false);
   }
-  if (liars.length > 0) {
-    const verb = liars.length === 1 ? "contradicts" : "contradict";
-    return say(
-      "bad",
-      `${capital(named(liars))} ${verb} the others`,
-      `A quorum agrees, so every answer is still correct. ${leads}${tolerance}`,
-    );
-  }
+  if (liars.length > 0)
+    return say("bad", lied, `A quorum agrees, so every answer is still correct. ${leads}${tolerance}`);
   if (silent.length > 0) {
     const verb = silent.length === 1 ? "does" : "do";
     return say(

@@ -191,11 +191,11 @@ test("the web console shows the cluster and its keys, edits keys without lost up
   await browser.press("Start again: replica 3");
   await browser.shows(/All four replicas agree/);
   await browser.press("Make it lie: replica 2");
-  await browser.shows(/Replica 2 contradicts the others[\s\S]*wrong answer/);
+  await browser.shows(/Replica 2 has lied[\s\S]*wrong answer/);
   await kv.put("still", "right");
   expect(await read("still")).toBe("right");
   await browser.press("Start again: replica 2");
-  await browser.shows(/All four replicas agree/);
+  await browser.shows(/All four replicas agree[\s\S]*Replica 2 lied earlier/);
 
   // Without the token, the page is empty.
   await browser.ask("sessionStorage.clear()");

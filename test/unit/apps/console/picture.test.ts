@@ -1,9 +1,9 @@
-/** The console's cluster summary: the leader, lagging replicas, and replicas that contradict the others. */
+/** The console's cluster summary: the leader, lagging replicas, and verdicts. */
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import { ALARM_ADVICE } from "../../../../apps/console/page/alarm-advice.ts";
-import { Evidence } from "../../../../apps/console/page/evidence.ts";
 import { type Known, named, pictureOf } from "../../../../apps/console/page/picture.ts";
+import type { Verdict } from "../../../../client/admin/judge.ts";
 import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
 import type { ReportedStatus } from "../../../../protocol/status.ts";
 
@@ -18,7 +18,7 @@ function answer(replica: number, status: Partial<ReportedStatus> | null = {}): S
 }
 
 function known(answers: readonly StatusAnswer[], extra: Partial<Known> = {}): Known {
-  return { view: VIEW, answers, local: null, contradictions: [], answering: new Set(), problem: null, ...extra };
+  return { view: VIEW, answers, local: null, verdicts: [], answering: new Set(), problem: null, ...extra };
 }
 
 const everybody = [0, 1, 2, 3].map((replica) => answer(replica));
@@ -160,115 +160,61 @@ test("the console's advice for each alarm matches the table in docs/operating/tr
   expect(ALARM_ADVICE).toEqual(Object.fromEntries(rows));
 });
 
-describe("the console's detection of faulty replicas", () => {
-  const steps = (otherVotes: number[], instance = 7): Partial<ReportedStatus> => ({
-    steps: [
+describe("the console's verdicts", () => {
+  const lie: Verdict = { verdict: "observed", replica: 2, kinds: ["vote", "answer"], witnesses: [0, 1], lastMs: 0 };
+  const conditioned = (condition: "lying" | "running") => [{ replica: 2, condition, changing: false }];
+
+  test("names an accused replica with the witnesses and the advice, and counts it as failed", () => {
+    const { tone, headline, detail, notes, rows } = pictureOf(known(everybody, { verdicts: [lie] }));
+    expect([tone, headline]).toEqual(["bad", "Replica 2 has lied"]);
+    expect(detail).toContain("No other replica may fail now.");
+    expect(notes).toMatchObject([
       {
-        instance,
-        leader: 0,
-        timestampMs: 1,
-        digest: DIGEST,
-        requests: 1,
-        writes: {},
-        accepts: {},
-        otherVotes,
-        decidedUs: 5,
-        executedUs: 6,
+        tone: "bad",
+        title: null,
+        text: expect.stringMatching(
+          /wrong answer to a client\. Seen by this page and by replicas 0 and 1, last on .*19\d\d/,
+        ),
+        todo: expect.stringContaining("Have its operator stop it"),
       },
-    ],
+    ]);
+    expect(rows[2]).toMatchObject({ tone: "bad", state: "has lied" });
   });
 
-  test("flags a replica whose read reply differs from a quorum's, without needing reports from other replicas", () => {
-    const evidence = new Evidence();
-    const replies = [0, 1, 2, 3].map((replica) => ({ replica, answer: replica === 2 ? "b" : "a" }));
-    evidence.read(replies, 3, 1_000);
-    const contradictions = evidence.contradictions(2, 1_000);
-    expect(contradictions).toMatchObject([{ replica: 2, kind: "reads", count: 1 }]);
-    const { headline, notes, rows } = pictureOf(known(everybody, { contradictions }));
-    expect(headline).toBe("Replica 2 contradicts the others");
-    expect(notes[0]).toMatchObject({ title: null, text: expect.stringContaining("one wrong answer") });
-    expect(rows[2]).toMatchObject({ tone: "bad", state: "contradicts the others" });
-  });
-
-  test("reports that crash mode does not tolerate even one lying replica", () => {
-    const evidence = new Evidence();
-    const replies = [0, 1, 2].map((replica) => ({ replica, answer: replica === 2 ? "b" : "a" }));
-    evidence.read(replies, 2, 1_000);
-    const view = { n: 3, f: 1, quorum: 2, weakQuorum: 1, mode: "cft" } as const;
-    const contradictions = evidence.contradictions(1, 1_000);
-    const { headline, detail } = pictureOf(known(everybody.slice(0, 3), { view, contradictions }));
-    expect(headline).toBe("More replicas lie than this cluster tolerates");
-    expect(detail).toMatch(/^Replica 2 contradicts the others, and a cluster in crash mode tolerates none\./);
-  });
-
-  test("flags no replica if read replies differ but no quorum of them matches", () => {
-    const evidence = new Evidence();
-    evidence.read(
-      [0, 1, 2, 3].map((replica) => ({ replica, answer: String(replica % 2) })),
-      3,
-      0,
-    );
-    expect(evidence.contradictions(2, 0)).toEqual([]);
-  });
-
-  test("flags a replica for conflicting votes only when f+1 replicas report them", () => {
-    const evidence = new Evidence();
-    evidence.reports(everybody, 0);
-    evidence.reports([answer(0, steps([3])), ...everybody.slice(1)], 0);
-    expect(evidence.contradictions(2, 0)).toEqual([]);
-    evidence.reports([answer(0), answer(1, steps([3])), answer(2), answer(3)], 0);
-    expect(evidence.contradictions(2, 0)).toMatchObject([{ replica: 3, kind: "votes", witnesses: [0, 1], what: "7" }]);
-  });
-
-  test("ignores conflicting votes from before the page was opened", () => {
-    const evidence = new Evidence();
-    const report = (instance: number) => {
-      evidence.reports(
-        [0, 1, 2].map((replica) => answer(replica, steps([3], instance))),
-        0,
-      );
-      return evidence.contradictions(2, 0);
-    };
-    expect(report(7)).toEqual([]);
-    expect(report(7)).toEqual([]);
-    expect(report(8)).toMatchObject([{ replica: 3, kind: "votes", what: "8" }]);
-  });
-
-  test("flags newly reported protocol faults, but not those from before the page was opened or overdue requests", () => {
-    const evidence = new Evidence();
-    const report = (count: number) => {
-      const faults = ["WRITE_SIGNATURE", "REQUEST_OVERDUE"].map((code) => ({ replica: 1, code, count }));
-      evidence.reports([answer(0, { faults }), answer(1), answer(2, { faults }), answer(3)], 0);
-    };
-    report(5);
-    expect(evidence.contradictions(2, 0)).toEqual([]);
-    report(7);
-    expect(evidence.contradictions(2, 0)).toMatchObject([
-      { replica: 1, kind: "messages", what: "WRITE_SIGNATURE", count: 4, witnesses: [0, 2] },
+  test("shows a dispute as a note that changes neither the headline, the rows nor the tolerance", () => {
+    const dispute: Verdict = { verdict: "disputed", replica: 2, leader: 0, witnesses: [1, 3], lastMs: 0 };
+    const picture = pictureOf(known(everybody, { verdicts: [dispute] }));
+    expect({ ...picture, notes: [] }).toEqual(pictureOf(known(everybody)));
+    expect(picture.notes).toMatchObject([
+      {
+        tone: "busy",
+        title: "A dispute between replicas 0 and 2 accuses neither",
+        todo: expect.stringMatching(/^Stop neither/),
+      },
     ]);
   });
 
-  test("flags a replica that reports a different history digest for the same instance", () => {
-    const evidence = new Evidence();
-    evidence.reports([...everybody.slice(0, 3), answer(3, { historyDigest: "cd".repeat(32) })], 0);
-    expect(evidence.contradictions(2, 0)).toMatchObject([{ replica: 3, kind: "history", witnesses: [0, 1, 2] }]);
+  test("warns of wrong answers if more than f replicas are accused", () => {
+    expect(pictureOf(known(everybody, { verdicts: [lie, { ...lie, replica: 3 }] }))).toMatchObject({
+      serves: false,
+      headline: "More replicas lie than this cluster tolerates",
+    });
   });
 
-  test("stops flagging a replica a minute after its last lie, or when it is restarted", () => {
-    const evidence = new Evidence();
-    const lie = (nowMs = 0): void => {
-      const replies = [0, 1, 2, 3].map((replica) => ({ replica, answer: replica ? "a" : "b" }));
-      evidence.read(replies, 3, nowMs);
-    };
-    lie();
-    expect(evidence.contradictions(2, 60_000)).toHaveLength(1);
-    expect(evidence.contradictions(2, 60_001)).toEqual([]);
-    lie();
-    evidence.forget(0, 0);
-    // The others may still report what the replica did before.
-    lie(9_999);
-    expect(evidence.contradictions(2, 9_999)).toEqual([]);
-    lie(10_000);
-    expect(evidence.contradictions(2, 10_000)).toHaveLength(1);
+  test("counts a liar of kv dev as correct once it is honest again, and notes its earlier lie", () => {
+    const pictureIf = (condition: "lying" | "running") =>
+      pictureOf(known(everybody, { verdicts: [lie], local: conditioned(condition) }));
+    expect(pictureIf("lying").headline).toBe("Replica 2 has lied");
+    expect(pictureIf("running")).toMatchObject({
+      headline: "All four replicas agree",
+      notes: [{ title: "Replica 2 lied earlier", todo: expect.stringContaining("until you restart kv dev") }],
+    });
+  });
+
+  test("reports that crash mode does not tolerate even one liar of kv dev", () => {
+    const view = { n: 3, f: 1, quorum: 2, weakQuorum: 1, mode: "cft" } as const;
+    const { headline, detail } = pictureOf(known(everybody.slice(0, 3), { view, local: conditioned("lying") }));
+    expect(headline).toBe("More replicas lie than this cluster tolerates");
+    expect(detail).toMatch(/^Replica 2 has lied, and a cluster in crash mode tolerates none\./);
   });
 });
