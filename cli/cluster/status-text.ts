@@ -1,5 +1,6 @@
 /** Formats the replicas' unverified reports for `kv status`. */
 
+import { explain, type Verdict } from "../../client/admin/judge.ts";
 import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../client/admin/measurements.ts";
 import { levelInForce, levelsIn, type StatusAnswer } from "../../client/admin/replica-status.ts";
 import { isVoting } from "../../client/admin/serving.ts";
@@ -35,6 +36,7 @@ export interface ClusterStatus {
   /** The open proposals, read from a quorum; undefined if the read failed. */
   readonly proposals?: readonly { id: string; title: string; approvals: number; needed: number }[] | undefined;
   readonly replicas: readonly (StatusAnswer & Partial<Named>)[];
+  readonly verdicts?: readonly Verdict[];
 }
 
 const COLUMNS = [
@@ -53,8 +55,17 @@ const COLUMNS = [
 const WIDE_COLUMNS = ["CHECKPOINT", "LOG", "DISK", "WATCHES"];
 const PROPOSALS_SHOWN = 5;
 
-function furthest(cluster: ClusterStatus): number {
-  return Math.max(0, ...cluster.replicas.map(({ status }) => status?.executed ?? 0));
+function isAccused({ verdicts = [] }: ClusterStatus, id: number): boolean {
+  return verdicts.some(({ verdict, replica }) => replica === id && verdict !== "disputed");
+}
+
+/** Counts and advice ignore what accused members report. */
+function withoutAccused(cluster: ClusterStatus): ClusterStatus {
+  return { ...cluster, replicas: cluster.replicas.filter(({ replica }) => !isAccused(cluster, replica)) };
+}
+
+function lagOf(cluster: ClusterStatus, { executed }: ReportedStatus): number {
+  return Math.max(executed, ...withoutAccused(cluster).replicas.map(({ status }) => status?.executed ?? 0)) - executed;
 }
 
 function shareOf({ bytes, bytesTotal }: RecoveryStatus): number {
@@ -77,7 +88,7 @@ export function modeText({ mode, rotation }: Pick<ClusterStatus, "mode" | "rotat
 export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; nowMs?: number } = {}): string {
   const { n, f, quorum, reachable } = cluster;
   const { wide = false, nowMs = Date.now() } = options;
-  const top = furthest(cluster);
+  const trusted = withoutAccused(cluster);
   const columns = wide ? [...COLUMNS.slice(0, -1), ...WIDE_COLUMNS, "STATE"] : COLUMNS;
   const hasNames = cluster.replicas.some(({ name }) => name);
   const header = hasNames ? columns.toSpliced(1, 0, "NAME") : columns;
@@ -85,21 +96,23 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
     const who = [String(replica), ...(hasNames ? [shownName(name, signKey)] : [])];
     if (!status) return [...who, "no", ...columns.slice(3).map(() => "-"), printableText(problem ?? "")];
     const { view, regency, leader, decided, executed, revision } = status;
-    const lag = top - executed;
+    const lag = lagOf(cluster, status);
+    const state = isAccused(cluster, replica) ? "ACCUSED" : stateCell(status, lag);
     const cells = [...who, "yes", view, regency, leader, decided, executed, revision, lag];
-    return [...cells, ...(wide ? wideCells(status) : []), stateCell(status, lag)].map(String);
+    return [...cells, ...(wide ? wideCells(status) : []), state].map(String);
   });
   const sizes = `n=${n} f=${f} quorum=${quorum} reachable=${reachable} ${modeText(cluster)} level=${levelOf(cluster) ?? "-"}`;
   const below = [
-    ...leaderChangeLines(cluster),
+    ...verdictParts(cluster, nowMs).map((parts) => parts.join("\n  ")),
+    ...toleranceLines(cluster),
     ...versionLines(cluster),
     ...levelLines(cluster),
-    ...turnLines(cluster),
-    ...historyLines(cluster),
+    ...turnLines(trusted),
+    ...historyLines(trusted),
     ...mirroredLines(cluster),
     ...diskLines(cluster),
     ...(wide ? roundTripTable(cluster) : roundTripLines(cluster)),
-    ...leaderLines(cluster, wide),
+    ...leaderLines(trusted, wide),
     ...triedLines(cluster),
     ...proposalLines(cluster),
     ...expiryLines(cluster),
@@ -109,12 +122,49 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
   return `${sizes}\n${tableText(header, rows)}${below.join("")}`;
 }
 
-function countVoting({ replicas }: ClusterStatus): number {
-  return replicas.filter(({ status }) => status && isVoting(status)).length;
+function listed(ids: readonly number[]): string {
+  return `${ids.length === 1 ? "replica" : "replicas"} ${ids.join(",")}`;
+}
+
+/** For each verdict: what happened, who saw it and when, and what to do. */
+function verdictParts({ verdicts = [], replicas }: ClusterStatus, nowMs: number): string[][] {
+  const nameOf = (id: number): string => {
+    const { name, signKey = "" } = replicas.find(({ replica }) => replica === id) ?? {};
+    return `replica ${id}${name ? ` of ${shownName(name, signKey)}` : ""}`;
+  };
+  return verdicts.map((found) => {
+    const { what, advice } = explain(found, nameOf);
+    const own = found.verdict !== "disputed" && found.kinds.includes("answer") ? ["this command"] : [];
+    const witnesses = [...(found.witnesses.length > 0 ? [listed(found.witnesses)] : []), ...own].join(" and ");
+    const when = `${new Date(found.lastMs).toISOString()} (${formatDurationMs(Math.max(0, nowMs - found.lastMs))} ago)`;
+    return [
+      `${found.verdict === "disputed" ? "dispute" : `ACCUSED (${found.verdict})`}: ${what}`,
+      `seen by ${witnesses}, last at ${when}`,
+      advice,
+    ];
+  });
+}
+
+/** What remains without the accused members, if there are any. */
+function accusedLines(cluster: ClusterStatus): string[] {
+  const { n, f, replicas } = cluster;
+  const [accused, voting] = [replicas.length - withoutAccused(cluster).replicas.length, countVoting(cluster)];
+  if (accused === 0) return [];
+  if (accused > f) return [`warning: more than f=${f} replicas are accused, so answers may be wrong`];
+  const spare = voting - (n - f);
+  const left = `${spare === 0 ? "no other replica" : `only ${spare} more`} may fail`;
+  const short = `${n - f} are needed; bring the others back before you stop an accused one`;
+  return [`warning: ${voting} of ${n} replicas vote and are not accused, ${spare < 0 ? `but ${short}` : `so ${left}`}`];
+}
+
+function countVoting(cluster: ClusterStatus): number {
+  return withoutAccused(cluster).replicas.filter(({ status }) => status && isVoting(status)).length;
 }
 
 /** Warns if enough replicas vote for a quorum, but fewer than the n-f that a leader change needs. */
-function leaderChangeLines(cluster: ClusterStatus): string[] {
+function toleranceLines(cluster: ClusterStatus): string[] {
+  const accused = accusedLines(cluster);
+  if (accused.length > 0) return accused;
   const { n, f, quorum } = cluster;
   const voting = countVoting(cluster);
   if (voting < quorum || voting >= n - f) return [];
@@ -157,11 +207,7 @@ function versionLines({ replicas }: ClusterStatus): string[] {
     const text = printableText(versionText({ version: status.version ?? "unknown", commit: status.commit ?? null }));
     builds.set(text, [...(builds.get(text) ?? []), replica]);
   }
-  return [...builds].map(([text, ids]) =>
-    builds.size === 1
-      ? `version ${text}`
-      : `version ${text}: ${ids.length === 1 ? "replica" : "replicas"} ${ids.join(",")}`,
-  );
+  return [...builds].map(([text, ids]) => `version ${text}${builds.size === 1 ? "" : `: ${listed(ids)}`}`);
 }
 
 /** Describes the leader rotation, according to the most advanced replica. */
@@ -191,7 +237,6 @@ function mirroredLines({ replicas, quorum }: ClusterStatus): string[] {
   return [...new Set(trees.map(({ prefix }) => prefix))].sort().map((prefix) => {
     const own = trees.filter((tree) => tree.prefix === prefix);
     const idsOf = (some: typeof own): number[] => [...new Set(some.map(({ replica }) => replica))];
-    const listed = (ids: number[]): string => `${ids.length === 1 ? "replica" : "replicas"} ${ids.join(",")}`;
     const most = (field: "keys" | "bytes"): number => Math.max(...own.map((tree) => tree[field]));
     const [ids, late] = [idsOf(own), idsOf(own.filter(({ waitingCuts }) => waitingCuts > 1))];
     return [
@@ -327,27 +372,27 @@ export function alarmLines(cluster: Pick<ClusterStatus, "replicas" | "needsPropo
 
 /** For a log file: each line begins with the time and the replica, so that it can be searched. */
 export function statusLines(cluster: ClusterStatus, nowMs: number): string {
-  const top = furthest(cluster);
   const time = new Date(nowMs).toISOString();
   const lines = cluster.replicas.map(({ replica, status, problem, tried, name, signKey = "" }) => {
     const who = name ? ` · ${shownName(name, signKey)}` : "";
     if (!status) return printableText(`replica ${replica}: ${problem ?? ""}${tried ? ` · ${tried}` : ""}${who}`);
-    const lag = top - status.executed;
+    const lag = lagOf(cluster, status);
+    const state = isAccused(cluster, replica) ? "ACCUSED" : stateOf(status, lag);
     const progress = status.recovery ? ` · ${recoveryText(status.recovery)}` : "";
-    return `replica ${replica}: ${stateOf(status, lag)} · executed ${status.executed} · lag ${lag}${progress}${who}`;
+    return `replica ${replica}: ${state} · executed ${status.executed} · lag ${lag}${progress}${who}`;
   });
+  lines.push(...verdictParts(cluster, nowMs).map((parts) => parts.join(" · ")), ...accusedLines(cluster));
   return [...lines, ...expiryLines(cluster), ...alarmLines(cluster, nowMs)].map((line) => `${time} ${line}\n`).join("");
 }
 
 export function statusJson(cluster: ClusterStatus): string {
-  const top = furthest(cluster);
   const trips = roundTripsIn(cluster.replicas);
   const replicas = cluster.replicas.map(({ replica, status, problem, name = null, signKey }) => {
     const who = { replica, name, signKey };
     if (!status) return { ...who, reachable: false, state: problem };
     const { view, regency, leader, onProbation, decided, executed, revision, historyDigest } = status;
     const { recovery, alarms, checkpoints, log, disk, history, watches, mirrored } = status;
-    const lag = top - executed;
+    const lag = lagOf(cluster, status);
     const { level, newest: levelNewest } = levelsIn(status);
     const where = { view, regency, leader, onProbation, decided, executed, revision, lag, level, levelNewest };
     const roundTrips = trips.flatMap(({ from, to, milliseconds }) => (from === replica ? [{ to, milliseconds }] : []));
@@ -355,5 +400,5 @@ export function statusJson(cluster: ClusterStatus): string {
     const build = { version: status.version ?? null, commit: status.commit ?? null };
     return { ...who, reachable: true, ...where, state: stateOf(status, lag), historyDigest, ...build, ...more };
   });
-  return `${JSON.stringify({ ...cluster, needsProposals: undefined, replicas, expiring: expiringIn(cluster), leaderAdvice: leaderAdvice(cluster) ?? undefined })}\n`;
+  return `${JSON.stringify({ ...cluster, needsProposals: undefined, replicas, expiring: expiringIn(cluster), leaderAdvice: leaderAdvice(withoutAccused(cluster)) ?? undefined })}\n`;
 }

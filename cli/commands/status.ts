@@ -1,8 +1,9 @@
-/** `kv status`: prints what each replica reports about itself. Reads and writes never depend on these reports. */
+/** `kv status`: prints what each replica reports, and who lies. Reads and writes never depend on these reports. */
 
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
+import { judge } from "../../client/admin/judge.ts";
 import type { Asker } from "../../client/admin/network.ts";
 import { explainStop, missingQuorum } from "../../client/admin/serving.ts";
 import { type ClusterChoice, knownAddresses, knownView, newestFile } from "../../client/files/known-cluster.ts";
@@ -25,6 +26,8 @@ const NO_QUOTA =
   "kv: there is no default quota, so one party can fill every replica's disk; set one with: kv rule quota '*' SIZE --propose\n";
 const INTERVAL_MS = 1_000;
 const INTERVAL_MS_MIN = 100;
+/** With --watch, the pause between probes, each of which connects to all replicas. */
+const PROBE_PAUSE_MS = 5_000;
 /** Cursor home, then erase down: unlike clearing the screen, this does not flicker. */
 const REDRAW = "\x1b[H\x1b[J";
 
@@ -64,6 +67,8 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
           "LAG is the number of instances by which a replica trails the most advanced one. NAME appears if members have names and a\n" +
           "quorum confirms them. -o table adds CHECKPOINT (the latest one; + while another is in progress), LOG (instances retained),\n" +
           "DISK (size of the data directory) and WATCHES (client watches).\n" +
+          "STATE is ACCUSED if f+1 replicas saw the member lie, or it gave a wrong answer to one of this command's own reads. The exit\n" +
+          "code does not change. A dispute between two members accuses neither.\n" +
           "Lines below the table show the replicas' versions and commits, alarms, recovery progress, how much history is retained\n" +
           "(level 2 and above), the shortest and longest round trip between replicas (all of them with -o table), and which replicas\n" +
           "keep the tree of each mirrored prefix. Without --watch, pending proposals are listed if your key can read them.\n" +
@@ -76,6 +81,8 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
           '"recovery":null,"alarms":[],"checkpoints":{},"log":{},"disk":{},"history":null,"watches":0,"mirrored":[]}]}; the last eight fields are copied from /status,\n' +
           'if present. An unreachable replica is {"replica":1,"name","signKey","reachable":false,"state":"not running"}. Measured round\n' +
           'trips add "leaderAdvice":{"leader":3 or null,"quickest":0,"moveTo":0 or null,"estimates":[{"leader":0,"milliseconds":4.9}]}.\n' +
+          '"verdicts" lists {"verdict":"proven" or "observed","replica":2,"kinds":["vote"],"witnesses":[0,1],"lastMs"} for each accused\n' +
+          'member, and {"verdict":"disputed","replica":2,"leader":0,"witnesses":[1,3],"lastMs"} for each dispute.\n' +
           'Readable proposals add "proposals":[{"id","title","approvals":1,"needed":3}]. --watch prints one line per report',
         examples: [
           "kv status",
@@ -107,8 +114,10 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const unlimited = first.replicas.filter(({ status }) => status?.usage?.some((u) => !u.party && u.quota === null));
       if (isChartered(file) && unlimited.length >= first.quorum) writeErr(io, NO_QUOTA);
       const serves = (): Promise<boolean> => orders(globals, io, choice);
+      const { probeAnswers } = await import("../cluster/probe-answers.ts");
+      const judged = judging(file, () => probeAnswers(globals, io, choice, timeoutMs));
       if (!options.watch) {
-        const seen = isDeepStrictEqual(file, known) ? first : await look(file, asking);
+        const seen = await judged(isDeepStrictEqual(file, known) ? first : look(file, asking));
         const invocation = { io, format, cluster: choice, globals: { ...globals, timeout: timeoutMs } };
         const asks = seen.needsProposals && missingQuorum(seen.replicas, seen) === null;
         const cluster = { ...seen, proposals: asks ? await openProposals(invocation, timeoutMs) : undefined };
@@ -119,7 +128,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
         end(await verdictOn(io, cluster, serves));
         return;
       }
-      const last = await watch(io, { file, asking, format, ...options });
+      const last = await watch(io, { next: () => judged(look(file, asking)), format, ...options });
       if (last) end(await verdictOn(io, last, serves));
     });
 }
@@ -158,6 +167,19 @@ async function look(file: ClusterFile, { timeoutMs, asker, namesIn, needsProposa
   return { ...sizesOf(file), reachable, replicas, needsProposals: await needsProposals() };
 }
 
+/** Adds the verdicts to a status. Wrong answers are remembered, because a liar need not repeat them. */
+function judging(cluster: ClusterFile, probe: () => Promise<{ replica: number; lastMs: number }[]>) {
+  const wrong = new Map<number, { replica: number; lastMs: number }>();
+  let probeAtMs = 0;
+  return async (looking: ClusterStatus | Promise<ClusterStatus>): Promise<ClusterStatus> => {
+    const [seen, answers] = await Promise.all([looking, performance.now() >= probeAtMs ? probe() : null]);
+    if (answers) probeAtMs = performance.now() + PROBE_PAUSE_MS;
+    for (const answer of answers ?? []) wrong.set(answer.replica, answer);
+    const wrongAnswers = [...wrong.values()];
+    return { ...seen, verdicts: judge({ cluster, reports: seen.replicas, wrongAnswers, nowMs: Date.now() }) };
+  };
+}
+
 /** Reports can be missing or stale, so if they show no quorum, test the cluster with a real request. */
 async function verdictOn(io: Io, cluster: ClusterStatus, serves: () => Promise<boolean>): Promise<ExitCode> {
   const { replicas, reachable, quorum, n } = cluster;
@@ -186,9 +208,9 @@ async function verdictOn(io: Io, cluster: ClusterStatus, serves: () => Promise<b
 /** Returns the last status after `count` reports; null if interrupted. */
 async function watch(
   io: Io,
-  options: StatusOptions & { file: ClusterFile; asking: Asking; format: Format },
+  options: StatusOptions & { next: () => Promise<ClusterStatus>; format: Format },
 ): Promise<ClusterStatus | null> {
-  const { file, asking, format, interval = INTERVAL_MS, count = Number.POSITIVE_INFINITY } = options;
+  const { next, format, interval = INTERVAL_MS, count = Number.POSITIVE_INFINITY } = options;
   if (interval < INTERVAL_MS_MIN) throw usageError(`--interval must be at least ${INTERVAL_MS_MIN}ms`);
   const stop = new AbortController();
   const onSignal = (): void => stop.abort();
@@ -196,7 +218,7 @@ async function watch(
   process.once("SIGINT", onSignal).once("SIGTERM", onSignal);
   try {
     for (let seen = 1; ; seen++) {
-      const cluster = await Promise.race([look(file, asking), interrupted]);
+      const cluster = await Promise.race([next(), interrupted]);
       if (!cluster) return null;
       if (io.stdout.isTTY && format !== "json") io.stdout.write(REDRAW);
       await writeOut(io, shown(io, cluster, format));

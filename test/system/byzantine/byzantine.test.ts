@@ -74,16 +74,25 @@ if (SOAK)
     await load.verify(await cluster.connect());
   });
 
-/** Every correct replica counts the lies, blames only the liar, and stays ready. */
+/** Every correct replica counts and logs the lies, blames only the liar, and stays ready; `kv status` names the liar. */
 async function expectLiesDetected(
   cluster: TestCluster,
   { liar, correct }: { liar: number; correct: readonly number[] },
 ): Promise<void> {
   for (const replica of correct) {
     await eventually(async () => (await cluster.metric(replica, "quorate_rejected_total", `from="${liar}"`)) > 0);
+    await eventually(async () => (await cluster.metric(replica, "quorate_lies_total", `replica="${liar}"`)) > 0);
+    await eventually(() => cluster.log(replica).some(({ peer, kind, level }) => peer === liar && kind && level === 50));
     for (const fault of await cluster.faults(replica)) {
       if (fault.from !== String(liar)) expect(fault, `a correct replica is blamed by ${replica}`).toBeNull();
     }
     await eventually(async () => expect(await cluster.http(replica, "/readyz?verbose")).toMatchObject({ code: 200 }));
   }
+  await eventually(async () => {
+    const { code, stdout } = await cluster.kv(["status", "-o", "json"]);
+    expect(code).toBe(0);
+    expect(JSON.parse(stdout).verdicts).toMatchObject([
+      { replica: liar, witnesses: correct, kinds: expect.any(Array) },
+    ]);
+  });
 }

@@ -1,7 +1,9 @@
 // Tier: system
 /** The commands and programs of the README, the tour and the SDK guide run as printed, and print what the pages show. */
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
+import { findDevControl } from "../../../apps/console/dev-control.ts";
 import { temporaryFolder } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { runProgram } from "../../support/guide-reader.ts";
@@ -54,7 +56,12 @@ test("the commands and programs in the README, the tour and the SDK guide run as
   const dev = start(`npx kv dev --base-port ${await freeBasePort(4)}`, folder);
   await dev.line((line) => line.includes("Ctrl-C stops"), 60_000);
   const [, pid = ""] = /^replica 3 +ready +pid (\d+)/m.exec(dev.stdout) ?? [];
-  for (const { command, output } of tour) await follow({ command: command.replace("PID", pid), output }, folder);
+  for (const { command, output } of tour) {
+    // Here the reader presses "Make it lie".
+    if (command.includes("no lie"))
+      expect(await findDevControl(join(folder, ".kv/cluster.json"))?.change(2, "lying")).toMatchObject({ status: 200 });
+    await follow({ command: command.replace("PID", pid), output }, folder);
+  }
   for (const page of PROGRAM_PAGES) await runProgram(page, folder);
   const local = README_COMMANDS.filter((command) => command.startsWith("npx "));
   expect(local).toHaveLength(2);

@@ -167,7 +167,7 @@ describe("kv status", () => {
   test("-o json prints a stable set of fields", async () => {
     const { out } = await status("-o", "json");
     const parsed = JSON.parse(out);
-    expect(Object.keys(parsed)).toEqual(["mode", "n", "f", "quorum", "rotation", "reachable", "replicas"]);
+    expect(Object.keys(parsed)).toEqual(["mode", "n", "f", "quorum", "rotation", "reachable", "replicas", "verdicts"]);
     expect(parsed.replicas[1]).toMatchObject({ replica: 1, reachable: true, lag: 1, revision: "9007199254740991" });
   });
 
@@ -256,6 +256,54 @@ describe("kv status", () => {
     expect(out).toMatch(/0 +no .*sent an unexpected response/);
     expect(out).toMatch(/2 +no .*sent an oversized response/);
     expect(out).toContain("\\x1b[2Jgone\\n");
+  });
+});
+
+describe("kv status with a liar", () => {
+  const lastMs = Date.parse("2027-01-01T10:00:00Z");
+  const seenBy =
+    (witnesses: readonly number[], kind: string, leader: number | null = null): Answer =>
+    (replica) => {
+      const seen = { replica: 2, signKey: file.members[2]?.signKey, kind, leader, count: 1, lastMs };
+      return good(replica, { observations: witnesses.includes(replica) ? [seen] : [] });
+    };
+
+  test("names a member that f+1 replicas accuse in every format, and still exits with 0", async () => {
+    answer = seenBy([0, 3], "vote");
+    const { code, out } = await status();
+    expect(code).toBe(0);
+    expect(out).toMatch(/\n2 +yes .* ACCUSED\n/);
+    expect(out.split("\n").slice(6, 10)).toEqual([
+      expect.stringMatching(/^ACCUSED \(observed\): replica 2 accepted a batch/),
+      expect.stringMatching(/^ {2}seen by replicas 0,3, last at 2027-01-01T10:00:00.000Z \(.* ago\)$/),
+      expect.stringMatching(/^ {2}have its operator stop it/),
+      "warning: 3 of 4 replicas vote and are not accused, so no other replica may fail",
+    ]);
+    const log = (await status("--watch", "--count", "1")).out;
+    expect(log).toMatch(
+      /Z replica 2: ACCUSED · executed.*Z ACCUSED \(observed\): replica 2 .* · seen by replicas 0,3/s,
+    );
+    expect(JSON.parse((await status("-o", "json")).out)).toMatchObject({
+      replicas: [{}, {}, { state: "voting" }, {}],
+      verdicts: [{ verdict: "observed", replica: 2, kinds: ["vote"], witnesses: [0, 3], lastMs }],
+    });
+  });
+
+  test("warns against stopping the accused while another member is down", async () => {
+    answer = (replica) => (replica === 1 ? { code: 503, body: "" } : seenBy([0, 3], "vote")(replica));
+    expect(await status()).toMatchObject({
+      code: 0,
+      out: expect.stringContaining("2 of 4 replicas vote and are not accused, but 3 are needed; bring the others back"),
+    });
+  });
+
+  test("accuses nobody on one replica's word, or in a dispute", async () => {
+    const { out: healthy } = await status();
+    answer = seenBy([0], "vote");
+    expect((await status()).out).toBe(healthy);
+    answer = seenBy([1, 3], "dispute", 0);
+    const [before, after] = (await status()).out.split(/^dispute: replica 2 .*replica 0.*\n.*\n {2}stop neither.*\n/m);
+    expect(`${before}${after}`).toBe(healthy);
   });
 });
 

@@ -110,3 +110,19 @@ test("kv status advises no leader move while too few replicas are running for a 
   const sizes: Sizes = { mode: "bft", n: 4, f: 0, quorum: 3 };
   expect(leaderAdvice(clusterOf(sizes, FAR, (id) => (id === 3 ? null : {})))).toBeNull();
 });
+
+test("kv status names the party of an accused member, and takes neither a leader nor the lag from it", () => {
+  const cluster = clusterOf(FOUR, FAR, (id) => (id === 1 ? { executed: 1_000 } : {}));
+  const accused = {
+    ...cluster,
+    replicas: cluster.replicas.map((each) => ({ ...each, name: `p${each.replica}`, signKey: "ab".repeat(32) })),
+    verdicts: [{ verdict: "observed", replica: 1, kinds: ["answer"], witnesses: [], lastMs: 0 }] as const,
+  };
+  expect(statusTable(cluster)).toContain("quickest leader: replica 1");
+  const text = statusTable(accused);
+  expect(text).toContain("replica 1 of p1 (abababab) gave a wrong answer to a client\n  seen by this command, last at");
+  expect(text).toMatch(/quickest leader: replica [^1]/);
+  const { leaderAdvice: advice, replicas } = JSON.parse(statusJson(accused));
+  expect(advice.estimates).not.toContainEqual(expect.objectContaining({ leader: 1 }));
+  expect(replicas).toMatchObject(IDS.map(() => ({ lag: 0 })));
+});
