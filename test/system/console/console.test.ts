@@ -195,7 +195,7 @@ test("the web console shows the cluster and its keys, edits keys without lost up
   await kv.put("still", "right");
   expect(await read("still")).toBe("right");
   await browser.press("Start again: replica 2");
-  await browser.shows(/All four replicas agree[\s\S]*Replica 2 lied earlier/);
+  await browser.shows(/All four replicas agree[\s\S]*One replica may fail[\s\S]*Replica 2 lied earlier/);
 
   // Without the token, the page is empty.
   await browser.ask("sessionStorage.clear()");
