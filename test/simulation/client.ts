@@ -7,7 +7,7 @@ import { UnknownOutcomeError } from "../../client/base/errors.ts";
 import type { Clock, Transport } from "../../client/base/ports.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
 import type { Kv } from "../../client/kv/kv.ts";
-import { open } from "../../client/open.ts";
+import type { ConnectionOptions, Ends } from "../../client/open.ts";
 import { SessionNumbers } from "../../client/requests/session-opening.ts";
 import { type Digest, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -59,6 +59,7 @@ export interface ClientParts {
   readonly scheduler: Scheduler;
   readonly trace: Trace;
   readonly transport: Transport;
+  readonly open: (options: ConnectionOptions<string> & Ends) => Promise<Kv<string>>;
   readonly observer: RunObserver;
   readonly workload: Workload;
   /** All calls of the world, in the order in which they were made. */
@@ -194,7 +195,7 @@ export class SimulatedClient {
     const identity = identityOf(`client ${number}`);
     for (;;) {
       try {
-        this.#kv = await open<string>({
+        this.#kv = await this.#parts.open({
           cluster: file,
           identity,
           crypto,

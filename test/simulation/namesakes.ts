@@ -5,7 +5,6 @@
 import { UnknownOutcomeError } from "../../client/base/errors.ts";
 import type { Clock } from "../../client/base/ports.ts";
 import type { Kv } from "../../client/kv/kv.ts";
-import { open } from "../../client/open.ts";
 import { SessionNumbers } from "../../client/requests/session-opening.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { clientIdOf } from "../../protocol/crypto/identity.ts";
@@ -107,6 +106,6 @@ export class Namesakes {
   #open(endpoint: number, sessionNumbers: SessionNumbers): Promise<Kv<string>> {
     const { file: cluster, crypto, clock, options } = this.#world;
     const ends = { cluster, identity: identityOf(NAME), crypto, transport: this.#world.transport(endpoint), clock };
-    return open<string>({ ...ends, sessionNumbers, signed: options.signedRequests });
+    return this.#world.open({ ...ends, sessionNumbers, signed: options.signedRequests });
   }
 }

@@ -4,7 +4,6 @@
  */
 
 import type { Transport } from "../../client/base/ports.ts";
-import { open } from "../../client/open.ts";
 import { SessionNumbers } from "../../client/requests/session-opening.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { decodeClientFrame } from "../../protocol/gateway/client-frames.ts";
@@ -59,7 +58,7 @@ export class Strangers {
     const { scheduler, clock, file, crypto, options, machines } = this.#world;
     const { random } = scheduler;
     const known = new Set(machines.map(({ self }) => self).filter(() => random.chance(0.4)));
-    const kv = await open<string>({
+    const kv = await this.#world.open({
       cluster: file,
       identity: identityOf(`client stranger ${++this.#count}`),
       crypto,

@@ -4,7 +4,6 @@
  * are told is judged. Where clients are listed, one of the identities has rights for the visitors' keys alone.
  */
 import type { Kv } from "../../client/kv/kv.ts";
-import { open } from "../../client/open.ts";
 import { SessionNumbers } from "../../client/requests/session-opening.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { clientIdOf } from "../../protocol/crypto/identity.ts";
@@ -69,7 +68,7 @@ export class Visitors {
     const name = random.pick([NAME, NAME, "client 0", options.rights ? NAME : `${NAME} ${++this.#count}`]);
     const identity = identityOf(name);
     const ends = { cluster: world.file, identity, crypto, transport: world.transport(endpoint), clock };
-    const connection = await open<string>({
+    const connection = await world.open({
       ...ends,
       sessionNumbers: new SessionNumbers(),
       signed: options.signedRequests,

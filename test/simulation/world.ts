@@ -3,6 +3,8 @@
  * `faults.ts` steers it through what is public here.
  */
 import type { Clock, Transport } from "../../client/base/ports.ts";
+import type { Kv } from "../../client/kv/kv.ts";
+import { type ConnectionOptions, type Ends, open } from "../../client/open.ts";
 import { concat, copyOf, type Digest, hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import { CLIENTS_DEFAULT } from "../../protocol/base/limits.ts";
@@ -19,7 +21,7 @@ import type { ConsensusOptions, Effect } from "../../server/consensus/state/cont
 import type { StoreName } from "../../storage/base/byte-store.ts";
 import type { RunObserver } from "./checkers/events.ts";
 import { LinkRepetitions, type Sent, withRepetitionsChecked } from "./checkers/repetitions.ts";
-import { checkObservation, checkVerdicts, isCorrect } from "./checkers/verdicts.ts";
+import { checkObservation, checkVerdicts, checkWrongAnswer, isCorrect } from "./checkers/verdicts.ts";
 import { VotesChecker } from "./checkers/votes.ts";
 import { type CallRecord, SimulatedClient, simulatedClientId, type Workload } from "./client.ts";
 import { type Attacker, Stall, Violation } from "./contract.ts";
@@ -194,6 +196,7 @@ export class World {
         scheduler,
         trace,
         transport: this.checked(this.transport(number)),
+        open: (ends) => this.open(ends),
         observer: this.observer,
         workload: options.workload,
         calls: this.calls,
@@ -256,6 +259,17 @@ export class World {
   /** The way to the replicas for a client, or for an extra one; what is sent on it counts as issued. */
   transport(client: number): Transport {
     return this.gateways.transport(this.endpointOf(client), (frame) => this.#sent(this.endpointOf(client), frame));
+  }
+
+  /** Connects a correct SDK, which must not accuse a correct replica. */
+  open(options: ConnectionOptions<string> & Ends): Promise<Kv<string>> {
+    return open<string>({
+      ...options,
+      onWrongAnswer: ({ replica }) => {
+        if (!isCorrect(this, replica)) this.trace.count("observed: answer");
+        this.#judge(() => checkWrongAnswer(this, replica));
+      },
+    });
   }
 
   /** For one correct SDK. */

@@ -2,6 +2,7 @@
  * No correct replica is accused (protocol section 12, "Verdicts"):
  * 1. No correct replica observes a lie of a correct one, because its own log and alert trust it alone.
  * 2. The judge accuses no correct replica, although each faulty one reports every lie of everybody, and a false history.
+ * 3. No correct SDK counts a wrong answer of a correct replica.
  * accusations.ts judges contradictions, which a disk that went back unnoticed excuses.
  */
 import { judge, type Verdict } from "../../../client/admin/judge.ts";
@@ -23,6 +24,11 @@ export function isCorrect({ machines }: Pick<Judged, "machines">, replica: Repli
 export function checkObservation(world: Judged, witness: Machine, { replica, kind }: Observation): void {
   if (witness.trusted && kind !== "dispute" && kind !== "contradiction" && isCorrect(world, replica))
     throw new Violation("verdicts", `${witness.name} observes a lie (${kind}) of replica ${replica}, which is correct`);
+}
+
+export function checkWrongAnswer(world: Judged, replica: ReplicaId): void {
+  if (isCorrect(world, replica))
+    throw new Violation("verdicts", `a client counts a wrong answer of replica ${replica}, which is correct`);
 }
 
 /** With `slander`, the faulty replicas accuse everybody; without it, they report nothing. */
@@ -49,6 +55,9 @@ export function checkVerdicts(world: Judged): void {
   const slander = members.filter(({ id }) => !isCorrect(world, id)).length <= f;
   for (const verdict of verdictsIn(world, { slander })) {
     if (verdict.verdict === "observed" && isCorrect(world, verdict.replica) && !verdict.kinds.includes("contradiction"))
-      throw new Violation("verdicts", `the judge accuses replica ${verdict.replica}, which is correct: ${verdict.kinds}`);
+      throw new Violation(
+        "verdicts",
+        `the judge accuses replica ${verdict.replica}, which is correct: ${verdict.kinds}`,
+      );
   }
 }

@@ -4,7 +4,6 @@
  * has all rights and the second only few. checkers/lease-owners.ts judges what they achieve.
  */
 import type { Kv } from "../../../client/kv/kv.ts";
-import { open } from "../../../client/open.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";
 import { fromHex, hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
@@ -39,7 +38,7 @@ export class LeaseProgram {
     const { file, crypto, clock, options } = world;
     const ends = { cluster: file, identity: identityAt(program), crypto, transport: world.transport(endpoint), clock };
     return new LeaseProgram(
-      await open({ ...ends, sessionNumbers: new SessionNumbers(), signed: options.signedRequests }),
+      await world.open({ ...ends, sessionNumbers: new SessionNumbers(), signed: options.signedRequests }),
     );
   }
 

@@ -3,7 +3,6 @@
  * quotas and the name of one client. checkers/rules.ts judges what they achieve.
  */
 import type { Kv } from "../../../client/kv/kv.ts";
-import { open } from "../../../client/open.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";
 import { bytesOf, type Digest, hex, latin1, prefixEnd } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
@@ -185,7 +184,7 @@ export class PartyPrograms {
           client = null;
           if (!this.#executor?.screening.permits(idOf(label))) continue;
           const ends = { cluster: file, identity: identity(label), crypto, transport: this.#world.transport(endpoint) };
-          const kv = await open<string>({
+          const kv = await this.#world.open({
             ...ends,
             clock,
             sessionNumbers: new SessionNumbers(),

@@ -3,7 +3,6 @@ import { Administration } from "../../../client/admin/administration.ts";
 import { ViewAdministration } from "../../../client/admin/view-administration.ts";
 import type { Transport } from "../../../client/base/ports.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
-import { open } from "../../../client/open.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";
 import { identityOf } from "../crypto.ts";
 import type { FaultFreeWorld } from "../service/fault-free-world.ts";
@@ -26,7 +25,7 @@ export class Connector {
     endpoint: number,
     options: { signed?: true; orderedReads?: true; transport?: Transport } = {},
   ): Promise<Kv<string>> {
-    return open<string>({ identity: identityOf(name), ...this.#optionsAt(endpoint), ...options });
+    return this.#world.open({ identity: identityOf(name), ...this.#optionsAt(endpoint), ...options });
   }
 
   connectAdministrator(): Promise<ViewAdministration> {

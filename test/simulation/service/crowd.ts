@@ -1,7 +1,6 @@
 /** New clients with the default timeout write large values over thin links, while one more makes small puts. Nobody is faulty. */
 import type { Transport } from "../../../client/base/ports.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
-import { open } from "../../../client/open.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";
 import { identityOf } from "../crypto.ts";
 import { type FaultFreeWorld, SECOND_US } from "./fault-free-world.ts";
@@ -34,7 +33,7 @@ export function connectPlainly(
 ): Promise<Kv<string>> {
   const { file: cluster, crypto, clock } = world;
   const identity = identityOf(`client ${name}`);
-  return open<string>({
+  return world.open({
     cluster,
     identity,
     crypto,

@@ -3,7 +3,6 @@
 import type { Transport } from "../../../client/base/ports.ts";
 import type { ViewStore } from "../../../client/connections/view-follower.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
-import { open } from "../../../client/open.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { AgreementChecker } from "../checkers/agreement.ts";
@@ -73,7 +72,7 @@ export class FaultFreeWorld extends World {
   ): Promise<Kv<string>> {
     const { file: cluster, crypto, clock } = this;
     const identity = identityOf(`client ${name}`);
-    return open<string>({
+    return this.open({
       cluster,
       identity,
       crypto,

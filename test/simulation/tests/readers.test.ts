@@ -5,7 +5,6 @@ import { bytes, json } from "../../../client/base/codecs.ts";
 import type { InvalidEntry } from "../../../client/base/kv-types.ts";
 import type { CallTrace } from "../../../client/base/tracing.ts";
 import { op } from "../../../client/kv/operations.ts";
-import { open } from "../../../client/open.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { identityOf } from "../crypto.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
@@ -104,7 +103,7 @@ async function traced(world: FaultFreeWorld) {
   const { file: cluster, crypto, clock } = world;
   const trace = { hasSubscribers: true, publish: (each: CallTrace) => void traces.push(each) };
   const ends = { cluster, crypto, clock, identity: identityOf("client traced"), transport: world.transport(0) };
-  return { traces, kv: await open<string>({ ...ends, trace, timeoutMs: 60_000 }) };
+  return { traces, kv: await world.open({ ...ends, trace, timeoutMs: 60_000 }) };
 }
 
 test("an SDK trace records the operation, duration, retries and outcome of a call", async () => {

@@ -6,7 +6,6 @@
 
 import { expect, test } from "vitest";
 import type { Kv } from "../../../client/kv/kv.ts";
-import { open } from "../../../client/open.ts";
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import type { QuorateError } from "../../../protocol/base/errors.ts";
 import { LEVEL_2 } from "../../support/levels.ts";
@@ -62,7 +61,7 @@ function connected(world: World): Promise<Kv<string>> {
   };
   const identity = identityOf("a watching client");
   const ends = { cluster: world.file, identity, crypto: world.crypto, transport: world.transport(WRITERS) };
-  return settled(world, open<string>({ ...ends, clock }));
+  return settled(world, world.open({ ...ends, clock }));
 }
 
 /** Records a watch's events as text, and its start revision. */

@@ -92,6 +92,17 @@ test("the etcd API's /metrics endpoint counts gRPC calls by their status code", 
   );
 });
 
+test("the etcd API's /metrics endpoint counts each replica's wrong answers", async () => {
+  const service = await connectedToService();
+  const apiServer = await startApiServer([], service);
+  service.cluster.replica(2).behaviour = behaviours.wrongResult;
+  await apiServer.call("etcdserverpb.KV/Put", KEY);
+  const { body } = await apiServer.page("/metrics");
+  expect(body.split("\n").filter((line: string) => line.startsWith("quorate_client_wrong"))).toEqual(
+    [0, 0, 1, 0].map((count, replica) => `quorate_client_wrong_answers_total{replica="${replica}"} ${count}`),
+  );
+});
+
 test.for<[string, string]>([
   ["a revoked client key", REVOKED_REASON],
   ["a client key refused without a reason", ""],

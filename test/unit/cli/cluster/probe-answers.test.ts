@@ -1,0 +1,72 @@
+/** The reads with which `kv status` finds a replica that lies only to clients. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { probeAnswers } from "../../../../cli/cluster/probe-answers.ts";
+import type { Globals } from "../../../../cli/input/globals.ts";
+import type { Io } from "../../../../cli/terminal/io.ts";
+import { systemClock } from "../../../../client/base/clock.ts";
+import { connect, newIdentity } from "../../../../client/connect.ts";
+import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
+import { encodeResult, encodeResults } from "../../../../protocol/store/commands.ts";
+import { decodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
+import { type Behaviour, behaviours, FakeCluster } from "../../client/fake-replicas.ts";
+
+/** Longer than a test may take, so a probe that waits for it fails. */
+const NEVER_MS = 3_600_000;
+const result = encodeResults([
+  encodeResult({ type: "found", value: utf8("invented"), createRevision: 1, modRevision: 1, version: 1 }),
+]);
+const invents: Behaviour = () => ({ status: "OK", body: "full", result });
+
+const newCluster = () => new FakeCluster({ n: 4, mode: "bft", clock: systemClock() });
+
+async function named(cluster: FakeCluster, timeoutMs = NEVER_MS): Promise<number[]> {
+  const folder = mkdtempSync(join(tmpdir(), "probe-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const io = { network: { transport: cluster } } as unknown as Io;
+  const choice = { path: join(folder, "cluster.json"), file: cluster.file };
+  const liars = await probeAnswers({} as Globals, io, choice, timeoutMs);
+  const kinds = cluster.replicas.flatMap(({ received }) => received.map(({ request }) => request.kind));
+  expect(kinds.filter((kind) => kind !== "unordered")).toEqual([]);
+  expect(cluster.openChannels).toBe(0);
+  return liars.map(({ replica }) => replica);
+}
+
+test("names nobody in a correct cluster, and does not wait for a replica that is down", async () => {
+  const cluster = newCluster();
+  expect(await named(cluster)).toEqual([]);
+  cluster.replica(1).down = true;
+  expect(await named(cluster)).toEqual([]);
+});
+
+test.for([0, 3])("names replica %i, which invents values in an empty store", async (liar) => {
+  const cluster = newCluster();
+  cluster.replica(liar).behaviour = invents;
+  expect(await named(cluster)).toEqual([liar]);
+});
+
+test("names a replica that lies only about a stored key", async () => {
+  const cluster = newCluster();
+  const kv = await connect({ cluster: cluster.file, identity: newIdentity(), transport: cluster });
+  await kv.put("k", "v");
+  await kv.close();
+  for (const { received } of cluster.replicas) received.length = 0;
+  cluster.replica(2).behaviour = (honest, request, replica) => {
+    const command = decodeStoreCommand(request.commands[0] as Uint8Array);
+    return command.type === "get" && command.key.length === 1 ? invents(honest, request, replica) : honest;
+  };
+  expect(await named(cluster)).toEqual([2]);
+});
+
+test("ends without an error if the replicas are silent, refuse the key or are down", async () => {
+  const cluster = newCluster();
+  for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
+  expect(await named(cluster, 50)).toEqual([]);
+  for (const replica of cluster.replicas) replica.closeCode = CLOSE_CODES.NOT_A_CLIENT;
+  expect(await named(cluster)).toEqual([]);
+  for (const replica of cluster.replicas) replica.down = true;
+  expect(await named(cluster)).toEqual([]);
+});
