@@ -9,7 +9,6 @@ import { Guild } from "../byzantine/guild.ts";
 import { verdictsIn } from "../checkers/verdicts.ts";
 import type { Attacker } from "../contract.ts";
 import { lyingOnce } from "../liars.ts";
-import type { Machine } from "../machine.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 import type { AttackerParts } from "../world.ts";
 
@@ -17,18 +16,19 @@ const MANUAL = readFileSync(new URL("../../../docs/concepts/threat-model.md", im
 /** Weakest first. */
 const VERDICTS = ["none", "disputed", "one witness", "observed", "proven"];
 
-/** The strongest verdict on a liar among four, while a client writes and reads, and a correct follower restarts and catches up. */
+/** The strongest verdict on a liar among four, while a client writes and reads. A correct first leader restarts, and later a follower. */
 async function verdictOn(liar: number, make: (parts: AttackerParts) => Attacker): Promise<string> {
   const world = new FaultFreeWorld({ checkpointPeriod: 16 });
   let begun = false;
   world.corrupt(liar, (parts) => lyingOnce(() => begun, make(parts)));
-  const follower = world.machines[3] as Machine;
+  const [leader, , , follower] = world.machines;
   return await world.play(200, async () => {
     const kv = await world.connect("writer", 1, undefined, { timeoutMs: 3_000 });
     begun = true;
-    for (let round = 0; round < 24; round++) {
-      if (round === 16) follower.crash({ keep: "all", linger: false });
-      if (round === 19) follower.start();
+    for (let round = 0; round < 16; round++) {
+      const restarting = round < 8 ? (liar === 0 ? null : leader) : follower;
+      if (round % 8 === 3) restarting?.crash({ keep: "all", linger: false });
+      if (round % 8 === 5) restarting?.start();
       await Promise.all([kv.put("key", String(round)), kv.get("key")]).catch((error) => {
         if (!(error instanceof QuorateError)) throw error;
       });
@@ -62,10 +62,11 @@ describe("the manual's table of lies", () => {
   });
 
   it.each(Object.keys(TACTICS) as TacticName[])(
-    "gives the verdict that %s gets, as leader or follower",
+    "gives the verdict that %s gets, as first leader, next leader or follower",
     { timeout: SEARCH_MS_MAX },
     async (tactic) => {
-      const found = [await verdictOn(0, using(tactic)), await verdictOn(1, using(tactic))];
+      const found: string[] = [];
+      for (const liar of [0, 1, 2]) found.push(await verdictOn(liar, using(tactic)));
       console.log("FOUND", tactic, found.join(","));
       expect(VERDICTS.findLast((verdict) => found.includes(verdict))).toBe(Object.fromEntries(listed)[tactic]);
     },
