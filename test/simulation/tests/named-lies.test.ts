@@ -54,8 +54,10 @@ function using(tactic: TacticName) {
 }
 
 describe("the manual's table of lies", () => {
-  const rows = [...MANUAL.matchAll(/^\| .+ \| \*\*(.+?)\*\*.* \| (`.+`) \|$/gm)];
-  const listed = rows.flatMap(([, verdict, names]) => [...`${names}`.matchAll(/\w+/g)].map(([name]) => [name, verdict]));
+  const rows = [...MANUAL.matchAll(/^\| .+ \| \*\*(.+?):?\*\*.* \| (`.+`) \|$/gm)];
+  const listed = rows.flatMap(([, verdict, names]) =>
+    [...`${names}`.matchAll(/\w+/g)].map(([name]) => [name, verdict]),
+  );
 
   it("lists every tactic of the simulator once", () => {
     expect(listed.map(([name]) => name).sort()).toEqual(Object.keys(TACTICS).sort());
@@ -67,7 +69,6 @@ describe("the manual's table of lies", () => {
     async (tactic) => {
       const found: string[] = [];
       for (const liar of [0, 1, 2]) found.push(await verdictOn(liar, using(tactic)));
-      console.log("FOUND", tactic, found.join(","));
       expect(VERDICTS.findLast((verdict) => found.includes(verdict))).toBe(Object.fromEntries(listed)[tactic]);
     },
   );
