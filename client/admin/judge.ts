@@ -62,7 +62,9 @@ export function judge({ cluster, reports: all, wrongAnswers = [], nowMs }: Evide
   const keys = new Map(cluster.members.map(({ id, signKey }) => [id, signKey]));
   const reports = all.filter(({ replica }) => keys.has(replica));
   const claims = reports.flatMap(({ replica: witness, status }): Claim[] =>
-    (status?.observations ?? []).flatMap((seen) => (keys.get(seen.replica) === seen.signKey ? { ...seen, witness } : [])),
+    (status?.observations ?? []).flatMap((seen) =>
+      keys.get(seen.replica) === seen.signKey ? { ...seen, witness } : [],
+    ),
   );
   claims.push(...compareHistories(reports, nowMs));
   const confirm = (some: readonly Claim[]): Omit<Witnessed, "replica"> | null => {
@@ -101,7 +103,8 @@ function isLie(kind: string): kind is LieKind {
 function compareHistories(reports: Evidence["reports"], lastMs: number): Claim[] {
   const histories = reports.map(({ replica, status }) => {
     const digests = new Map(status?.steps?.map(({ instance, digest }) => [instance, digest]));
-    if (status && status.executed > 0 && status.historyDigest !== "") digests.set(status.executed, status.historyDigest);
+    if (status && status.executed > 0 && status.historyDigest !== "")
+      digests.set(status.executed, status.historyDigest);
     return { replica, digests };
   });
   return histories.flatMap(({ replica: witness, digests: own }) =>
@@ -117,7 +120,8 @@ export function explain(verdict: Verdict, nameOf: (replica: ReplicaId) => string
   if (verdict.verdict === "disputed") {
     return {
       what: `${who} voted for another batch than a quorum, but the leader, ${nameOf(verdict.leader)}, may have sent it that batch`,
-      advice: "stop neither; if it recurs, move the leader to a third member (kv leader), and see whom the dispute follows",
+      advice:
+        "stop neither; if it recurs, move the leader to a third member (kv leader), and see whom the dispute follows",
     };
   }
   const advice =

@@ -150,6 +150,8 @@ const FIELDS = {
 } as const;
 
 export function checkOperation(operation: Operation<unknown>): void {
+  // The private members of a `Txn` are plain fields in the programs' bundles.
+  if ("commit" in operation) return;
   // An invalid operation is refused instead.
   if (Object.hasOwn(FIELDS, operation.type) && !(operation.type === "deleteRange" && boundsFault(operation)))
     checkOptions<object>(`op.${operation.type}`, operation, FIELDS[operation.type]);

@@ -34,7 +34,6 @@ import { CrashProbe } from "./crash-probe.ts";
 import { Effects } from "./effects.ts";
 import { type Executed, Execution } from "./execution.ts";
 import { followFounding } from "./founding.ts";
-import { Witness } from "./witness.ts";
 import { StepRecorder } from "./instance-steps.ts";
 import { LeaderHint } from "./leader-hint.ts";
 import { Readiness } from "./readiness.ts";
@@ -43,6 +42,7 @@ import { Shutdown } from "./shutdown.ts";
 import { SpaceReporter } from "./space-reporter.ts";
 import { advancesRound, isVote } from "./voting-round.ts";
 import { WakeUp } from "./wake-up.ts";
+import { Witness } from "./witness.ts";
 
 /** Maximum age, in instances, of the state root that a joining replica reports (READY). If it is older, a new one is computed first. */
 const PROVEN_STATE_AGE = 10_000;

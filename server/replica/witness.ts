@@ -7,8 +7,9 @@
  * 2. An observation names the member's key in this replica's view, so it ends with that key.
  * 3. Each member has its own `SLOTS` votes of each type, so none can displace another's.
  */
-import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
+
 import { type LieKind, REJECTIONS } from "../../protocol/ordering/lies.ts";
+import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import { leaderOf, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { DriverObserver } from "../ports/observer.ts";
 

@@ -7,6 +7,7 @@
 
 import { type Digest, utf8 } from "../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
+import { REJECTIONS } from "../../protocol/ordering/lies.ts";
 import { isFor } from "../../protocol/ordering/message-routes.ts";
 import { encodeMessage, type Message } from "../../protocol/ordering/messages.ts";
 import { decodeRequest, encodeRequest, type Request } from "../../protocol/ordering/request.ts";
@@ -39,7 +40,6 @@ import {
 } from "./core-replica.ts";
 import { fastCrypto } from "./fast-crypto.ts";
 import { type Random, seeded } from "./random.ts";
-import { REJECTIONS } from "../../protocol/ordering/lies.ts";
 
 export { Violation } from "./contract.ts";
 export { CLUSTER, copyOfDisk, ENVELOPE, GENESIS, type SimulatedReplica, signerOf } from "./core-replica.ts";

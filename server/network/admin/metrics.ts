@@ -406,7 +406,11 @@ export class Metrics {
     });
     const observed = [
       ["quorate_lies_total", "Lies of the labelled replica that this one saw, until 48 hours after the last", "kind"],
-      ["quorate_disputes_total", "Votes of the labelled replica for a batch that only its leader may have sent", "leader"],
+      [
+        "quorate_disputes_total",
+        "Votes of the labelled replica for a batch that only its leader may have sent",
+        "leader",
+      ],
     ] as const;
     for (const [name, help, label] of observed) {
       const counter: Counter = new Counter({
