@@ -39,7 +39,16 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
   ],
   [RELEASE.v0_4_0]: PARTS,
   [RELEASE.v0_5_0]: [],
-  [RELEASE.v0_6_0]: [],
+  // The options are now intersected with `Object`, whose members every value has.
+  [RELEASE.v0_6_0]: [
+    "constructor",
+    "hasOwnProperty",
+    "isPrototypeOf",
+    "propertyIsEnumerable",
+    "toLocaleString",
+    "toString",
+    "valueOf",
+  ].map((member) => `json(options).${member} is required`),
 };
 
 const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];
