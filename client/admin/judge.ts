@@ -121,12 +121,12 @@ export function explain(verdict: Verdict, nameOf: (replica: ReplicaId) => string
     return {
       what: `${who} voted for another batch than a quorum, but the leader, ${nameOf(verdict.leader)}, may have sent it that batch`,
       advice:
-        "stop neither; if it recurs, move the leader to a third member (kv leader), and see whom the dispute follows",
+        "stop neither; if it recurs, move the leader to a third member (kv leader move), and see whom the dispute follows",
     };
   }
   const advice =
     verdict.verdict === "proven"
       ? 'check a witness\'s file in data/evidence with kv verify, and see "Handle a replica that contradicts itself" in docs/operating/recovery.md; a restored disk can sign twice too'
-      : 'have its operator stop it, and see "Handle a replica that lies" in docs/operating/recovery.md';
+      : 'have its operator stop it once the other replicas run, and see "Handle a replica that lies" in docs/operating/recovery.md';
   return { what: `${who} ${verdict.kinds.map((kind) => LIES[kind]).join(", and ")}`, advice };
 }
