@@ -3,8 +3,9 @@ import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import type { Polls } from "../../client/requests/polls.ts";
 import { Votes } from "../../client/requests/quorum.ts";
 import { judgeUnordered } from "../../client/requests/verdict.ts";
-import { resultsIn, storeResultOf, WrongAnswers } from "../../client/requests/wrong-answers.ts";
-import { EMPTY, utf8 } from "../../protocol/base/bytes.ts";
+import { resultsIn, storeResultOf, type WrongAnswer, WrongAnswers } from "../../client/requests/wrong-answers.ts";
+import { EMPTY, hex, utf8 } from "../../protocol/base/bytes.ts";
+import { memberOf } from "../../protocol/ordering/view.ts";
 import { encodeStoreCommand, type StoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
 import type { Globals } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
@@ -12,26 +13,29 @@ import { visit } from "./follow.ts";
 
 const FIRST_KEYS = { type: "range", from: EMPTY, to: null, limit: 3, reverse: false, keysOnly: true } as const;
 
-/** The members that gave a wrong answer. Empty also if no quorum answers this key within `timeoutMs`. */
+/** The keys of the members that gave a wrong answer. Empty also if no quorum answers this key within `timeoutMs`. */
 export async function probeAnswers(
   globals: Globals,
   io: Io,
   choice: ClusterChoice,
   timeoutMs: number,
-): Promise<{ replica: number; lastMs: number }[]> {
+): Promise<{ signKey: string; lastMs: number }[]> {
   const endMs = performance.now() + timeoutMs;
-  const liars = new Map<number, number>();
+  const liars = new Map<string, number>();
   if (choice.file.mode === "cft") return [];
   await visit(globals, io, choice, { timeoutMs }, async ({ polling: { polls } }) => {
-    const onWrongAnswer = ({ replica, timeMs }: { replica: number; timeMs: number }) => liars.set(replica, timeMs);
+    const onWrongAnswer = ({ replica, timeMs }: WrongAnswer) =>
+      liars.set(hex(memberOf(polls.surroundings.replicas.view, replica)?.signKey ?? EMPTY), timeMs);
     const wrong = new WrongAnswers({ ...polls.surroundings, isStore: true, onWrongAnswer });
     // Each round gets half of the time that is left, so that a silent replica cannot end the probe.
     const ask = (command: StoreCommand) => askAll(polls, wrong, command, (endMs - performance.now()) / 2);
     const [noop, page] = await Promise.all([ask({ type: "noop", payload: EMPTY, replyBytes: 8 }), ask(FIRST_KEYS)]);
+    // Another service may give anything for these commands.
+    if (noop?.type !== "noop" || noop.payload.some((byte) => byte !== 0)) liars.clear();
     if (noop?.type !== "noop" || page?.type !== "page") return;
     await Promise.all([utf8("probe"), ...page.entries.map(({ key }) => key)].map((key) => ask({ type: "get", key })));
   });
-  return [...liars].sort(([a], [b]) => a - b).map(([replica, lastMs]) => ({ replica, lastMs }));
+  return [...liars].map(([signKey, lastMs]) => ({ signKey, lastMs }));
 }
 
 /** Waits until every member has answered or cannot be reached. Returns a quorum's result, if there is one. */

@@ -115,9 +115,9 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       if (isChartered(file) && unlimited.length >= first.quorum) writeErr(io, NO_QUOTA);
       const serves = (): Promise<boolean> => orders(globals, io, choice);
       const { probeAnswers } = await import("../cluster/probe-answers.ts");
-      const judged = judging(file, () => probeAnswers(globals, io, choice, timeoutMs));
+      const judged = judging(() => probeAnswers(globals, io, choice, timeoutMs));
       if (!options.watch) {
-        const seen = await judged(isDeepStrictEqual(file, known) ? first : look(file, asking));
+        const seen = await judged(file, isDeepStrictEqual(file, known) ? first : look(file, asking));
         const invocation = { io, format, cluster: choice, globals: { ...globals, timeout: timeoutMs } };
         const asks = seen.needsProposals && missingQuorum(seen.replicas, seen) === null;
         const cluster = { ...seen, proposals: asks ? await openProposals(invocation, timeoutMs) : undefined };
@@ -128,7 +128,8 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
         end(await verdictOn(io, cluster, serves));
         return;
       }
-      const last = await watch(io, { next: () => judged(look(file, asking)), format, ...options });
+      const next = () => newestFile(choice).then((newest) => judged(newest, look(newest, asking)));
+      const last = await watch(io, { next, format, ...options });
       if (last) end(await verdictOn(io, last, serves));
     });
 }
@@ -168,13 +169,13 @@ async function look(file: ClusterFile, { timeoutMs, asker, namesIn, needsProposa
 }
 
 /** Adds the verdicts to a status. Wrong answers are remembered, because a liar need not repeat them. */
-function judging(cluster: ClusterFile, probe: () => Promise<{ replica: number; lastMs: number }[]>) {
-  const wrong = new Map<number, { replica: number; lastMs: number }>();
+function judging(probe: () => Promise<{ signKey: string; lastMs: number }[]>) {
+  const wrong = new Map<string, { signKey: string; lastMs: number }>();
   let probeAtMs = 0;
-  return async (looking: ClusterStatus | Promise<ClusterStatus>): Promise<ClusterStatus> => {
+  return async (cluster: ClusterFile, looking: ClusterStatus | Promise<ClusterStatus>): Promise<ClusterStatus> => {
     const [seen, answers] = await Promise.all([looking, performance.now() >= probeAtMs ? probe() : null]);
     if (answers) probeAtMs = performance.now() + PROBE_PAUSE_MS;
-    for (const answer of answers ?? []) wrong.set(answer.replica, answer);
+    for (const answer of answers ?? []) wrong.set(answer.signKey, answer);
     const wrongAnswers = [...wrong.values()];
     return { ...seen, verdicts: judge({ cluster, reports: seen.replicas, wrongAnswers, nowMs: Date.now() }) };
   };

@@ -6,7 +6,7 @@
  * 2. A dispute accuses neither of its members, however many disputes there are.
  */
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
-import { LIES, type LieKind } from "../../protocol/ordering/lies.ts";
+import { LIES, type LieKind, OBSERVATION_MS } from "../../protocol/ordering/lies.ts";
 import { type ReplicaId, weakQuorumOf } from "../../protocol/ordering/view.ts";
 import type { ReportedStatus } from "../../protocol/status.ts";
 import { credibleMaximum } from "../requests/quorum.ts";
@@ -20,8 +20,8 @@ export interface Evidence {
   };
   /** Each member's own report, or null. */
   readonly reports: readonly { readonly replica: ReplicaId; readonly status: Report | null }[];
-  /** When the caller last got a provably wrong answer from these members. */
-  readonly wrongAnswers?: readonly { readonly replica: ReplicaId; readonly lastMs: number }[];
+  /** When the caller last got a provably wrong answer from the members with these keys. */
+  readonly wrongAnswers?: readonly { readonly signKey: string; readonly lastMs: number }[];
   readonly nowMs: number;
 }
 
@@ -74,7 +74,10 @@ export function judge({ cluster, reports: all, wrongAnswers = [], nowMs }: Evide
   };
   const accusations = [...keys.keys()].flatMap((replica): Accusation[] => {
     const lies = claims.filter((claim) => claim.replica === replica && claim.witness !== replica && isLie(claim.kind));
-    const [reported, own] = [confirm(lies), wrongAnswers.find((answer) => answer.replica === replica)];
+    const reported = confirm(lies);
+    const own = wrongAnswers.find(
+      ({ signKey, lastMs }) => signKey === keys.get(replica) && nowMs - lastMs <= OBSERVATION_MS,
+    );
     if (!reported && !own) return [];
     const claimed = reported ? [...new Set(lies.map(({ kind }) => kind).filter(isLie))] : [];
     const confirmed = claimed.filter((kind) => confirm(lies.filter((claim) => claim.kind === kind)));
@@ -121,7 +124,7 @@ export function explain(verdict: Verdict, nameOf: (replica: ReplicaId) => string
     return {
       what: `${who} voted for another batch than a quorum, but the leader, ${nameOf(verdict.leader)}, may have sent it that batch`,
       advice:
-        "stop neither; if it recurs, move the leader to a third member (kv leader move), and see whom the dispute follows",
+        "stop neither; if it recurs, see whom it follows when another member leads (without rotation: kv leader move)",
     };
   }
   const advice =

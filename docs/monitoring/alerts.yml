@@ -104,7 +104,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Replica {{ $labels.replica }} and the leader, replica {{ $labels.leader }}, keep disagreeing on what was proposed"
-          todo: Stop neither, because one may be correct. If kv status shows the dispute, move the leader to a third member, and see whom it follows.
+          todo: Stop neither, because one may be correct. If kv status shows the dispute, see whom it follows when another member leads.
 
       # The listed codes fire at once: no correct replica earns them, and releases up to 0.6.0 have no quorate_lies_total. Other codes also
       # count delays, crashes and the faults of others, so they must be frequent. A counter starts at its first value, which increase() misses.

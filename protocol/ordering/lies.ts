@@ -14,6 +14,9 @@ export const LIES = {
   answer: "gave a wrong answer to a client",
 } as const;
 
+/** An accusation lasts this long after the last lie: enough for a daily check that misses one day. */
+export const OBSERVATION_MS = 48 * 3_600_000;
+
 export type LieKind = keyof typeof LIES;
 
 /** What one replica saw of the member with this key. */

@@ -1,12 +1,10 @@
 /** Counts and logs the lies and disputes that this replica saw, for /status and the metrics. A restart forgets them. */
 import { hex } from "../../protocol/base/bytes.ts";
-import { LIES, type Observation } from "../../protocol/ordering/lies.ts";
+import { LIES, OBSERVATION_MS, type Observation } from "../../protocol/ordering/lies.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import { OBSERVATIONS_MAX, type ReportedObservation } from "../../protocol/status.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
-/** Long enough for a daily check that misses one day. */
-export const OBSERVATION_MS = 48 * 3_600_000;
 const LOG_PAUSE_MS = 60_000;
 
 export class Observations {

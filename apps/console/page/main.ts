@@ -5,6 +5,7 @@
 import { judge } from "../../../client/admin/judge.ts";
 import { bytes, connect, identityFromKeyFile, type Kv, type ViewStore } from "../../../client/browser.ts";
 import { isKeyRefused } from "../../../client/connections/refused-key.ts";
+import { hex } from "../../../protocol/base/bytes.ts";
 import { quorumOf, weakQuorumOf } from "../../../protocol/ordering/view.ts";
 import type { ClusterAnswer, StatusReport } from "../api.ts";
 import { isOfKeys, routeIn } from "./address.ts";
@@ -238,9 +239,10 @@ class Page {
     }
     const { cluster, replicas: answers, local, parties } = this.#report;
     const nowMs = Date.now();
-    const wrongAnswers = (this.#kv?.replicas() ?? []).flatMap(({ replica, lastWrongAnswerMs: lastMs }) =>
-      lastMs ? [{ replica, lastMs }] : [],
-    );
+    const wrongAnswers = (this.#kv?.replicas() ?? []).flatMap(({ lastWrongAnswerMs: lastMs }, at) => {
+      const member = this.#kv?.view.members[at];
+      return lastMs && member ? [{ signKey: hex(member.signKey), lastMs }] : [];
+    });
     const answering = [...this.#repliedMs].filter(([, repliedMs]) => nowMs - repliedMs <= ANSWERING_MS);
     const view = this.#kv?.view ?? sizesOf(this.#cluster);
     const picture = pictureOf({

@@ -1,7 +1,8 @@
 import { describe, expect, test } from "vitest";
+import { OBSERVATION_MS } from "../../../protocol/ordering/lies.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
-import { OBSERVATION_MS, Observations } from "../../../server/health/observations.ts";
+import { Observations } from "../../../server/health/observations.ts";
 import type { DriverObserver } from "../../../server/ports/observer.ts";
 import { Witness } from "../../../server/replica/witness.ts";
 import { Reconfigured } from "../protocol/view-fixture.ts";

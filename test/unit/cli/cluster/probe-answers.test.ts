@@ -32,7 +32,7 @@ async function named(cluster: FakeCluster, timeoutMs = NEVER_MS): Promise<number
   const kinds = cluster.replicas.flatMap(({ received }) => received.map(({ request }) => request.kind));
   expect(kinds.filter((kind) => kind !== "unordered")).toEqual([]);
   expect(cluster.openChannels).toBe(0);
-  return liars.map(({ replica }) => replica);
+  return liars.map(({ signKey }) => cluster.file.members.findIndex((member) => member.signKey === signKey));
 }
 
 test("names nobody in a correct cluster, and does not wait for a replica that is down", async () => {

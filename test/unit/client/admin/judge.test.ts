@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { type Evidence, explain, judge, type Verdict } from "../../../../client/admin/judge.ts";
+import { OBSERVATION_MS } from "../../../../protocol/ordering/lies.ts";
 
 const keyOf = (id: number) => String(id).repeat(64);
 const cluster = { f: 1, mode: "bft", members: [0, 1, 2, 3].map((id) => ({ id, signKey: keyOf(id) })) } as const;
@@ -45,9 +46,16 @@ describe("the judge", () => {
   });
 
   test("trusts the caller's own wrong answers", () => {
-    expect(verdicts([], { wrongAnswers: [{ replica: 3, lastMs: 8 }] })).toEqual([
+    expect(verdicts([], { wrongAnswers: [{ signKey: keyOf(3), lastMs: 8 }] })).toEqual([
       { verdict: "observed", replica: 3, kinds: ["answer"], witnesses: [], lastMs: 8 },
     ]);
+  });
+
+  test.each([
+    { signKey: keyOf(8), lastMs: 8 },
+    { signKey: keyOf(3), lastMs: 8 - OBSERVATION_MS },
+  ])("ends a wrong answer with the member's key, or after two days: %o", (answer) => {
+    expect(verdicts([], { wrongAnswers: [answer] })).toEqual([]);
   });
 
   test("does not add up a leader's disputes, advises stopping nobody, and drops those with an accused member", () => {
@@ -56,6 +64,6 @@ describe("the judge", () => {
     const found = verdicts(reports);
     expect(found.map(({ verdict }) => verdict)).toEqual(["disputed", "disputed", "disputed"]);
     expect(explain(found[0] as Verdict, String).advice).toMatch(/^stop neither/);
-    expect(verdicts(reports, { wrongAnswers: [{ replica: 0, lastMs: 1 }] })).toHaveLength(1);
+    expect(verdicts(reports, { wrongAnswers: [{ signKey: keyOf(0), lastMs: 1 }] })).toHaveLength(1);
   });
 });
