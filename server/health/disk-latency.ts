@@ -97,7 +97,7 @@ export class DiskLatency implements DiskObserver {
     const nowMs = performance.now();
     if (nowMs - this.#tickMs > TICK_MS + TICK_LATE_MS) this.#lateTick = this.#ticks;
     this.#tickMs = nowMs;
-    if (!this.#probing && this.#ticks - this.#syncedTick >= PROBE_TICKS) void this.#probe();
+    if (!this.#probing && this.#ticks - this.#syncedTick >= PROBE_TICKS) void this.probe();
     const { logger, dataDir } = this.#parts;
     const before = this.#alarm;
     const found = this.#problem();
@@ -121,7 +121,8 @@ export class DiskLatency implements DiskObserver {
     return { code: "DISK_SLOW", detail: `${disk} takes more than 1 s for each sync: ${todo}` };
   }
 
-  async #probe(): Promise<void> {
+  /** Syncs the data directory. Never rejects. */
+  async probe(): Promise<void> {
     const { dataDir, probe = touchAndSync } = this.#parts;
     this.#probing = true;
     // Even an error shows that the disk responds. The stores report the errors that matter.

@@ -77,6 +77,7 @@ export interface HostParts {
   readonly logger: DriverLogger;
   readonly observer: DriverObserver;
   readonly hasSpace: () => Promise<boolean>;
+  readonly probeDisk: () => Promise<void>;
   /** Installs the state with which the cluster begins, if necessary. See `foundOrigin` for the results. */
   readonly found?: (storage: Storage) => Promise<"ready" | "installed" | "gone">;
   /** Called when this replica was removed and its data is no longer needed. The caller erases the keys and exits. */

@@ -91,6 +91,7 @@ export function createHost(config: ServerConfig, parts: ProcessParts, wiring: Wi
     ),
     incarnated: (_, executor) => logNames.use(executor.governed.names, host.views),
     hasSpace: () => hasSpace(dataDir),
+    probeDisk: () => disk.probe(),
     heap,
     garbage: new GcTrigger(),
     found: (storage) => foundOrigin({ directory: dataDir, cluster, charter, crypto: serverCrypto, storage, logger }),

@@ -189,6 +189,7 @@ function driverOf(
       disk.filled(error, "serves only reads");
       disk.await(replica);
     },
+    probeDisk: parts.probeDisk,
     keepsOtherHistory,
     rolledBack: () => rollback.found(),
     remembered: () => rollback.over(),

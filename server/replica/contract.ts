@@ -59,6 +59,8 @@ export interface ReplicaParts {
   rolledBack(): void;
   /** Reports that recovery from a lost journal is complete, and that this is recorded on disk. */
   remembered(): void;
+  /** Resolves when the disk has synced something. Never rejects. */
+  readonly probeDisk: () => Promise<void>;
 }
 
 /** Why a stage (a running replica or a transfer) ended, so that the host can start the next one. */

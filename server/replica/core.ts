@@ -344,6 +344,9 @@ export class Core {
       case "refused":
         this.#leaderCrash.refused(input.peer);
         return;
+      case "diskProbed":
+        this.#context.writes.endProbe(this.#context.nowUs);
+        return;
       case "viewLink":
         this.#voteRecovery.viewOver();
         this.#provenEnd.take(input.link);
@@ -517,6 +520,7 @@ export class Core {
 
   #timers(): void {
     this.#timersAtUs = this.#context.nowUs;
+    if (this.#context.writes.beginProbe(this.#timersAtUs)) this.#context.emit({ type: "probeDisk" });
     this.#context.tell((part) => part.onTimers?.());
   }
 

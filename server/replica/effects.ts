@@ -17,7 +17,10 @@ import type { Shutdown } from "./shutdown.ts";
 import type { WakeUp } from "./wake-up.ts";
 import type { Witness } from "./witness.ts";
 
-type Parts = Pick<ReplicaParts, "clock" | "observer" | "verifier" | "storage" | "rolledBack" | "remembered">;
+type Parts = Pick<
+  ReplicaParts,
+  "clock" | "observer" | "verifier" | "storage" | "rolledBack" | "remembered" | "probeDisk"
+>;
 
 interface Targets {
   readonly space: Pick<Space, "diskFull">;
@@ -124,6 +127,9 @@ export class Effects {
         return;
       case "probe":
         this.#to.crashProbe.check(effect.peer);
+        return;
+      case "probeDisk":
+        void this.#parts.probeDisk().then(() => this.#to.input({ type: "diskProbed" }));
         return;
       case "suspect":
         this.#parts.observer.suspected(effect.leader, effect.reason);

@@ -10,6 +10,7 @@ export function possibleOnFullDisk(effect: Effect): boolean {
     case "decide":
     case "durable":
     case "equivocated":
+    case "probeDisk":
     case "throttle":
     case "wake":
       return true;

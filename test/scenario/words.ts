@@ -164,6 +164,7 @@ export function effectWords(names: Names, effect: Effect): string | null {
     case "verify":
     case "durable":
     case "probe":
+    case "probeDisk":
     case "throttle":
     case "wake":
     case "offer":

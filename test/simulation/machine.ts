@@ -252,6 +252,8 @@ export class Machine {
       ...(this.mayStall || this.inFlightBytesMax
         ? { heap: stallingHeap(() => this.stalledUntilUs > this.parts.scheduler.nowUs, this.inFlightBytesMax) }
         : {}),
+      probeDisk: () =>
+        new Promise((resolve) => this.parts.scheduler.after(this.diskUs.max, () => this.#enter(process, resolve))),
       hasSpace: async () => !this.disk.full,
       retired: () => {
         this.retired = true;

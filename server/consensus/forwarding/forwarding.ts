@@ -5,8 +5,8 @@
  * 1. A forwarded request is accepted if it is authenticated here, or if W members forward it.
  * 2. The memory and the signature checks that one member can consume are bounded.
  * 3. f members cannot get a request ordered twice: one that may leave no trace in the state needs the FORWARDs of W members.
- * 4. A leader is blamed only for a request that W correct members have forwarded. It has then accepted that request, and
- *    treats it as urgent (client-queue.ts).
+ * 4. A leader is blamed only for a request that W correct members still forward. It has then accepted that request, and
+ *    treats it as urgent (client-queue.ts). An old FORWARD proves nothing: the leader may have evicted it, or restarted.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -97,7 +97,7 @@ export class Forwarding implements Listener {
     if (!this.#queue.add(request, envelope, replier, this.#context.nowUs, source, forwarder)) return;
     const { digest } = request;
     if (this.#decided.has(digest)) this.#copies.add(request);
-    this.#holders.take(digest, (replica, kind) => this.#queue.addHolder(digest, replica, kind, this.#context.nowUs));
+    this.#holders.take(digest, (replica, kind, atUs) => this.#queue.addHolder(digest, replica, kind, atUs));
     const entry = this.#queue.authentic(digest);
     if (this.missing.size > 0) this.missing.forget(digest);
     if (entry) this.#countForwards(entry);
@@ -109,8 +109,16 @@ export class Forwarding implements Listener {
     const { view, nowUs } = this.#context;
     const { size } = entry.holders;
     if (size >= view.weakQuorum) this.#queue.vouch(entry);
-    if (size + 1 >= view.witnesses) this.#queue.record(entry, "witnessedUs", nowUs);
+    if (this.#isWitnessed(entry)) this.#queue.record(entry, "witnessedUs", nowUs);
     if (size + (entry.announcedUs === null ? 0 : 1) >= view.weakQuorum) this.#queue.makeUrgent(entry, nowUs);
+  }
+
+  /** A later FORWARD counts for longer, because repetitions back off, and wait for their turn. */
+  #isWitnessed({ holders, arrivedUs }: PendingRequest): boolean {
+    const { nowUs, requestTimeoutUs, view } = this.#context;
+    const leastUs = TIMES_T.forwardExpiry * requestTimeoutUs + distanceAllowanceUs(this.#context);
+    const recent = [...holders.values()].filter((atUs) => nowUs - atUs <= Math.max(leastUs, 2 * (atUs - arrivedUs)));
+    return recent.length + 1 >= view.witnesses;
   }
 
   onAnnounce(from: ReplicaId, { decided, echo, digests }: MessageOf<"ANNOUNCE">): void {
@@ -124,7 +132,7 @@ export class Forwarding implements Listener {
     }
     if (echo) return;
     this.announcer.echo(from, known);
-    for (const digest of lacking) this.#holders.add(from, "forwarded", digest);
+    for (const digest of lacking) this.#holders.add(from, "forwarded", digest, this.#context.nowUs);
     this.missing.announced(from, lacking);
   }
 
@@ -178,7 +186,7 @@ export class Forwarding implements Listener {
       return null;
     }
     if (this.#ignoresRepeat(digest)) return null;
-    this.#holders.add(from, "forwarded", digest);
+    this.#holders.add(from, "forwarded", digest, this.#context.nowUs);
     // A HAVE does not count here, because a member also lists what it has only seen in a proposal.
     const urgent = this.#holders.countForwarders(digest) >= view.weakQuorum;
     if (!urgent && mayRepeat(request, this.#context.wallMs)) return null;
@@ -200,7 +208,7 @@ export class Forwarding implements Listener {
   #forgetTwinOf({ key, digest }: Request): void {
     const twin = this.#queue.find(key);
     if (!twin || twin.request.digest === digest) return;
-    for (const replica of twin.holders.keys()) this.#holders.add(replica, "forwarded", twin.request.digest);
+    for (const [replica, atUs] of twin.holders) this.#holders.add(replica, "forwarded", twin.request.digest, atUs);
     this.#queue.forget(key);
   }
 
@@ -263,6 +271,7 @@ export class Forwarding implements Listener {
     if (peers.length === 0 || peers.some(({ id }) => this.announcer.hasRoom(id)))
       this.#forward([...this.firstTurns.take(first), ...this.#laterTurns.take(later)]);
     this.missing.fetch();
+    this.#queue.unconfirm((entry) => !this.#isWitnessed(entry));
     const settled = (entry: PendingRequest): boolean => this.#isLeftOver(entry) || this.#isSettled(entry.request);
     this.#queue.dropSettled(nowUs - TIMES_T.settledCheck * requestTimeoutUs, settled, SETTLED_CHECKS_MAX);
     const expiryUs = TIMES_T.forwardExpiry * leaderTimeoutUs + distanceAllowanceUs(this.#context);

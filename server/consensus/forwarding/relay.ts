@@ -2,10 +2,13 @@
  * Relays requests from clients that cannot reach the leader (protocol section 5, "Relay"). A request that the leader seems
  * to have missed is forwarded to all members long before T. For a while, further requests of its session go to the leader as they arrive.
  *
- * Invariant: a false alarm, such as after a leader pause, causes a bounded number of messages.
+ * Invariant: a false alarm, such as after a leader pause, causes a bounded number of messages. Requests that the leader does not
+ * order cannot push this replica's recent FORWARDs out of its memory (holders.ts).
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
+import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { Ordering } from "../agreement/ordering.ts";
 import type { Regency } from "../agreement/regency.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
@@ -21,6 +24,7 @@ const MISSED_INSTANCES = 2;
 const RELAYED_US = 2_000_000;
 const QUEUED_WINDOWS = 4;
 const SESSIONS_MAX = 256;
+const UNDECIDED_MAX = HAVE_DIGESTS_MAX / 4;
 /** The last request of a tick may exceed it. */
 const TICK_BYTES_MAX = 256 * 1024;
 
@@ -32,6 +36,8 @@ export class Relay implements Listener {
   readonly #ordering: Ordering;
   /** When relaying ends for each session. Two clients rarely share a session number, and a collision is harmless. */
   readonly #untilUs = new Map<number, number>();
+  /** When each recently relayed request was sent, until it is decided. */
+  readonly #undecided = new Map<Digest, number>();
   #instanceUs = 0;
 
   constructor(context: CoreContext, queue: RequestQueue, regency: Regency, ordering: Ordering, forwarding: Forwarding) {
@@ -46,7 +52,8 @@ export class Relay implements Listener {
     return this.#regency.isSynced && this.#ordering.chain.leader !== this.#context.self;
   }
 
-  onDecided(): void {
+  onDecided(_: unknown, { requests }: Batch): void {
+    if (this.#undecided.size > 0) for (const { digest } of requests) this.#undecided.delete(digest);
     const { previous } = this.#ordering.chain;
     const begun = previous?.round.arrival ?? previous?.round.proposal;
     if (begun) this.#instanceUs = this.#context.nowUs - begun.sinceUs + this.#context.executionUs;
@@ -60,6 +67,8 @@ export class Relay implements Listener {
   onTimers(): void {
     const { nowUs, requestTimeoutUs } = this.#context;
     for (const [session, untilUs] of this.#untilUs) if (untilUs <= nowUs) this.#untilUs.delete(session);
+    const expiredUs = nowUs - TIMES_T.forwardExpiry * requestTimeoutUs;
+    for (const [digest, sentUs] of this.#undecided) if (sentUs < expiredUs) this.#undecided.delete(digest);
     const { arrival, proposal } = this.#ordering.chain.running.round;
     // A batch that is still arriving may contain any of the requests.
     if (!this.#follows || (arrival && !proposal)) return;
@@ -74,8 +83,9 @@ export class Relay implements Listener {
       proposed ??= new Set(this.#ordering.proposal?.candidate.batch.requests.map((request) => request.digest));
       if (proposed.has(digest)) continue;
       if (this.#untilUs.size < SESSIONS_MAX) this.#untilUs.set(session, nowUs + RELAYED_US);
-      if (this.#forwarding.announcer.forwarded.has(digest) || bytes >= TICK_BYTES_MAX) continue;
-      const announces = !clients.has(entry.queue.account) && budget.hasRoom;
+      const isForwarded = this.#forwarding.announcer.forwarded.has(digest);
+      if ((isForwarded && !this.#isLost(entry)) || bytes >= TICK_BYTES_MAX) continue;
+      const announces = !isForwarded && !clients.has(entry.queue.account) && budget.hasRoom;
       if (announces) {
         clients.add(entry.queue.account);
         budget.spend(forwardedBytes(entry));
@@ -86,11 +96,19 @@ export class Relay implements Listener {
     }
   }
 
+  /** Whether it was last sent before the present link to the leader stood, so that sending it is no repetition. */
+  #isLost({ forwardedUs, announcedUs, relayedUs }: PendingRequest): boolean {
+    const sentUs = Math.max(forwardedUs, announcedUs ?? 0, relayedUs ?? 0);
+    return sentUs > 0 && sentUs < this.#context.repeats.connectedUs(this.#ordering.chain.leader);
+  }
+
   /** Returns false if nothing was sent. Skips relaying under overload, because the leader probably refused the request. */
   #toLeader(entry: PendingRequest): boolean {
     const { leader } = this.#ordering.chain;
-    if (entry.relayedUs !== null || this.#queue.crowded || !this.#forwarding.announcer.hasRoom(leader, QUEUED_WINDOWS))
+    if ((entry.relayedUs !== null && !this.#isLost(entry)) || this.#queue.crowded) return false;
+    if (this.#undecided.size >= UNDECIDED_MAX || !this.#forwarding.announcer.hasRoom(leader, QUEUED_WINDOWS))
       return false;
+    this.#undecided.set(entry.request.digest, this.#context.nowUs);
     this.#queue.record(entry, "relayedUs", this.#context.nowUs);
     this.#forwarding.announcer.to(leader, [entry]);
     return true;

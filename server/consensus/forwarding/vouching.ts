@@ -85,7 +85,7 @@ export class Vouching implements Listener {
         this.#queue.addHolder(digest, from, "named", nowUs);
         continue;
       }
-      this.#holders.add(from, "named", digest);
+      this.#holders.add(from, "named", digest, nowUs);
       if (this.#holders.count(digest) >= view.weakQuorum) this.#ordering.markProven(digest);
     }
   }

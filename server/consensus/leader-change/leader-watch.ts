@@ -34,9 +34,10 @@ export interface Watched {
   readonly vouching: Vouching;
   readonly caution: Caution;
   readonly wakeTime: WakeTime;
-  readonly catchUp: { readonly behind: boolean; readonly lags: boolean; readonly provable: number };
+  readonly catchUp: Readonly<{ behind: boolean; lags: boolean; provable: number; statuses: Statuses }>;
 }
 
+type Statuses = ReadonlyMap<ReplicaId, { readonly regency: number }>;
 type RequestWaits = Pick<Waiting, "requestSinceUs" | "passedOver" | "backstopExpired"> &
   Pick<Allowance, "requestsFromUs">;
 
@@ -47,8 +48,8 @@ export class LeaderWatch implements Listener {
   readonly #backstop: Backstop;
   readonly #inclusion: Inclusion;
   #regencySinceUs = 0;
-  /** When this replica last wanted no leader change. */
-  #stayedUs = 0;
+  /** True until a quorum has the installed regency on disk. */
+  #changing = false;
   #draining = false;
   #handovers = 0;
 
@@ -76,12 +77,9 @@ export class LeaderWatch implements Listener {
     const { acting } = ordering;
     if (this.#context.observes) return;
     if (ordering.obstructs) synchronization.leaveRegency();
-    const { tookUs = 0, untilUs = 0 } = this.#context.slowChange ?? {};
-    const movedUs = Math.max(this.#regencySinceUs, ordering.chain.running.sinceUs);
-    if (nowUs >= Math.min(untilUs, movedUs + KEPT_TIMES * tookUs)) this.#context.slowChange = null;
+    this.#timeChange();
     const { requestSinceUs, requestsFromUs, passedOver, backstopExpired } = this.#judgeRequests();
     if (this.#leaving) return;
-    this.#stayedUs = nowUs;
     const unproven = ordering.unprovenClients.length > 0;
     const reason = this.#suspicion.verdict({
       nowUs,
@@ -108,6 +106,24 @@ export class LeaderWatch implements Listener {
     if (reason) this.onLeaderFailed(reason);
   }
 
+  /** A STATUS names only a regency that is on disk. f members cannot delay a quorum of them, nor complete one that is slow. */
+  #timeChange(): void {
+    const { nowUs, requestTimeoutUs, view, slowChange } = this.#context;
+    const { regency, catchUp, ordering } = this.#parts;
+    if (this.#changing) {
+      const sinceUs = Math.max(this.#regencySinceUs, this.#suspicion.timeout.returnedUs);
+      const tookUs = Math.min(SLOWNESS_US_MAX, nowUs - sinceUs);
+      const untilUs = nowUs + SLOWNESS_KEPT_TIMES * tookUs;
+      this.#context.slowChange = tookUs > requestTimeoutUs ? { tookUs, untilUs } : null;
+      const others = [...catchUp.statuses.values()].filter((status) => status.regency >= regency.number);
+      this.#changing = others.length + Number(regency.journaled) < view.quorum;
+    } else if (slowChange) {
+      const movedUs = Math.max(this.#regencySinceUs, ordering.chain.running.sinceUs);
+      if (nowUs >= Math.min(slowChange.untilUs, movedUs + KEPT_TIMES * slowChange.tookUs))
+        this.#context.slowChange = null;
+    }
+  }
+
   #judgeRequests(): RequestWaits {
     const { nowUs, requestTimeoutUs, fetchUs } = this.#context;
     const { queue, ordering, catchUp } = this.#parts;
@@ -115,7 +131,7 @@ export class LeaderWatch implements Listener {
     const { instance: decided } = ordering.chain.lastDecided;
     const allowanceUs = diskAllowanceUs(this.#context, 0) + distanceAllowanceUs(this.#context);
     const situation = { nowUs, acting: ordering.acting, allowanceUs, decided, provable: catchUp.provable };
-    const backstopExpired = this.#backstop.hasExpired(confirmed, situation);
+    const backstopExpired = this.#backstop.hasExpired(confirmed, { charges: !this.#leaving, ...situation });
     // The leader may have to fetch the other large requests first.
     const largestUs = confirmed.reduce((us, each) => Math.max(us, fetchTimeUs(each, fetchUs)), 0);
     const missed = this.#inclusion.isMissed(confirmed, { accounts: queue.urgentAccounts, fetchUs: largestUs });
@@ -187,13 +203,10 @@ export class LeaderWatch implements Listener {
   /** `failed` was the acting leader in the previous regency. It is not blamed if this leader change has just triggered cautious mode. */
   onRegency(failed: ReplicaId): void {
     const { catchUp, caution, regency, ordering } = this.#parts;
-    const { nowUs, requestTimeoutUs, slowChange } = this.#context;
-    const sinceUs = Math.max(this.#stayedUs, ordering.chain.running.sinceUs, this.#suspicion.timeout.returnedUs);
-    const tookUs = Math.min(SLOWNESS_US_MAX, nowUs - sinceUs);
-    if (tookUs > (slowChange?.tookUs ?? requestTimeoutUs))
-      this.#context.slowChange = { tookUs, untilUs: nowUs + SLOWNESS_KEPT_TIMES * tookUs };
-    this.#regencySinceUs = this.#stayedUs = nowUs;
-    this.#inclusion.leaderChanged(this.#context.nowUs);
+    const { nowUs } = this.#context;
+    this.#changing = true;
+    this.#regencySinceUs = nowUs;
+    this.#inclusion.leaderChanged(nowUs);
     this.#suspicion.regencyInstalled(nowUs, catchUp.behind || caution.begins ? null : failed);
     this.#context.emit({ type: "regency", regency: regency.number, leader: ordering.chain.leader });
   }

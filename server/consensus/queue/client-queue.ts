@@ -20,7 +20,7 @@ export interface PendingRequest extends Charged {
   readonly fairTime: number;
   readonly state: "waiting" | "unseen" | "barred" | "proposed" | "decided";
   readonly forwardedUs: number;
-  /** When the request was first forwarded to all members, and when to the leader alone (relay.ts). */
+  /** When the request was first forwarded to all members, and when last to the leader alone (relay.ts). */
   readonly announcedUs: number | null;
   readonly relayedUs: number | null;
   /** When enough members had forwarded the request for a correct leader to get it ordered. */

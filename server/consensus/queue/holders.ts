@@ -10,18 +10,20 @@ import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
 /** How a member claimed a request: by FORWARD, which can be a reason to blame a leader, or only by HAVE. */
 export type Holding = "forwarded" | "named";
 
-type Heard = Readonly<Record<Holding, Set<Digest>>>;
+/** When the member last made each claim. */
+type Heard = Readonly<Record<Holding, Map<Digest, number>>>;
 
 export class Holders {
   readonly #members: ReadonlyMap<ReplicaId, Heard>;
 
   constructor(view: View) {
-    this.#members = new Map(view.members.map(({ id }) => [id, { forwarded: new Set(), named: new Set() }]));
+    this.#members = new Map(view.members.map(({ id }) => [id, { forwarded: new Map(), named: new Map() }]));
   }
 
-  add(replica: ReplicaId, kind: Holding, digest: Digest): void {
-    const heard = this.#members.get(replica);
-    if (heard) keepNewest(heard[kind].add(digest), HAVE_DIGESTS_MAX);
+  add(replica: ReplicaId, kind: Holding, digest: Digest, atUs: number): void {
+    const heard = this.#members.get(replica)?.[kind];
+    heard?.delete(digest);
+    if (heard) keepNewest(heard.set(digest, atUs), HAVE_DIGESTS_MAX);
   }
 
   count(digest: Digest): number {
@@ -33,10 +35,11 @@ export class Holders {
   }
 
   /** Reports and forgets the holders of a request that has arrived. */
-  take(digest: Digest, tell: (replica: ReplicaId, kind: Holding) => void): void {
+  take(digest: Digest, tell: (replica: ReplicaId, kind: Holding, atUs: number) => void): void {
     for (const [replica, { forwarded, named }] of this.#members) {
-      if (named.size > 0 && named.delete(digest)) tell(replica, "named");
-      if (forwarded.size > 0 && forwarded.delete(digest)) tell(replica, "forwarded");
+      if (named.size > 0 && named.delete(digest)) tell(replica, "named", 0);
+      const atUs = forwarded.size > 0 ? forwarded.get(digest) : undefined;
+      if (atUs !== undefined && forwarded.delete(digest)) tell(replica, "forwarded", atUs);
     }
   }
 }

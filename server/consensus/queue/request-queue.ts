@@ -430,9 +430,9 @@ export class RequestQueue {
     this.#show(entry);
   }
 
-  /** Records a step of forwarding. Of all but `forwardedUs`, the first time counts. */
+  /** Records a step of forwarding. Of `announcedUs` and `witnessedUs`, the first time counts. */
   record(entry: OwnedRequest, step: "forwardedUs" | "announcedUs" | "relayedUs" | "witnessedUs", nowUs: number): void {
-    if (step === "forwardedUs" || entry[step] === null) entry[step] = nowUs;
+    if (step === "forwardedUs" || step === "relayedUs" || entry[step] === null) entry[step] = nowUs;
   }
 
   makeUrgent(entry: OwnedRequest, nowUs: number): void {
@@ -448,6 +448,12 @@ export class RequestQueue {
 
   overdue(nowUs: number, times: ForwardingTimes, leads = false): PendingRequest[] {
     return this.#overdue.list(nowUs, times, leads);
+  }
+
+  /** The requests stay, and further FORWARDs can confirm them again. */
+  unconfirm(hasLapsed: (entry: PendingRequest) => boolean): void {
+    for (const { urgent } of this.#urgent.queues)
+      for (const entry of (urgent ?? []) as Iterable<OwnedRequest>) if (hasLapsed(entry)) entry.witnessedUs = null;
   }
 
   confirmed(): Confirmed[] {

@@ -52,7 +52,7 @@ export class CoreContext extends AgreementContext {
   readonly repeats: Repeats = new Repeats(this);
   readonly clocks: Clocks;
   listeners: readonly Listener[] = [];
-  /** A recent leader change whose STOPs took longer than T, although no member was absent. A fast instance ends it. */
+  /** How long a quorum took to journal this regency, if longer than T although no member was absent. A fast instance ends it. */
   slowChange: { readonly tookUs: number; readonly untilUs: number } | null = null;
   /** Execution time of the last batch, an estimate of how long the leader is busy before its next proposal. */
   executionUs = 0;

@@ -62,6 +62,7 @@ export type Input =
   | { readonly type: "disconnected"; readonly peer: ReplicaId }
   /** The answer to a `probe`, if the member's client port refused the connection. */
   | { readonly type: "refused"; readonly peer: ReplicaId }
+  | { readonly type: "diskProbed" }
   /** The verified link to the next view. */
   | { readonly type: "viewLink"; readonly link: Link }
   /** A clean stop is imminent, so a leader should hand over. */
@@ -90,6 +91,8 @@ export type Effect =
   | { readonly type: "otherHistory"; readonly instance: number; readonly replicas: readonly ReplicaId[] }
   /** Check whether this member, which has no link, has crashed. Answered by `refused` if it has. */
   | { readonly type: "probe"; readonly peer: ReplicaId }
+  /** Sync something, without delaying the journal. Answered by `diskProbed`. */
+  | { readonly type: "probeDisk" }
   | { readonly type: "suspect"; readonly leader: ReplicaId; readonly reason: Reason }
   | { readonly type: "regency"; readonly regency: number; readonly leader: ReplicaId }
   /** Administrators just chose this leader. If `hindrance` is set, this replica does not request the leader change. */

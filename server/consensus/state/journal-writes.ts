@@ -6,6 +6,9 @@ const SYNC_US_MAX = 10_000_000;
 export const SLOWNESS_US_MAX = 60_000_000;
 /** A slow sync is remembered for this many times its duration. */
 export const KEPT_TIMES = 4;
+/** A disk that seems slower than this is probed once it has been idle for `PROBE_IDLE_US`, because a hung leader causes no sync. */
+const PROBED_US_MIN = 1_000_000;
+const PROBE_IDLE_US = 8_000_000;
 
 export class JournalWrites {
   /** When each write began. */
@@ -14,6 +17,7 @@ export class JournalWrites {
   #keptUntilUs = 0;
   #lastUs = 0;
   #endedUs = 0;
+  #probedUs: number | null = null;
 
   begin(ticket: Ticket, nowUs: number): void {
     // The time is unknown before the first tick.
@@ -30,6 +34,19 @@ export class JournalWrites {
       this.#slowestUs = tookUs;
       this.#keptUntilUs = nowUs + KEPT_TIMES * tookUs;
     }
+  }
+
+  /** True if the caller must now probe the disk. */
+  beginProbe(nowUs: number): boolean {
+    if (this.#probedUs !== null || this.#open.size > 0 || nowUs - this.#endedUs < PROBE_IDLE_US) return false;
+    if (this.syncUs(nowUs) > PROBED_US_MIN) this.#probedUs = nowUs;
+    return this.#probedUs !== null;
+  }
+
+  endProbe(nowUs: number): void {
+    this.#lastUs = Math.min(SLOWNESS_US_MAX, nowUs - (this.#probedUs ?? nowUs));
+    this.#slowestUs = Math.min(this.#slowestUs, this.#lastUs);
+    [this.#endedUs, this.#probedUs] = [nowUs, null];
   }
 
   /** Includes the write in progress, so that the first slow one counts too. */

@@ -45,6 +45,10 @@ export class Repeats {
     this.#links.set(peer, { sinceUs: this.#sender.nowUs });
   }
 
+  connectedUs(peer: ReplicaId): number {
+    return this.#links.get(peer)?.sinceUs ?? 0;
+  }
+
   /** Whether to send an answer that was last sent at `sentUs`. If it is a repetition on this connection, charges it. */
   tryAnswer(peer: ReplicaId, bytes: number, sentUs = Number.NEGATIVE_INFINITY): boolean {
     const link = this.#links.get(peer) ?? { sinceUs: 0 };

@@ -228,6 +228,7 @@ class Run {
       const crowd = load ? this.#crowd(load) : [];
       await Promise.all([calls.prepare(), ...crowd]);
       if (plan.cautious) await this.#makeCautious();
+      if (plan.provocation) await this.#liars[0]?.provoke(plan.provocation);
       for (const liar of this.#liars) liar.begin(world.endpointOf(CORRECT));
       this.#shapeLinks(plan);
       // The liar's own clients have no guarantee.

@@ -25,6 +25,7 @@ import { type Enveloped, Forger, restrictedTo } from "./forger.ts";
 import type { Forgery } from "./forgery.ts";
 import { includes, type Peers } from "./peers.ts";
 import { GROUPS, type Noise, type Policy, type Rule } from "./policy.ts";
+import { type Provocation, provoke } from "./provocation.ts";
 
 const STOP_EVERY_US = 500_000;
 /** From the PROPOSE of an accusation to its STOP. */
@@ -76,6 +77,7 @@ export class Liar implements Attacker {
   #falseAnswers: Tactic | null = null;
   #begun = false;
   #silent = false;
+  #provoking = false;
   #junk = 0;
 
   constructor(world: FaultFreeWorld, id: number, policy: Policy) {
@@ -164,6 +166,13 @@ export class Liar implements Attacker {
     return this.#forger.twinRequests;
   }
 
+  async provoke(provocation: Provocation): Promise<void> {
+    const send = (to: number, message: Message): void => void this.#outbox.push({ to, message });
+    this.#provoking = true;
+    await provoke({ world: this.#world, forger: this.#forger, send }, provocation);
+    this.#provoking = false;
+  }
+
   /** `endpoint` is where the correct clients are. */
   begin(endpoint: number): void {
     const { answers, falseAnswers, emptyEveryMs } = this.#policy;
@@ -197,6 +206,7 @@ export class Liar implements Attacker {
 
   rewrite({ to, message }: Outgoing): readonly Outgoing[] {
     if (!this.#old.has(message.type)) this.#old.set(message.type, structuredClone(message));
+    if (this.#provoking && ["FORWARD", "ANNOUNCE", "STOP", "PROPOSE"].includes(message.type)) return [];
     if (!this.#begun) return [{ to, message }];
     if (this.#silent && message.type !== "STATUS") return [];
     const { resignsAfterMs, collects } = this.#policy;
@@ -245,7 +255,7 @@ export class Liar implements Attacker {
   }
 
   idle(): readonly Outgoing[] {
-    if (!this.#begun) return [];
+    if (!this.#begun) return this.#outbox.splice(0);
     const { noise, forgeries, asksForChange } = this.#policy;
     const others = this.#others;
     const sent = this.#outbox.splice(0);

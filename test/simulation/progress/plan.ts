@@ -11,9 +11,11 @@ import {
   drawFloodPolicy,
   drawPolicy,
   type Load,
+  MUTE,
   mutatedPolicy,
   type Policy,
 } from "./policy.ts";
+import { drawProvocation, PROVOKER } from "./provocation.ts";
 import { drawResending, type Resending } from "./resending.ts";
 
 interface Cluster extends Setting {
@@ -46,6 +48,8 @@ export interface FaultyPlan extends Cluster {
   readonly valueBytes: number;
   /** Before the fault begins, wrong MACs cause a leader change, after which every replica is cautious and member 1 leads. */
   readonly cautious?: boolean;
+  /** Only with member 2 of four as the liar. */
+  readonly provocation?: Provocation;
   readonly abandoned?: Abandoned | null;
   /** Each replica's memory for pending requests. Unlimited by default. */
   readonly inFlightBytesMax?: number | null;
@@ -68,6 +72,7 @@ const RECOVERY_SHARE = 0.08;
 const EQUIVOCATION_SHARE = 0.3;
 const RESENDING_SHARE = 0.25;
 const CAUTIOUS_SHARE = 0.08;
+const PROVOCATION_SHARE = 0.03;
 const LATE_MS = 10_000;
 const MIB = 1024 * 1024;
 const FAST_LINKS = { rttMs: 2, lossRate: 0, mbit: null };
@@ -165,7 +170,9 @@ function drawFaulty(random: Random, cluster: Cluster, ending: Ending): FaultyPla
     inFlightBytesMax: random.chance(share) ? random.pick([4 * MIB, 4 * MIB, 4 * MIB, 16 * MIB]) : null,
   };
   // Wrong MACs need a fault model without signatures.
-  if (ending || cluster.mode === "cft" || cluster.rotation > 0 || !random.chance(CAUTIOUS_SHARE)) return plan;
+  if (ending || cluster.mode === "cft" || cluster.rotation > 0) return plan;
+  if (!random.chance(CAUTIOUS_SHARE))
+    return n === 4 && random.chance(PROVOCATION_SHARE) ? provoking(random, plan) : plan;
   const cautious = { ...plan, cautious: true, faulty: plan.faulty.map((_, at) => 1 + at) };
   if (random.chance(0.6)) return cautious;
   // A flood takes much real time, so it meets one call.
@@ -177,6 +184,12 @@ function drawFaulty(random: Random, cluster: Cluster, ending: Ending): FaultyPla
     startMs: 1_000,
     abandoned: null,
   };
+}
+
+function provoking(random: Random, plan: FaultyPlan): FaultyPlan {
+  const policy = random.chance(0.5) ? MUTE : plan.policy;
+  const provocation = drawProvocation(random);
+  return { ...plan, faulty: [PROVOKER], provocation, policy, startMs: 0, calls: ["put", ...plan.calls] };
 }
 
 export function faultsOf({ n, mode }: Pick<Cluster, "n" | "mode">): number {

@@ -121,6 +121,13 @@ export const HONEST: Policy = {
   loadAvoids: 0,
 };
 
+/** It sends nothing that a leader must, but does not count as silent. */
+export const MUTE: Policy = {
+  ...HONEST,
+  rules: [{ peers: 0xff, group: "batches", action: "drop", delayMs: 0, share: 1 }],
+  resignsAfterMs: null,
+};
+
 /** Just below the deadlines that default settings give, and beyond them. */
 const DELAYS_MS = [20, 200, 400, 900, 900, 1_900, 1_900, 3_900, 5_000, 7_900, 12_000, 19_000, 26_000, 45_000];
 

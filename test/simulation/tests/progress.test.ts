@@ -9,7 +9,8 @@ import type { Forgery } from "../progress/forgery.ts";
 import { judge, type Occurred } from "../progress/judge.ts";
 import { drawPlan, type FaultyPlan, type HealthyPlan } from "../progress/plan.ts";
 import { formatPlan, parsePlan } from "../progress/plan-text.ts";
-import { HONEST, type Policy } from "../progress/policy.ts";
+import { HONEST, MUTE, type Policy } from "../progress/policy.ts";
+import { PROVOKER } from "../progress/provocation.ts";
 import { allowsChanges } from "../progress/stable-leader.ts";
 
 const FOUR = { seed: 1, mode: "bft", n: 4, rotation: 0 } as const;
@@ -55,6 +56,12 @@ describe("the search for progress", () => {
     const { failure, occurred } = await judge({ ...plan, faulty: [route === "batch" ? 0 : 1] });
     expect(failure).toBeNull();
     expectAtLeast(occurred, { forgedRequests: 1, batchBytesMax: OWN_PUT.bytes });
+  });
+
+  it.each([1_500, 12_000])("gains no leader change by a FORWARD that the leader evicts %i ms later", async (gapMs) => {
+    const provocation = { gapMs, fillers: 4_400, waitMs: 45_000 };
+    const plan = { ...faultyLeader(MUTE), faulty: [PROVOKER], provocation, startMs: 0 };
+    expect(await judge(plan)).toMatchObject({ failure: null, leaderChanges: 0 });
   });
 
   it("leaves a leader with wrong envelopes to the deadlines in a plan that asks for it, and only there", async () => {

@@ -116,6 +116,7 @@ class World {
       logger,
       hooks: new RequestHooks({ logger }),
       foundingUpgrades: [],
+      probeDisk: async () => undefined,
       hasSpace: async () => !this.full(),
       found: async () => this.founding,
       retired: unexpectedCall,

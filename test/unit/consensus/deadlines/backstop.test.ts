@@ -1,8 +1,7 @@
-/** The backstop, and the longest wait that follows from it (protocol section 5, "The backstop"). */
+/** The backstop (protocol section 5, "The backstop"). */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Backstop, backstopUs, type Situation } from "../../../../server/consensus/deadlines/backstop.ts";
-import { computeLongestWaitS } from "../../../simulation/progress/bounds.ts";
 
 const SETTINGS = { requestTimeoutUs: 1_000_000, usPerByte: 6 };
 const SMALL = { small: true, rank: 1, backlog: 1, bytes: 100, accounts: 1 };
@@ -14,7 +13,15 @@ function started(f = 1) {
   const confirm = () => ({ request: {}, confirmedUs: nowUs, place: SMALL });
   const wait = (waiting: ReturnType<typeof confirm>[], us: number, situation: Partial<Situation> = {}): boolean => {
     nowUs += us;
-    return backstop.hasExpired(waiting, { nowUs, acting: 0, allowanceUs: 0, decided: 0, provable: 0, ...situation });
+    return backstop.hasExpired(waiting, {
+      nowUs,
+      acting: 0,
+      charges: true,
+      allowanceUs: 0,
+      decided: 0,
+      provable: 0,
+      ...situation,
+    });
   };
   const expectExpiry = (afterUs: number, situation: Partial<Situation> = {}, waiting = confirm()): void =>
     expect([afterUs - 1, 1].map((us) => wait([waiting], us, situation))).toEqual([false, true]);
@@ -62,11 +69,17 @@ describe("a request's backstop", () => {
     for (let regency = 0; regency < 8; regency++) expectExpiry(B_US, { acting: regency % f });
   });
 
-  it("grows at most fourfold after an outage, and for a limited time", () => {
+  it("grows at most fourfold after a pause of the process, and for a limited time", () => {
     const { confirm, wait, expectExpiry } = started();
     wait([confirm()], 1_000 * B_US);
     expectExpiry(4 * B_US, { acting: 1 });
     wait([], 28 * B_US);
+    expectExpiry(B_US, { acting: 1 });
+  });
+
+  it("does not grow while this replica waits for a leader change", () => {
+    const { confirm, wait, expectExpiry } = started();
+    expect(wait([confirm()], 1_000 * B_US, { charges: false })).toBe(false);
     expectExpiry(B_US, { acting: 1 });
   });
 
@@ -76,9 +89,4 @@ describe("a request's backstop", () => {
     const hasExpired = (decided: number) => wait(waiting, B_US, { decided, provable: decided + 5 });
     expect([10, 14, 15].map(hasExpired)).toEqual([false, false, true]);
   });
-});
-
-it("the formula for the longest wait gives the bounds of the guarantees", () => {
-  expect(computeLongestWaitS({ n: 4, faulty: 1 }, 1_399)).toBeLessThanOrEqual(60);
-  expect(computeLongestWaitS({ n: 4, faulty: 1 }, 301_000)).toBeLessThanOrEqual(180);
 });
