@@ -18,7 +18,7 @@ export function forwardedBytes({ request: { bytes }, envelope }: PendingRequest)
   return MESSAGE_BYTES + (bytes.length > PUSHED_BYTES_MAX ? 0 : bytes.length + envelope.length);
 }
 
-/** First the requests that the longest wait covers, even if a member brought them before their client did. */
+/** First an account's oldest and assured requests, even if a member brought them before their client did. */
 function rankOf(entry: PendingRequest): number {
   if (isForwarded(entry) ? entry.asked : entry.assured || entry === entry.queue.oldest) return 0;
   return entry.holders.size > 0 ? 1 : 2;
