@@ -482,7 +482,7 @@ export class Core {
   #tick(): void {
     const { nowUs, options } = this.#context;
     const untold = this.lastDecided - this.#statusInstance;
-    if (untold > 0 || nowUs < this.#busyUs || this.#waiting || this.#caution.active) this.#busyUs = nowUs;
+    if (untold > 0 || nowUs < this.#busyUs || this.#waiting || this.queue.cautious) this.#busyUs = nowUs;
     const intervalUs = options.statusIntervalMs * 1000 * (nowUs - this.#busyUs > IDLE_AFTER_US ? IDLE_INTERVALS : 1);
     const due = nowUs - this.#statusAtUs >= intervalUs;
     if (due || untold >= STATUS_INSTANCES_MAX || (untold > 0 && this.#ordering.owesAccept)) {

@@ -23,7 +23,7 @@ export interface Waits {
   readonly wantedSinceUs: number | null;
   /** True while a restarted replica abstains. The leader must then order more instances, even empty ones. */
   readonly abstaining: boolean;
-  readonly allowance?: Allowance;
+  readonly allowance: Allowance;
 }
 
 export interface Allowance {
@@ -69,7 +69,7 @@ export class DecisionDeadline {
     const isLate = (sinceUs: number | null, times: number, fromUs = 0): boolean =>
       sinceUs !== null && this.#isLate(waits, Math.max(sinceUs, this.leaderSinceUs), times * leaderTimeoutUs, fromUs);
     const requestUs = requestSinceUs === null ? null : Math.max(requestSinceUs, this.#decidedUs);
-    if (isLate(requestUs, decision, waits.allowance?.requestsFromUs)) return "REQUEST_OVERDUE";
+    if (isLate(requestUs, decision, waits.allowance.requestsFromUs)) return "REQUEST_OVERDUE";
     if (isLate(proposedSinceUs, decision)) return "PROPOSAL_OVERDUE";
     // Probation does not apply to abstention, because a leader orders these empty batches only with its heartbeats.
     const wanted = isLate(wantedSinceUs, decision) || (waits.abstaining && isLate(this.#decidedUs, TIMES_T.decision));
@@ -77,9 +77,9 @@ export class DecisionDeadline {
   }
 
   #isLate({ nowUs, acting, allowance }: Waits, sinceUs: number, plainUs: number, excusedUntilUs: number): boolean {
-    const limitUs = plainUs + (allowance?.distanceUs ?? 0);
+    const limitUs = plainUs + allowance.distanceUs;
     if (nowUs - sinceUs < limitUs) return false;
-    if (!allowance || this.#timeout.isSilentFor(acting, nowUs, limitUs)) return true;
+    if (this.#timeout.isSilentFor(acting, nowUs, limitUs)) return true;
     const fromUs = Math.max(sinceUs, excusedUntilUs);
     return nowUs - fromUs - overlapUs(allowance.transfer, fromUs, nowUs) - allowance.diskUs >= limitUs;
   }

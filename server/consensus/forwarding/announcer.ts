@@ -13,9 +13,10 @@ import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Ordering } from "../agreement/ordering.ts";
 import { SMALL_BYTES } from "../deadlines/timing.ts";
+import type { PendingRequest } from "../queue/client-queue.ts";
 import { PUSHED_BYTES_MAX } from "../queue/confirmation.ts";
 import { keepNewest } from "../queue/holders.ts";
-import type { PendingRequest, RequestQueue } from "../queue/request-queue.ts";
+import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 
 /** Smaller requests are sent whole, because announcing them would save no packets. */

@@ -39,10 +39,6 @@ export class Caution implements Listener {
     return this.#untilUs;
   }
 
-  get active(): boolean {
-    return this.#queue.cautious;
-  }
-
   /** True if cautious mode began in this step. The replaced leader is then not blamed, because it had no warning. */
   get begins(): boolean {
     return this.#sinceUs === this.#context.nowUs;
@@ -79,7 +75,7 @@ export class Caution implements Listener {
   heartbeat(): void {
     const { nowUs, view } = this.#context;
     if (nowUs >= this.#untilUs) {
-      if (this.active) this.#queue.demandMembers(1);
+      this.#queue.demandMembers(1);
       return;
     }
     // Cautious mode was inherited from the previous view, so the wait for the first answers starts now.

@@ -7,13 +7,11 @@
  * 2. A refusal does not count while the view is ending, because every member then closes its ports for a moment.
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { Ordering } from "../agreement/ordering.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
 
-interface Leadership {
-  readonly acting: ReplicaId;
-  readonly ending: boolean;
-}
+type Leadership = Pick<Ordering, "acting" | "ending">;
 
 export class LeaderCrash implements Listener {
   readonly #context: CoreContext;

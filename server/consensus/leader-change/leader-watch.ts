@@ -78,7 +78,7 @@ export class LeaderWatch implements Listener {
     if (this.#context.observes) return;
     if (ordering.obstructs) synchronization.leaveRegency();
     this.#timeChange();
-    const { requestSinceUs, requestsFromUs, passedOver, backstopExpired } = this.#judgeRequests();
+    const { requestsFromUs, ...requestWaits } = this.#judgeRequests();
     if (this.#leaving) return;
     const unproven = ordering.unprovenClients.length > 0;
     const reason = this.#suspicion.verdict({
@@ -86,9 +86,7 @@ export class LeaderWatch implements Listener {
       synced: synchronization.delivered,
       acting,
       leading: acting === self,
-      requestSinceUs,
-      passedOver,
-      backstopExpired,
+      ...requestWaits,
       behind: catchUp.behind,
       proposedSinceUs: catchUp.lags ? null : ordering.proposedSinceUs,
       // Do not blame the leader for unauthenticated requests while too few members answer ASKs. The first release never answers.

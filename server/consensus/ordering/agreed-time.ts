@@ -87,11 +87,8 @@ export class AgreedTime {
     this.#moveOn();
     const { wallMs, options } = this.#context;
     const leastMs = Math.min(at.sinceWallMs, wallMs) - options.clockDriftMs;
-    return timestampMs <= this.#limitMs && timestampMs >= leastMs && !this.#isStoppedBy(at.leader);
-  }
-
-  #isStoppedBy(leader: ReplicaId): boolean {
-    return leader === this.#leader && this.#owedMs > 0;
+    const stopsTime = at.leader === this.#leader && this.#owedMs > 0;
+    return timestampMs <= this.#limitMs && timestampMs >= leastMs && !stopsTime;
   }
 
   /** `leader` is null for a leader on the first release, which freezes agreed time until its clock catches up. */

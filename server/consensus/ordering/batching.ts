@@ -15,7 +15,6 @@ import type { Priority } from "../queue/batch-filling.ts";
 import { costOf, type PendingRequest } from "../queue/client-queue.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
-import type { ConsensusOptions } from "../state/contract.ts";
 import { lowerMedian } from "../state/median.ts";
 import type { Capacity } from "./capacity.ts";
 import { ClosedLoop } from "./closed-loop.ts";
@@ -41,12 +40,16 @@ const LINK_BOUND_TIMES = 4;
 const LINK_BOUND_WAIT_US = 2_000;
 
 interface BatchingContext
-  extends Pick<CoreContext, "options" | "requestTimeoutUs" | "priorityBytesMax" | "linkBytesPerSMin"> {
+  extends Pick<
+    CoreContext,
+    "options" | "requestTimeoutUs" | "priorityBytesMax" | "linkBytesPerSMin" | "foundingUpgrade"
+  > {
   readonly view: Pick<View, "rotation" | "faultModel">;
 }
 
 export class Batching {
   readonly distance: Distance;
+  readonly #context: BatchingContext;
   readonly #queue: RequestQueue;
   readonly #capacity: Capacity;
   /**
@@ -54,10 +57,6 @@ export class Batching {
    * links idle.
    */
   readonly #loopLimits: { readonly batchRequestsMax: number; batchBytesMax: number };
-  readonly #foundingUpgrade: () => Request | null;
-  readonly #options: ConsensusOptions;
-  readonly #waitInstancesMax: number;
-  readonly #requestTimeoutUs: number;
   readonly #priority: Priority;
   readonly #returning: Returning;
   readonly #closedLoop: ClosedLoop | null;
@@ -73,28 +72,21 @@ export class Batching {
   #emptyWanted = false;
   #lastBulkWasSlow = false;
 
-  constructor(
-    queue: RequestQueue,
-    { options, view: { rotation, faultModel }, requestTimeoutUs, priorityBytesMax, linkBytesPerSMin }: BatchingContext,
-    foundingUpgrade: () => Request | null,
-    capacity: Capacity,
-  ) {
+  constructor(context: BatchingContext, queue: RequestQueue, capacity: Capacity) {
+    const { options, view, requestTimeoutUs, priorityBytesMax, linkBytesPerSMin } = context;
+    this.#context = context;
     this.#capacity = capacity;
     this.distance = new Distance(options.farUs);
     this.#queue = queue;
     this.#returning = new Returning(queue);
     this.#loopLimits = { batchRequestsMax: options.batchRequestsMax, batchBytesMax: options.batchBytesMax };
-    this.#closedLoop = rotation > 0 ? null : new ClosedLoop(queue, this.#loopLimits);
-    this.#foundingUpgrade = foundingUpgrade;
-    this.#options = options;
-    this.#requestTimeoutUs = requestTimeoutUs;
+    this.#closedLoop = view.rotation > 0 ? null : new ClosedLoop(queue, this.#loopLimits);
     this.#priority = {
-      afterUs: requestTimeoutUs * TIMES_T.priority[faultModel],
+      afterUs: requestTimeoutUs * TIMES_T.priority[view.faultModel],
       debtsWaivedUs: requestTimeoutUs * TIMES_T.debtsWaived,
       bytesMax: priorityBytesMax,
       usPerByte: 1_000_000 / linkBytesPerSMin,
     };
-    this.#waitInstancesMax = rotation > 0 ? WAIT_INSTANCES_MIN : WAIT_INSTANCES_MAX;
   }
 
   /** For a member that abstains until more is decided, or for the service (wake-time.ts). */
@@ -143,7 +135,7 @@ export class Batching {
 
   /** When to propose: 0 for now, or null if there is nothing to propose. */
   due(nowUs: number, sinceUs: number, level: number): number | null {
-    if (this.#foundingUpgrade()) return 0;
+    if (this.#context.foundingUpgrade()) return 0;
     const readyUs = this.#queue.readyUs(nowUs, sinceUs + this.#debtorWaitUs(level), this.#priority.debtsWaivedUs);
     if (readyUs === null || readyUs > nowUs) return this.#emptyWanted ? 0 : readyUs;
     const untilUs = sinceUs + this.#waitUs(nowUs, nowUs - sinceUs);
@@ -162,11 +154,11 @@ export class Batching {
    */
   #debtorWaitUs(level: number): number {
     if (!this.distance.far || level < SINCE.metering) return 0;
-    return Math.min(this.#instanceUs, this.#requestTimeoutUs * TIMES_T.debtorWait);
+    return Math.min(this.#instanceUs, this.#context.requestTimeoutUs * TIMES_T.debtorWait);
   }
 
   #waitForLoopUs(waitedUs: number): number {
-    const longestUs = this.#requestTimeoutUs * TIMES_T.loopWait;
+    const longestUs = this.#context.requestTimeoutUs * TIMES_T.loopWait;
     return Math.min(longestUs, this.#closedLoop?.waitUs({ waitedUs, instanceUs: this.#instanceUs }) ?? 0);
   }
 
@@ -177,7 +169,7 @@ export class Batching {
   }
 
   get #longestWaitUs(): number {
-    return Math.min(this.#waitInstances * this.#instanceUs, this.#options.batchWaitUs);
+    return Math.min(this.#waitInstances * this.#instanceUs, this.#context.options.batchWaitUs);
   }
 
   /** Limits the wait for a single late client, so that it cannot slow down all others. */
@@ -193,8 +185,7 @@ export class Batching {
     const usualUs = this.#returning.back(nowUs) ? Math.min(allUs, lowerMedian(this.#backUs) ?? 0) : 0;
     // Requests that were already pending at the decision do not show how long a client takes to return.
     const backUs = othersUs > LATE_SHARE * this.#instanceUs ? Math.max(othersUs, usualUs) : allUs;
-    this.#backUs.push(Math.min(backUs, this.#longestWaitUs));
-    if (this.#backUs.length > RETURNS_KEPT) this.#backUs.shift();
+    this.#backUs = [...this.#backUs, Math.min(backUs, this.#longestWaitUs)].slice(-RETURNS_KEPT);
   }
 
   take(timestampMs: number, nowUs: number): PendingRequest[] {
@@ -202,7 +193,8 @@ export class Batching {
     this.#closedLoop?.proposed();
     this.#measureReturn(nowUs);
     const waitInstances = this.#waitInstances + (this.#returning.back(nowUs) ? WAIT_STEP : -WAIT_STEP);
-    this.#waitInstances = Math.min(Math.max(waitInstances, WAIT_INSTANCES_MIN), this.#waitInstancesMax);
+    const instancesMax = this.#context.view.rotation > 0 ? WAIT_INSTANCES_MIN : WAIT_INSTANCES_MAX;
+    this.#waitInstances = Math.min(Math.max(waitInstances, WAIT_INSTANCES_MIN), instancesMax);
     return this.#fill(timestampMs, nowUs);
   }
 
@@ -213,12 +205,12 @@ export class Batching {
 
   #fill(timestampMs: number, nowUs: number): PendingRequest[] {
     this.#emptyWanted = false;
-    if (this.#foundingUpgrade()) return [];
+    if (this.#context.foundingUpgrade()) return [];
     const windowBytes = this.#capacity.windowBytes();
-    this.#loopLimits.batchBytesMax = Math.min(this.#options.batchBytesMax, windowBytes);
+    this.#loopLimits.batchBytesMax = Math.min(this.#context.options.batchBytesMax, windowBytes);
     return this.#queue.take({
-      requestsMax: this.#options.batchRequestsMax,
-      bytesMax: Math.min(this.#options.batchBytesMax, BATCH_WINDOWS * windowBytes),
+      requestsMax: this.#context.options.batchRequestsMax,
+      bytesMax: Math.min(this.#context.options.batchBytesMax, BATCH_WINDOWS * windowBytes),
       sharedBytes:
         (this.distance.far || this.#linkBound) && Number.isFinite(windowBytes) ? SHARED_WINDOWS * windowBytes : 0,
       overheadBytes: BATCH_REQUEST_HEADER_BYTES,
@@ -261,8 +253,7 @@ class Returning {
     }
     this.#last = last;
     this.#clients = counts.size;
-    this.#sessions = 0;
-    for (const count of counts.values()) this.#sessions += count;
+    this.#sessions = [...counts.values()].reduce((sum, count) => sum + count, 0);
     const few = most(counts.size) === counts.size;
     const needed = (sessions: number): boolean => few || this.#sessions - sessions < most(this.#sessions);
     this.#needed = [...counts].filter(([, sessions]) => needed(sessions));

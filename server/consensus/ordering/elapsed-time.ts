@@ -55,13 +55,9 @@ export class ElapsedTime {
     this.#context = context;
   }
 
+  /** Null unless the leader should propose a batch just to report the missing time. */
   get overdueSinceUs(): number | null {
     return this.#counts ? this.#overdueSinceUs : null;
-  }
-
-  /** True if the leader should propose a batch just to report the missing time. */
-  get lags(): boolean {
-    return this.overdueSinceUs !== null;
   }
 
   /** The elapsed time to put in a new batch, or undefined if none is needed. `undecidedMs` is the time in the preceding undecided batch. */

@@ -17,7 +17,6 @@ export class LeaderDelays implements Listener {
   readonly #queue: RequestQueue;
   readonly #chain: Chain;
   readonly #suspicion: Suspicion;
-  readonly #roundTripUs = (): number => roundTripUs(this.#context);
 
   constructor(context: CoreContext, queue: RequestQueue, chain: Chain, suspicion: Suspicion) {
     this.#context = context;
@@ -67,7 +66,7 @@ export class LeaderDelays implements Listener {
       bytes: proposal.candidate.bytes.length,
       transferUs: overlapUs(transferOf(this.#context, decided), 0, this.#context.nowUs),
       diskUs: diskAllowanceUs(this.#context),
-      roundTripUs: this.#roundTripUs,
+      roundTripUs: () => roundTripUs(this.#context),
     };
   }
 }

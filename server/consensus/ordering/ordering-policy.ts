@@ -46,7 +46,7 @@ export class OrderingPolicy implements Policy, Listener {
     this.#lastMs = this.#sinceWallMs = start.lastDecided.timestampMs;
     this.agreedTime = new AgreedTime(context, this.#lastMs);
     this.elapsedTime = new ElapsedTime(context);
-    this.batching = new Batching(queue, context, context.foundingUpgrade, capacityOf(context));
+    this.batching = new Batching(context, queue, capacityOf(context));
   }
 
   get wantsDirect(): boolean {

@@ -13,7 +13,7 @@ import type { Chain } from "../agreement/chain.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
-import { type Capacity, capacityOf } from "./capacity.ts";
+import { capacityOf } from "./capacity.ts";
 
 const BYTES_MIN = 64 * 1024;
 /** An attempt fails if it takes longer than this fraction of the normal duration. */
@@ -36,7 +36,6 @@ export class QuorumFirst implements Listener {
   readonly #context: CoreContext;
   readonly #chain: Chain;
   readonly #queue: Pick<RequestQueue, "waiting">;
-  readonly #capacity: Capacity;
   #sending: Sending | null = null;
   #ordinaryUsPerByte = 0;
   #ordinaryBatches = 1;
@@ -47,11 +46,10 @@ export class QuorumFirst implements Listener {
     this.#context = context;
     this.#chain = chain;
     this.#queue = queue;
-    this.#capacity = capacityOf(context);
   }
 
   onProposing(bytes: number): void {
-    if (this.#queue.waiting > 0 || bytes < BYTES_MIN || bytes < this.#capacity.windowBytes() / 2) return;
+    if (this.#queue.waiting > 0 || bytes < BYTES_MIN || bytes < capacityOf(this.#context).windowBytes() / 2) return;
     const { nowUs } = this.#context;
     const throttled = this.#ordinaryBatches > 0 ? [] : this.#spareMembers(bytes);
     this.#sending = { bytes, sinceUs: nowUs, throttled, grantedUs: nowUs - LEAD_US };

@@ -57,7 +57,7 @@ export class WakeTime {
     if (chain.leader !== this.#context.self || proposal) return null;
     const wantedMs = this.#wantedMs;
     if (wantedMs === null) return null;
-    return this.#policy.elapsedTime.lags ? 0 : this.#policy.agreedTime.msUntil(wantedMs);
+    return this.#policy.elapsedTime.overdueSinceUs === null ? this.#policy.agreedTime.msUntil(wantedMs) : 0;
   }
 
   #quorumAt(instance: number): boolean {

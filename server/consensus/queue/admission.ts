@@ -42,14 +42,11 @@ export function requestCost(bytes: number, commands: number): number {
   return REQUEST_COST + commands * COMMAND_COST + Math.ceil(bytes / BYTES_PER_COST);
 }
 
-interface Standing {
+export interface Applicant {
   readonly cost: number;
   readonly count: number;
   /** The approximate fraction of the client's new requests to refuse. */
   readonly shed: number;
-}
-
-export interface Applicant extends Standing {
   readonly wanted: number;
   readonly lot: number;
   /** The client claims that this is its session's only unfinished request. */

@@ -80,15 +80,13 @@ export class BatchChoice {
   ): PendingRequest[] {
     const lanes: ClientLane[] = [];
     for (const queue of this.#clients.values()) {
-      const ready = queue.seen > 0 && queue.paidUs <= limits.nowUs;
-      if (!ready) continue;
-      const lane = queue.lane(share(queue));
-      lane.requestBytesMax = requestBytesMax;
-      lanes.push(lane);
+      if (queue.seen === 0 || queue.paidUs > limits.nowUs) continue;
+      lanes.push(queue.lane(share(queue), requestBytesMax));
     }
     const { taken, alone, served } = fillBatch(lanes, limits);
     if (alone) this.#alone = alone;
-    for (const lane of served) this.#goesLast(lane.queue);
+    // The clients that were served go last next time.
+    for (const { queue } of served) if (this.#clients.delete(queue.account)) this.#clients.set(queue.account, queue);
     return taken;
   }
 
@@ -116,9 +114,5 @@ export class BatchChoice {
     if (alone) this.#alone = alone;
     for (const { queue } of taken) queue[TURNS[size]] = nowUs;
     return taken;
-  }
-
-  #goesLast(queue: ClientQueue): void {
-    if (this.#clients.delete(queue.account)) this.#clients.set(queue.account, queue);
   }
 }

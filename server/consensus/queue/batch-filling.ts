@@ -45,10 +45,8 @@ interface Filled<L> {
   readonly served: readonly L[];
 }
 
-export function fillBatch<L extends Lane<PendingRequest>>(
-  lanes: readonly L[],
-  { requestsMax, bytesMax, overheadBytes }: Pick<BatchLimits, "requestsMax" | "bytesMax" | "overheadBytes">,
-): Filled<L> {
+export function fillBatch<L extends Lane<PendingRequest>>(lanes: readonly L[], limits: BatchLimits): Filled<L> {
+  const { requestsMax, bytesMax, overheadBytes } = limits;
   const taken: PendingRequest[] = [];
   let alone: PendingRequest | null = null;
   let bytes = 0;

@@ -66,7 +66,7 @@ export class ClientQueue {
   /** The deficit counter of round-robin.ts. */
   credit = 0;
   /** The cost that the client may still add to a batch. What is left carries over. */
-  #budget = 0;
+  budget = 0;
   readonly fills = emptyFills();
 
   constructor(account: Digest, paidUs: number) {
@@ -110,15 +110,11 @@ export class ClientQueue {
   }
 
   leave(entry: PendingRequest): void {
-    this.#tally(entry, -1);
-    if (entry.state !== "decided") this.entries.splice(this.entries.indexOf(entry), 1);
-    this.#trim();
-  }
-
-  /** Compacts the array rarely, to amortize the cost. */
-  #trim(): void {
     const { entries } = this;
+    this.#tally(entry, -1);
+    if (entry.state !== "decided") entries.splice(entries.indexOf(entry), 1);
     while (this.head < entries.length && entries[this.head]?.state === "decided") entries[this.head++] = undefined;
+    // Compact the array rarely, to amortize the cost.
     if (this.head <= 256 || this.head * 2 <= entries.length) return;
     entries.splice(0, this.head);
     this.head = 0;
@@ -136,17 +132,9 @@ export class ClientQueue {
   }
 
   /** Adds `costMax` to the budget for the next batch; null means no bound. */
-  lane(costMax: number | null): ClientLane {
-    if (costMax !== null) this.#budget = Math.min(this.#budget, this.cost) + costMax;
-    return new ClientLane(this, costMax !== null);
-  }
-
-  affords(cost: number): boolean {
-    return cost <= this.#budget;
-  }
-
-  pay(cost: number): void {
-    this.#budget = Math.max(0, this.#budget - cost);
+  lane(costMax: number | null, requestBytesMax: number): ClientLane {
+    if (costMax !== null) this.budget = Math.min(this.budget, this.cost) + costMax;
+    return new ClientLane(this, costMax !== null, requestBytesMax);
   }
 }
 
@@ -154,13 +142,14 @@ export class ClientQueue {
 export class ClientLane implements Lane<PendingRequest> {
   readonly queue: ClientQueue;
   /** The lane ends at the first request above this size. */
-  requestBytesMax = Number.POSITIVE_INFINITY;
+  readonly #requestBytesMax: number;
   readonly #bounded: boolean;
   readonly #urgent: PendingRequest[] | null;
   #at: number;
 
-  constructor(queue: ClientQueue, bounded: boolean) {
+  constructor(queue: ClientQueue, bounded: boolean, requestBytesMax = Number.POSITIVE_INFINITY) {
     this.queue = queue;
+    this.#requestBytesMax = requestBytesMax;
     this.#bounded = bounded;
     this.#urgent = queue.urgent && [...queue.urgent].filter(({ state }) => state === "waiting").reverse();
     this.#at = queue.head;
@@ -176,8 +165,8 @@ export class ClientLane implements Lane<PendingRequest> {
 
   next(): PendingRequest | undefined {
     const entry = this.#urgent?.at(-1) ?? this.#nextOrdinary();
-    if (!entry || entry.request.bytes.length > this.requestBytesMax) return undefined;
-    return !this.#bounded || this.queue.affords(entry.cost) ? entry : undefined;
+    if (!entry || entry.request.bytes.length > this.#requestBytesMax) return undefined;
+    return !this.#bounded || entry.cost <= this.queue.budget ? entry : undefined;
   }
 
   #nextOrdinary(): PendingRequest | undefined {
@@ -190,7 +179,7 @@ export class ClientLane implements Lane<PendingRequest> {
 
   advance(): void {
     const cost = (this.#urgent?.pop() ?? this.queue.entries[this.#at++])?.cost ?? 0;
-    if (this.#bounded) this.queue.pay(cost);
+    if (this.#bounded) this.queue.budget = Math.max(0, this.queue.budget - cost);
   }
 }
 

@@ -23,17 +23,13 @@ import {
   RESULTS_PACE,
 } from "../../../protocol/base/limits.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
-import type { ResultCosts } from "../state/contract.ts";
+import type { InputOf, ResultCosts } from "../state/contract.ts";
 
 /** Smaller results are covered by the request's own cost. */
 const SMALL_RESULT_BYTES = 4 * 1024;
 
-export interface ExecutedBatch {
+export interface ExecutedBatch extends Pick<InputOf<"executed">, "timestampMs" | "costs" | "pausesMs"> {
   readonly requests: readonly Request[];
-  readonly costs: ResultCosts;
-  /** Per-client pauses that apply even without competing clients. Each of these clients is also in `costs`. */
-  readonly pausesMs?: ReadonlyMap<Digest, number> | undefined;
-  readonly timestampMs: number;
 }
 
 export const NO_COSTS: ResultCosts = new Map();
@@ -67,22 +63,15 @@ interface Debt {
   readonly paidUs: number;
 }
 
-/** Client weights and their sum. A regularly served client weighs 1, and a rare one less. */
-interface Presence {
-  readonly of: ReadonlyMap<Digest, number>;
-  readonly all: number;
-}
+/** The total weight of all clients but this one. A regularly served client weighs 1, and a rare one less. */
+type WeightOfOthers = (client: Digest) => number;
 
 export class Debts {
   readonly #debtors = new Map<Digest, Debt>();
   #late: { readonly timestampMs: number; readonly clients: ReadonlySet<Digest> }[] = [];
 
-  get none(): boolean {
-    return this.#debtors.size === 0;
-  }
-
-  get debtors(): Iterable<Digest> {
-    return this.#debtors.keys();
+  get debtors(): ReadonlyMap<Digest, unknown> {
+    return this.#debtors;
   }
 
   executed(batch: ExecutedBatch, nowUs: number, accountOf = (client: Digest) => client): void {
@@ -92,13 +81,13 @@ export class Debts {
     for (const [client, { paidMs, paidUs }] of this.#debtors) {
       if (paidMs <= timestampMs && paidUs <= nowUs) this.#debtors.delete(client);
     }
-    let presence: Presence | null = null;
+    let weightOfOthers: WeightOfOthers | null = null;
     const owed = new Map<Digest, number>();
     for (const [client, cost] of costs) owed.set(accountOf(client), (owed.get(accountOf(client)) ?? 0) + cost);
     for (const [client, cost] of owed) {
       if (cost <= RESULTS_FREE_COST) continue;
-      presence ??= this.#presence(timestampMs);
-      const others = presence.all - (presence.of.get(client) ?? 0);
+      weightOfOthers ??= this.#weigh(timestampMs);
+      const others = weightOfOthers(client);
       // Rarely active clients weigh less than 1, which shortens the wait.
       const shares = Math.max(others + Math.min(1, others), DEBT_TIMES_MIN * Math.min(1, others));
       this.#delay(client, (cost * shares) / RESULTS_PACE, { timestampMs, nowUs });
@@ -115,19 +104,15 @@ export class Debts {
     this.#debtors.set(client, { waitMs, paidMs: timestampMs + waitMs, paidUs: nowUs + 1_000 * waitMs });
   }
 
-  #presence(timestampMs: number): Presence {
+  #weigh(timestampMs: number): WeightOfOthers {
     const late = this.#late.filter((batch) => batch.timestampMs > timestampMs - LATE_MS);
     const times = new Map<Digest, number>();
     for (const { clients } of late) for (const each of clients) times.set(each, (times.get(each) ?? 0) + 1);
     const most = PRESENT_SHARE * late.length;
+    const weightOf = (count: number): number => Math.min(1, count / most);
     let all = 0;
-    const of = new Map<Digest, number>();
-    for (const [client, count] of times) {
-      const share = Math.min(1, count / most);
-      of.set(client, share);
-      all += share;
-    }
-    return { of, all };
+    for (const count of times.values()) all += weightOf(count);
+    return (client) => all - weightOf(times.get(client) ?? 0);
   }
 
   /** True while the client is throttled, and until the first batch after that. */

@@ -32,10 +32,10 @@ interface Parts {
 }
 
 export class OverdueRequests {
+  crowded = false;
   readonly #parts: Parts;
   #turnedAway = false;
   #turnedAwayUs = Number.NEGATIVE_INFINITY;
-  #crowded = false;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -43,10 +43,6 @@ export class OverdueRequests {
 
   turnedAway(): void {
     this.#turnedAway = true;
-  }
-
-  get crowded(): boolean {
-    return this.#crowded;
   }
 
   /**
@@ -57,7 +53,7 @@ export class OverdueRequests {
     const { forwardAfterUs, forwardAgainUs, unseenAfterUs, crowdedUs } = times;
     if (this.#turnedAway) this.#turnedAwayUs = nowUs;
     this.#turnedAway = false;
-    this.#crowded = nowUs - this.#turnedAwayUs < crowdedUs;
+    this.crowded = nowUs - this.#turnedAwayUs < crowdedUs;
     const { arrivals, urgent, fairTime, drop } = this.#parts;
     const due = new Set<PendingRequest>();
     // A follower joins W forwarders at once, so that a client need not have reached it.
@@ -74,7 +70,7 @@ export class OverdueRequests {
       const isFetched = entry.request.bytes.length > PUSHED_BYTES_MAX;
       const hasTurn = !isFetched || !withFetched.has(queue);
       if (isFetched && !isForwarded(entry)) withFetched.add(queue);
-      if (state === "unseen" && announcedUs === null && (!this.#crowded || entry.asked)) due.add(entry);
+      if (state === "unseen" && announcedUs === null && (!this.crowded || entry.asked)) due.add(entry);
       const isOldest = entry === queue.oldest && state !== "unseen";
       // The oldest does not back off, because releases up to 0.5.0 drop a request whose FORWARDs stop.
       const againUs = Math.max(forwardAgainUs, isOldest ? 0 : forwardedUs - (announcedUs ?? 0));
@@ -83,7 +79,7 @@ export class OverdueRequests {
       const isNeeded = isOldest || entry.holders.size > 0 || entry.urgentUs !== null;
       const latestUs = arrivedUs + (TIMES_T.forwardAll - 1) * forwardAfterUs;
       if (!isNeeded && Math.min(fairTime.missedSinceUs(entry), latestUs) > beforeUs) continue;
-      const refused = this.#crowded && !isNeeded && isIdle(entry) && entry.source === "client" && !isWanted;
+      const refused = this.crowded && !isNeeded && isIdle(entry) && entry.source === "client" && !isWanted;
       if (refused && (state === "unseen" || !leads)) drop(entry);
       else if (!refused && (isNeeded || hasTurn) && (isWanted || state !== "unseen")) due.add(entry);
     }
@@ -92,7 +88,7 @@ export class OverdueRequests {
 
   /** True if some clients are served and some refused, and most pending requests are old ones that no other member has. */
   mostlyUnseen(nowUs: number, pending: number): boolean {
-    if (!this.#crowded) return false;
+    if (!this.crowded) return false;
     const { arrivals, fairTime } = this.#parts;
     let unseen = 0;
     for (const entry of arrivals()) {

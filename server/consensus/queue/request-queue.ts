@@ -34,8 +34,6 @@ import { Room, type Wanted } from "./room.ts";
 import { Unseen } from "./unseen.ts";
 import { UrgentAccounts } from "./urgent.ts";
 
-export type { PendingRequest };
-
 /** `version` changes whenever the results of `of` may have changed. */
 export type Accounts = Readonly<{ of: (client: Digest) => Digest; version: () => number }>;
 
@@ -94,7 +92,7 @@ export class RequestQueue {
    */
   readyUs(nowUs: number, debtorsFromUs = 0, debtsWaivedUs = Number.POSITIVE_INFINITY): number | null {
     if (this.#states.waiting === 0) return null;
-    if (this.#debts.none && debtorsFromUs <= nowUs) return nowUs;
+    if (this.#debts.debtors.size === 0 && debtorsFromUs <= nowUs) return nowUs;
     let readyUs = Number.POSITIVE_INFINITY;
     for (const [client, queue] of this.#clients) {
       const held = queue.debtor && this.#shares.servedOthersThan(client);
@@ -125,7 +123,7 @@ export class RequestQueue {
   /** The numbers of waiting requests and of their clients, excluding currently throttled clients. */
   eligible(nowUs: number): { readonly waiting: number; readonly clients: number } {
     let { waiting, clients } = this;
-    for (const client of this.#debts.debtors) {
+    for (const client of this.#debts.debtors.keys()) {
       const deferred = this.pendingOf(client) - this.eligibleOf(client, nowUs);
       waiting -= deferred;
       clients -= Math.min(1, deferred);
@@ -398,8 +396,7 @@ export class RequestQueue {
       }
       // A request may be decided twice. A copy queued between the two decisions stays until `dropSettled`.
       if (entry.state !== "decided") continue;
-      this.#byKey.delete(request.key);
-      this.#byDigest.delete(request.digest);
+      this.#drop(entry);
       if (entry.holders.size > 0) this.markSpent(request.digest);
     }
     if (this.#byKey.size <= batch.requests.length) this.#renewTables();

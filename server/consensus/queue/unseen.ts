@@ -20,16 +20,12 @@ interface Held {
 export class Unseen {
   /** How many members must have a request, including this replica. */
   needed = 1;
+  bytes = 0;
   readonly #entries = new Map<PendingRequest, Held>();
   readonly #byAccount = new Map<Digest, Held>();
-  #bytes = 0;
 
   get size(): number {
     return this.#entries.size;
-  }
-
-  get bytes(): number {
-    return this.#bytes;
   }
 
   covers({ had }: PendingRequest): boolean {
@@ -44,7 +40,7 @@ export class Unseen {
     this.#entries.set(entry, held);
     held.entries.add(entry);
     held.bytes += entry.request.bytes.length;
-    this.#bytes += entry.request.bytes.length;
+    this.bytes += entry.request.bytes.length;
   }
 
   delete(entry: PendingRequest): void {
@@ -53,14 +49,14 @@ export class Unseen {
     this.#entries.delete(entry);
     held.entries.delete(entry);
     held.bytes -= entry.request.bytes.length;
-    this.#bytes -= entry.request.bytes.length;
+    this.bytes -= entry.request.bytes.length;
     if (held.entries.size === 0) this.#byAccount.delete(held.account);
   }
 
   /** Among very many accounts it is simply the oldest, so that a flood of new keys causes no long scans. */
   get surplus(): PendingRequest | undefined {
     const tooMany = this.#entries.size > UNSEEN_MAX;
-    if (!tooMany && this.#bytes <= UNSEEN_BYTES_MAX) return undefined;
+    if (!tooMany && this.bytes <= UNSEEN_BYTES_MAX) return undefined;
     if (this.#byAccount.size > QUEUE_CLIENTS_ASSURED) return this.#entries.keys().next().value;
     const amountOf = ({ entries, bytes }: Held): number => (tooMany ? entries.size : bytes);
     const most = [...this.#byAccount.values()].reduce((a, b) => (amountOf(b) > amountOf(a) ? b : a));

@@ -64,6 +64,7 @@ export class CoreContext extends AgreementContext {
 
   constructor(options: ContextOptions) {
     super(options);
+    const { requestTimeoutMs, batchBytesMax, clockDriftMs } = options.options;
     this.authenticate = options.authenticate;
     this.settled = options.settled;
     this.options = options.options;
@@ -72,14 +73,11 @@ export class CoreContext extends AgreementContext {
     this.wantsFirstBatch = options.wantsFirstBatch;
     this.executedMs = options.executedMs;
     this.linkBytesPerSMin = linkBytesPerSMin(options.options, options.view);
-    this.requestTimeoutUs = options.options.requestTimeoutMs * 1_000;
-    this.priorityBytesMax = Math.min(
-      options.options.batchBytesMax,
-      (this.linkBytesPerSMin * this.requestTimeoutUs) / 1e6,
-    );
+    this.requestTimeoutUs = requestTimeoutMs * 1_000;
+    this.priorityBytesMax = Math.min(batchBytesMax, (this.linkBytesPerSMin * this.requestTimeoutUs) / 1e6);
     this.links = options.links;
     this.arrivals = new Arrivals(this, this.linkBytesPerSMin);
-    this.clocks = new Clocks({ view: options.view, toleranceMs: options.options.clockDriftMs / 2 });
+    this.clocks = new Clocks({ view: options.view, toleranceMs: clockDriftMs / 2 });
   }
 
   timePassed({ nowUs, wallMs }: { readonly nowUs: number; readonly wallMs: number }): void {

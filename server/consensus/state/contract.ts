@@ -11,18 +11,12 @@ import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts"
 import type { Progress } from "../../../protocol/ordering/progress.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import type {
-  AgreementEffect,
-  CoreRecord,
-  Decision,
-  JournaledInstance,
-  OfferFacts,
-  Ticket,
-} from "../agreement/effects.ts";
+import type { AgreementEffect, Ticket } from "../agreement/effects.ts";
 import type { Authentication } from "../agreement/policy.ts";
 import type { Reason } from "../deadlines/reasons.ts";
 
-export type { Authentication, CoreRecord, Decision, JournaledInstance, OfferFacts, SignatureCheck, Ticket };
+export type { CoreRecord, Decision, JournaledInstance, OfferFacts } from "../agreement/effects.ts";
+export type { Authentication, SignatureCheck, Ticket };
 
 /** The cost of one batch's work and results, by client (debts.ts). */
 export type ResultCosts = ReadonlyMap<Digest, number>;
@@ -44,7 +38,7 @@ export type Input =
       readonly tookUs: number;
       readonly timestampMs: number;
       readonly costs: ResultCosts;
-      /** Per-client pauses that apply even without competing clients. */
+      /** Per-client pauses that apply even without competing clients. Each of these clients is also in `costs`. */
       readonly pausesMs?: ReadonlyMap<Digest, number> | undefined;
     }
   /** Administrators chose this leader in the instance that was just executed. */

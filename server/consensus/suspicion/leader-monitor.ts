@@ -21,8 +21,7 @@ export class LeaderMonitor {
 
   /** `delayUs` is how much earlier the leader could have proposed. */
   proposed(delayUs: number): void {
-    this.#delays.push(delayUs);
-    if (this.#delays.length > WINDOW) this.#delays.shift();
+    this.#delays = [...this.#delays, delayUs].slice(-WINDOW);
   }
 
   get slow(): boolean {

@@ -81,16 +81,15 @@ export class Suspicion {
   }
 
   #isSlowIn(record: LeaderRecord, { nowUs, acting, allowance }: Waiting): boolean {
-    const sendingUs = allowance
-      ? overlapUs(allowance.transfer, this.#decision.leaderSinceUs, nowUs) - allowance.distanceUs - allowance.diskUs
-      : 0;
+    const { transfer, distanceUs, diskUs } = allowance;
+    const sendingUs = overlapUs(transfer, this.#decision.leaderSinceUs, nowUs) - distanceUs - diskUs;
     return record.isSlow(acting) || record.sendsTooLong(acting, sendingUs);
   }
 
   #holdsTooLong({ nowUs, acting, unprovenSinceUs, allowance }: Waiting): boolean {
     const sinceUs = Math.max(unprovenSinceUs ?? nowUs, this.#decision.leaderSinceUs);
     // A client causes this wait, so allow only the batch's actual transfer time, not the worst case.
-    const arrivedInUs = overlapUs(allowance?.transfer ?? null, 0, sinceUs);
+    const arrivedInUs = overlapUs(allowance.transfer, 0, sinceUs);
     return nowUs - sinceUs >= this.timeout.timeoutOfUs(acting, nowUs) * TIMES_T.unproven + arrivedInUs;
   }
 }

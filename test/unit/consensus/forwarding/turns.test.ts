@@ -2,7 +2,8 @@
 import { describe, expect, it } from "vitest";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
 import { forwardedBytes, Turns } from "../../../../server/consensus/forwarding/turns.ts";
-import { type PendingRequest, RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
+import type { PendingRequest } from "../../../../server/consensus/queue/client-queue.ts";
+import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import { LINK_SHARES, LinkBudget, Repeats } from "../../../../server/consensus/state/link-budget.ts";
 import { clientOf, requestOf } from "../queue/queue-model.ts";
 

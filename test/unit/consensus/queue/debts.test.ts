@@ -50,7 +50,7 @@ describe("throttling of clients with large results", () => {
   it("caps the delay, and imposes none for small results", () => {
     const debts = new Debts();
     debts.executed(batch([0, 1], new Map([[OTHER, RESULTS_FREE_COST]]), 10), 0);
-    expect(debts.none).toBe(true);
+    expect(debts.debtors.size).toBe(0);
     for (let count = 0; count < 50; count++) debts.executed(batch([0, 1], greedy(COST), 20), 5_000);
     expect(debts.paidUs(GREEDY)).toBe(5_000 + 1_000 * DEBT_MS_MAX);
   });
@@ -98,7 +98,7 @@ describe("throttling of clients with large results", () => {
       [400, true],
     ] as const) {
       debts.executed(batch([1], NO_COSTS, atMs), 1_000 * atMs);
-      expect(debts.none).toBe(none);
+      expect(debts.debtors.size === 0).toBe(none);
     }
   });
 

@@ -50,12 +50,13 @@ function batchingContext(given: Partial<ConsensusOptions>, rotation = 0) {
     requestTimeoutUs: options.requestTimeoutMs * 1_000,
     priorityBytesMax: options.requestTimeoutMs * 166,
     linkBytesPerSMin: 166_000,
+    foundingUpgrade: () => null,
   };
 }
 
 export function batchingOf(queue: RequestQueue, given: Partial<ConsensusOptions>, rotation = 0): Batching {
   const unlimited = { windowBytes: () => Number.POSITIVE_INFINITY, congested: () => false, syncUs: () => 0 };
-  return new Batching(queue, batchingContext(given, rotation), () => null, unlimited);
+  return new Batching(batchingContext(given, rotation), queue, unlimited);
 }
 
 /** Marks and returns all due requests, with the times of the plain fault model and no budget. */

@@ -19,6 +19,7 @@ const IDLE: Omit<Waiting, "nowUs"> = {
   behind: false,
   wantedSinceUs: null,
   abstaining: false,
+  allowance: { transfer: null, diskUs: 0, distanceUs: 0, requestsFromUs: 0 },
 };
 
 /** Judged at `START_US`, and again this much later. */
