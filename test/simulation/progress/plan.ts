@@ -15,7 +15,7 @@ import {
   mutatedPolicy,
   type Policy,
 } from "./policy.ts";
-import { drawProvocation, PROVOKER } from "./provocation.ts";
+import { drawProvocation, PROVOKER, type Provocation } from "./provocation.ts";
 import { drawResending, type Resending } from "./resending.ts";
 
 interface Cluster extends Setting {
