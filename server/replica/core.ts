@@ -345,7 +345,8 @@ export class Core {
         this.#leaderCrash.refused(input.peer);
         return;
       case "diskProbed":
-        this.#context.writes.endProbe(this.#context.nowUs);
+        // Only a disk that was slow is probed, so it may have been the cause of a slow leader change too.
+        this.#context.shortenSlowChange(this.#context.writes.endProbe(this.#context.nowUs));
         return;
       case "viewLink":
         this.#voteRecovery.viewOver();
@@ -423,9 +424,11 @@ export class Core {
         this.#fetcher.onHistory(message);
         return this.#catchUp.onHistory(from, message);
       case "SUSPECT":
+        if (message.regency === this.regency) this.#leaderWatch.onComplaint();
         this.#preVote.onSuspect(from, message);
         return null;
       case "STOP":
+        if (message.regency > this.regency) this.#leaderWatch.onComplaint();
         this.#synchronization.onStop(from, message);
         return null;
       case "STOPDATA":

@@ -34,10 +34,9 @@ export interface Watched {
   readonly vouching: Vouching;
   readonly caution: Caution;
   readonly wakeTime: WakeTime;
-  readonly catchUp: Readonly<{ behind: boolean; lags: boolean; provable: number; statuses: Statuses }>;
+  readonly catchUp: { readonly behind: boolean; readonly lags: boolean; readonly provable: number };
 }
 
-type Statuses = ReadonlyMap<ReplicaId, { readonly regency: number }>;
 type RequestWaits = Pick<Waiting, "requestSinceUs" | "passedOver" | "backstopExpired"> &
   Pick<Allowance, "requestsFromUs">;
 
@@ -48,8 +47,8 @@ export class LeaderWatch implements Listener {
   readonly #backstop: Backstop;
   readonly #inclusion: Inclusion;
   #regencySinceUs = 0;
-  /** True until a quorum has the installed regency on disk. */
-  #changing = false;
+  /** When this replica last wanted no leader change. */
+  #stayedUs = 0;
   #draining = false;
   #handovers = 0;
 
@@ -77,9 +76,12 @@ export class LeaderWatch implements Listener {
     const { acting } = ordering;
     if (this.#context.observes) return;
     if (ordering.obstructs) synchronization.leaveRegency();
-    this.#timeChange();
+    const { tookUs = 0, untilUs = 0 } = this.#context.slowChange ?? {};
+    const movedUs = Math.max(this.#regencySinceUs, ordering.chain.running.sinceUs);
+    if (nowUs >= Math.min(untilUs, movedUs + KEPT_TIMES * tookUs)) this.#context.slowChange = null;
     const { requestsFromUs, ...requestWaits } = this.#judgeRequests();
     if (this.#leaving) return;
+    this.#stayedUs = nowUs;
     const unproven = ordering.unprovenClients.length > 0;
     const reason = this.#suspicion.verdict({
       nowUs,
@@ -104,22 +106,9 @@ export class LeaderWatch implements Listener {
     if (reason) this.onLeaderFailed(reason);
   }
 
-  /** A STATUS names only a regency that is on disk. f members cannot delay a quorum of them, nor complete one that is slow. */
-  #timeChange(): void {
-    const { nowUs, requestTimeoutUs, view, slowChange } = this.#context;
-    const { regency, catchUp, ordering } = this.#parts;
-    if (this.#changing) {
-      const sinceUs = Math.max(this.#regencySinceUs, this.#suspicion.timeout.returnedUs);
-      const tookUs = Math.min(SLOWNESS_US_MAX, nowUs - sinceUs);
-      const untilUs = nowUs + SLOWNESS_KEPT_TIMES * tookUs;
-      this.#context.slowChange = tookUs > requestTimeoutUs ? { tookUs, untilUs } : null;
-      const others = [...catchUp.statuses.values()].filter((status) => status.regency >= regency.number);
-      this.#changing = others.length + Number(regency.journaled) < view.quorum;
-    } else if (slowChange) {
-      const movedUs = Math.max(this.#regencySinceUs, ordering.chain.running.sinceUs);
-      if (nowUs >= Math.min(slowChange.untilUs, movedUs + KEPT_TIMES * slowChange.tookUs))
-        this.#context.slowChange = null;
-    }
+  /** Another member asks for a leader change. Its disk may be one of those that were slow, and have recovered. T* still ensures progress. */
+  onComplaint(): void {
+    this.#context.shortenSlowChange(this.#suspicion.timeout.doubledUs);
   }
 
   #judgeRequests(): RequestWaits {
@@ -201,9 +190,12 @@ export class LeaderWatch implements Listener {
   /** `failed` was the acting leader in the previous regency. It is not blamed if this leader change has just triggered cautious mode. */
   onRegency(failed: ReplicaId): void {
     const { catchUp, caution, regency, ordering } = this.#parts;
-    const { nowUs } = this.#context;
-    this.#changing = true;
-    this.#regencySinceUs = nowUs;
+    const { nowUs, requestTimeoutUs, slowChange } = this.#context;
+    const sinceUs = Math.max(this.#stayedUs, ordering.chain.running.sinceUs, this.#suspicion.timeout.returnedUs);
+    const tookUs = Math.min(SLOWNESS_US_MAX, nowUs - sinceUs);
+    if (tookUs > (slowChange?.tookUs ?? requestTimeoutUs))
+      this.#context.slowChange = { tookUs, untilUs: nowUs + SLOWNESS_KEPT_TIMES * tookUs };
+    this.#regencySinceUs = this.#stayedUs = nowUs;
     this.#inclusion.leaderChanged(nowUs);
     this.#suspicion.regencyInstalled(nowUs, catchUp.behind || caution.begins ? null : failed);
     this.#context.emit({ type: "regency", regency: regency.number, leader: ordering.chain.leader });

@@ -1,6 +1,6 @@
 /**
  * Computes the time that slow links and disks justify, for which no leader is blamed (protocol section 5, "Slow links and disks").
- * Invariant: f members cannot raise it above what a correct member's disk or link needs.
+ * Invariant: it follows from what this replica has measured. A peer's claim can only lower it.
  */
 import { standsAlone } from "../../../protocol/ordering/administration.ts";
 import { leaderOf } from "../../../protocol/ordering/view.ts";
@@ -24,7 +24,7 @@ const CONGESTED_TIMES = 16;
 /** A member that is also fetching the log gets a proposal at half the rate, because the two lanes of a link take turns. */
 const SLOWEST_MEMBER_TIMES = 2;
 
-/** The last leader change shows the disks of a quorum. It rests on their STATUS messages, so the backstop passes 0. */
+/** The last leader change shows the disks of a quorum. Faulty members can prolong it for f replicas, so the backstop passes 0. */
 export function diskAllowanceUs(
   { writes, nowUs, slowChange }: CoreContext,
   quorumUs = slowChange?.tookUs ?? 0,

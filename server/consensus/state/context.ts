@@ -52,7 +52,7 @@ export class CoreContext extends AgreementContext {
   readonly repeats: Repeats = new Repeats(this);
   readonly clocks: Clocks;
   listeners: readonly Listener[] = [];
-  /** How long a quorum took to journal this regency, if longer than T although no member was absent. A fast instance ends it. */
+  /** A recent leader change whose STOPs took longer than T, although no member was absent. A fast instance ends it. */
   slowChange: { readonly tookUs: number; readonly untilUs: number } | null = null;
   /** Execution time of the last batch, an estimate of how long the leader is busy before its next proposal. */
   executionUs = 0;
@@ -84,6 +84,10 @@ export class CoreContext extends AgreementContext {
     this.nowUs = nowUs;
     this.clockCorrectionMs = this.clocks.correctionMs(wallMs, nowUs);
     this.wallMs = wallMs + this.clockCorrectionMs;
+  }
+
+  shortenSlowChange(mostUs: number): void {
+    if (this.slowChange) this.slowChange = { ...this.slowChange, tookUs: Math.min(this.slowChange.tookUs, mostUs) };
   }
 
   /** Sends the uncorrected clock, because the correction is derived from the other members' clocks. */

@@ -43,10 +43,12 @@ export class JournalWrites {
     return this.#probedUs !== null;
   }
 
-  endProbe(nowUs: number): void {
+  /** Returns how long the probe took. */
+  endProbe(nowUs: number): number {
     this.#lastUs = Math.min(SLOWNESS_US_MAX, nowUs - (this.#probedUs ?? nowUs));
     this.#slowestUs = Math.min(this.#slowestUs, this.#lastUs);
     [this.#endedUs, this.#probedUs] = [nowUs, null];
+    return this.#lastUs;
   }
 
   /** Includes the write in progress, so that the first slow one counts too. */

@@ -53,6 +53,17 @@ describe.each(Object.entries(STALLS))("writes resume within 20 s after a stall o
   });
 });
 
+it.each([4, 8])("f+1 disks that always need %i s for a sync cost only a few leader changes", async (syncS) => {
+  const world = new FaultFreeWorld({});
+  await world.play(1_000, async () => {
+    const kv = await world.connect("writer", 0, undefined, { timeoutMs: 400_000 });
+    for (const machine of world.machines.slice(0, 2))
+      machine.diskUs = { min: syncS * SECOND_US, max: syncS * SECOND_US };
+    for (let left = 15; left > 0; left--) await kv.put("k", "v");
+  });
+  expect(world.highestRegency).toBeLessThanOrEqual(3);
+});
+
 it.each(["cft", "bft"] as const)(
   "in mode %s, a follower sends or drops its backlog within 15 s after a partition",
   async (mode) => {
