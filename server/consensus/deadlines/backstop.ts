@@ -4,7 +4,7 @@
  *
  * Invariants
  * 1. A request gives each leader one budget of time, for all its regencies and turns together. No proposal, decision or debt renews it.
- * 2. Only the number of accounts, this replica's own disk, the distance to a correct member, and the overruns of f other leaders extend it.
+ * 2. Only the number of accounts, the allowances for disks and distance, and the overruns of f other leaders extend it.
  *    If the acting leader is faulty, one of those is correct.
  * 3. A replica that lags first decides what was provable at the expiry, and no more.
  */

@@ -116,7 +116,7 @@ export class LeaderWatch implements Listener {
     const { queue, ordering, catchUp } = this.#parts;
     const confirmed = queue.confirmed();
     const { instance: decided } = ordering.chain.lastDecided;
-    const allowanceUs = diskAllowanceUs(this.#context, 0) + distanceAllowanceUs(this.#context);
+    const allowanceUs = diskAllowanceUs(this.#context) + distanceAllowanceUs(this.#context);
     const situation = { nowUs, acting: ordering.acting, allowanceUs, decided, provable: catchUp.provable };
     const backstopExpired = this.#backstop.hasExpired(confirmed, { charges: !this.#leaving, ...situation });
     // The leader may have to fetch the other large requests first.

@@ -24,12 +24,9 @@ const CONGESTED_TIMES = 16;
 /** A member that is also fetching the log gets a proposal at half the rate, because the two lanes of a link take turns. */
 const SLOWEST_MEMBER_TIMES = 2;
 
-/** The last leader change shows the disks of a quorum. Faulty members can prolong it for f replicas, so the backstop passes 0. */
-export function diskAllowanceUs(
-  { writes, nowUs, slowChange }: CoreContext,
-  quorumUs = slowChange?.tookUs ?? 0,
-): number {
-  return SYNCS * Math.max(writes.syncUs(nowUs, SLOWNESS_US_MAX), quorumUs);
+/** The last leader change shows the disks of a quorum. Faulty members can prolong it only for f replicas, whose STOPs shorten it at all others. */
+export function diskAllowanceUs({ writes, nowUs, slowChange }: CoreContext): number {
+  return SYNCS * Math.max(writes.syncUs(nowUs, SLOWNESS_US_MAX), slowChange?.tookUs ?? 0);
 }
 
 export function distanceAllowanceUs(context: CoreContext): number {
