@@ -9,6 +9,8 @@ import type { Kv } from "../../client/kv/kv.ts";
 import { open } from "../../client/open.ts";
 import { SEQUENCE_DRAW_BYTES, SessionNumbers } from "../../client/requests/session-opening.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import { Writer } from "../../protocol/base/layout.ts";
+import { SESSION_WINDOW } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { decodeClientFrame, encodeRequestFrame } from "../../protocol/gateway/client-frames.ts";
 import { AUTHENTICATOR_BYTES, decodeEnvelope, encodeEnvelope } from "../../protocol/ordering/request.ts";
@@ -24,6 +26,7 @@ const COPIES = 2;
 export const MALLORY_ENDPOINTS = COPIES;
 const FRAMES_KEPT = 32;
 const TIMEOUT_MS = 1_500;
+const DRAW_MS = 500;
 const PAUSE_US = 150_000;
 
 /** Always the same session, unless the replicas have forgotten it. */
@@ -33,8 +36,10 @@ class SameNumber extends SessionNumbers {
   }
 }
 
-function withSameSequences(crypto: Crypto): Crypto {
-  const random = (length: number) => (length === SEQUENCE_DRAW_BYTES ? new Uint8Array(length) : crypto.random(length));
+/** Both copies draw the same sequence numbers within a period. Later ones are higher, so that the replicas still take them. */
+function withSameSequences(crypto: Crypto, clock: Clock): Crypto {
+  const drawn = () => new Writer(8).u53(Math.floor(clock.monotonicMs() / DRAW_MS) * SESSION_WINDOW).finish();
+  const random = (length: number) => (length === SEQUENCE_DRAW_BYTES ? drawn().slice(-length) : crypto.random(length));
   return { ...crypto, random };
 }
 
@@ -94,7 +99,7 @@ export class Mallory {
     return open<string>({
       cluster: file,
       identity: identityOf(MALLORY_NAME),
-      crypto: plain ? crypto : withSameSequences(crypto),
+      crypto: plain ? crypto : withSameSequences(crypto, clock),
       transport: plain ? transport : altered(transport, (frame, { id }) => this.#twist(frame, id)),
       clock,
       sessionNumbers: plain ? new SessionNumbers() : new SameNumber(),

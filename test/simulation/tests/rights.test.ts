@@ -20,7 +20,7 @@ test("no command is executed without the rights to its keys, under random faults
 
 test("from protocol level 2 on, a client with limited rights can neither read nor change other clients' data", async () => {
   const counts: Record<string, number> = {};
-  for (let seed = 1; seed <= searched(6, 1); seed++) {
+  for (let seed = 1; seed <= searched(6, 3); seed++) {
     const plan = { ...drawPlan(seed), mallory: true, rights: true, storeUs: 0 };
     const report = await runSeed({ seed, plan });
     expect(report.failure, `seed ${seed}`).toBeNull();
