@@ -27,6 +27,7 @@ function opening() {
     logNames: { alarm: (alarm: unknown) => alarm },
     voters: { hindrance: () => null },
     metrics: { faultsOfReplicas: () => [] },
+    observations: { list: () => [] },
     plainClients: {},
     settings: {},
   };

@@ -17,7 +17,9 @@ const BY_CHANCE =
 /** Lines that appear only after a replica has run for a while. */
 const BY_TIME = /(lastCompletedMs|[rR]oundTripMs): |leaderAdvice|roundTrips\[\]|round_trip_seconds \{/;
 /** A call of etcd that is not served answers 501 to any method, which counts as a route. Once served, it takes only POST. */
-const ONLY_REFUSED = new Set(["route etcd GET /v3/maintenance/transfer-leadership"]);
+const ONLY_REFUSED = new Set(
+  ["maintenance/transfer-leadership", "auth/role/list", "auth/user/list"].map((path) => `route etcd GET /v3/${path}`),
+);
 
 const recordOf = (release: Release): URL => new URL(`${release}.txt`, import.meta.url);
 
