@@ -345,8 +345,8 @@ export class Core {
         this.#leaderCrash.refused(input.peer);
         return;
       case "diskProbed":
-        // Only a disk that was slow is probed, so it may have been the cause of a slow leader change too.
-        this.#context.shortenSlowChange(this.#context.writes.endProbe(this.#context.nowUs));
+        // The stall that has ended was probably the cause of a slow leader change too.
+        if (this.#context.writes.endProbe(this.#context.nowUs)) this.#context.slowChange = null;
         return;
       case "viewLink":
         this.#voteRecovery.viewOver();
@@ -424,11 +424,9 @@ export class Core {
         this.#fetcher.onHistory(message);
         return this.#catchUp.onHistory(from, message);
       case "SUSPECT":
-        if (message.regency === this.regency) this.#leaderWatch.onComplaint();
         this.#preVote.onSuspect(from, message);
         return null;
       case "STOP":
-        if (message.regency > this.regency) this.#leaderWatch.onComplaint();
         this.#synchronization.onStop(from, message);
         return null;
       case "STOPDATA":

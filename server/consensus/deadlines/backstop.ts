@@ -4,7 +4,7 @@
  *
  * Invariants
  * 1. A request gives each leader one budget of time, for all its regencies and turns together. No proposal, decision or debt renews it.
- * 2. Only the number of accounts, the allowances for disks and distance, and the overruns of f other leaders extend it.
+ * 2. Only the number of accounts, this replica's own disk, the distance to a correct member, and the overruns of f other leaders extend it.
  *    If the acting leader is faulty, one of those is correct.
  * 3. A replica that lags first decides what was provable at the expiry, and no more.
  */
@@ -44,8 +44,6 @@ export interface Backstopped {
 export interface Situation {
   readonly nowUs: number;
   readonly acting: ReplicaId;
-  /** False while this replica asks for another leader. If that takes long, a quorum is missing, and the leader is not slow. */
-  readonly charges: boolean;
   /** What disks and distance may add to an instance. */
   readonly allowanceUs: number;
   readonly decided: number;
@@ -88,7 +86,7 @@ export class Backstop {
 
   /** Charges the time since the last call to the acting leader, so call it regularly with all confirmed requests. */
   hasExpired(confirmed: readonly Backstopped[], situation: Situation): boolean {
-    const { nowUs, acting, charges, allowanceUs, decided, provable } = situation;
+    const { nowUs, acting, allowanceUs, decided, provable } = situation;
     this.#accounts = confirmed.reduce((most, { place }) => Math.max(most, place.accounts, this.#accounts), 0);
     for (const [leader, { untilUs }] of this.#overruns) if (untilUs <= nowUs) this.#overruns.delete(leader);
     const granted = this.#grantedTimes(acting);
@@ -96,9 +94,8 @@ export class Backstop {
     for (const { request, confirmedUs, place } of confirmed) {
       const timer = this.#timerOf(request, acting);
       const plainUs = backstopUs(this.#settings, { ...place, accounts: this.#accounts }, allowanceUs);
-      const passedUs = charges ? nowUs - Math.max(confirmedUs, this.#lookedUs) : 0;
-      // The cap limits what a pause of this process counts for.
-      timer.waitedUs = Math.min(2 * granted * plainUs, timer.waitedUs + passedUs);
+      // The cap keeps an outage from counting as a slow cluster.
+      timer.waitedUs = Math.min(2 * granted * plainUs, timer.waitedUs + nowUs - Math.max(confirmedUs, this.#lookedUs));
       const times = timer.waitedUs / plainUs;
       if (times >= (this.#overruns.get(acting)?.times ?? 1))
         this.#overruns.set(acting, { times, untilUs: nowUs + SLOWNESS_KEPT_TIMES * timer.waitedUs });

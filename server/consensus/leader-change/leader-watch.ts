@@ -106,19 +106,14 @@ export class LeaderWatch implements Listener {
     if (reason) this.onLeaderFailed(reason);
   }
 
-  /** Another member asks for a leader change. Its disk may be one of those that were slow, and have recovered. T* still ensures progress. */
-  onComplaint(): void {
-    this.#context.shortenSlowChange(this.#suspicion.timeout.doubledUs);
-  }
-
   #judgeRequests(): RequestWaits {
     const { nowUs, requestTimeoutUs, fetchUs } = this.#context;
     const { queue, ordering, catchUp } = this.#parts;
     const confirmed = queue.confirmed();
     const { instance: decided } = ordering.chain.lastDecided;
-    const allowanceUs = diskAllowanceUs(this.#context) + distanceAllowanceUs(this.#context);
+    const allowanceUs = diskAllowanceUs(this.#context, 0) + distanceAllowanceUs(this.#context);
     const situation = { nowUs, acting: ordering.acting, allowanceUs, decided, provable: catchUp.provable };
-    const backstopExpired = this.#backstop.hasExpired(confirmed, { charges: !this.#leaving, ...situation });
+    const backstopExpired = this.#backstop.hasExpired(confirmed, situation);
     // The leader may have to fetch the other large requests first.
     const largestUs = confirmed.reduce((us, each) => Math.max(us, fetchTimeUs(each, fetchUs)), 0);
     const missed = this.#inclusion.isMissed(confirmed, { accounts: queue.urgentAccounts, fetchUs: largestUs });

@@ -1,6 +1,6 @@
 /**
  * Computes the time that slow links and disks justify, for which no leader is blamed (protocol section 5, "Slow links and disks").
- * Invariant: it follows from what this replica has measured. A peer's claim can only lower it.
+ * Invariant: it depends only on what this replica has measured, never on a peer's claim.
  */
 import { standsAlone } from "../../../protocol/ordering/administration.ts";
 import { leaderOf } from "../../../protocol/ordering/view.ts";
@@ -24,9 +24,12 @@ const CONGESTED_TIMES = 16;
 /** A member that is also fetching the log gets a proposal at half the rate, because the two lanes of a link take turns. */
 const SLOWEST_MEMBER_TIMES = 2;
 
-/** The last leader change shows the disks of a quorum. Faulty members can prolong it only for f replicas, whose STOPs shorten it at all others. */
-export function diskAllowanceUs({ writes, nowUs, slowChange }: CoreContext): number {
-  return SYNCS * Math.max(writes.syncUs(nowUs, SLOWNESS_US_MAX), slowChange?.tookUs ?? 0);
+/** The last leader change shows the disks of a quorum. Faulty members can prolong it for f replicas, so the backstop passes 0. */
+export function diskAllowanceUs(
+  { writes, nowUs, slowChange }: CoreContext,
+  quorumUs = slowChange?.tookUs ?? 0,
+): number {
+  return SYNCS * Math.max(writes.syncUs(nowUs, SLOWNESS_US_MAX), quorumUs);
 }
 
 export function distanceAllowanceUs(context: CoreContext): number {

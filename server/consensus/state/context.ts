@@ -86,10 +86,6 @@ export class CoreContext extends AgreementContext {
     this.wallMs = wallMs + this.clockCorrectionMs;
   }
 
-  shortenSlowChange(mostUs: number): void {
-    if (this.slowChange) this.slowChange = { ...this.slowChange, tookUs: Math.min(this.slowChange.tookUs, mostUs) };
-  }
-
   /** Sends the uncorrected clock, because the correction is derived from the other members' clocks. */
   tellClock(regency: number, to?: ReplicaId): void {
     const wallMs = Math.max(0, this.wallMs - this.clockCorrectionMs);

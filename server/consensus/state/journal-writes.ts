@@ -9,6 +9,7 @@ export const KEPT_TIMES = 4;
 /** A disk that seems slower than this is probed once it has been idle for `PROBE_IDLE_US`, because a hung leader causes no sync. */
 const PROBED_US_MIN = 1_000_000;
 const PROBE_IDLE_US = 8_000_000;
+const RECOVERED_US_MAX = 250_000;
 
 export class JournalWrites {
   /** When each write began. */
@@ -18,6 +19,7 @@ export class JournalWrites {
   #lastUs = 0;
   #endedUs = 0;
   #probedUs: number | null = null;
+  #probeEndedUs = 0;
 
   begin(ticket: Ticket, nowUs: number): void {
     // The time is unknown before the first tick.
@@ -38,17 +40,18 @@ export class JournalWrites {
 
   /** True if the caller must now probe the disk. */
   beginProbe(nowUs: number): boolean {
-    if (this.#probedUs !== null || this.#open.size > 0 || nowUs - this.#endedUs < PROBE_IDLE_US) return false;
+    const idleUs = nowUs - Math.max(this.#endedUs, this.#probeEndedUs);
+    if (this.#probedUs !== null || this.#open.size > 0 || idleUs < PROBE_IDLE_US) return false;
     if (this.syncUs(nowUs) > PROBED_US_MIN) this.#probedUs = nowUs;
     return this.#probedUs !== null;
   }
 
-  /** Returns how long the probe took. */
-  endProbe(nowUs: number): number {
-    this.#lastUs = Math.min(SLOWNESS_US_MAX, nowUs - (this.#probedUs ?? nowUs));
-    this.#slowestUs = Math.min(this.#slowestUs, this.#lastUs);
-    [this.#endedUs, this.#probedUs] = [nowUs, null];
-    return this.#lastUs;
+  /** True if the disk has recovered; its slow syncs are then forgotten. A probe of a disk that is still slow changes nothing. */
+  endProbe(nowUs: number): boolean {
+    const hasRecovered = nowUs - (this.#probedUs ?? nowUs) < RECOVERED_US_MAX;
+    if (hasRecovered) this.#lastUs = this.#slowestUs = 0;
+    [this.#probeEndedUs, this.#probedUs] = [nowUs, null];
+    return hasRecovered;
   }
 
   /** Includes the write in progress, so that the first slow one counts too. */

@@ -13,15 +13,7 @@ function started(f = 1) {
   const confirm = () => ({ request: {}, confirmedUs: nowUs, place: SMALL });
   const wait = (waiting: ReturnType<typeof confirm>[], us: number, situation: Partial<Situation> = {}): boolean => {
     nowUs += us;
-    return backstop.hasExpired(waiting, {
-      nowUs,
-      acting: 0,
-      charges: true,
-      allowanceUs: 0,
-      decided: 0,
-      provable: 0,
-      ...situation,
-    });
+    return backstop.hasExpired(waiting, { nowUs, acting: 0, allowanceUs: 0, decided: 0, provable: 0, ...situation });
   };
   const expectExpiry = (afterUs: number, situation: Partial<Situation> = {}, waiting = confirm()): void =>
     expect([afterUs - 1, 1].map((us) => wait([waiting], us, situation))).toEqual([false, true]);
@@ -69,17 +61,11 @@ describe("a request's backstop", () => {
     for (let regency = 0; regency < 8; regency++) expectExpiry(B_US, { acting: regency % f });
   });
 
-  it("grows at most fourfold after a pause of the process, and for a limited time", () => {
+  it("grows at most fourfold after an outage, and for a limited time", () => {
     const { confirm, wait, expectExpiry } = started();
     wait([confirm()], 1_000 * B_US);
     expectExpiry(4 * B_US, { acting: 1 });
     wait([], 28 * B_US);
-    expectExpiry(B_US, { acting: 1 });
-  });
-
-  it("does not grow while this replica waits for a leader change", () => {
-    const { confirm, wait, expectExpiry } = started();
-    expect(wait([confirm()], 1_000 * B_US, { charges: false })).toBe(false);
     expectExpiry(B_US, { acting: 1 });
   });
 
