@@ -173,4 +173,13 @@ export const BUGS: readonly Mutation[] = [
     find: " || !this.executor.screening.proven(request)",
     replace: "",
   },
+  {
+    name: "write-for-another-batch-is-a-lie",
+    breaks: "verification",
+    rule: "12, verdicts: a dispute accuses neither member",
+    foundBy: { suite: "world", seed: 50 },
+    file: "server/replica/witness.ts",
+    find: 'if (vote.type === "WRITE") this.#dispute(replica, vote); else',
+    replace: "",
+  },
 ];
