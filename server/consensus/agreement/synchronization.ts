@@ -79,6 +79,11 @@ export class Synchronization implements AgreementListener {
     return this.#regency.isSynced || this.#verified?.regency === this.#regency.number;
   }
 
+  /** True while the synchronizer has sent neither its SYNC nor a STOP for this regency, which a quorum has journaled. */
+  get synchronizerLags(): boolean {
+    return !this.delivered && this.#stops.wantedBy(this.#synchronizer) < this.#regency.number;
+  }
+
   get #synchronizer(): ReplicaId {
     return synchronizerOf(this.#context.view, this.#regency.number);
   }
@@ -403,6 +408,10 @@ export class Stops {
     if (known && known.regency >= stop.regency) return false;
     this.#newest.set(sender, stop);
     return true;
+  }
+
+  wantedBy(sender: ReplicaId): number {
+    return this.#newest.get(sender)?.regency ?? 0;
   }
 
   namedOf(sender: ReplicaId): readonly Digest[] {

@@ -98,7 +98,8 @@ export class LeaderWatch implements Listener {
       allowance: {
         // A proposal that is held for its requests has arrived, and needs no more time.
         transfer: unproven ? cutOff(this.#transfer, ordering.proposedSinceUs ?? nowUs) : this.#transfer,
-        diskUs: diskAllowanceUs(this.#context),
+        // The cluster needs only a quorum's disks, so their speed does not excuse a slower one.
+        diskUs: diskAllowanceUs(this.#context, synchronization.synchronizerLags ? 0 : undefined),
         distanceUs: distanceAllowanceUs(this.#context),
         requestsFromUs,
       },

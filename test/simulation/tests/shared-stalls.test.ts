@@ -34,30 +34,23 @@ const CASES = [
   ["cft", [0, 1], 1],
 ] as const;
 
-/** The limit in section 5: the next leader's disk stays hung, and the members that must replace it had no stall of their own. */
-const waitsForBackstop = (kind: string, [mode, , hung]: (typeof CASES)[number]) =>
-  kind === "disks" && mode === "bft" && hung === 1;
-
-describe.each(Object.entries(STALLS))("writes resume within 20 s after a stall of %s", (kind, stall) => {
-  it.each(CASES.filter((each) => !waitsForBackstop(kind, each)))(
-    "in mode %s, that hits %j and goes on for member %i",
-    async (mode, stalled, hung) => {
-      for (const stallS of variants([45], [15, 30, 60])) {
-        const world = new FaultFreeWorld({ mode, n: mode === "bft" ? 4 : 3 });
-        await world.play(500, async () => {
-          const kv = await world.connect("writer", 0, undefined, { timeoutMs: 400_000 });
-          await kv.put("k", "v");
-          await world.scheduler.sleep(2 * SECOND_US);
-          const endUs = world.nowUs + stallS * SECOND_US;
-          for (const id of stalled) stall(world, world.machines[id] as Machine, id === hung ? FOR_EVER_US : endUs);
-          // The batch that was waiting may finish at once, so the third put counts.
-          for (let left = 3; left > 0; left--) await kv.put("k", "v");
-          expect(world.nowUs).toBeGreaterThan(endUs);
-          expect((world.nowUs - endUs) / SECOND_US, `after ${stallS} s`).toBeLessThanOrEqual(20);
-        });
-      }
-    },
-  );
+describe.each(Object.entries(STALLS))("writes resume within 20 s after a stall of %s", (_, stall) => {
+  it.each(CASES)("in mode %s, that hits %j and goes on for member %i", async (mode, stalled, hung) => {
+    for (const stallS of variants([45], [15, 30, 60])) {
+      const world = new FaultFreeWorld({ mode, n: mode === "bft" ? 4 : 3 });
+      await world.play(500, async () => {
+        const kv = await world.connect("writer", 0, undefined, { timeoutMs: 400_000 });
+        await kv.put("k", "v");
+        await world.scheduler.sleep(2 * SECOND_US);
+        const endUs = world.nowUs + stallS * SECOND_US;
+        for (const id of stalled) stall(world, world.machines[id] as Machine, id === hung ? FOR_EVER_US : endUs);
+        // The batch that was waiting may finish at once, so the third put counts.
+        for (let left = 3; left > 0; left--) await kv.put("k", "v");
+        expect(world.nowUs).toBeGreaterThan(endUs);
+        expect((world.nowUs - endUs) / SECOND_US, `after ${stallS} s`).toBeLessThanOrEqual(20);
+      });
+    }
+  });
 });
 
 it.each([[[4, 4]], [[8, 8]], [[20, 20, 3, 3]]])(
