@@ -1,0 +1,112 @@
+// Tier: system
+/** What scripts and people rely on, for each kind of administrative change on each route: the exit code, the prompt and the JSON fields. */
+import { expect, test } from "vitest";
+import { TestCluster } from "../../support/cluster.ts";
+import { freeBasePort } from "../../support/ports.ts";
+import { kv as run } from "../../unit/cli/streams.ts";
+
+const MANNERS = {
+  declined: { flags: "", io: { terminal: true, stdin: "no\n" } },
+  script: { flags: "", io: {} },
+  yes: { flags: " --yes", io: {} },
+};
+type Manner = keyof typeof MANNERS;
+
+function fieldsOf(out: string): string {
+  if (!out.startsWith("{")) return out === "" ? "" : "text";
+  const json = JSON.parse(out);
+  return "approvals" in json ? `proposal, ${json.state}` : `{${Object.keys(json).join(" ")}}`;
+}
+
+test("every route keeps its exit codes, prompts and JSON for every kind of change", { timeout: 600_000 }, async () => {
+  const cluster = await TestCluster.start({ replicas: 1, clients: "listed", level: 8 });
+  const at = (name: string): string => `${cluster.directory}/${name}`;
+  const kv = (line: string, io = {}) => {
+    const drops = / add .*--propose/.test(line) ? ["--drop-old-clients"] : [];
+    return run(["--cluster", cluster.clusterPath, "--timeout", "60s", ...line.split(" "), ...drops, "-o", "json"], io);
+  };
+  const done = async (line: string) => {
+    const { code, out, err } = await kv(line);
+    expect(code, `${line}\n${err}`).toBe(0);
+    return JSON.parse(out);
+  };
+  const [alice, bob, file] = [at("admin.key"), at("bob.key"), at("change.json")];
+  await done(`admin-key ${bob}`);
+  await done(`view set-administrators ${alice} ${bob} --threshold 2 --name alice bob --yes`);
+  await done(`name set 0=alice --admin-key ${alice} ${bob}`);
+  const { keys, id: client } = await done(`client-key ${at("app.key")}`);
+  const port = await freeBasePort(2);
+  await done(`init --join --dir ${at("joiner")} --host 127.0.0.1 --base-port ${port}`);
+  await done(`party init carol --join --dir ${at("carol")} --host 127.0.0.1 --base-port ${port}`);
+
+  let count = 0;
+  const adminPort = async (): Promise<number> =>
+    (await done("view show")).members[0].adminPort === port + 10 ? port + 11 : port + 10;
+  const third = async (): Promise<string> => (await done(`admin-key ${at(`third-${++count}.key`)}`)).signKey;
+  /** Each call gives a change that is not yet in force. Those in `onlyReviewed` cannot be repeated, or need another replica. */
+  const kinds: Record<string, () => string | Promise<string>> = {
+    "a setting": () => `client limit ${100 + ++count}`,
+    "a setting with a question": () => "client encryption required",
+    "a grant with a name": () => `client grant --keys ${keys} --read a/${++count} --name bob/app`,
+    "a revocation": () =>
+      done(`client grant --keys ${keys} --read a --admin-key ${alice} ${bob}`).then(() => `client revoke ${client}`),
+    "a move of the leader": () => "leader move 0",
+    "a name": () => `name set 0=alice/r${++count}`,
+    "a joint write": () => `put joint ${++count}`,
+    "an address": async () => `view set-address 0 --admin-port ${await adminPort()}`,
+    administrators: async () => `view set-administrators ${alice} ${bob} ${await third()} --name alice bob erin`,
+  };
+  const onlyReviewed: typeof kinds = {
+    "a level": () => "view upgrade --to 9",
+    "a new replica": () => `view add ${at("joiner/join.json")}`,
+    "a new party": () => `party add ${at("carol/carol.party.json")}`,
+  };
+
+  const both = `--admin-key ${alice} ${bob}`;
+  /** Null if an earlier command does not support the change. */
+  const after = async (line: string, next: (json: { id: string }) => string | Promise<string>) => {
+    const { code, out } = await kv(`${line} --yes`);
+    return code === 0 ? await next(JSON.parse(out)) : null;
+  };
+  const exported = async ({ id }: { id: string }): Promise<string> => {
+    await done(`proposal export ${id} ${at("proposal.json")}`);
+    return `sign ${at("proposal.json")} --admin-key ${bob}`;
+  };
+  const routes: Record<string, (change: string) => string | Promise<string | null>> = {
+    "at once": (change) => `${change} ${both}`,
+    "at once, one key": (change) => change,
+    "--dry-run": (change) => `${change} ${both} --dry-run`,
+    "--sign-only": (change) => `${change} --sign-only ${file}`,
+    "kv sign": (change) => after(`${change} --sign-only ${file}`, () => `sign ${file} --admin-key ${bob}`),
+    "--propose": (change) => `${change} --propose`,
+    "--propose, all keys": (change) => `${change} --propose ${both}`,
+    "--propose --dry-run": (change) => `${change} --propose --dry-run`,
+    approve: (change) => after(`${change} --propose`, ({ id }) => `proposal approve ${id} --admin-key ${bob}`),
+    "kv sign, exported": (change) => after(`${change} --propose`, exported),
+  };
+
+  const lines: string[] = [];
+  const record = async (label: string, line: string | null, manner: Manner): Promise<void> => {
+    if (line === null) return;
+    const { code, out, err } = await kv(line + MANNERS[manner].flags, MANNERS[manner].io);
+    const prompt = /([a-z][^\n]*?) \[y\/N\]/.exec(err.replaceAll(/\p{Cc}\[\d*[A-Z]/gu, "\n"))?.[1];
+    const refusal = /\[([A-Z_]+)\]|(without a terminal|unknown option)/
+      .exec(code === 0 ? "" : err)
+      ?.find((s, i) => i && s);
+    lines.push(
+      `  ${label.padEnd(21)}${manner.padEnd(9)}${[code, prompt, refusal, fieldsOf(out)].filter((s) => s || s === 0).join("  ")}`,
+    );
+  };
+  for (const [kind, change] of Object.entries({ ...kinds, ...onlyReviewed })) {
+    lines.push(kind);
+    const manners: Manner[] = kind in kinds ? ["declined", "script", "yes"] : ["declined"];
+    for (const [route, lineOf] of Object.entries(routes)) {
+      if (kind in onlyReviewed && route === "kv sign") continue;
+      for (const manner of /--dry-run|one key/.test(route) ? (["script"] as const) : manners)
+        await record(route, await lineOf(await change()), manner);
+    }
+    const signed = kind in kinds && (await after(`${await change()} --propose`, exported));
+    if (signed) await record("import", await after(signed, () => `proposal import ${at("proposal.json")}`), "script");
+  }
+  await expect(`${lines.join("\n")}\n`).toMatchFileSnapshot("routes.txt");
+});
