@@ -1,10 +1,9 @@
 /** Opens a connection with a given transport and clock, for Node, browsers and simulators. */
 
 import { QuorateError } from "../protocol/base/errors.ts";
-import { withHosts } from "../protocol/config/host-name.ts";
 import type { Crypto } from "../protocol/crypto/contract.ts";
 import type { Identity } from "../protocol/crypto/identity.ts";
-import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../protocol/membership/cluster.ts";
+import type { ClusterFile } from "../protocol/membership/cluster.ts";
 import { timeoutOf } from "./base/arguments.ts";
 import { systemClock } from "./base/clock.ts";
 import { type Codec, utf8 } from "./base/codecs.ts";
@@ -12,13 +11,13 @@ import type { Consistency } from "./base/kv-types.ts";
 import type { Known } from "./base/options.ts";
 import type { Clock, Transport } from "./base/ports.ts";
 import type { TraceChannel } from "./base/tracing.ts";
-import { storedViews, type ViewStore } from "./connections/view-follower.ts";
+import type { ViewStore } from "./connections/view-follower.ts";
 import { Kv } from "./kv/kv.ts";
 import { type KvParts, partsOf } from "./kv/kv-parts.ts";
-import { SessionNumbers } from "./requests/session-opening.ts";
+import type { SessionNumbers } from "./requests/session-opening.ts";
 import type { WrongAnswer } from "./requests/wrong-answers.ts";
+import { openSession, TIMEOUT_MS } from "./session/open-session.ts";
 import { ServiceProxy } from "./session/service-proxy.ts";
-import { Session } from "./session/session.ts";
 
 /** Options of `connectService()` that do not depend on the platform. */
 export interface ServiceConnectionOptions {
@@ -85,33 +84,12 @@ export interface Ends {
   readonly isStore?: boolean;
 }
 
-const TIMEOUT_MS = 5_000;
-
-/** Shared by all connections, so that each new session gets a higher number. */
-const processNumbers = new SessionNumbers();
-
 /** @throws QuorateError CONFIG_INVALID, KEY_FILE_INVALID, INVALID_ARGUMENT, and the errors of `Replicas.whenQuorumReady` */
 export async function openService(options: ServiceConnectionOptions & Ends): Promise<ServiceProxy> {
-  const { crypto, identity, transport, timeoutMs = TIMEOUT_MS, signal, consistency = "linearizable" } = options;
+  const { timeoutMs = TIMEOUT_MS, signal, consistency = "linearizable" } = options;
   const { clock = systemClock() } = options;
   if (timeoutOf(timeoutMs) <= 0) throw new QuorateError("INVALID_ARGUMENT", "timeoutMs must be greater than 0");
-  const parsed = clusterFileSchema.safeParse(options.cluster);
-  if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `the cluster file: ${firstIssue(parsed.error)}`);
-  const cluster = clusterOf(crypto, withHosts(parsed.data, "the cluster file"));
-  const store = options.views ?? null;
-  const session = await Session.open({
-    cluster,
-    ...(await storedViews(crypto, cluster.view, store)),
-    store,
-    identity,
-    crypto,
-    transport,
-    clock,
-    numbers: options.sessionNumbers ?? processNumbers,
-    signed: options.signed ?? cluster.signedRequests,
-    isStore: options.isStore,
-    onWrongAnswer: options.onWrongAnswer,
-  });
+  const session = await openSession({ ...options, clock });
   try {
     await session.ready({ timeoutMs, signal, ...(consistency === "local" ? { need: 1 } : {}) });
   } catch (error) {

@@ -7,6 +7,9 @@ import { ADMINISTRATORS_MAX, KEY_BYTES_MAX, REPLICAS_MAX } from "./base/limits.t
 import { MIRRORED_MAX } from "./config/mirrored.ts";
 import { keySchema } from "./membership/cluster.ts";
 
+/** The most instances by which a replica may lag and still count as ready. */
+export const READY_LAG_MAX = 1_000;
+
 const count = z.int().min(0);
 /** Milliseconds since 1970, up to the largest time that a `Date` can hold. */
 const timeMs = count.max(8_640_000_000_000_000);
@@ -58,6 +61,7 @@ const statusSchema = z.object({
       z.object({
         replica: count.optional(),
         connected: z.boolean(),
+        decided: count.nullish(),
         votes: z.boolean().optional(),
         roundTripMs: z.number().min(0).max(60_000).nullish(),
         leastRoundTripMs: z.number().min(0).max(60_000).nullish(),

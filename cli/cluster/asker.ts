@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { askerOf } from "../../client/admin/admin-port.ts";
 import type { Asker } from "../../client/admin/network.ts";
-import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 
@@ -20,7 +20,7 @@ export async function askerFor(
   const path = identity ?? beside.find((file) => existsSync(file));
   if (path === undefined) return null;
   try {
-    return askerOf(cluster.file.clusterId, await readIdentityFile(path));
+    return askerOf(cluster.file.clusterId, await readConnectingKeyFile(path));
   } catch (error) {
     if (identity !== undefined || !(error instanceof QuorateError)) throw error;
     return null;

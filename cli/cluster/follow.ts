@@ -6,11 +6,12 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { ChannelEvents, Transport } from "../../client/base/ports.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
-import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
+import { type ClusterChoice, knownView, viewStoreOf } from "../../client/files/known-cluster.ts";
 import type { ServiceProxy } from "../../client/session/service-proxy.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
+import type { Address } from "../../protocol/membership/reconfiguration.ts";
 import { DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
 import { networkOf } from "./session.ts";
@@ -22,6 +23,23 @@ const NEVER_SENT = { session: 1, sequence: Number.MAX_SAFE_INTEGER, index: 0 };
 /** Saves newer views next to the cluster file. If no replica answers, the next request reports the problem. */
 export async function followViews(globals: Globals, io: Io, cluster: ClusterChoice, views?: ViewStore): Promise<void> {
   await visit(globals, io, cluster, { views, timeoutMs: FOLLOW_MS }, async () => undefined);
+}
+
+/** An interrupted command may have moved or replaced the only member already. Its view link is then at the new address alone. */
+export async function followOnlyMember(
+  globals: Globals,
+  io: Io,
+  cluster: ClusterChoice,
+  to: Partial<Address>,
+): Promise<void> {
+  if ((await knownView(cluster)).n > 1) return;
+  const network = await networkOf(io);
+  const open: Transport["open"] = (member, events) =>
+    network.transport.open(
+      { ...member, host: to.host ?? member.host, clientPort: to.clientPort ?? member.clientPort },
+      events,
+    );
+  await followViews(globals, { ...io, network: { ...network, transport: { open } } }, cluster);
 }
 
 /** Whether the cluster orders a request that changes nothing. */

@@ -1,10 +1,9 @@
 /** `kv leader`: moves the leader to another replica. */
 
 import { Argument, Command } from "commander";
-import { knownView } from "../../client/files/known-cluster.ts";
 import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
-import { type Invocation, invocationOf } from "../proposal/connection.ts";
+import { invocationOf } from "../proposal/connection.ts";
 import { PROPOSED_JSON, type ProposeOptions, settingCommand } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
 import type { Io } from "../terminal/io.ts";
@@ -43,22 +42,15 @@ function moveCommand(io: Io): Command {
       await submitChange(invocation, options, {
         kind: "setting",
         change: () => ({ type: "moveLeader", replica }),
-        preview: () => checkRunning(invocation, options),
         async outcome(administration) {
-          const { leader, previous } = await administration.moveLeader(replica);
-          const before = previous === leader ? " already" : previous === null ? "" : ` instead of replica ${previous}`;
-          return { json: { leader, previous }, text: `replica ${leader} leads${before}` };
+          const move = await administration.prepareMove(replica);
+          return async () => {
+            const { leader, previous } = await move();
+            const before =
+              previous === leader ? " already" : previous === null ? "" : ` instead of replica ${previous}`;
+            return { json: { leader, previous }, text: `replica ${leader} leads${before}` };
+          };
         },
       });
     });
-}
-
-/** Asks for confirmation if the move could stall the cluster. With `--sign-only`, `kv sign` asks instead. */
-async function checkRunning(invocation: Invocation, options: ProposeOptions): Promise<void> {
-  const { quorum, reachable } = await knownView(invocation.cluster);
-  if (quorum >= reachable || options.signOnly !== undefined) return;
-  const { withSigning } = await import("../proposal/signing.ts");
-  const { requireConsentToStop } = await import("../proposal/consent.ts");
-  const warnings = await withSigning(invocation, options, ({ absence }) => absence("move"));
-  await requireConsentToStop(invocation, options, warnings, "move the leader");
 }

@@ -111,7 +111,7 @@ function approveCommand(io: Io): Command {
     )
     .action(async (id: string, options: ProposeOptions, command: Command) => {
       const { approveProposal } = await import("../proposal/voting.ts");
-      await approveProposal(invocationOf(io, command), id, options);
+      await approveProposal({ ...invocationOf(io, command), options }, id);
     });
 }
 
@@ -161,14 +161,8 @@ function finishCommand(io: Io): Command {
       }),
     )
     .action(async (id: string, options: ProposeOptions, command: Command) => {
-      const invocation = invocationOf(io, command);
-      const { finishProposal, requireReleases } = await import("../proposal/voting.ts");
-      await reading(invocation, options, async (governance, identity) => {
-        const voting = { invocation, governance, identity, options };
-        const info = await governance.get(id);
-        if (info.state === "approved" || info.state === "partly-done") await requireReleases(voting, info.review);
-        await finishProposal(voting, info.id);
-      });
+      const { finishProposal } = await import("../proposal/voting.ts");
+      await finishProposal({ ...invocationOf(io, command), options }, id);
     });
 }
 
@@ -243,15 +237,7 @@ function importCommand(io: Io): Command {
     .addOption(withoutOption())
     .addHelpText("after", helpTail({ json: AS_SHOW, examples: ["kv proposal import p.json"] }))
     .action(async (path: string, options: ProposeOptions, command: Command) => {
-      const invocation = invocationOf(io, command);
-      const { reviewedFile, signedFileBytes } = await import("../proposal/file.ts");
-      const { finishIfApproved, requireReleases } = await import("../proposal/voting.ts");
-      const bytes = signedFileBytes(path);
-      const { review } = await reviewedFile(invocation, path, bytes);
-      await reading(invocation, options, async (governance, identity) => {
-        const voting = { invocation, governance, identity, options };
-        await requireReleases(voting, review);
-        await finishIfApproved(voting, await governance.import(bytes, { name: path, finish: false }));
-      });
+      const { importProposal } = await import("../proposal/voting.ts");
+      await importProposal({ ...invocationOf(io, command), options }, path);
     });
 }

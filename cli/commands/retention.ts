@@ -12,7 +12,8 @@ import { DEFAULT_TIMEOUT_MS, type Globals, globalsOf, helpTail, requireFormat } 
 import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { PROPOSED_JSON, type ProposeOptions, settingCommand } from "../proposal/options.ts";
-import { type Outcome, submitChange } from "../proposal/submit.ts";
+import { submitChange } from "../proposal/submit.ts";
+import type { Outcome } from "../proposal/text.ts";
 import { connectingKey } from "../signers/connecting.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
@@ -97,7 +98,9 @@ function setCommand(io: Io): Command {
       await submitChange(invocation, options, {
         kind: "setting",
         change: async () => ({ type: "limitHistory", limits: await next() }),
-        outcome: all ? outcomeOf(all) : (administration) => administration.changeHistory(next).then(outcomeOf),
+        outcome: all
+          ? outcomeOf(all)
+          : async (administration) => () => administration.changeHistory(next).then(outcomeOf),
       });
     });
 }

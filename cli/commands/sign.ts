@@ -2,19 +2,18 @@
 
 import { Command } from "commander";
 import { requireAdministrators } from "../../client/admin/statements.ts";
-import { type ClusterChoice, knownAddresses } from "../../client/files/known-cluster.ts";
+import { knownAddresses } from "../../client/files/known-cluster.ts";
 import { addressesBeside } from "../../client/files/view-file.ts";
 import { signWith } from "../../client/signers/signer.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { countersignList, isSignedList, type SignedAddressList } from "../../protocol/membership/address-list.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { followViews } from "../cluster/follow.ts";
-import { type Globals, helpTail } from "../input/globals.ts";
+import { helpTail } from "../input/globals.ts";
 import { isPipe } from "../input/piped-files.ts";
-import { invocationOf } from "../proposal/connection.ts";
+import { invocationOf, type Command as Signing } from "../proposal/connection.ts";
 import { forceOption, type ProposeOptions, withoutOption, withWait } from "../proposal/options.ts";
-import { ask } from "../terminal/ask.ts";
-import { type Io, writeErr, writeOut, writeVerbatim } from "../terminal/io.ts";
+import { type Io, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
 import { orderIn, outdated, signatureProgressText, writeOrderFile } from "../view/order-file.ts";
 import { listText, putInForce, stepsText } from "../view/set-addresses.ts";
@@ -45,46 +44,46 @@ export function signCommand(io: Io): Command {
       }),
     )
     .action(async (given: string, options: ProposeOptions, command: Command) => {
-      const invocation = invocationOf(io, command);
-      const { globals, cluster } = invocation;
+      const signing = { ...invocationOf(io, command), options };
       const { signedFileBytes, signProposalFile } = await import("../proposal/file.ts");
       const { isProposalFile } = await import("../../client/governance/proposal-file.ts");
       const bytes = signedFileBytes(given);
       const path = isPipe(given) ? "-" : given;
-      if (isProposalFile(bytes)) return await signProposalFile(invocation, { path, bytes }, options);
-      const order = orderIn(bytes, path, clusterOf(nodeCrypto, cluster.file).id);
-      if (order.type === "addresses")
-        return await signAddresses(io, { path, cluster, options, globals, list: order.list });
+      if (isProposalFile(bytes)) return await signProposalFile(signing, path, bytes);
+      const order = orderIn(bytes, path, clusterOf(nodeCrypto, signing.cluster.file).id);
+      if (order.type === "addresses") return await signAddresses(signing, path, order.list);
       const { signStatementFile } = await import("../proposal/statement-file.ts");
-      await signStatementFile(invocation, { path, statement: order.signed }, options);
+      await signStatementFile(signing, path, order.signed);
     });
 }
 
 /** Works without a quorum, because address lists are meant for clusters that have lost theirs. */
-async function signAddresses(
-  io: Io,
-  of: { path: string; cluster: ClusterChoice; options: ProposeOptions; globals: Globals; list: SignedAddressList },
-): Promise<void> {
-  const { path, cluster, options, globals } = of;
+async function signAddresses(command: Signing, path: string, given: SignedAddressList): Promise<void> {
+  const { io, globals, cluster, options } = command;
   await followViews(globals, io, cluster);
   const { chain } = await knownAddresses(cluster);
   const view = chain.newest;
-  if (of.list.viewDigest !== view.digest) throw outdated(path);
-  const text = `${listText({ chain, list: of.list })}for view ${of.list.view}, number ${of.list.number}\n`;
-  if (options.dryRun) return await writeOut(io, text);
-  writeErr(io, text);
-  if (!options.yes) await ask(io, [`set the addresses of the replicas of view ${view.id}, as listed above`]);
-  const keys = await administratorsOf({ globals, io, cluster }, options.adminKey);
-  requireAdministrators(view, keys, { least: 1 });
-  const list = await signWith(nodeCrypto, keys, (by) => countersignList(nodeCrypto, view, of.list, by));
-  writeOrderFile(io, path, view.cluster, { type: "addresses", list });
-  if (!isSignedList(nodeCrypto, chain, list, view))
-    return await writeVerbatim(io, signatureProgressText(path, view, { ...list, io, globals }));
-  await putInForce(cluster, chain, list);
-  const file = addressesBeside(cluster.path);
-  const json = globals.output === "json";
-  await writeVerbatim(
-    io,
-    json ? `${JSON.stringify({ done: true, file })}\n` : stepsText(file, { chain, list }, { io, globals }),
-  );
+  if (given.viewDigest !== view.digest) throw outdated(path);
+  const text = `${listText({ chain, list: given })}for view ${given.view}, number ${given.number}\n`;
+  const summary = `set the addresses of the replicas of view ${view.id}, as listed above`;
+  const deliver = async (list: SignedAddressList): Promise<void> => {
+    writeOrderFile(io, path, view.cluster, { type: "addresses", list });
+    if (!isSignedList(nodeCrypto, chain, list, view))
+      return await writeVerbatim(io, signatureProgressText(path, view, { ...list, io, globals }));
+    await putInForce(cluster, chain, list);
+    const file = addressesBeside(cluster.path);
+    const json = `${JSON.stringify({ done: true, file })}\n`;
+    await writeVerbatim(io, globals.output === "json" ? json : stepsText(file, { chain, list }, command));
+  };
+  const { runSequence } = await import("../proposal/sequence.ts");
+  await runSequence(command, {
+    contact: null,
+    review: () => ({ text, summary, asks: true }),
+    async sign() {
+      const keys = await administratorsOf(command, options.adminKey);
+      requireAdministrators(view, keys, { least: 1 });
+      const list = await signWith(nodeCrypto, keys, (by) => countersignList(nodeCrypto, view, given, by));
+      return { deliver: () => deliver(list) };
+    },
+  });
 }

@@ -21,9 +21,8 @@ import { integerIn } from "../input/numbers.ts";
 import { type Invocation, invocationOf } from "../proposal/connection.ts";
 import { PROPOSED_JSON, type ProposeOptions, withoutOption, withPropose } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
-import { readUsageWarnings } from "../proposal/usage.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Io, writeErr, writeOut } from "../terminal/io.ts";
+import { type Io, writeOut } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { levelsOf, requireEverybody } from "../view/levels.ts";
 
@@ -92,23 +91,25 @@ export function upgradeCommand(io: Io): Command {
           const plan =
             planText({ before, to }, options.without) + warnings.map((text) => `warning: ${text}\n`).join("");
           if (warnings.length > 0) Object.assign(json, { warnings });
-          if (options.dryRun) return await say(plan);
-          writeErr(io, plan);
-          if (signOnly !== undefined && to > before + 1)
+          if (signOnly !== undefined && to > before + 1 && !options.dryRun)
             throw usageError("--sign-only raises one level at a time; use --propose");
+          return { text: plan, json };
         },
         question: `raise the level from ${before} to ${to}, which cannot be undone`,
         async outcome(administration) {
           const steps = Array.from({ length: to - before }, (_, at) => encodeStep("upgrade", before + 1 + at));
-          for (const [at, order] of (await administration.prepare(steps)).entries()) {
-            const level = before + 1 + at;
-            // A failed request may still have taken effect; check the members' reports.
-            await order().catch(async (error: unknown) => {
-              if (!(error instanceof QuorateError) || !(await reached(network, view, { level, timeoutMs })))
-                throw error;
-            });
-          }
-          return { json: { ...json, applied: true }, text: `level ${to}` };
+          const orders = await administration.prepare(steps);
+          return async () => {
+            for (const [at, order] of orders.entries()) {
+              const level = before + 1 + at;
+              // A failed request may still have taken effect; check the members' reports.
+              await order().catch(async (error: unknown) => {
+                if (!(error instanceof QuorateError) || !(await reached(network, view, { level, timeoutMs })))
+                  throw error;
+              });
+            }
+            return { json: { ...json, applied: true }, text: `level ${to}` };
+          };
         },
       });
     });
@@ -121,7 +122,8 @@ async function readWarnings(
   { before, to }: { before: number; to: number },
 ): Promise<string[]> {
   if (before !== SINCE.rules || to < SINCE.partyBounds) return [];
-  return (await readUsageWarnings(invocation, options, [encodeStep("upgrade", to)])).map(({ text }) => text);
+  const { readUsageWarnings } = await import("../proposal/warnings.ts");
+  return (await readUsageWarnings({ ...invocation, options }, [encodeStep("upgrade", to)])).map(({ text }) => text);
 }
 
 function planText({ before, to }: { before: number; to: number }, without: readonly ReplicaId[] = []): string {

@@ -13,6 +13,7 @@ import { clusterOf } from "../../protocol/membership/cluster.ts";
 import type { Address } from "../../protocol/membership/reconfiguration.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { askerFor } from "../cluster/asker.ts";
+import { followOnlyMember } from "../cluster/follow.ts";
 import { networkOf, withKv } from "../cluster/session.ts";
 import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { parseHost } from "../input/hosts.ts";
@@ -158,9 +159,16 @@ function withReadiness(command: Command): Command {
   return withWait(command).addOption(dropOldClientsOption());
 }
 
-function submit(io: Io, command: Command, change: (view: View) => MembershipChange): Promise<void> {
+/** `to` is the address that the change gives to a member. */
+async function submit(
+  io: Io,
+  command: Command,
+  change: (view: View) => MembershipChange,
+  to?: Partial<Address>,
+): Promise<void> {
   const invocation = invocationOf(io, command, ["simple", "table", "json"]);
-  return submitChange(invocation, command.opts(), { kind: "membership", change });
+  if (to) await followOnlyMember(invocation.globals, io, invocation.cluster, to);
+  await submitChange(invocation, command.opts(), { kind: "membership", change });
 }
 
 /** @throws CommandExit (usage) unless there is one name for each key, or none */
@@ -204,7 +212,7 @@ function replaceCommand(io: Io): Command {
     .addOption(nameOption("the new replica"))
     .action((id: ReplicaId, path: string, { name }: Options, command: Command) => {
       const { member } = readMemberFile(command, path, parseJoinFile);
-      return submit(io, command, () => ({ type: "replace", id, member, name }));
+      return submit(io, command, () => ({ type: "replace", id, member, name }), member);
     });
 }
 
@@ -223,10 +231,15 @@ function setAddressCommand(io: Io): Command {
     .addOption(new Option("--peer-port <port>", "port for peer connections").argParser(port))
     .addOption(new Option("--admin-port <port>", "port for admin HTTP").argParser(port))
     .action((id: ReplicaId, options: Partial<Address>, command: Command) =>
-      submit(io, command, (view) => {
-        const { host, clientPort, peerPort, adminPort } = { ...knownMember(view, id), ...options };
-        return { type: "setAddress", id, address: { host, clientPort, peerPort, adminPort } };
-      }),
+      submit(
+        io,
+        command,
+        (view) => {
+          const { host, clientPort, peerPort, adminPort } = { ...knownMember(view, id), ...options };
+          return { type: "setAddress", id, address: { host, clientPort, peerPort, adminPort } };
+        },
+        options,
+      ),
     );
 }
 

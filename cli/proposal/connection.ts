@@ -2,7 +2,8 @@
 
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Command } from "commander";
+import type { Command as Parsed } from "commander";
+import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import type { Governance } from "../../client/governance/governance.ts";
 import type { AdministratorKey } from "../../client/signers/signer.ts";
@@ -14,6 +15,7 @@ import { withConnection } from "../signers/connecting.ts";
 import { ADMIN_PUBLIC_FILE, readAdministratorKey } from "../signers/keys.ts";
 import type { Format, Io } from "../terminal/io.ts";
 import { sessionOptionsOf } from "../view/administrators.ts";
+import type { ProposeOptions } from "./options.ts";
 
 export interface Invocation {
   readonly io: Io;
@@ -22,12 +24,16 @@ export interface Invocation {
   readonly format: Format;
 }
 
+export interface Command extends Invocation {
+  readonly options: ProposeOptions;
+}
+
 export const READER_KEY_OPTION = [
   "--admin-key <file...>",
   "an administrator's key file (default: --identity, else admin.key or client.key next to the cluster file)",
 ] as const;
 
-export function invocationOf(io: Io, command: Command, formats: readonly Format[] = ["simple", "json"]): Invocation {
+export function invocationOf(io: Io, command: Parsed, formats: readonly Format[] = ["simple", "json"]): Invocation {
   const globals = globalsOf(command);
   const format = requireFormat(globals, formats);
   return { io, globals, format, cluster: chooseCluster(globals) };
@@ -56,7 +62,7 @@ export async function reading<T>(
   const named = adminKey?.find((file) => !isPublicKeyFile(file)) ?? adminKey?.[0] ?? invocation.globals.identity;
   const paths = named === undefined ? beside.filter((file) => existsSync(file)) : [named];
   for (const path of paths) {
-    const key = await readAdministratorKey(invocation, path);
+    const key = await readAdministratorKey(invocation, path, readConnectingKeyFile);
     let connected = false;
     try {
       return await governed(invocation, [key], (governance, identity) => {
@@ -68,6 +74,7 @@ export async function reading<T>(
       if (!refused || path === paths.at(-1)) throw error;
     }
   }
-  const todo = "specify an administrator key with --admin-key, or a client that may read everything with --identity";
+  const todo =
+    "specify an administrator key with --admin-key, or with --identity a replica key, or a client that may read everything";
   throw new QuorateError("KEY_FILE_UNREADABLE", `there is no ${beside.join(" or ")}; ${todo}`, { path: beside[0] });
 }

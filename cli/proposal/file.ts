@@ -10,21 +10,20 @@ import {
   readProposalFile,
   withApproval,
 } from "../../client/governance/proposal-file.ts";
-import { type Review, requireApprovable, reviewOf } from "../../client/governance/review.ts";
+import { type Review, reviewOf } from "../../client/governance/review.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
 import { isStdout, outputName, readInput, writeOutput } from "../input/piped-files.ts";
-import { APPROVE, ask } from "../terminal/ask.ts";
+import { APPROVE } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
-import { writeReport, writeVerbatim } from "../terminal/io.ts";
+import { writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
-import type { Invocation } from "./connection.ts";
-import type { ProposeOptions } from "./options.ts";
-import { summaryLines } from "./summary.ts";
-import { linesText, printReview, reviewText } from "./text.ts";
+import type { Command, Invocation } from "./connection.ts";
+import { runSequence } from "./sequence.ts";
+import { linesText, reviewText } from "./text.ts";
 
 /** Reads at most the maximum size of a proposal file. @throws QuorateError CONFIG_MISSING */
 export function signedFileBytes(path: string): Uint8Array {
@@ -60,36 +59,32 @@ const UNPROVEN =
 const UNCHECKED = "warning: the members' releases cannot be checked offline; kv proposal import checks them";
 const NOT_ASKED = "warning: cannot check offline which members are running; kv proposal show checks this";
 
-export async function signProposalFile(
-  invocation: Invocation,
-  { path, bytes }: { readonly path: string; readonly bytes: Uint8Array },
-  options: ProposeOptions,
-): Promise<void> {
-  const { io, format } = invocation;
-  const read = await reviewedFile(invocation, path, bytes);
-  const { review } = read;
+export async function signProposalFile(command: Command, path: string, bytes: Uint8Array): Promise<void> {
+  const { io, format, options } = command;
+  let { file, review } = await reviewedFile(command, path, bytes);
   const unknown = [
     UNPROVEN,
     ...(review.raisesLevelTo === null ? [] : [UNCHECKED]),
     ...(review.steps.some(({ type }) => type === "reconfigure") ? [NOT_ASKED] : []),
   ];
   const text = reviewText(review) + linesText(unknown);
-  if (options.dryRun) return await printReview(invocation, text, { review });
-  writeReport(io, "stderr", text);
-  requireApprovable(review, options);
-  const administrators = await administratorsOf(invocation, options.adminKey);
-  if (!options.yes) await ask(io, summaryLines(review, null), { question: APPROVE });
-  let { file } = read;
-  for (const administrator of administrators)
-    file = await withApproval(nodeCrypto, file, { administrator, nowMs: Date.now() });
-  writeOutput(io, path, proposalFileText(file));
-  const [signatures, needed] = [file.approvers.length, file.chain.newest.administratorThreshold];
-  const lines = [
-    `${outputName(path)} has ${signatures} of ${needed} approvals`,
-    `take it to a machine that can reach the cluster, and run: kv proposal import ${shellPath(outputName(path))}`,
-  ];
-  await writeVerbatim(
-    io,
-    linesText(format === "json" ? [JSON.stringify({ file: path, signatures, needed, id: file.id })] : lines),
-  );
+  const deliver = (): Promise<void> => {
+    writeOutput(io, path, proposalFileText(file));
+    const [signatures, needed] = [file.approvers.length, file.chain.newest.administratorThreshold];
+    const lines = [
+      `${outputName(path)} has ${signatures} of ${needed} approvals`,
+      `take it to a machine that can reach the cluster, and run: kv proposal import ${shellPath(outputName(path))}`,
+    ];
+    const json = JSON.stringify({ file: path, signatures, needed, id: file.id });
+    return writeVerbatim(io, linesText(format === "json" ? [json] : lines));
+  };
+  await runSequence(command, {
+    contact: null,
+    review: () => ({ text, json: { review }, review, asks: true, question: APPROVE }),
+    async sign() {
+      for (const administrator of await administratorsOf(command, options.adminKey))
+        file = await withApproval(nodeCrypto, file, { administrator, nowMs: Date.now() });
+      return { deliver };
+    },
+  });
 }

@@ -6,7 +6,7 @@ import { type Finding, type Review, reviewLines } from "../../client/governance/
 import { SHORT_ID_DIGITS } from "../../client/governance/rivals.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
-import { writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
+import { writeOut, writeVerbatim } from "../terminal/io.ts";
 import { printableText, tableText, timeText } from "../terminal/text.ts";
 import type { Invocation } from "./connection.ts";
 
@@ -17,10 +17,14 @@ export const warningsText = (warnings: readonly Finding[]): string =>
 
 export const reviewText = (review: Review): string => linesText(reviewLines(review));
 
-/** Prints the result of `--dry-run`. */
-export async function printReview({ io, format }: Invocation, text: string, json: object): Promise<void> {
-  if (format === "json") await writeOut(io, `${JSON.stringify(json)}\n`);
-  else writeReport(io, "stdout", text);
+/** A command's result in both formats. */
+export interface Outcome {
+  readonly json: object;
+  readonly text: string;
+}
+
+export function printResult({ io, format }: Invocation, { json, text }: Outcome): Promise<void> {
+  return writeOut(io, `${format === "json" ? JSON.stringify(json) : text}\n`);
 }
 
 /** A command that this user can paste. */

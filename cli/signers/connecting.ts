@@ -1,7 +1,8 @@
-/** Chooses the key with which an administrator's command connects. A signer cannot, so a client key stands in for it. */
+/** Chooses the key with which an administrator's command connects. A signer cannot, so the key of a client or replica stands in for it. */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { areAdministrators } from "../../client/admin/statements.ts";
+import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { type AdministratorKey, isIdentity } from "../../client/signers/signer.ts";
 import { hex } from "../../protocol/base/bytes.ts";
@@ -11,14 +12,16 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { partyOf } from "../../protocol/governance/names.ts";
 import { partyRevocationIn } from "../../protocol/governance/party-access.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
+import type { View } from "../../protocol/ordering/view.ts";
 import type { Globals } from "../input/globals.ts";
-import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 
 export const NO_READER = "NO_READER";
 const CANNOT_CONNECT = "an administrator key in an agent, token or key service cannot connect";
 const DETOUR = "another party must run kv proposal export, and kv proposal import after kv sign";
-export const NO_CLIENTS_WARNING = `${CANNOT_CONNECT}, and with --clients none its party's client cannot either; for each of its approvals, ${DETOUR}`;
+export const NO_CLIENTS_WARNING = `${CANNOT_CONNECT}, and with --clients none its party's client cannot either; it needs --identity with its replica.key, or for each of its approvals ${DETOUR}`;
+export const OWN_REVOCATION =
+  "this change revokes the client key in use, which could then send no further step or change; specify another key with --identity, such as your replica.key";
 
 export interface Caller {
   readonly globals: Globals;
@@ -30,7 +33,7 @@ const clientPath = ({ globals, cluster }: Caller): string =>
   globals.identity ?? join(dirname(cluster.path), "client.key");
 
 function noReader(caller: Caller, code: ErrorCode, why: string): QuorateError {
-  const todo = `specify a client key that may read everything with --identity; otherwise ${DETOUR}`;
+  const todo = `with --identity, specify your replica.key, or a client key that may read everything; otherwise ${DETOUR}`;
   return new QuorateError(code, `${CANNOT_CONNECT}, and ${clientPath(caller)} ${why}; ${todo}`, { reason: NO_READER });
 }
 
@@ -38,7 +41,7 @@ function noReader(caller: Caller, code: ErrorCode, why: string): QuorateError {
 export async function connectingKey(caller: Caller, keys: readonly AdministratorKey[]): Promise<Identity> {
   const own = keys.find(isIdentity);
   if (!own && !existsSync(clientPath(caller))) throw noReader(caller, "KEY_FILE_UNREADABLE", "does not exist");
-  return own ?? (await readIdentityFile(clientPath(caller)));
+  return own ?? (await readConnectingKeyFile(clientPath(caller)));
 }
 
 /** Opens, uses and closes a connection. */
@@ -65,20 +68,17 @@ export async function withConnection<C extends { close(): Promise<unknown> }, T>
   }
 }
 
-/** Later steps could not be sent, and a signer may have no other way to reach the cluster. @throws CommandExit (usage) */
-export function refuseOwnRevocation(
-  client: Identity,
-  steps: readonly Step[],
-  names?: ReadonlyMap<string, string>,
-): void {
-  const id = clientIdOf(nodeCrypto, client);
+/** Whether the steps revoke the key that connects in place of an administrator. */
+export function revokesClient(
+  view: View,
+  identity: Identity,
+  { steps = [], names }: { readonly steps?: readonly Step[]; readonly names?: ReadonlyMap<string, string> },
+): boolean {
+  const id = clientIdOf(nodeCrypto, identity);
   const party = partyOf(names?.get(hex(id)) ?? "");
   const revokes = (step: Step): boolean => {
     const revocation = partyRevocationIn(step);
     return revocation ? revocation.party === party && revocation.except !== id : hex(step.body) === hex(id);
   };
-  if (steps.some((step) => step.type === "revoke" && revokes(step)))
-    throw usageError(
-      `${CANNOT_CONNECT}, and this change revokes the client key in use; specify another with --identity`,
-    );
+  return !areAdministrators(view, [identity]) && steps.some((step) => step.type === "revoke" && revokes(step));
 }

@@ -23,10 +23,14 @@ interface User {
 }
 
 /** @throws QuorateError KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID */
-export async function readAdministratorKey(user: User, path: string): Promise<AdministratorKey> {
+export async function readAdministratorKey(
+  user: User,
+  path: string,
+  readSecret = readIdentityFile,
+): Promise<AdministratorKey> {
   const signKey = readPublicKey(path, keyFileWarner(user.io));
   if (signKey) return signerFor(user, signKey);
-  return await readIdentityFile(path).catch((error: unknown) => {
+  return await readSecret(path).catch((error: unknown) => {
     throw unknownForm(path) ?? error;
   });
 }

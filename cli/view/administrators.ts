@@ -13,10 +13,9 @@ import { isPublicKeyFile } from "../../platform/public-key-file.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import type { Step } from "../../protocol/governance/proposal.ts";
 import { networkOf } from "../cluster/session.ts";
 import { DEFAULT_TIMEOUT_MS } from "../input/globals.ts";
-import { type Caller, refuseOwnRevocation, withConnection } from "../signers/connecting.ts";
+import { type Caller, withConnection } from "../signers/connecting.ts";
 import { ADMIN_PUBLIC_FILE, readAdministratorKey } from "../signers/keys.ts";
 
 export const ADMIN_KEY_OPTION = [
@@ -28,7 +27,7 @@ export const SIGN_ONLY_OPTION = [
   "write the change to this file instead of applying it, so that other administrators can sign it with kv sign",
 ] as const;
 
-type AdministratorKeys = [AdministratorKey, ...AdministratorKey[]];
+export type AdministratorKeys = [AdministratorKey, ...AdministratorKey[]];
 
 const besideOf = (cluster: ClusterChoice): string => join(dirname(cluster.path), "admin.key");
 
@@ -66,28 +65,15 @@ export async function sessionOptionsOf({ globals, io, cluster }: Caller): Promis
   };
 }
 
-/** `client` is the key that connects in place of signers, if any. */
+/** `identity` is the key that connects. */
 export async function administered<T>(
   caller: Caller,
   adminKey: readonly string[] | undefined,
-  use: (administration: Administration, client: Identity | null) => T | Promise<T>,
+  use: (administration: Administration, identity: Identity) => T | Promise<T>,
 ): Promise<T> {
   const administrators = await administratorsOf(caller, adminKey);
   const { Administration } = await import("../../client/admin/administration.ts");
   const session = await sessionOptionsOf(caller);
   const open = (identity: Identity) => Administration.open({ ...session, administrators, identity });
-  return await withConnection(caller, administrators, open, (opened, identity) =>
-    use(opened, administrators.includes(identity) ? null : identity),
-  );
-}
-
-export function orderSteps(
-  caller: Caller,
-  adminKey: readonly string[] | undefined,
-  steps: readonly Step[],
-): Promise<void> {
-  return administered(caller, adminKey, async (administration, client) => {
-    if (client) refuseOwnRevocation(client, steps);
-    for (const order of await administration.prepare(steps)) await order();
-  });
+  return await withConnection(caller, administrators, open, use);
 }

@@ -4,7 +4,7 @@
  */
 
 import { Command, Option } from "commander";
-import { requireAdministrators } from "../../client/admin/statements.ts";
+import { nextNumber, requireAdministrators } from "../../client/admin/statements.ts";
 import { type ClusterChoice, knownAddresses, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { addressesBeside } from "../../client/files/view-file.ts";
 import { type AdministratorKey, signWith } from "../../client/signers/signer.ts";
@@ -128,8 +128,7 @@ function listToSign(
   { administrators, partial }: { readonly administrators: readonly AdministratorKey[]; readonly partial: boolean },
 ) {
   const view = chain.newest;
-  const next = before?.view === view.id ? before.number + 1 : 0;
-  const number = Math.max(Date.now() * 1_000, next);
+  const number = nextNumber(Date.now(), before?.view === view.id ? before.number : 0);
   requireAdministrators(view, administrators, { least: 1 });
   const [have, need] = [
     new Set(administrators.map(({ signKey }) => latin1(signKey))).size,
@@ -143,7 +142,10 @@ function listToSign(
   return { view: view.id, viewDigest: view.digest, number, addresses };
 }
 
-/** The named addresses, and those of an earlier list that still apply. @throws CommandExit (usage) */
+/**
+ * The named addresses, and those of an earlier list that still apply. A named one stays even if the view has it, for a replica or client that
+ * lacks this view. @throws CommandExit (usage)
+ */
 function addressesOf(known: KnownAddresses, places: readonly string[]): (Address & { id: ReplicaId })[] {
   const { newest } = known.chain;
   const named = new Map<ReplicaId, Address>();
@@ -159,7 +161,7 @@ function addressesOf(known: KnownAddresses, places: readonly string[]): (Address
       throw usageError(`replica ${member.id} would use a port that another replica uses, or the same port twice`);
   }
   return members
-    .filter((member) => !sameAddress(member, memberOf(newest, member.id) as Member))
+    .filter((member) => named.has(member.id) || !sameAddress(member, memberOf(newest, member.id) as Member))
     .map(({ id, host, clientPort, peerPort, adminPort }) => ({ id, host, clientPort, peerPort, adminPort }));
 }
 
@@ -193,7 +195,7 @@ export function listText(known: KnownAddresses): string {
   const { newest } = known.chain;
   const lines = reachedMembers(known).map((member) => {
     const { id, host, clientPort, peerPort, adminPort } = member;
-    const moved = sameAddress(member, memberOf(newest, id) as Member) ? " (as before)" : "";
+    const moved = sameAddress(member, memberOf(newest, id) as Member) ? " (as in the view)" : "";
     return `replica ${id}: ${host}, ports ${clientPort}, ${peerPort}, ${adminPort}${moved}`;
   });
   return `${lines.join("\n")}\n`;
@@ -204,17 +206,18 @@ export function stepsText(
   { chain, list }: KnownAddresses,
   { io, globals }: { readonly io: Io; readonly globals: Globals },
 ): string {
-  const moves = (list?.addresses ?? []).map(({ id, ...address }) => {
+  const moves = (list?.addresses ?? []).flatMap(({ id, ...address }) => {
     const before = memberOf(chain.newest, id) as Member;
     const changed = ADDRESS_OPTIONS.flatMap(([name, flag]) =>
       address[name] === before[name] ? [] : [` ${flag} ${address[name]}`],
     );
+    if (changed.length === 0) return [];
     return `  ${programWord("kv", io)} view set-address ${id}${changed.join("")}${sameCluster(globals)}`;
   });
   return [
     `wrote ${file}`,
     "copy it next to the cluster file of every replica and every client, then start the replicas again",
-    "once they respond, record each new address in the view:",
+    ...(moves.length > 0 ? ["once they respond, record each new address in the view:"] : []),
     ...moves,
     "",
   ].join("\n");

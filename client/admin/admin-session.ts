@@ -2,18 +2,16 @@
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
-import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
+import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { systemClock } from "../base/clock.ts";
 import type { Clock, Transport } from "../base/ports.ts";
-import { storedViews, type ViewStore } from "../connections/view-follower.ts";
-import { SessionNumbers } from "../requests/session-opening.ts";
+import type { ViewStore } from "../connections/view-follower.ts";
+import type { SessionNumbers } from "../requests/session-opening.ts";
 import { followToNewest } from "../session/newest-view.ts";
-import { Session } from "../session/session.ts";
+import { openSession, TIMEOUT_MS } from "../session/open-session.ts";
+import type { Session } from "../session/session.ts";
 import { notAdministrators } from "./statements.ts";
-
-const TIMEOUT_MS = 5_000;
-const processNumbers = new SessionNumbers();
 
 export interface AdminSessionOptions {
   readonly cluster: ClusterFile;
@@ -44,21 +42,9 @@ export async function openAdminSession(
   identity: Identity | undefined,
   { suffices, requireKeys }: ViewChecks = {},
 ): Promise<AdminSession> {
-  const { crypto, transport, views: store = null, clock = systemClock(), timeoutMs = TIMEOUT_MS } = options;
-  const parsed = clusterFileSchema.safeParse(options.cluster);
-  if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `the cluster file: ${firstIssue(parsed.error)}`);
-  const cluster = clusterOf(crypto, parsed.data);
-  if (!identity) throw notAdministrators(cluster.view, []);
-  const known = await storedViews(crypto, cluster.view, store);
-  const ports = { crypto, transport, clock, store, numbers: options.sessionNumbers ?? processNumbers };
-  const session = await Session.open({
-    ...ports,
-    ...known,
-    cluster,
-    identity,
-    signed: cluster.signedRequests,
-    administers: true,
-  });
+  const { crypto, clock = systemClock(), timeoutMs = TIMEOUT_MS } = options;
+  if (!identity) throw notAdministrators(clusterOf(crypto, options.cluster).view, []);
+  const session = await openSession({ ...options, clock, identity, administers: true });
   try {
     await session.ready({ timeoutMs });
     if (!suffices?.(session.chain.newest)) await followToNewest(session, timeoutMs);

@@ -12,6 +12,7 @@ import { isName, JOINT_WRITER_ID, NAME_RULE } from "../../protocol/governance/na
 import type { Step } from "../../protocol/governance/proposal.ts";
 import type { RuleKind } from "../../protocol/governance/rules.ts";
 import { encodeStep, STATEMENTS } from "../../protocol/governance/statements.ts";
+import type { KnownAddresses } from "../../protocol/membership/address-list.ts";
 import type { SignedStatement, Statement } from "../../protocol/ordering/administration.ts";
 import { signStatement } from "../../protocol/ordering/administration.ts";
 import { decodeListingPage, type ListedClient, type Listing } from "../../protocol/ordering/grants.ts";
@@ -26,7 +27,7 @@ import { warnOfStars } from "../base/stars.ts";
 import type { Session } from "../session/session.ts";
 import { type AdministratorKey, isIdentity, signWith } from "../signers/signer.ts";
 import { type AdminSession, type AdminSessionOptions, openAdminSession } from "./admin-session.ts";
-import { areAdministrators, requireAdministrators, submitStatement } from "./statements.ts";
+import { areAdministrators, nextNumber, requireAdministrators, submitStatement } from "./statements.ts";
 
 /** A statement is valid for the call's timeout plus this long, in cluster time. */
 const VALID_MS = 60_000;
@@ -258,13 +259,25 @@ export class Administration implements AsyncDisposable {
    */
   async moveLeader(replica: number, options: CallOptions = {}): Promise<LeaderMove> {
     checkOptions("moveLeader", options, CALL);
+    return await (await this.prepareMove(replica, options))();
+  }
+
+  /** @internal Like `prepare`. */
+  async prepareMove(replica: number, options: CallOptions = {}): Promise<() => Promise<LeaderMove>> {
     const step = moveStep(replica);
-    const { timeoutMs = this.#timeoutMs, signal } = options;
     await this.#highest(options, 1);
     const fault = moveFault(this.#session.chain.newest, replica);
     if (fault !== null) throw new QuorateError("REFUSED", fault);
-    const previous = this.#session.leader;
-    await this.order(step, options);
+    const orders = await this.prepare([step], options);
+    return async () => {
+      const previous = this.#session.leader;
+      for (const order of orders) await order();
+      return { previous, leader: await this.#awaitLeader(replica, options) };
+    };
+  }
+
+  async #awaitLeader(replica: number, options: CallOptions): Promise<number> {
+    const { timeoutMs = this.#timeoutMs, signal } = options;
     const untilMs = this.#clock.monotonicMs() + timeoutMs;
     while (this.#session.leader !== replica && this.#clock.monotonicMs() < untilMs) {
       if (signal?.aborted || this.#closing.signal.aborted) break;
@@ -273,7 +286,7 @@ export class Administration implements AsyncDisposable {
     // Only an ordered request proves that the new leader works.
     await this.#highest(options, 0);
     const { leader } = this.#session;
-    if (leader === replica) return { previous, leader };
+    if (leader === replica) return leader;
     const now = leader === null ? "" : `, and replica ${leader} leads`;
     const todo = "it must be running and caught up; check kv status, then try again";
     throw new QuorateError("TIMEOUT", `replica ${replica} has not taken over${now}; ${todo}`, { leader });
@@ -298,6 +311,11 @@ export class Administration implements AsyncDisposable {
   /** The cluster's time, in milliseconds since 1970, against which `expiresMs` is checked. */
   get nowMs(): number {
     return this.#session.clusterMs;
+  }
+
+  /** @internal */
+  get known(): KnownAddresses {
+    return this.#session.known;
   }
 
   /** Closes the connection. Pending calls reject with CLOSED, also while they wait for a signer. */
@@ -331,14 +349,14 @@ export class Administration implements AsyncDisposable {
   }
 
   /** @internal Returns a function for each step, which orders it. A signer signs all steps now, so that its failure changes nothing. */
-  async prepare(steps: readonly Step[]): Promise<(() => Promise<void>)[]> {
-    if (!this.#hasSigner) return steps.map((step) => () => this.order(step));
-    return (await this.#signSteps(steps, {})).map((signed) => () => this.#order(signed, {}));
+  async prepare(steps: readonly Step[], options: CallOptions = {}): Promise<(() => Promise<void>)[]> {
+    if (!this.#hasSigner) return steps.map((step) => () => this.order(step, options));
+    return (await this.#signSteps(steps, options)).map((signed) => () => this.#order(signed, options));
   }
 
   async #signSteps(steps: readonly Step[], options: CallOptions): Promise<SignedStatement[]> {
     const highest = await this.#highest(options, steps.length);
-    const first = Math.max(Math.floor(this.nowMs * 1000), highest + 1);
+    const first = nextNumber(this.nowMs, highest);
     const signed: SignedStatement[] = [];
     for (const [at, step] of steps.entries())
       signed.push(await this.#sign({ ...step, number: first + at }, options, steps.length - at - 1));

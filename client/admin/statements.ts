@@ -3,6 +3,7 @@
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
+import { addressIn, decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import {
   type AdministrationResult,
   decodeAdministrationResult,
@@ -12,6 +13,11 @@ import {
 import type { View } from "../../protocol/ordering/view.ts";
 import { unexpected } from "../base/results.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
+
+/** A statement's number is the time in microseconds, and above the `highest` that is known to be used. */
+export function nextNumber(nowMs: number, highest = 0): number {
+  return Math.max(Math.floor(nowMs * 1_000), highest + 1);
+}
 
 export function areAdministrators({ administrators }: View, given: readonly Pick<Identity, "signKey">[]): boolean {
   const known = new Set(administrators.map(latin1));
@@ -64,7 +70,8 @@ export async function submitStatement(
     const keys = signed.signatures.map(({ key }) => ({ signKey: key }));
     return notAdministrators(session.chain.newest, keys, error);
   };
-  const bytes = await session.administer(encodeSignedStatement(signed), wait).catch((error: unknown) => {
+  const movesTo = signed.type === "reconfigure" ? addressIn(decodeReconfiguration(signed.body).change) : null;
+  const bytes = await session.administer(encodeSignedStatement(signed), wait, movesTo).catch((error: unknown) => {
     throw counted(error);
   });
   const result = decoded(() => decodeAdministrationResult(bytes));

@@ -28,7 +28,7 @@ import { followToNewest } from "../session/newest-view.ts";
 import type { Session } from "../session/session.ts";
 import { type AdministratorKey, isIdentity, signWith } from "../signers/signer.ts";
 import { type AdminSession, type AdminSessionOptions, openAdminSession } from "./admin-session.ts";
-import { requireAdministrators, submitStatement } from "./statements.ts";
+import { nextNumber, requireAdministrators, submitStatement } from "./statements.ts";
 
 const FOLLOW_PAUSE_MS = 100;
 
@@ -68,7 +68,6 @@ export class ViewAdministration {
     return this.#session.chain.newest;
   }
 
-  /** A signer can fail or be declined, so callers then sign all steps before they order the first. */
   get hasSigner(): boolean {
     return !this.#options.administrators.every(isIdentity);
   }
@@ -114,14 +113,16 @@ export class ViewAdministration {
   sign(step: Step, later = 0): Promise<SignedStatement> {
     const { crypto, administrators, validMs } = this.#options;
     const nowMs = this.#session.clusterMs;
-    this.#number = Math.max(Math.floor(nowMs * 1_000), this.#number + 1);
+    this.#number = nextNumber(nowMs, this.#number);
     const statement = { ...step, number: this.#number, notAfterMs: Math.ceil(nowMs + validMs) };
     return signWith(crypto, administrators, (by) => signStatement(this.view.cluster, statement, by), { later });
   }
 
-  async signAll(steps: readonly Step[], later = 0): Promise<SignedStatement[]> {
+  /** `highest` is the highest number that the cluster has executed, if it is known. */
+  async signAll(steps: readonly Step[], highest = 0): Promise<SignedStatement[]> {
+    this.#number = Math.max(this.#number, highest);
     const signed: SignedStatement[] = [];
-    for (const [at, step] of steps.entries()) signed.push(await this.sign(step, later + steps.length - at - 1));
+    for (const [at, step] of steps.entries()) signed.push(await this.sign(step, steps.length - at - 1));
     return signed;
   }
 

@@ -34,6 +34,7 @@ import {
 } from "../../protocol/gateway/client-frames.ts";
 import { timeIn } from "../../protocol/gateway/client-handshake.ts";
 import type { RequestProgress, RequestState } from "../../protocol/gateway/large-requests.ts";
+import type { Address } from "../../protocol/membership/reconfiguration.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import type { Channel, ChannelClosed, Clock, Scheduled, Transport } from "../base/ports.ts";
 import type { Credentials } from "./credentials.ts";
@@ -106,6 +107,8 @@ export interface ConnectionOptions {
   readonly clock: Clock;
   /** Overrides the view's address of a member. */
   readonly reachedAt?: (member: Member) => Member;
+  /** Another address at which the member may be. */
+  readonly guess?: ((member: Member) => Address | null) | undefined;
   readonly events: ConnectionEvents;
 }
 
@@ -119,6 +122,7 @@ export class Connection {
   #ready = false;
   #closed = false;
   #greeted = false;
+  #guessed = false;
   #greetedTimeMs: number | null = null;
   #greetedAt = 0;
   #capabilities: Capabilities | null = null;
@@ -312,9 +316,13 @@ export class Connection {
   }
 
   #connect(): void {
-    const { transport, clock, member, reachedAt } = this.#options;
+    const { transport, clock, member, reachedAt, guess } = this.#options;
     // Alternate between the address from the signed list, which may be stale, and the view's. A wrong one is harmless, since replicas authenticate.
-    this.dialled = this.#attempts % 2 === 0 && reachedAt ? reachedAt(member) : member;
+    const guessed = guess?.(member);
+    const turn = this.#attempts % (guessed ? 3 : 2);
+    this.#guessed = turn === 2;
+    this.dialled = turn === 0 && reachedAt ? reachedAt(member) : member;
+    if (guessed && this.#guessed) this.dialled = { ...member, host: guessed.host, clientPort: guessed.clientPort };
     this.#greeted = false;
     this.#capabilities = null;
     this.#misplaced = false;
@@ -354,8 +362,12 @@ export class Connection {
     this.uploads = null;
   }
 
-  #fail(fault: ConnectionFault): void {
+  #fail(cause: ConnectionFault): void {
     this.#drop();
+    // What another program answers at a guessed address says nothing about the member.
+    const wrongGuess = this.#guessed && !this.#greeted;
+    const fault = wrongGuess ? (this.#fault ?? SILENT) : cause;
+    if (wrongGuess) this.dialled = this.member;
     this.#fault = fault;
     const { clock, events } = this.#options;
     const delay =

@@ -12,7 +12,15 @@ import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { afterAwake } from "../base/clock.ts";
 import type { Clock, Scheduled, Transport } from "../base/ports.ts";
 import { QuorumNews } from "../base/quorum-news.ts";
-import { Connection, type ConnectionEvents, type ConnectionFault, EXPIRED, FOREIGN, NO_GRANT } from "./connection.ts";
+import {
+  Connection,
+  type ConnectionEvents,
+  type ConnectionFault,
+  type ConnectionOptions,
+  EXPIRED,
+  FOREIGN,
+  NO_GRANT,
+} from "./connection.ts";
 import type { Credentials } from "./credentials.ts";
 import { SlowLinkBudget } from "./slow-link-budget.ts";
 
@@ -73,6 +81,7 @@ export class Replicas {
   readonly #events: ReplicasEvents;
   readonly #waiters = new Set<() => void>();
   readonly #reachedAt: (member: Member) => Member;
+  readonly #guess: ConnectionOptions["guess"];
   #view: View;
   #connections: readonly Connection[] = [];
   /** Connections to former members that are still closing. */
@@ -92,12 +101,14 @@ export class Replicas {
     clock: Clock;
     /** Overrides the view's address of a member. */
     reachedAt?(member: Member): Member;
+    guess?: ConnectionOptions["guess"];
     crypto: Crypto;
     events: ReplicasEvents;
   }) {
     const { events, view, clock } = options;
     this.#crypto = options.crypto;
     this.#reachedAt = (member) => options.reachedAt?.(member) ?? member;
+    this.#guess = options.guess;
     this.#clock = clock;
     this.#transport = options.transport;
     this.#events = {
@@ -200,6 +211,7 @@ export class Replicas {
         crypto: this.#crypto,
         events: this.#events,
         reachedAt: this.#reachedAt,
+        guess: this.#guess,
       };
       return kept ?? new Connection({ ...shared, place, member, cluster });
     });

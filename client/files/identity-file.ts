@@ -26,7 +26,18 @@ export async function readClusterFile(path: string): Promise<ClusterFile> {
 }
 
 /** @throws QuorateError KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS (others may read it), KEY_FILE_INVALID */
-export function readIdentityFile(path: string): Promise<Identity> {
+export async function readIdentityFile(path: string): Promise<Identity> {
+  const { role, identity } = await readKeyFile(path);
+  if (role !== "replica") return identity;
+  throw new QuorateError("KEY_FILE_INVALID", `${path} holds a replica's keys; use client.key`, { path });
+}
+
+/** Also takes a replica's keys, which can connect for administration but not as a client. @throws like `readIdentityFile` */
+export async function readConnectingKeyFile(path: string): Promise<Identity> {
+  return (await readKeyFile(path)).identity;
+}
+
+function readKeyFile(path: string): ReturnType<typeof readSecretKeys> {
   return readSecretKeys(path).catch((error: unknown) => {
     if (!isPublicKeyFile(path)) throw error;
     throw new QuorateError("KEY_FILE_INVALID", `${path} is a public key, which cannot connect; use client.key`, {
@@ -35,7 +46,7 @@ export function readIdentityFile(path: string): Promise<Identity> {
   });
 }
 
-async function readSecretKeys(path: string): Promise<Identity> {
+async function readSecretKeys(path: string): Promise<ReturnType<typeof keysFrom>> {
   refuseKeyAsPath(path, "the name of the key file");
   let bytes: Buffer;
   try {
@@ -52,11 +63,7 @@ async function readSecretKeys(path: string): Promise<Identity> {
   }
   if (publicKeyIn(bytes, path))
     throw new QuorateError("KEY_FILE_INVALID", `${path} is a public key, which must be in a regular file`, { path });
-  const { role, identity } = keysFrom(bytes, path);
-  if (role === "replica") {
-    throw new QuorateError("KEY_FILE_INVALID", `${path} holds a replica's keys; use client.key`, { path });
-  }
-  return identity;
+  return keysFrom(bytes, path);
 }
 
 /** @throws like `readIdentityFile` */

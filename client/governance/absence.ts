@@ -3,7 +3,7 @@
  * running members, not only a quorum: a leader change waits for that many, and the new view may have another leader.
  * The reports are unproven, so `--force` overrides every result.
  */
-import { hex, textOf } from "../../protocol/base/bytes.ts";
+import { hex, textOf, utf8 } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -20,7 +20,7 @@ import {
   sameAddress,
 } from "../../protocol/membership/reconfiguration.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { parseStatus, type ReportedStatus } from "../../protocol/status.ts";
+import { parseStatus, READY_LAG_MAX, type ReportedStatus } from "../../protocol/status.ts";
 import type { MemberAnswer, MemberRequests } from "../admin/member-requests.ts";
 import { hasLostJournal, hasVotingState, isVoting } from "../admin/serving.ts";
 import { pause } from "../base/cancelling.ts";
@@ -35,18 +35,19 @@ export const STRANDS_CLUSTER = "STRANDS_CLUSTER";
 export const STATUS = { path: "/status", timeoutMs: 2_000, bytesMax: 1024 * 1024 };
 /** How long to wait for a member that is not voting, as happens briefly after startup or a view change. */
 const SETTLE_MS = 1_000;
+/** A joiner that has a single source can pause for a few seconds between answers. */
+const JOINER_LOOKS = 7;
 
 export interface AbsenceSources {
   readonly crypto: Crypto;
   readonly clock: Clock;
   readonly members: Pick<MemberRequests, "ask">;
   readonly known: () => KnownAddresses;
+  /** Also tries the admin port. */
+  readonly askAnyPort?: (member: Member) => Promise<ReportedStatus | null>;
 }
 
-export interface PlannedChange extends Pick<Reconfiguration, "expected" | "change"> {
-  /** The joiner has only just sent its READY, perhaps on its admin port, so it need not answer again. */
-  readonly justReady?: boolean;
-}
+export type PlannedChange = Pick<Reconfiguration, "expected" | "change">;
 
 interface Absence {
   readonly why: string;
@@ -70,8 +71,22 @@ export function reconfigurationsIn(steps: readonly Step[]): Reconfiguration[] {
   });
 }
 
+/** The check of any steps. Steps that are `signed` are about to be sent. */
+export function warningsBefore(
+  sources: AbsenceSources,
+  steps: readonly Step[],
+  { signed = false } = {},
+): Promise<Finding[]> {
+  const movesLeader = steps.length === 1 && steps[0]?.type === "move";
+  return movesLeader ? leaderMoveWarnings(sources) : absenceWarnings(sources, reconfigurationsIn(steps), { signed });
+}
+
 /** Intermediate views are checked too, since each must order the next change. */
-export async function absenceWarnings(sources: AbsenceSources, changes: readonly PlannedChange[]): Promise<Finding[]> {
+export async function absenceWarnings(
+  sources: AbsenceSources,
+  changes: readonly PlannedChange[],
+  { signed = false } = {},
+): Promise<Finding[]> {
   const now = reachedView(sources.known());
   const stages = stagesOf(sources.crypto, sources.known().chain.newest, changes);
   const last = stages.at(-1)?.view;
@@ -79,7 +94,7 @@ export async function absenceWarnings(sources: AbsenceSources, changes: readonly
   const absent = await absentNow(sources, now);
   const unchecked = new Map<ReplicaId, Member>();
   const moved: Member[] = [];
-  const ready = changes.flatMap(({ change, justReady }) => (justReady && "member" in change ? change.member.id : []));
+  const notes: Finding[] = [];
   for (const { change, view } of stages) {
     const placed = placedBy(change, { now, view });
     if (placed) {
@@ -89,13 +104,12 @@ export async function absenceWarnings(sources: AbsenceSources, changes: readonly
       absent.delete(placed.id);
     }
     if (change.type === "rotateKey" && (await hasLostNextKey(sources, now, change))) absent.set(change.id, KEYLESS);
-    // The proposer controls these addresses, so contact them only if they could change the result.
-    if (absentIn(view, absent).length + unchecked.size <= view.f) continue;
+    // The proposer controls these addresses, so before the approval they are contacted only if they could change the result.
+    const isNeeded = absentIn(view, absent).length + unchecked.size > view.f;
+    if (!isNeeded && !(signed && "member" in change)) continue;
     for (const member of unchecked.values()) {
-      const why = await whyNotThere(sources, member, {
-        before: memberOf(now, member.id),
-        justReady: ready.includes(member.id),
-      });
+      const before = memberOf(now, member.id);
+      const why = await (before ? whyNotMoved(sources, member, before) : whyNotJoining(sources, member, notes));
       if (why) absent.set(member.id, why);
     }
     unchecked.clear();
@@ -105,10 +119,10 @@ export async function absenceWarnings(sources: AbsenceSources, changes: readonly
     return strands ? [stop, STRANDS] : [stop];
   }
   const { length } = absentIn(last, absent);
-  if (length === 0) return [];
+  if (length === 0) return notes;
   const spare = Math.max(0, last.f - length - unchecked.size);
   const text = `absent: ${absentText(last, absent)}; afterwards ${spare === 0 ? "no other replica" : `only ${spare} more`} may stop`;
-  return [{ code: "ABSENT_MEMBERS", text }];
+  return [{ code: "ABSENT_MEMBERS", text }, ...notes];
 }
 
 const STRANDS: Finding = {
@@ -116,7 +130,10 @@ const STRANDS: Finding = {
   text: "the stop is permanent if the absent replicas have lost their data, because they can recover only while the others decide",
 };
 
-const KEYLESS: Absence = { why: "no longer has the new key; start again with kv init --rotate-key", keyless: true };
+const KEYLESS: Absence = {
+  why: "no longer has the new key, so it could never vote again; start again with kv init --rotate-key",
+  keyless: true,
+};
 
 /** The READY in a `--sign-only` file can outlive the key that signed it. Releases up to 0.5.0 do not report that key. */
 async function hasLostNextKey(
@@ -140,7 +157,7 @@ function countLostJournals({ now, view }: { now: View; view: View }, absent: Abs
 }
 
 /** Warns if fewer than n-f members are running: they may form a quorum, but cannot change the leader. */
-export async function leaderMoveWarnings(sources: AbsenceSources): Promise<Finding[]> {
+async function leaderMoveWarnings(sources: AbsenceSources): Promise<Finding[]> {
   const view = reachedView(sources.known());
   if (view.quorum >= view.reachable) return [];
   const absent = await absentNow(sources, view);
@@ -178,23 +195,26 @@ function placedBy(change: Change, { now, view }: { now: View; view: View }): Mem
   return before && sameAddress(before, change.address) ? undefined : memberOf(view, change.id);
 }
 
-/** Asks twice if the first status shows a problem. A release that cannot report counts as running, but an emptied replica refuses later keys. */
+/** Asks again while the status shows a problem. A release that cannot report counts as running, but an emptied replica refuses later keys. */
 async function examine(
   { members, clock }: AbsenceSources,
   member: Member,
-  judge: (status: ReportedStatus) => string | null,
+  judge: (status: ReportedStatus, earlier: ReportedStatus | null) => string | null,
+  looks = 2,
 ): Promise<(Absence & { readonly isSilent?: boolean }) | null> {
-  for (let settled = false; ; settled = true) {
+  for (let left = looks - 1, earlier: ReportedStatus | null = null; ; left--) {
     const answer = await members.ask(member, STATUS);
     if (answer.problem !== null)
       return answer.cause === "unsupported" ? null : { why: answer.problem, isSilent: answer.cause !== "refused" };
     if (answer.status === FORBIDDEN) return { why: "refuses this key" };
     const status = statusIn(answer);
-    const why = status && (hasLostJournal(status) ? "has lost its journal, and has not recovered yet" : judge(status));
+    const why =
+      status && (hasLostJournal(status) ? "has lost its journal, and has not recovered yet" : judge(status, earlier));
     if (!status || why === null) return null;
     // Until the others have answered, a replica does not know whether its disk was rolled back.
-    if (settled)
+    if (left === 0)
       return { why, forgotten: status.state === "recalling" ? undefined : hasLostJournal(status) || status.forgotten };
+    earlier = status;
     await pause(clock, SETTLE_MS, undefined);
   }
 }
@@ -208,19 +228,43 @@ function judgeMember(status: ReportedStatus, view: View): string | null {
   return linked < view.quorum ? "cannot reach a quorum" : null;
 }
 
+const silentAt = ({ host, clientPort }: Member): Absence => ({
+  why: `no answer at its new address ${hostPort(host, clientPort)}`,
+});
+
 /** A member that has moved cannot vote before the change, so only its disk is judged. */
-async function whyNotThere(
-  sources: AbsenceSources,
-  member: Member,
-  { before, justReady }: { readonly before: Member | undefined; readonly justReady: boolean },
-): Promise<Absence | null> {
-  const isIdle = ({ votes, recovery, state }: ReportedStatus): boolean =>
-    Boolean(before ? state?.startsWith("disk") : votes === false || recovery);
-  const absence = await examine(sources, member, (status) => (isIdle(status) ? idleText(status) : null));
-  if (absence?.isSilent)
-    return justReady ? null : { why: `no answer at its new address ${hostPort(member.host, member.clientPort)}` };
-  const opensPort = before?.host === member.host && before.peerPort !== member.peerPort;
+async function whyNotMoved(sources: AbsenceSources, member: Member, before: Member): Promise<Absence | null> {
+  const absence = await examine(sources, member, (status) =>
+    status.state?.startsWith("disk") ? idleText(status) : null,
+  );
+  if (absence?.isSilent) return silentAt(member);
+  const opensPort = before.host === member.host && before.peerPort !== member.peerPort;
   return absence ?? (opensPort ? { why: `may be unreachable at its new peer port ${member.peerPort}` } : null);
+}
+
+/** Adds to `notes` if the joiner answers only at its admin port. */
+async function whyNotJoining(sources: AbsenceSources, member: Member, notes: Finding[]): Promise<Absence | null> {
+  const absence = await examine(sources, member, judgeJoiner, JOINER_LOOKS);
+  if (!absence?.isSilent) return absence;
+  const ask = async (): Promise<MemberAnswer> => {
+    const status = await sources.askAnyPort?.(member);
+    return status
+      ? { problem: null, status: 200, body: utf8(JSON.stringify(status)) }
+      : { problem: "", cause: "timeout" };
+  };
+  const atAdminPort = await examine({ ...sources, members: { ask } }, member, judgeJoiner, JOINER_LOOKS);
+  if (atAdminPort) return atAdminPort.isSilent ? silentAt(member) : atAdminPort;
+  const text = `replica ${member.id} runs, but it is unchecked whether clients reach it: ${silentAt(member).why}`;
+  notes.push({ code: "CLIENT_PORT_UNCHECKED", text });
+  return null;
+}
+
+/** A replica that is not a member gets every batch from the log, so under writes it is always fetching. */
+function judgeJoiner(status: ReportedStatus, earlier: ReportedStatus | null): string | null {
+  const { votes, recovery, decided, peers = [] } = status;
+  const isNear = peers.some((peer) => peer.connected && (peer.decided ?? 0) - decided <= READY_LAG_MAX);
+  const follows = !recovery || (earlier !== null && decided > earlier.decided && isNear);
+  return votes !== false && follows ? null : idleText(status);
 }
 
 function absentIn({ members }: View, absent: Absent): ReplicaId[] {
@@ -237,10 +281,11 @@ function absentText(view: View, absent: Absent): string {
 function stopText(view: View, absent: Absent, moved: readonly Member[], strands = false): string {
   const { n, f, quorum, reachable, administratorThreshold } = view;
   const running = n - absentIn(view, absent).length;
-  const when = running < quorum ? "" : " at the next leader change, possibly at once";
   const back = moved
     .filter(({ id }) => absentIn(view, absent).includes(id))
     .map(({ id, host, clientPort, peerPort, adminPort }) => `${id}=${host},${clientPort},${peerPort},${adminPort}`);
+  const unless = running + back.length >= reachable ? " unless the new address works" : "";
+  const when = unless || (running < quorum ? "" : " at the next leader change, possibly at once");
   const signing = administratorThreshold > 1 ? " --sign-only FILE" : "";
   const restore =
     back.length > 0 ? `, or restore the old address with: kv view set-addresses ${back.join(" ")}${signing}` : "";

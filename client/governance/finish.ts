@@ -10,6 +10,7 @@
 import { hex } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { statementsOf } from "../../protocol/governance/proposal.ts";
+import { encodeStep } from "../../protocol/governance/statements.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import { changedView, REFUSALS } from "../../protocol/membership/next-view.ts";
 import {
@@ -30,7 +31,7 @@ import { type Member, memberOf, type View } from "../../protocol/ordering/view.t
 import { readiness } from "../admin/readiness.ts";
 import { aborted, pause } from "../base/cancelling.ts";
 import type { WaitOptions } from "../session/session.ts";
-import { absenceWarnings, reconfigurationsIn, STATUS, statusIn } from "./absence.ts";
+import { STATUS, statusIn, warningsBefore } from "./absence.ts";
 import { DONE, firstOf, isOpen, stateOf, withInvitations, withViewChanges } from "./progress.ts";
 import type { FinishOptions, StepInfo } from "./proposal-info.ts";
 import { progressOf, type Sources } from "./survey.ts";
@@ -110,11 +111,11 @@ export class Finisher {
     const complete = signed.type === "reconfigure" ? await this.#completed(index, signed) : signed;
     const { beforeViewChange } = this.#options;
     if (signed.type === "reconfigure" && beforeViewChange) {
-      const changes = [
-        { ...completeReconfiguration(complete), justReady: complete !== signed },
-        ...reconfigurationsIn(this.#statements.slice(index + 1)),
+      const steps = [
+        encodeStep("reconfigure", completeReconfiguration(complete)),
+        ...this.#statements.slice(index + 1),
       ];
-      await beforeViewChange(await absenceWarnings(this.#parts, changes));
+      await beforeViewChange(await warningsBefore(this.#parts, steps, { signed: true }));
     }
     await this.#parts.submit(complete, this.#wait);
   }

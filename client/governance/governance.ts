@@ -20,7 +20,7 @@ import type { View } from "../../protocol/ordering/view.ts";
 import { type AdminSession, type AdminSessionOptions, openAdminSession } from "../admin/admin-session.ts";
 import type { ClientList } from "../admin/administration.ts";
 import { type MemberProblem, MemberRequests } from "../admin/member-requests.ts";
-import { submitStatement } from "../admin/statements.ts";
+import { nextNumber, submitStatement } from "../admin/statements.ts";
 import { onAbort } from "../base/cancelling.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { CALL, checkOptions } from "../base/options.ts";
@@ -52,9 +52,9 @@ import type {
   ProposeOptions,
 } from "./proposal-info.ts";
 import { GovernanceReads, type LogOptions } from "./reads.ts";
-import { type ReviewContext, requireApprovable, reviewOf } from "./review.ts";
+import { type Review, requireApprovable, reviewOf } from "./review.ts";
 import { type ProposedChange, stepsOf } from "./steps.ts";
-import { Survey } from "./survey.ts";
+import { Survey, type SurveyedContext } from "./survey.ts";
 import { idPrefix, Tallies, type Tally } from "./tally.ts";
 
 const NOT_ASKED: MemberProblem = { problem: "was not asked", cause: "timeout" };
@@ -62,6 +62,12 @@ const TOO_MANY_CLIENTS =
   "; below level 7 each of the party's clients needs a separate step, so run kv view upgrade --propose first, or revoke some clients";
 const OF_PARTIES = ["addParty", "replaceParty", "removeParty"];
 const NO_CLIENTS: ClientList = { open: false, clients: [] };
+
+interface Inspected {
+  /** The steps that are not done. */
+  readonly steps: readonly Step[];
+  readonly names: ReadonlyMap<string, string>;
+}
 
 export interface GovernanceOptions extends AdminSessionOptions {
   readonly identity: Identity;
@@ -146,28 +152,23 @@ export class Governance implements AsyncDisposable {
   propose(change: ProposedChange, options: ProposeOptions = {}): Promise<ProposalInfo> {
     checkOptions("propose", options, PROPOSE);
     return this.#call(options, async (wait) => {
-      const { note = "", validMs = PROPOSAL_VALID_MS, dropOldClients: dropsOldClients = false } = options;
-      if (!(validMs >= 1 && validMs <= PROPOSAL_VALID_MS_MAX)) {
-        throw new QuorateError(
-          "INVALID_ARGUMENT",
-          "a proposal must be valid for at least a millisecond and at most 30 days",
-        );
-      }
-      const survey = await Survey.take(this.#parts, wait);
-      // A dry run needs only the proposer's seat. The others are checked when they sign.
-      for (const key of this.#voters.slice(0, 1)) requireSeat(this.view, key);
-      const { level, highest } = await this.#reads.standing([], wait);
-      const steps = await this.#stepsOf(survey, change, wait);
-      const nowMs = Math.floor(this.nowMs);
-      const number = Math.max(nowMs * 1_000, highest + 1);
-      const proposal: Proposal = { number, notAfterMs: nowMs + Math.floor(validMs), note, dropsOldClients, steps };
-      const excess = excessOf(proposal);
-      const advice =
-        OF_PARTIES.includes(change.type) && level < SINCE.partyAccess && steps.length > PROPOSAL_STEPS_MAX
-          ? TOO_MANY_CLIENTS
-          : "";
-      if (excess !== null) throw new QuorateError("INVALID_ARGUMENT", excess + advice);
+      const { survey, proposal } = await this.#draft(change, options, wait);
       return await this.#approve(survey, proposal, { ...options, ...wait });
+    });
+  }
+
+  /** @internal Like `propose`, but signs only when `approve` is called, and does not finish. */
+  draft(
+    change: ProposedChange,
+    options: ProposeOptions,
+  ): Promise<Inspected & { review: Review; approve(): Promise<ProposalInfo> }> {
+    return this.#call(options, async (wait) => {
+      const { survey, proposal } = await this.#draft(change, options, wait);
+      const review = reviewOf(proposal, survey.reviewContext());
+      requireApprovable(review, options);
+      const approve = (): Promise<ProposalInfo> =>
+        this.#call(options, (later) => this.#approve(survey, proposal, { ...options, ...later, finish: false }));
+      return { review, steps: proposal.steps, names: survey.names, approve };
     });
   }
 
@@ -183,9 +184,15 @@ export class Governance implements AsyncDisposable {
   /** Returns one proposal, with every signed field in `review`. */
   get(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
     checkOptions("get", options, CALL);
+    return this.inspect(id, options).then(({ info }) => info);
+  }
+
+  /** @internal */
+  inspect(id: string, options: CallOptions = {}): Promise<Inspected & { info: ProposalInfo }> {
     return this.#with(id, options, async (survey, tally, wait) => {
-      if (isOpen(survey.stateOf(tally))) await survey.look(survey.remainingSteps(tally), wait);
-      return survey.infoOf(tally);
+      const steps = survey.remainingSteps(tally);
+      if (isOpen(survey.stateOf(tally))) await survey.look(steps, wait);
+      return { info: survey.infoOf(tally), steps, names: survey.names };
     });
   }
 
@@ -292,9 +299,7 @@ export class Governance implements AsyncDisposable {
   }
 
   /** @internal For the review of a change that is signed without a proposal. With `steps`, it has the state that they replace. */
-  reviewContext(
-    options: CallOptions & { readonly steps?: readonly Step[] } = {},
-  ): Promise<ReviewContext & { readonly level: number }> {
+  reviewContext(options: CallOptions & { readonly steps?: readonly Step[] } = {}): Promise<SurveyedContext> {
     return this.#call(options, async (wait) => {
       const survey = await Survey.take(this.#parts, wait);
       if (options.steps) await survey.look(options.steps, wait);
@@ -308,7 +313,7 @@ export class Governance implements AsyncDisposable {
   }
 
   /** @internal The steps of a change that is signed without a proposal, and the context of their review. */
-  plan(change: ProposedChange): Promise<{ steps: Step[]; context: ReviewContext }> {
+  plan(change: ProposedChange): Promise<{ steps: Step[]; context: SurveyedContext }> {
     return this.#call({}, async (wait) => {
       const survey = await Survey.take(this.#parts, wait);
       return { steps: await this.#stepsOf(survey, change, wait), context: survey.reviewContext() };
@@ -324,6 +329,31 @@ export class Governance implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  async #draft(change: ProposedChange, options: ProposeOptions, wait: WaitOptions) {
+    const { note = "", validMs = PROPOSAL_VALID_MS, dropOldClients: dropsOldClients = false } = options;
+    if (!(validMs >= 1 && validMs <= PROPOSAL_VALID_MS_MAX)) {
+      throw new QuorateError(
+        "INVALID_ARGUMENT",
+        "a proposal must be valid for at least a millisecond and at most 30 days",
+      );
+    }
+    const survey = await Survey.take(this.#parts, wait);
+    // A dry run needs only the proposer's seat. The others are checked when they sign.
+    for (const key of this.#voters.slice(0, 1)) requireSeat(this.view, key);
+    const { level, highest } = survey;
+    const steps = await this.#stepsOf(survey, change, wait);
+    const nowMs = Math.floor(this.nowMs);
+    const number = nextNumber(nowMs, highest);
+    const proposal: Proposal = { number, notAfterMs: nowMs + Math.floor(validMs), note, dropsOldClients, steps };
+    const excess = excessOf(proposal);
+    const advice =
+      OF_PARTIES.includes(change.type) && level < SINCE.partyAccess && steps.length > PROPOSAL_STEPS_MAX
+        ? TOO_MANY_CLIENTS
+        : "";
+    if (excess !== null) throw new QuorateError("INVALID_ARGUMENT", excess + advice);
+    return { survey, proposal };
   }
 
   /** Builds the steps twice: the first pass shows which keys a joint write must compare. */

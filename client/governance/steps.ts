@@ -40,6 +40,7 @@ import {
   nameStep,
   revocationStep,
 } from "../admin/administration.ts";
+import { areAdministrators } from "../admin/statements.ts";
 import type { HistoryLimits } from "../base/kv-types.ts";
 import { type JointChange, jointStep } from "./joint-steps.ts";
 import { administeringParties, partyOfKey, seatKeysOf } from "./parties.ts";
@@ -262,7 +263,13 @@ export function partySteps(crypto: Crypto, context: StepContext, change: PartyCh
   const keys = [...view.administrators.filter((key) => !goes(hex(key))), ...(joins ? [joins.administrator] : [])];
   const usual = view.administratorThreshold === view.quorum ? views.view.quorum : view.administratorThreshold;
   const threshold = change.threshold ?? Math.min(usual, keys.length);
-  const stay = !joins && keys.length === view.administrators.length && threshold === view.administratorThreshold;
+  const isSame =
+    keys.length === view.administrators.length &&
+    areAdministrators(
+      view,
+      keys.map((signKey) => ({ signKey })),
+    );
+  const stay = isSame && threshold === view.administratorThreshold;
   return [
     ...members,
     ...(leaves === null ? [] : revocationSteps(context, leaves, exempt)),

@@ -5,7 +5,7 @@ import type { Ballot } from "../../protocol/governance/ballot.ts";
 import { type Proposal, type Step, statementsOf } from "../../protocol/governance/proposal.ts";
 import { timeText } from "../base/text.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
-import { type AbsenceSources, absenceWarnings, leaderMoveWarnings, reconfigurationsIn } from "./absence.ts";
+import { type AbsenceSources, warningsBefore } from "./absence.ts";
 import type { BallotBox } from "./ballot-box.ts";
 import { asUnknown, type Present, readPresent } from "./present.ts";
 import { executableSteps, isOpen, needsRights, rightsInForce, stateOf, stepInfosOf } from "./progress.ts";
@@ -15,6 +15,8 @@ import { type Finding, type ReviewContext, reviewOf } from "./review.ts";
 import { administers, type Tallies, type Tally } from "./tally.ts";
 
 const LOOK_MS = 10_000;
+
+export type SurveyedContext = ReviewContext & Pick<Survey, "level" | "highest">;
 
 export interface Sources extends AbsenceSources {
   readonly session: Pick<Session, "chain" | "clusterMs">;
@@ -30,9 +32,9 @@ export async function progressOf(
   { reads, session }: Sources,
   proposals: readonly Proposal[],
   wait: WaitOptions,
-): Promise<{ level: number; steps: StepInfo[][] }> {
+): Promise<{ level: number; highest: number; steps: StepInfo[][] }> {
   const statements = proposals.flatMap(statementsOf);
-  const { level, statements: all } = await reads.standing(statements, wait);
+  const { level, highest, statements: all } = await reads.standing(statements, wait);
   const needed = statements.some((statement, index) => needsRights(statement, all[index] as Outcome));
   const names = needed ? await reads.names(wait) : null;
   const rights = names && rightsInForce(await reads.access(wait, names), names);
@@ -42,7 +44,7 @@ export async function progressOf(
     from += outcomes.length;
     return stepInfosOf(proposal, { chain: session.chain, level, outcomes, rights });
   });
-  return { level, steps };
+  return { level, highest, steps };
 }
 
 /** A snapshot of all proposals. Ballots are counted by the session's newest view. */
@@ -52,6 +54,8 @@ export class Survey {
   readonly #steps: ReadonlyMap<string, readonly StepInfo[]>;
   readonly names: ReadonlyMap<string, string>;
   readonly level: number;
+  /** The highest number of an executed statement. */
+  readonly highest: number;
   /** Oldest first. */
   readonly tallies: readonly Tally[];
   /** The state that the last inspected steps would replace. Null if reading it failed. */
@@ -61,13 +65,17 @@ export class Survey {
 
   private constructor(
     sources: Sources,
-    found: Pick<Survey, "names" | "level" | "tallies"> & { ballots: readonly Ballot[]; steps: StepInfo[][] },
+    found: Pick<Survey, "names" | "level" | "highest" | "tallies"> & {
+      ballots: readonly Ballot[];
+      steps: StepInfo[][];
+    },
   ) {
     this.#sources = sources;
     this.#ballots = found.ballots;
     this.#steps = new Map(found.tallies.map(({ id }, index) => [id, found.steps[index] ?? []]));
     this.names = found.names;
     this.level = found.level;
+    this.highest = found.highest;
     this.tallies = found.tallies;
   }
 
@@ -99,10 +107,7 @@ export class Survey {
       if (required) throw error;
       return asUnknown(error);
     });
-    this.absence =
-      steps.length === 1 && steps[0]?.type === "move"
-        ? await leaderMoveWarnings(this.#sources)
-        : await absenceWarnings(this.#sources, reconfigurationsIn(steps));
+    this.absence = await warningsBefore(this.#sources, steps);
   }
 
   stepsOf({ id }: Tally): readonly StepInfo[] {
@@ -114,7 +119,7 @@ export class Survey {
   }
 
   /** `rivals: false` skips the slow comparison with all other proposals. */
-  reviewContext({ rivals } = { rivals: true }): ReviewContext & { readonly level: number } {
+  reviewContext({ rivals } = { rivals: true }): SurveyedContext {
     const { crypto, session, chartered } = this.#sources;
     const pending = (rivals ? this.tallies : [])
       .filter((tally) => executableSteps(tally.proposal, this.stepsOf(tally), session.clusterMs).length > 0)
@@ -125,9 +130,9 @@ export class Survey {
         isVoid: !isOpen(this.stateOf(tally)),
         done: this.stepsOf(tally).map(({ state }) => state === "done"),
       }));
-    const { names, level, present, absence } = this;
+    const { names, level, highest, present, absence } = this;
     const { chain, clusterMs: nowMs } = session;
-    return { crypto, chain, names, nowMs, level, chartered, pending, present, absence };
+    return { crypto, chain, names, nowMs, level, highest, chartered, pending, present, absence };
   }
 
   stateOf(tally: Tally, steps = this.stepsOf(tally)): Pick<ProposalInfo, "state" | "reason"> {

@@ -7,8 +7,9 @@ import { bytesOf, concat, type Digest, utf8 } from "../../protocol/base/bytes.ts
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
-import { type KnownAddresses, reachedAt } from "../../protocol/membership/address-list.ts";
+import { type KnownAddresses, movedFrom, reachedAt } from "../../protocol/membership/address-list.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
+import type { Address } from "../../protocol/membership/reconfiguration.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { encodeResolve, type ResolveTarget } from "../../protocol/ordering/request.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
@@ -80,6 +81,8 @@ export class Session {
   readonly #watches: Watches;
   readonly #polls: Polls;
   readonly #others: OtherSessions;
+  /** The address in a change of this view that this session has sent. */
+  #expected: { readonly view: number; readonly address: Address } | null = null;
   #closed: Promise<unknown> | null = null;
 
   /** Begins to connect. The connections outlive the call that opens them, so they belong to no caller. */
@@ -101,6 +104,7 @@ export class Session {
       clock,
       crypto,
       reachedAt: (member) => reachedAt(this.#views.known, this.#views.view, member),
+      guess: (member) => this.#guessAddress(member),
       events: {
         onReady: (position) => {
           this.#requests.connected(position);
@@ -256,7 +260,8 @@ export class Session {
     });
   }
 
-  administer(command: Uint8Array, options: WaitOptions): Promise<Uint8Array> {
+  administer(command: Uint8Array, options: WaitOptions, movesTo: Address | null = null): Promise<Uint8Array> {
+    if (movesTo) this.#expected = { view: this.#views.view.id, address: movesTo };
     return new Promise((settle, reject) => {
       const call = this.#newCall(command, { lane: "administer", ...options }, { settle, reject });
       if (call !== null) this.#requests.enqueue(call);
@@ -279,6 +284,13 @@ export class Session {
       this.#polls.close(closed());
     }
     return this.#closed;
+  }
+
+  /** No other member can say where the only one is. It may have moved already, or may have failed to. */
+  #guessAddress({ id }: Member): Address | null {
+    const { view, known } = this.#views;
+    if (view.n > 1) return null;
+    return this.#expected?.view === view.id ? this.#expected.address : movedFrom(known, view, id);
   }
 
   #adopt(view: View): void {

@@ -2,7 +2,7 @@
 
 import { QuorateError } from "../base/errors.ts";
 import type { ClusterFile } from "../membership/cluster.ts";
-import type { Change } from "../membership/reconfiguration.ts";
+import { addressIn, type Change } from "../membership/reconfiguration.ts";
 
 export function hostPort(host: string, port: number): string {
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;
@@ -51,7 +51,7 @@ export function withHosts(file: ClusterFile, name: string): ClusterFile {
  * @throws QuorateError INVALID_ARGUMENT if the change has a host to which no client could connect
  */
 export function requireValidHost(change: Change): void {
-  const address = "member" in change ? change.member : "address" in change ? change.address : null;
+  const address = addressIn(change);
   const fault = address && hostFault(address.host);
   if (fault) throw new QuorateError("INVALID_ARGUMENT", fault);
 }

@@ -139,6 +139,14 @@ export function reachedAt({ chain, list }: KnownAddresses, view: View, member: M
   return { ...member, host, clientPort, peerPort, adminPort };
 }
 
+/** The member at its previous address, if the change that began this view moved it. */
+export function movedFrom(known: KnownAddresses, view: View, id: ReplicaId): Member | null {
+  const previous = view.id > 0 ? known.chain.of(view.id - 1) : null;
+  const [before, now] = [previous && memberOf(previous, id), memberOf(view, id)];
+  if (!previous || !before || !now || sameAddress(before, now)) return null;
+  return known.list && known.list.view < view.id ? reachedAt(known, previous, before) : before;
+}
+
 /** The members whose listed address was superseded by a later view. */
 export function overruled(known: KnownAddresses, view: View): readonly ReplicaId[] {
   const listed = known.list?.addresses ?? [];

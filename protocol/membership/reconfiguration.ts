@@ -197,6 +197,11 @@ export function isAddress({ host, clientPort, peerPort, adminPort }: Address): b
   return [clientPort, peerPort, adminPort].every((port) => Number.isInteger(port) && port >= 1 && port <= PORT_MAX);
 }
 
+/** The address that a change gives to a member, if any. */
+export function addressIn(change: Change): Address | null {
+  return "member" in change ? change.member : "address" in change ? change.address : null;
+}
+
 export function sameAddress(a: Address, b: Address): boolean {
   const samePorts = a.clientPort === b.clientPort && a.peerPort === b.peerPort && a.adminPort === b.adminPort;
   return a.host === b.host && samePorts;

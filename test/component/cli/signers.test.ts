@@ -3,7 +3,7 @@
 import { execFileSync } from "node:child_process";
 import { writeFile } from "node:fs/promises";
 import { expect, test } from "vitest";
-import { refuseOwnRevocation } from "../../../cli/signers/connecting.ts";
+import { revokesClient } from "../../../cli/signers/connecting.ts";
 import { readIdentityFile } from "../../../client/files/identity-file.ts";
 import { newIdentity } from "../../../client/index.ts";
 import { type Digest, hex } from "../../../protocol/base/bytes.ts";
@@ -11,6 +11,7 @@ import { clientIdOf } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { encodePartyRevocation } from "../../../protocol/governance/party-access.ts";
 import { folderPerTest } from "../../unit/cli/streams.ts";
+import { Reconfigured } from "../../unit/protocol/view-fixture.ts";
 
 const folder = folderPerTest();
 
@@ -18,10 +19,12 @@ test("refuses to revoke the party of the client in use, unless that client is ex
   const client = newIdentity();
   const id = clientIdOf(nodeCrypto, client);
   const names = new Map([[hex(id), "alice"]]);
-  const revoke = (except: Digest | null) => () =>
-    refuseOwnRevocation(client, [{ type: "revoke", body: encodePartyRevocation({ party: "alice", except }) }], names);
-  expect(revoke(null)).toThrow("revokes the client key in use");
-  expect(revoke(id)).not.toThrow();
+  const revokes = (except: Digest | null) =>
+    revokesClient(new Reconfigured({}).genesis, client, {
+      steps: [{ type: "revoke", body: encodePartyRevocation({ party: "alice", except }) }],
+      names,
+    });
+  expect([revokes(null), revokes(id)]).toEqual([true, false]);
 });
 
 test("a public key from a pipe gets a message that names the cause", async () => {

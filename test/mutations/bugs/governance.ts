@@ -510,7 +510,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: an approval without a question needs the whole id",
     foundBy: "test/unit/cli/commands/proposal.test.ts",
     file: "cli/proposal/voting.ts",
-    find: "options.yes && id.length !== 64",
+    find: "yes && id.length !== 64",
     replace: "false",
   },
   {
@@ -518,8 +518,8 @@ export const BUGS: readonly Mutation[] = [
     breaks: "authorization",
     rule: "11: kv sign refuses what the review refuses",
     foundBy: "test/unit/cli/commands/proposal.test.ts",
-    file: "cli/proposal/file.ts",
-    find: "requireApprovable(review, options);",
+    file: "cli/proposal/sequence.ts",
+    find: "if (shown.review) requireApprovable(shown.review, options);",
     replace: "",
   },
   {
@@ -627,7 +627,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: kv sign needs force for a non-standard statement",
     foundBy: "test/unit/cli/commands/sign.test.ts",
     file: "cli/proposal/statement-file.ts",
-    find: "requireApprovable(review, options);",
-    replace: "",
+    find: "isStandard(found) ?",
+    replace: "true ?",
   },
 ];

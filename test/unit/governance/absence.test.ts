@@ -46,7 +46,7 @@ const withoutFaults = () => ({ type: "setF", f: 0 }) as const;
 describe("warnings about a membership change while one replica is unavailable", () => {
   test("say that a wrong new address for another member would stop the cluster, and name both members", async () => {
     expect(await warning(moving(2, { host: "elsewhere" }), DOWN)).toMatch(
-      /^STOPS_CLUSTER: .*cluster: .*replica 2 \(no answer at its new address elsewhere:.*replica 3 \(no answer.*kv view set-addresses 2=127\.0\.0\.1,\d+,\d+,\d+ --sign-only FILE$/,
+      /^STOPS_CLUSTER: .*cluster unless the new address works: .*replica 2 \(no answer at its new address elsewhere:.*replica 3 \(no answer.*kv view set-addresses 2=127\.0\.0\.1,\d+,\d+,\d+ --sign-only FILE$/,
     );
     expect(await warning(moving(2, { peerPort: 9 }), DOWN)).toMatch(/^STOPS_CLUSTER: .*new peer port 9/);
   });
@@ -115,6 +115,44 @@ describe("warnings about a membership change while one replica is unavailable", 
     const beforeViewChange = ([found]: readonly Finding[]) => Promise.reject(new Error(found?.code));
     await expect(parties.finish(proposal, { beforeViewChange })).rejects.toThrow("STOPS_CLUSTER");
     expect(parties.ordered).toEqual([]);
+  });
+});
+
+describe("the last check of a joiner that has sent its READY", () => {
+  const following = (decided: number, others = decided + 10) => ({
+    state: "catching up",
+    votes: true,
+    decided,
+    recovery: {
+      phase: "log",
+      donor: null,
+      sources: [],
+      instance: decided,
+      bytes: 0,
+      bytesTotal: 0,
+      bytesPerSecond: 0,
+      secondsLeft: null,
+      startedMs: 0,
+    },
+    peers: [{ connected: true, decided: others }],
+  });
+
+  test.each<[string, ((look: number) => object) | null, object | null, string[]]>([
+    ["follows the log", (look) => following(look), null, []],
+    ["follows it after a pause", (look) => following(look < 4 ? 0 : look), null, []],
+    ["makes no progress", () => following(0), null, ["ABSENT_MEMBERS"]],
+    ["is far behind", (look) => following(look, 50_000), null, ["ABSENT_MEMBERS"]],
+    ["is silent", null, null, ["ABSENT_MEMBERS"]],
+    ["answers only at its admin port", null, { state: "following", votes: true }, ["CLIENT_PORT_UNCHECKED"]],
+    ["reports there that it cannot vote", null, { state: "disk full", votes: false }, ["ABSENT_MEMBERS"]],
+  ])("judges one that %s", async (_, atClientPort, atAdminPort, codes) => {
+    const parties = new Parties();
+    let looks = 0;
+    parties.liars.set(4, (...asked) => (atClientPort ? reporting(atClientPort(looks++)) : DOWN)(...asked));
+    const askAnyPort = async () => atAdminPort && statusOf(4, atAdminPort);
+    const changes = [{ expected: parties.view.digest, change: parties.keys.adding(parties.view, 4) }];
+    const found = await absenceWarnings({ ...parties.client(), askAnyPort }, changes, { signed: true });
+    expect(found.map(({ code }) => code)).toEqual(codes);
   });
 });
 

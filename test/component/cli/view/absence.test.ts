@@ -74,16 +74,20 @@ test("kv sign refuses if a member has stopped since --sign-only and the change w
   expect(cluster.view.id).toBe(0);
 });
 
-test("kv sign refuses if a member stops during the prompt and the change would stop the cluster", async () => {
+test.each([
+  ["sign FILE", 4, 0, WARNING],
+  ["view set-f 0", 4, 0, WARNING],
+  ["view set-address 2 --admin-port 7099", 0, 1, /warning: absent: replica 3 /],
+])("kv %s notices a member that stops during the prompt", async (line, exit, view, warning) => {
   const file = folder.in("change.json");
   cluster.replica(3).down = false;
   await kv(`view set-f 0 --yes --sign-only ${file}`);
   const io = { ...testIo({ network, terminal: true }), stdin: Object.assign(new PassThrough(), { isTTY: true }) };
-  const code = runWith(["--cluster", folder.in("cluster.json"), "sign", file], io);
+  const code = runWith(["--cluster", folder.in("cluster.json"), ...line.replace("FILE", file).split(" ")], io);
   await vi.waitFor(() => expect(io.err()).toContain("[y/N]"), 20_000);
   cluster.replica(3).down = true;
   io.stdin.write("yes\n");
-  expect([await code, cluster.view.id]).toEqual([4, 0]);
+  expect([await code, cluster.view.id, io.err()]).toEqual([exit, view, expect.stringMatching(warning)]);
 });
 
 test.each([

@@ -81,6 +81,8 @@ async function prepared(id: number, ready: { status?: number } = {}): Promise<st
 }
 
 function becomeReady(member: Member): void {
+  const position = { view: 0, regency: 0, leader: 0, decided: 0, executed: 0, revision: "0", historyDigest: "" };
+  statuses.set(member.adminPort, { replica: member.id, cluster: cluster.file.clusterId, ...position });
   readies.set(member.adminPort, () => {
     const { view } = cluster;
     const ready = cluster.world.ready(view, member, { instance: 0 });
@@ -139,6 +141,7 @@ describe("membership changes with kv view", () => {
         "faulty (f)      1    1",
         "quorum          3    4",
         "may be stopped  1    1",
+        "warning: replica 4 runs, but it is unchecked whether clients reach it: no answer at its new address 127.0.0.1:7040",
         "",
       ].join("\n"),
     );
@@ -270,6 +273,7 @@ describe("membership changes with kv view", () => {
     const { signKey, signSeed } = identityIn("admin.key");
     const sign = async (message: Uint8Array) => {
       joiner.down = stops && invitations.size > 0;
+      if (joiner.down) statuses.delete(member.adminPort);
       return crypto.signer(signSeed)(message);
     };
     const read = vi.spyOn(signerKeys, "readAdministratorKey").mockResolvedValue({ signKey, sign });
@@ -352,7 +356,9 @@ describe("kv view set-addresses", () => {
     for (const replica of cluster.replicas) replica.down = true;
     const { code, out, err } = await kv("view", "set-addresses", "0=10.1.0.1", "3=10.1.0.4,8000,8001,8002");
     expect({ code, err }).toEqual({ code: 0, err: "" });
-    expect(out).toMatch(/^replica 0: 10\.1\.0\.1, ports 7000, 7001, 7002\nreplica 1: 127\.0\.0\.1, .* \(as before\)\n/);
+    expect(out).toMatch(
+      /^replica 0: 10\.1\.0\.1, ports 7000, 7001, 7002\nreplica 1: 127\.0\.0\.1, .* \(as in the view\)\n/,
+    );
     expect(out).toContain(`\nwrote ${path}.addresses\n`);
     const choice = { path, file: cluster.file };
     expect((await knownMembers(choice)).map(({ host, adminPort }) => `${host} ${adminPort}`)).toEqual([
