@@ -24,7 +24,7 @@ import { FORBIDDEN } from "./reads.ts";
 export interface BallotRoutesOptions {
   readonly crypto: Crypto;
   readonly ballots: BallotStore;
-  /** Whether the keys belong to an administrator, or to a client that may read every key. */
+  /** Whether the keys belong to an administrator, a member, or a client that may read every key. */
   readonly oversees: (keys: PublicKeys) => boolean;
 }
 

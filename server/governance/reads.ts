@@ -51,7 +51,7 @@ type Handler = (request: { readonly body: Uint8Array; readonly keys: PublicKeys 
 const NOT_READY: SealedAnswer = { status: 503, body: utf8("this replica is not serving reads at the moment\n") };
 export const FORBIDDEN: SealedAnswer = {
   status: 403,
-  body: utf8("only administrators and clients that may read every key have access to this\n"),
+  body: utf8("only administrators, members and clients that may read every key have access to this\n"),
 };
 const MALFORMED: SealedAnswer = { status: 400, body: utf8("the body is not a valid request for this path\n") };
 
@@ -89,6 +89,7 @@ function managingIn({ governed: { parties } }: Executor): string[] {
 export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readonly [string, Handler])[] {
   const overseer = (executor: Executor, keys: PublicKeys): boolean =>
     executor.view.administrators.some((key) => sameBytes(key, keys.signKey)) ||
+    executor.view.members.some(({ signKey }) => sameBytes(signKey, keys.signKey)) ||
     executor.screening.permitsAll(clientIdOf(crypto, keys), nowMs());
   const anybody = (): boolean => true;
   /**

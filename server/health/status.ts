@@ -9,7 +9,14 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
 import { readyStatement } from "../../protocol/membership/reconfiguration.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
-import type { Alarm, HistoryStatus, PeerStatus, ReportedStatus, StatusDocument } from "../../protocol/status.ts";
+import {
+  type Alarm,
+  type HistoryStatus,
+  type PeerStatus,
+  READY_LAG_MAX,
+  type ReportedStatus,
+  type StatusDocument,
+} from "../../protocol/status.ts";
 import type { DiskUse } from "../../storage/base/contract.ts";
 import type { ServerConfig } from "../config.ts";
 import type { GovernanceHandler } from "../governance/routes.ts";
@@ -37,9 +44,6 @@ import type { PlainClients } from "./plain-clients.ts";
 import { stateOf } from "./replica-state.ts";
 import type { Settings } from "./settings.ts";
 import type { Voters } from "./voters.ts";
-
-/** The most instances by which a replica may lag and still report that it is ready. */
-const READY_LAG_MAX = 1_000;
 
 export interface HealthParts {
   readonly config: ServerConfig;

@@ -30,6 +30,7 @@ export function createAdminRoutes(
     cluster,
     source: sourceOf(host),
     mayRead: (client) => host.mayReadAll(client),
+    hasState: () => host.replica !== null && host.replica.executedInstance > 0,
   });
   const alarming = [
     disk,
@@ -47,7 +48,10 @@ export function createAdminRoutes(
     ...asked,
     readable: () => host.readable,
     ballots,
-    oversees: (caller) => host.views.administers(caller.signKey) || host.mayReadAll(clientIdOf(serverCrypto, caller)),
+    oversees: (caller) =>
+      host.views.administers(caller.signKey) ||
+      host.views.isMember(caller.signKey) ||
+      host.mayReadAll(clientIdOf(serverCrypto, caller)),
   });
   const health = new Health({ ...parts, host, monitor, alarming, config, access, keys, governance, countProposals });
   const answering: Answering = {

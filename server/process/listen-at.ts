@@ -21,7 +21,11 @@ export function listenAt(config: ServerConfig, chain: ViewChain, view: View): Li
   const { replica, member } = config;
   let at = memberOf(view, replica);
   for (let id = view.id - 1; !at && id >= 0; id--) at = memberOf(chain.of(id) ?? view, replica);
-  const listen = listenOf(dialledAt(config, chain, view)(at ?? member), config);
+  return listenAs(config, dialledAt(config, chain, view)(at ?? member));
+}
+
+export function listenAs(config: ServerConfig, member: Member): ListenAddresses {
+  const listen = listenOf(member, config);
   return { ...listen, host: bindableHost(listen.host), adminHost: bindableHost(listen.adminHost) };
 }
 

@@ -2,7 +2,6 @@
 import { diskSpace } from "../../platform/disk-space.ts";
 import { GcTrigger } from "../../platform/gc-trigger.ts";
 import { latin1, utf8 } from "../../protocol/base/bytes.ts";
-import type { View } from "../../protocol/ordering/view.ts";
 import { voteEvidenceText } from "../../protocol/proofs/vote-evidence.ts";
 import { openStorage } from "../../storage/directory/on-disk.ts";
 import type { ListenAddresses, ServerConfig } from "../config.ts";
@@ -24,6 +23,7 @@ import { Host } from "./host.ts";
 import type { HostParts } from "./host-contract.ts";
 import { listenAt } from "./listen-at.ts";
 import { observerOf } from "./observer.ts";
+import type { OwnPorts } from "./own-ports.ts";
 import type { ProcessParts } from "./process-parts.ts";
 import { linksOptions } from "./replica-links.ts";
 
@@ -38,6 +38,7 @@ export interface ServerParts {
 
 interface Wiring extends ServerParts, Pick<HostParts, "service" | "hooks" | "fatal"> {
   readonly waiting: AddressWait;
+  readonly ports: OwnPorts;
   readonly charter: ReturnType<typeof readCharter>;
   readonly moveAdminPort: (listen: ListenAddresses) => Promise<void> | undefined;
   /** Answers an admin request that arrives at the client port. */
@@ -48,8 +49,7 @@ interface Wiring extends ServerParts, Pick<HostParts, "service" | "hooks" | "fat
 export function createHost(config: ServerConfig, parts: ProcessParts, wiring: Wiring): Host {
   const { cluster, replica: self, dataDir, workers } = config;
   const { logger, logNames, keys, memory, heap, disk, evidence } = parts;
-  const { service, hooks, charter, waiting, sealed, fatal } = wiring;
-  const listenIn = (view: View): ListenAddresses => listenAt(config, host.views.chain, view);
+  const { service, hooks, charter, waiting, ports, sealed, fatal } = wiring;
   const host: Host = new Host({
     cluster,
     self,
@@ -61,18 +61,22 @@ export function createHost(config: ServerConfig, parts: ProcessParts, wiring: Wi
         openStorage({ directory: dataDir, founding, observer: disk, reserveBytes: config.diskReserveBytes }),
       ),
     openLinks: async (listener, peers) => {
-      const listen = listenIn(peers.view);
-      await wiring.moveAdminPort(listen);
-      const options = linksOptions(config, listener, { ...parts, ...peers, views: host.views, listen });
-      const links = await waiting.until(() => wiring.openLinks(options));
+      await wiring.moveAdminPort(listenAt(config, host.views.chain, peers.view));
+      const open = (listen: ListenAddresses): ReturnType<ServerParts["openLinks"]> =>
+        wiring.openLinks(linksOptions(config, listener, { ...parts, ...peers, views: host.views, listen }));
+      const links = await waiting.until(() => ports.open(peers.view, open));
       return Object.assign(links, { roundTripMs: (peer: number) => parts.voters.roundTrips.leastMs(peer) });
     },
     openGateway: (replica, view) => {
       const limits = { queuesBytesMax: unreadBytesMax(memory.limitBytes) };
       const peers = () => (host.stage.type === "replica" ? host.stage.links.connected() : []);
       const executor = () => (host.stage.type === "replica" ? host.stage.executor : null);
-      const at = { ...parts, executor, view, views: host.views, listen: listenIn(view), peers, sealed };
-      return waiting.until(() => wiring.openGateway({ ...gatewayOptions(config, replica, at), limits }));
+      const at = { ...parts, executor, view, views: host.views, peers, sealed };
+      const open = (listen: ListenAddresses, also: ListenAddresses | null): Promise<Gateway> => {
+        const second = also ? { host: also.host, port: also.clientPort } : undefined;
+        return wiring.openGateway({ ...gatewayOptions(config, replica, { ...at, listen }), limits, second });
+      };
+      return waiting.until(() => ports.open(view, open));
     },
     service,
     hooks,

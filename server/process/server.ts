@@ -21,6 +21,7 @@ import { AdminEndpoint } from "./admin-endpoint.ts";
 import { createAdminRoutes } from "./admin-routes.ts";
 import type { Host } from "./host.ts";
 import { listenAt } from "./listen-at.ts";
+import { OwnPorts } from "./own-ports.ts";
 import { openProcessParts } from "./process-parts.ts";
 import { createHost, type ServerParts } from "./real-host.ts";
 
@@ -77,13 +78,15 @@ export async function startServer(
   const shared = await openProcessParts(config, output, failed.resolve);
   const { logger, heap, metrics, founding, connections, evidence, certificate, disk } = shared;
   let admin: AdminEndpoint | null = null;
-  const host = createHost(config, shared, {
+  const ports = new OwnPorts(config, logger, () => host.views.chain);
+  const host: Host = createHost(config, shared, {
     ...REAL_PARTS,
     ...parts,
     service: application.service,
     hooks: application.hooks ?? new RequestHooks({ logger }),
     charter,
     waiting,
+    ports,
     moveAdminPort: (listen) => admin?.move(adminOf(listen)),
     sealed: async (message) => answerAtClientPort(await routed.promise, message),
     retired: retired.resolve,
@@ -107,14 +110,10 @@ export async function startServer(
     const adminAt = adminOf(listening());
     if (!config.admin && !isLoopback(adminAt.host)) logger.warn({}, OPEN_TO_ALL);
     routed.resolve(answering);
-    const endpoint = await AdminEndpoint.open(
-      {
-        ...answering,
-        setting: `adminPort of replica ${self}`,
-        logger,
-        onFull: () => connections.turnedAway("admin"),
-      },
-      adminAt,
+    const setting = `adminPort of replica ${self}`;
+    const options = { ...answering, setting, logger, onFull: () => connections.turnedAway("admin") };
+    const endpoint = await ports.open(host.views.chain.newest, (listen) =>
+      AdminEndpoint.open(options, adminOf(listen)),
     );
     admin = endpoint;
     await monitor.start();

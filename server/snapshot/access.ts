@@ -13,6 +13,7 @@ import { encodeMessage, type MessageOf } from "../../protocol/ordering/messages.
 import type { SnapshotAnswer, SnapshotRequest } from "../network/admin/admin.ts";
 
 export const ANSWERS_AT_ONCE = 2;
+const NO_RIGHT = "this client may not read every key";
 
 /** Each method returns null if the replica does not have what is requested. */
 export interface SnapshotSource {
@@ -28,6 +29,8 @@ export interface SnapshotAccessOptions extends Omit<AdminRequestCheck, "cluster"
   readonly source: SnapshotSource;
   /** Whether the client may read all keys, which a snapshot requires. */
   readonly mayRead: (client: Digest) => boolean;
+  /** False while the replica cannot know a client's rights. By default it can. */
+  readonly hasState?: () => boolean;
 }
 
 function refusal(status: SnapshotAnswer["status"], why: string): SnapshotAnswer {
@@ -46,6 +49,7 @@ export class SnapshotAccess {
 
   async answer(request: SnapshotRequest): Promise<SnapshotAnswer> {
     const why = this.#refused(request);
+    if (why === NO_RIGHT && this.#options.hasState?.() === false) return refusal(503, "it is fetching its state");
     if (why !== null) return refusal(401, why);
     if (this.#answering >= ANSWERS_AT_ONCE) return refusal(503, "busy with other requests; try again");
     this.#answering += 1;
@@ -65,7 +69,7 @@ export class SnapshotAccess {
   #refused(request: SnapshotRequest): string | null {
     const { crypto, cluster, mayRead } = this.#options;
     return refusalOf({ ...this.#options, cluster: cluster.id }, request, (keys) =>
-      mayRead(clientIdOf(crypto, keys)) ? null : "this client may not read every key",
+      mayRead(clientIdOf(crypto, keys)) ? null : NO_RIGHT,
     );
   }
 

@@ -3,6 +3,7 @@
  * ws if the former has no binary or the port accepts TLS. Either can run on its own thread (thread/).
  */
 
+import { setTimeout as pause } from "node:timers/promises";
 import { socketBudget } from "../../../platform/socket-budget.ts";
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
@@ -19,6 +20,8 @@ import { openWsGateway } from "./gateway-ws.ts";
 import { openThreadServer } from "./thread/server.ts";
 import { type Implementation, uwsFor } from "./uws.ts";
 
+const RETRY_MS = 5_000;
+
 export interface GatewayOptions {
   readonly crypto: Crypto;
   readonly identity: Identity;
@@ -27,6 +30,8 @@ export interface GatewayOptions {
   readonly view: number;
   readonly replica: number;
   readonly listen: ListenAddress;
+  /** Another address to serve, as soon as it can be opened. */
+  readonly second?: ListenAddress | undefined;
   readonly events: GatewayEvents;
   /** "auto" by default. */
   readonly implementation?: Implementation;
@@ -53,6 +58,10 @@ export async function openGateway(options: GatewayOptions): Promise<Gateway> {
   const setting = `clientPort of replica ${replica}`;
   try {
     const server = await openServer({ sessions, listen, setting, socketsMax }, options);
+    const ending = new AbortController();
+    const { second: also } = options;
+    const second =
+      also && keepOpening(() => openServer({ sessions, listen: also, setting, socketsMax }, options), ending.signal);
     let closing: Promise<void> | null = null;
     return {
       port: server.port,
@@ -66,7 +75,8 @@ export async function openGateway(options: GatewayOptions): Promise<Gateway> {
         return sessions.queuedBytes;
       },
       close() {
-        closing ??= server.close();
+        ending.abort();
+        closing ??= Promise.all([server.close(), second?.then((opened) => opened?.close())]).then(() => undefined);
         return closing;
       },
     };
@@ -74,6 +84,14 @@ export async function openGateway(options: GatewayOptions): Promise<Gateway> {
     sessions.close();
     throw error;
   }
+}
+
+async function keepOpening(open: () => Promise<GatewayServer>, signal: AbortSignal): Promise<GatewayServer | null> {
+  while (!signal.aborted) {
+    const server = await open().catch(() => pause(RETRY_MS, null, { signal }).catch(() => null));
+    if (server) return server;
+  }
+  return null;
 }
 
 async function openServer(

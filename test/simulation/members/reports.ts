@@ -37,7 +37,10 @@ function readStatus(machine: Machine): ReportedStatus | null {
     votes: voters.hindrance(stage) === null,
     forgotten,
     recovery: host.recovery,
-    peers: others.map(({ id }) => ({ connected: stage.links.connected().includes(id) })),
+    peers: others.map(({ id }) => ({
+      connected: stage.links.connected().includes(id),
+      decided: stage.replica.core.statusOf(id)?.decided ?? null,
+    })),
   };
 }
 

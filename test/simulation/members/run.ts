@@ -1,6 +1,6 @@
 /**
  * One run of the search for stranded clusters (protocol section 7, "No accepted change strands the cluster"). An operator makes random
- * changes as `kv` does, without `--force`. After each one, the members that `kv` named are started, and the cluster must serve.
+ * changes as `kv` does, without `--force`. A client writes all the time. After each change, the members that `kv` named are started, and the cluster must serve.
  */
 import {
   absenceWarnings,
@@ -13,8 +13,7 @@ import { type ProposedChange, stepsOf } from "../../../client/governance/steps.t
 import type { Kv } from "../../../client/kv/kv.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
-import type { Change } from "../../../protocol/membership/reconfiguration.ts";
-import { encodeChain } from "../../../protocol/membership/view-chain.ts";
+import { type Address, addressIn, type Change } from "../../../protocol/membership/reconfiguration.ts";
 import { faultsTolerated, type Mode, memberOf } from "../../../protocol/ordering/view.ts";
 import { Administrator, addressAt, joiner } from "../administration.ts";
 import { Stall, Violation } from "../contract.ts";
@@ -23,6 +22,7 @@ import type { Machine } from "../machine.ts";
 import { type Random, seeded } from "../random.ts";
 import { RELEASE_CONSENSUS } from "../release.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+import { Clients } from "./clients.ts";
 import { answersReady, sourcesIn } from "./reports.ts";
 import { Trouble } from "./trouble.ts";
 
@@ -41,6 +41,7 @@ export interface Outcome {
 const SIZES = { bft: [1, 1, 2, 3, 4, 4, 4, 4, 5, 7], cft: [1, 1, 2, 3, 3, 3, 3, 4, 5, 5] } as const;
 const CHANGES = 3;
 const PATIENCE_US = 180 * SECOND_US;
+const PAUSES_US = [20_000, 200_000, 200_000, 2_000_000];
 const POLL_US = SECOND_US / 4;
 const VOTES: readonly string[] = ["PROPOSE", "WRITE", "ACCEPT", "SIGNED_ACCEPT", "SYNC"];
 
@@ -49,6 +50,7 @@ export class MembersRun {
   readonly #random: Random;
   readonly #trouble: Trouble;
   readonly #administrator: Administrator;
+  readonly #clients: Clients;
   readonly #story: string[] = [];
   readonly #counts = { made: 0, paused: 0, refused: 0 };
   #written = 0;
@@ -71,6 +73,7 @@ export class MembersRun {
     });
     this.#random = random;
     this.#trouble = new Trouble(this.#world, (text) => this.#note(text));
+    this.#clients = new Clients(this.#world);
     this.#administrator = new Administrator(this.#world);
     for (const machine of this.#world.machines) machine.choosesPeers = true;
     this.#world.onRetired = (machine) => void this.#world.scheduler.after(0, () => this.#trouble.switchOff(machine));
@@ -107,6 +110,9 @@ export class MembersRun {
     for (const machine of trouble.members) machine.start();
     await this.#await("the founding", () => this.#world.level === LEVEL_NEWEST);
     await this.#requireService();
+    const pauseUs = random.pick(PAUSES_US);
+    this.#note(`a client writes every ${pauseUs / 1_000} ms`);
+    this.#clients.writeSteadily(pauseUs).catch((error: unknown) => this.#world.scheduler.fail(error));
     for (let left = CHANGES; left > 0; left--) {
       while (random.chance(0.55)) trouble.fail(random.pick(trouble.members));
       if (random.chance(0.3)) await this.#requireService();
@@ -122,6 +128,8 @@ export class MembersRun {
     }
     for (const machine of trouble.members) trouble.switchOn(machine);
     await this.#requireService();
+    const { acknowledged } = this.#clients;
+    await this.#await("the steady writer", () => this.#clients.acknowledged > acknowledged);
   }
 
   #drawChanges(): PlannedChange[] {
@@ -152,17 +160,21 @@ export class MembersRun {
     for (const [at, { expected, change: planned }] of changes.entries()) {
       this.#note(`kv: ${planned.type} ${"id" in planned ? planned.id : "f" in planned ? planned.f : ""}`);
       const change = await this.#complete(planned);
-      const warnings = await absenceWarnings(sourcesIn(this.#world), [{ expected, change }, ...changes.slice(at + 1)]);
+      const warnings = await absenceWarnings(sourcesIn(this.#world), [{ expected, change }, ...changes.slice(at + 1)], {
+        signed: true,
+      });
       const stop = warnings.find(({ code }) => code === STOPS_CLUSTER)?.text ?? "";
       if (warnings.some(({ code }) => code === STRANDS_CLUSTER)) {
         this.#note("kv refuses");
         this.#counts.refused++;
         return this.#returnToBound();
       }
+      const to = this.#world.view.n === 1 && change.type !== "add" ? addressIn(change) : null;
       await this.#order(change);
       this.#counts[stop ? "paused" : "made"]++;
       if (stop) await this.#sleepUpTo(15);
       for (const [, id] of stop.matchAll(/replica (\d+) \(/g)) this.#trouble.switchOn(this.#machine(Number(id)));
+      if (to) await (await this.#connect(to)).close();
     }
   }
 
@@ -223,23 +235,28 @@ export class MembersRun {
     if (this.#trouble.spare < 0) for (const machine of this.#trouble.members) this.#trouble.switchOn(machine);
   }
 
-  /** A new client, which has `cluster.json.views`, finds the last write and adds some. */
+  #stalled(error: unknown): never {
+    throw this.#stall(`a client (${error})`);
+  }
+
+  /** Connecting fails at once while a needed member still has its key of the previous view. */
+  #connect(at?: Address, untilUs = this.#world.nowUs + PATIENCE_US): Promise<Kv<string>> {
+    const world = this.#world;
+    return this.#clients.connect(PATIENCE_US / 1_000, at).catch(async (error) => {
+      if (world.nowUs >= untilUs) this.#stalled(error);
+      await world.scheduler.sleep(SECOND_US);
+      return await this.#connect(at, untilUs);
+    });
+  }
+
+  /** A new command of the operator finds the last writes, and adds some. */
   async #requireService(writes = this.#random.pick([1, 1, 1, 3, 20])): Promise<void> {
     const world = this.#world;
-    const views = { load: () => encodeChain(world.chain), save: () => undefined };
-    const timeoutMs = PATIENCE_US / 1_000;
-    const stalled = (error: unknown): never => {
-      throw this.#stall(`a client (${error})`);
-    };
-    // Connecting fails at once while a needed member still has its key of the previous view.
-    const untilUs = world.nowUs + PATIENCE_US;
-    const connect = (): Promise<Kv<string>> =>
-      world
-        .connect("writer", 0, undefined, { views, timeoutMs })
-        .catch((error) => (world.nowUs < untilUs ? world.scheduler.sleep(SECOND_US).then(connect) : stalled(error)));
-    const kv = await connect();
+    const stalled = (error: unknown): never => this.#stalled(error);
+    const kv = await this.#connect();
     const found = Number((await kv.get("k").catch(stalled))?.value ?? 0);
     if (found !== this.#written) throw new Violation("durability", `write ${this.#written} is lost`);
+    await this.#clients.requireSteadyWrites(kv);
     for (let left = writes; left > 0; left--) await kv.put("k", `${++this.#written}`).catch(stalled);
     await kv.close();
     this.#note(`served in view ${world.view.id}, up to instance ${world.decided}`);

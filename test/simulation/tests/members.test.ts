@@ -1,9 +1,11 @@
 // Tier: simulation
 /** No accepted change strands the cluster (protocol section 7). The soak runs the search with fresh seeds. */
 import { expect, it, onTestFinished, vi } from "vitest";
+import { absenceWarnings } from "../../../client/governance/absence.ts";
 import { Views } from "../../../server/membership/views.ts";
 import { Administrator, addressAt } from "../administration.ts";
 import type { Machine } from "../machine.ts";
+import { sourcesIn } from "../members/reports.ts";
 import { MembersRun } from "../members/run.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 import { stepsIn } from "../service/steps.ts";
@@ -69,4 +71,24 @@ it("a joiner without a journal does not recover in a view whose last batch is de
   await until(() => joiner.replica?.executedInstance === end);
   await world.run({ untilUs: world.nowUs + 3 * SECOND_US });
   expect(joiner.replica?.core.state).toMatchObject({ view: 0, heard: true, forgotten: true });
+});
+
+it.each([1, 4])("a joiner that follows %d members under steady writes is present, and a dead one is not", async (n) => {
+  const world = new FaultFreeWorld({ n, f: 0, joining: 1 });
+  const [administrator, machine] = [new Administrator(world), world.machines[n] as Machine];
+  const { scheduler } = world;
+  const check = async () => {
+    const changes = [{ expected: world.view.digest, change: administrator.adding(n) }];
+    return (await absenceWarnings(sourcesIn(world), changes, { signed: true })).map(({ code }) => code);
+  };
+  await world.play(30, async () => {
+    const kv = await world.connect("writer", 0);
+    const writing = world.writeRate([kv], 3 * SECOND_US);
+    const checks = [];
+    for (let left = 30; left > 0; left--) checks.push(scheduler.sleep(left * 37_000).then(check));
+    expect((await Promise.all(checks)).flat()).toEqual([]);
+    await writing;
+    machine.crash(CRASH);
+    expect(await check()).toEqual(["STOPS_CLUSTER", "STRANDS_CLUSTER"]);
+  });
 });

@@ -140,13 +140,14 @@ class ThreadServer implements Orders {
     this.#orders.add(kind, connection, bytes);
   }
 
-  async close(): Promise<void> {
+  /** A server that never listened leaves the sessions to others that share them. */
+  async close({ listened = true } = {}): Promise<void> {
     this.#flush();
     this.#state = "closed";
     clearInterval(this.#certificates);
     // The thread sends the close frames itself.
     this.#post({ type: "close" });
-    this.#options.sessions.close();
+    if (listened) this.#options.sessions.close();
     await this.#exited;
     process.off("exit", this.#exit);
   }
@@ -218,7 +219,7 @@ export async function openThreadServer(options: ThreadServerOptions): Promise<Ga
   try {
     return { port: await server.listening, close: () => server.close() };
   } catch (error) {
-    await server.close();
+    await server.close({ listened: false });
     throw error;
   }
 }

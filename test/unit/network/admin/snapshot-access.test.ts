@@ -15,7 +15,7 @@ const alice = newIdentity(nodeCrypto);
 const mallory = newIdentity(nodeCrypto);
 const place = { view: 0, regency: 0 };
 
-function access(source: Partial<SnapshotSource> = {}): SnapshotAccess {
+function access(source: Partial<SnapshotSource> = {}, hasState = () => true): SnapshotAccess {
   const cluster = { id: CLUSTER } as unknown as Cluster;
   const mayRead = (client: string): boolean => client === clientIdOf(nodeCrypto, alice);
   const full: SnapshotSource = {
@@ -25,7 +25,15 @@ function access(source: Partial<SnapshotSource> = {}): SnapshotAccess {
     history: async ({ from }) => ({ type: "HISTORY", ...place, from, previous: ROOT, batches: [], proof: null }),
     ...source,
   };
-  return new SnapshotAccess({ crypto: nodeCrypto, cluster, replica: 1, source: full, nowMs: () => NOW_MS, mayRead });
+  return new SnapshotAccess({
+    crypto: nodeCrypto,
+    cluster,
+    replica: 1,
+    source: full,
+    nowMs: () => NOW_MS,
+    mayRead,
+    hasState,
+  });
 }
 
 function ask(
@@ -108,4 +116,17 @@ test("snapshot requests beyond the concurrency limit get 503, and a failed reque
   fail(new Error("disk"));
   await expect(waiting.at(-1)).rejects.toThrow("disk");
   expect((await ask(slow, CHUNK)).status).toBe(200);
+});
+
+test("a replica without its state does not tell a client that it lacks a right", async () => {
+  const answers = await Promise.all(
+    [true, false].map((has) =>
+      ask(
+        access({}, () => has),
+        CHUNK,
+        { as: mallory },
+      ),
+    ),
+  );
+  expect(answers.map(({ status }) => status)).toEqual([401, 503]);
 });
