@@ -25,14 +25,8 @@
  * }
  * ```
  */
-export type {
-  Administration,
-  ClientList,
-  ClientRights,
-  EffectiveRights,
-  GrantOptions,
-  LeaderMove,
-} from "./admin/administration.ts";
+export type { Administration, GrantOptions, LeaderMove } from "./admin/administration.ts";
+export type { ClientList, ClientRights, EffectiveRights } from "./base/client-rights.ts";
 export type { CallTrace } from "./base/tracing.ts";
 export {
   type AdministrationConnectOptions,
@@ -46,15 +40,16 @@ export {
   newIdentity,
   type SignerConnectOptions,
 } from "./connect.ts";
-export type { Description, RightsWords } from "./governance/description.ts";
+export type * from "./governance/ballots/proposal-info.ts";
 export type { Governance } from "./governance/governance.ts";
 export type { JointChange } from "./governance/joint-steps.ts";
 export type { ChangeLog, LoggedChange } from "./governance/logged-change.ts";
-export type { PartyShare } from "./governance/parties.ts";
-export type * from "./governance/proposal-info.ts";
-export type { LogOptions } from "./governance/reads.ts";
-export type { Finding, Review } from "./governance/review.ts";
-export type { JoiningParty, KeyName, ProposedChange } from "./governance/steps.ts";
+export type { LogOptions } from "./governance/reads/reads.ts";
+export type { Description, RightsWords } from "./governance/review/description.ts";
+export type { PartyShare } from "./governance/review/parties.ts";
+export type { Finding, Review } from "./governance/review/review.ts";
+export type { KeyName } from "./governance/review/standard-steps.ts";
+export type { JoiningParty, ProposedChange } from "./governance/steps.ts";
 export { connectMirror } from "./proofs/connect-mirror-node.ts";
 export { verifyReceipt } from "./proofs/verify-receipt-node.ts";
 

@@ -1,9 +1,9 @@
 /** The messages between the page of `kv ui` and its local server, as JSON. */
 
-import type { ClientRights } from "../../client/admin/administration.ts";
 import type { StatusAnswer } from "../../client/admin/replica-status.ts";
-import type { ProposalInfo } from "../../client/governance/proposal-info.ts";
-import type { Review } from "../../client/governance/review.ts";
+import type { ClientRights } from "../../client/base/client-rights.ts";
+import type { ProposalInfo } from "../../client/governance/ballots/proposal-info.ts";
+import type { Review } from "../../client/governance/review/review.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import type { LocalReplica } from "./conditions.ts";
 

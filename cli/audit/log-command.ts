@@ -1,9 +1,16 @@
 /** `kv audit log`: prints the changes and statements in an archive while it executes them, oldest first. */
 
-import type { Audited, AuditedChange, AuditedClient, AuditedStatement, Replay } from "../../apps/audit/index.ts";
-import { type Archive, viewsOf } from "../../apps/audit/index.ts";
+import {
+  type Archive,
+  type Audited,
+  type AuditedChange,
+  type AuditedClient,
+  type AuditedStatement,
+  type Replay,
+  viewsOf,
+} from "../../apps/audit/index.ts";
 import type { LeaseId } from "../../client/base/lease.ts";
-import { describeStatement } from "../../client/governance/describe.ts";
+import { describeStatement } from "../../client/governance/review/describe.ts";
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
 import type { Globals } from "../input/globals.ts";

@@ -6,6 +6,7 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { ChannelEvents, Transport } from "../../client/base/ports.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
+import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
 import { type ClusterChoice, knownView, viewStoreOf } from "../../client/files/known-cluster.ts";
 import type { ServiceProxy } from "../../client/session/service-proxy.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -67,7 +68,7 @@ export async function visit(
   try {
     const service = await connectService({
       cluster: cluster.file,
-      identity: existsSync(key) ? key : newIdentity(),
+      identity: existsSync(key) ? await readConnectingKeyFile(key) : newIdentity(),
       views,
       transport: watched(transport, ordering ? blocking : n, () => hopeless.abort()),
       timeoutMs,

@@ -4,7 +4,7 @@ import { explain, type Verdict } from "../../client/admin/judge.ts";
 import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../client/admin/measurements.ts";
 import { levelInForce, levelsIn, type StatusAnswer } from "../../client/admin/replica-status.ts";
 import { isVoting } from "../../client/admin/serving.ts";
-import { SHORT_ID_DIGITS } from "../../client/governance/rivals.ts";
+import { SHORT_ID_DIGITS } from "../../client/governance/review/rivals.ts";
 import { versionText } from "../../platform/version.ts";
 import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { quoted } from "../../protocol/config/json-text.ts";

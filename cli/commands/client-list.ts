@@ -1,7 +1,7 @@
 /** `kv client list`: the clients with their rights and names, read with one key. */
 
 import { Command } from "commander";
-import type { ClientList, ClientRights, EffectiveRights } from "../../client/admin/administration.ts";
+import type { ClientList, ClientRights, EffectiveRights } from "../../client/base/client-rights.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { helpTail } from "../input/globals.ts";

@@ -1,9 +1,8 @@
 /** `kv client`: shows and changes the clients and their rights, which administrators and parties decide. */
 
 import { Argument, Command, InvalidArgumentError, Option } from "commander";
-import type { ClientRights } from "../../client/admin/administration.ts";
-import { starWarning } from "../../client/base/stars.ts";
-import { quotedBytes } from "../../client/base/text.ts";
+import type { ClientRights } from "../../client/base/client-rights.ts";
+import { quotedBytes, starWarning } from "../../client/base/text.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";

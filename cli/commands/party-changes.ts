@@ -148,10 +148,10 @@ async function changeParties(io: Io, command: Command, change: ProposedChange): 
 
 /** Warns about unnamed clients: their owner is unknown, so the departing party may hold their keys. */
 async function unnamedClientsText(governance: Governance): Promise<string> {
-  const { clientsOf, presentAccess } = await import("../proposal/summary.ts");
-  const unnamed = clientsOf(await presentAccess(governance), null);
+  const [{ clients }, names] = await Promise.all([governance.clients(), governance.names()]);
+  const unnamed = clients.filter(({ id, state }) => (state === "granted" || state === "founding") && !names.has(id));
   if (unnamed.length === 0) return "";
   const head =
     "warning: these clients have no name, and keep their rights; revoke any that belong to the departing party:\n";
-  return head + unnamed.map((id) => `  ${id}\n`).join("");
+  return head + unnamed.map(({ id }) => `  ${id}\n`).join("");
 }

@@ -6,7 +6,7 @@ import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { outputName, writeOutput } from "../input/piped-files.ts";
 import { governed, invocationOf, READER_KEY_OPTION, reading } from "../proposal/connection.ts";
-import { forceOption, type ProposeOptions, withoutOption, withWait } from "../proposal/options.ts";
+import { forceOption, type ProposeOptions, STEPS_OPTION, withoutOption, withWait } from "../proposal/options.ts";
 import { type Io, writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
 
@@ -84,9 +84,10 @@ function showCommand(io: Io): Command {
     )
     .action(async (id: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
-      const { printStanding, reviewText } = await import("../proposal/text.ts");
+      const { printStanding, linesText } = await import("../proposal/text.ts");
+      const { reviewLines } = await import("../../client/governance/review/review.ts");
       const info = await reading(invocation, options, (governance) => governance.get(id));
-      if (invocation.format !== "json") writeReport(io, "stdout", reviewText(info.review));
+      if (invocation.format !== "json") writeReport(io, "stdout", linesText(reviewLines(info.review)));
       await printStanding(invocation, info);
     });
 }
@@ -97,6 +98,7 @@ function approveCommand(io: Io): Command {
     .addArgument(idArgument())
     .option(...ADMIN_KEY_OPTION)
     .option("--yes", "do not ask for confirmation; needs all 64 digits of the id")
+    .option(...STEPS_OPTION)
     .addOption(forceOption())
     .addOption(withoutOption())
     .addHelpText(

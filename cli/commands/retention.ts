@@ -19,7 +19,7 @@ import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 
-const NO_CLIENT: readonly ErrorCode[] = ["KEY_FILE_UNREADABLE", "REFUSED", "NOT_PERMITTED"];
+const NO_CLIENT: readonly ErrorCode[] = ["KEY_FILE_UNREADABLE", "KEY_FILE_INVALID", "REFUSED", "NOT_PERMITTED"];
 
 export function retentionCommand(io: Io): Command {
   return new Command("retention")

@@ -12,7 +12,7 @@ import { followViews } from "../cluster/follow.ts";
 import { helpTail } from "../input/globals.ts";
 import { isPipe } from "../input/piped-files.ts";
 import { invocationOf, type Command as Signing } from "../proposal/connection.ts";
-import { forceOption, type ProposeOptions, withoutOption, withWait } from "../proposal/options.ts";
+import { forceOption, type ProposeOptions, STEPS_OPTION, withoutOption, withWait } from "../proposal/options.ts";
 import { type Io, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
 import { orderIn, outdated, signatureProgressText, writeOrderFile } from "../view/order-file.ts";
@@ -28,13 +28,14 @@ export function signCommand(io: Io): Command {
     .option(...ADMIN_KEY_OPTION)
     .option("--dry-run", "show the change, but do not sign it")
     .option("--yes", "do not ask for confirmation")
+    .option(...STEPS_OPTION)
     .addOption(forceOption())
     .addOption(withoutOption())
     .addHelpText(
       "after",
       helpTail({
         notes:
-          "The command shows every signed field and adds your signature to the file, which contains no secrets. For an exported proposal,\n" +
+          "The command shows what would change, and adds your signature to the file, which contains no secrets. For an exported proposal,\n" +
           "it works offline and needs only cluster.json and admin.key; submit the approval with kv proposal import. A --sign-only file is\n" +
           "passed from one administrator to the next, and the last signature applies the change.",
         json:
@@ -46,7 +47,7 @@ export function signCommand(io: Io): Command {
     .action(async (given: string, options: ProposeOptions, command: Command) => {
       const signing = { ...invocationOf(io, command), options };
       const { signedFileBytes, signProposalFile } = await import("../proposal/file.ts");
-      const { isProposalFile } = await import("../../client/governance/proposal-file.ts");
+      const { isProposalFile } = await import("../../client/governance/ballots/proposal-file.ts");
       const bytes = signedFileBytes(given);
       const path = isPipe(given) ? "-" : given;
       if (isProposalFile(bytes)) return await signProposalFile(signing, path, bytes);

@@ -100,7 +100,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       if (!options.watch) refuseWatchOptions(options);
       const known = await newestFile(choice);
       const { askerFor } = await import("../cluster/asker.ts");
-      const { viewNames } = await import("../../client/governance/view-names.ts");
+      const { viewNames } = await import("../../client/governance/reads/view-names.ts");
       const asker = await askerFor(globals, choice);
       const namesIn: Asking["namesIn"] = async (reports) =>
         await viewNames(await networkOf(io, asker), await knownAddresses(choice), reports, timeoutMs);
@@ -135,7 +135,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
 }
 
 async function openProposals(invocation: Invocation, timeoutMs: number): Promise<ClusterStatus["proposals"]> {
-  const { isOpen } = await import("../../client/governance/progress.ts");
+  const { isOpen } = await import("../../client/governance/ballots/progress.ts");
   const signal = AbortSignal.timeout(timeoutMs);
   const all = await reading(invocation, {}, (governance) => governance.list({ signal })).catch((error: unknown) => {
     if (!(error instanceof QuorateError)) throw error;

@@ -1,5 +1,5 @@
 /** Explains what a snapshot proves and what it does not, and which clients keep their rights. */
-import { clientRightsOf } from "../../client/admin/administration.ts";
+import { clientRightsOf } from "../../client/base/client-rights.ts";
 import { historyText, quotedBytes } from "../../client/base/text.ts";
 import { hex, latin1 } from "../../protocol/base/bytes.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";

@@ -6,10 +6,10 @@
 import { explainRefusal } from "../../client/admin/administration.ts";
 import { requireAdministrators } from "../../client/admin/statements.ts";
 import { levelTooLow } from "../../client/base/results.ts";
-import { reconfigurationsIn } from "../../client/governance/absence.ts";
-import { type Plan, planOf } from "../../client/governance/plan.ts";
-import { effectLines, type Finding, stepLines } from "../../client/governance/review.ts";
-import { changeOf, type MembershipChange, type ProposedChange, stepsOf } from "../../client/governance/steps.ts";
+import { administratorNotes, type Plan, planOf, reconfigurationsIn } from "../../client/governance/review/plan.ts";
+import { effectLines, type Finding, stepLines } from "../../client/governance/review/review.ts";
+import { changeOf } from "../../client/governance/review/standard-steps.ts";
+import { type MembershipChange, type ProposedChange, stepsOf } from "../../client/governance/steps.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -26,14 +26,14 @@ import { planText, viewText } from "../view/text.ts";
 import { type Command, governed } from "./connection.ts";
 import { readAbsence, runSequence, type Signed } from "./sequence.ts";
 import { awaitReady, type Signing, withSigning } from "./signing.ts";
-import { linesText, ownCommand, printResult, warningsText } from "./text.ts";
+import { ownCommand, printResult, screenText, warningsText } from "./text.ts";
 import { contextIfTold, NO_CONTEXT, readUsageWarnings, reviewOfSteps, warnOfVoiding } from "./warnings.ts";
 
 const TWO_ROUNDS =
   "note: the new replica must fetch the state first, and this file only permits that. Once it is signed, run this command again.\n" +
   "note: at level 6 and above, --propose needs only one round of signatures\n";
 
-/** Shows every step, like a proposal. */
+/** Shows the review of a proposal. */
 export async function applyReviewed(command: Command, change: ProposedChange): Promise<void> {
   const { io, options } = command;
   const keys = await administratorsOf(command, options.adminKey);
@@ -44,7 +44,11 @@ export async function applyReviewed(command: Command, change: ProposedChange): P
   const review = reviewOfSteps(steps, context);
   const { warnings } = review;
   const json = { steps: review.steps, effects: review.effects, ...(warnings.length > 0 ? { warnings } : {}) };
-  const text = linesText([...effectLines(review), ...stepLines(review)]);
+  const text = screenText(command, review, {
+    fields: [...effectLines(review), ...stepLines(review)],
+    above: [],
+    validity: false,
+  });
   const asks = change.type !== "name" && (Boolean(io.stdin.isTTY) || steps[0]?.type !== "apply");
   const shown = { text, json: { applied: false, ...json }, review, steps, names: context.names, asks };
   const done = `the change was applied; see: ${ownCommand(command, "proposal log")}`;
@@ -89,7 +93,11 @@ export async function changeMembership(command: Command, wanted: (view: View) =>
         const movesData = current().type === "administrators" && signOnly === undefined;
         warnings = await readAbsence(command, signing, steps);
         if (movesData) warnings.push(...(await readUsageWarnings(command, steps)));
-        const [text, json] = [planText(plan) + warningsText(warnings), planJson(plan, false, warnings)];
+        const [text, json] = [
+          planText({ ...plan, notes: [...administratorNotes(connection.view, plan.next), ...plan.notes] }) +
+            warningsText(warnings),
+          planJson(plan, false, warnings),
+        ];
         return { text, json, warnings, summary: plan.text, asks: true };
       },
       async sign(reviewAgain) {

@@ -9,8 +9,8 @@ import {
   proposalFileText,
   readProposalFile,
   withApproval,
-} from "../../client/governance/proposal-file.ts";
-import { type Review, reviewOf } from "../../client/governance/review.ts";
+} from "../../client/governance/ballots/proposal-file.ts";
+import { type Review, reviewOf } from "../../client/governance/review/review.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
@@ -23,7 +23,7 @@ import { writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import type { Command, Invocation } from "./connection.ts";
 import { runSequence } from "./sequence.ts";
-import { linesText, reviewText } from "./text.ts";
+import { linesText, screenText } from "./text.ts";
 
 /** Reads at most the maximum size of a proposal file. @throws QuorateError CONFIG_MISSING */
 export function signedFileBytes(path: string): Uint8Array {
@@ -67,7 +67,7 @@ export async function signProposalFile(command: Command, path: string, bytes: Ui
     ...(review.raisesLevelTo === null ? [] : [UNCHECKED]),
     ...(review.steps.some(({ type }) => type === "reconfigure") ? [NOT_ASKED] : []),
   ];
-  const text = reviewText(review) + linesText(unknown);
+  const text = screenText(command, review, { above: [...unknown, `proposal ${review.id}`] });
   const deliver = (): Promise<void> => {
     writeOutput(io, path, proposalFileText(file));
     const [signatures, needed] = [file.approvers.length, file.chain.newest.administratorThreshold];

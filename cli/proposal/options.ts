@@ -20,11 +20,14 @@ export interface ProposeOptions {
   readonly wait?: number;
   readonly dryRun?: true;
   readonly yes?: true;
+  readonly steps?: true;
   readonly signOnly?: string;
 }
 
 /** The JSON note in the help of every command that accepts --propose. */
 export const PROPOSED_JSON = "with --propose, the same as kv proposal show";
+
+export const STEPS_OPTION = ["--steps", "show every signed field before the review"] as const;
 
 export function withPropose(command: Command): Command {
   const has = (flag: string): boolean => command.options.some(({ long }) => long === flag);
@@ -35,7 +38,7 @@ export function withPropose(command: Command): Command {
     command.option("--valid-for <duration>", text, parseValidityMs);
   }
   if (!has("--yes")) command.option("--yes", "do not ask for confirmation");
-  return command.hook("preAction", () => {
+  return command.option(...STEPS_OPTION).hook("preAction", () => {
     const { propose: proposes, note, dropOldClients } = command.opts<ProposeOptions>();
     if (!proposes && (note !== undefined || dropOldClients)) {
       throw usageError(`${note === undefined ? "--drop-old-clients" : "--note"} can be used only with --propose`);

@@ -9,8 +9,10 @@ import { askerOf } from "../../client/admin/admin-port.ts";
 import { MemberRequests } from "../../client/admin/member-requests.ts";
 import type { Network } from "../../client/admin/network.ts";
 import { systemClock } from "../../client/base/clock.ts";
-import { STOPS_CLUSTER, STRANDS_CLUSTER, warningsBefore } from "../../client/governance/absence.ts";
-import { type Finding, type Review, requireApprovable } from "../../client/governance/review.ts";
+import { warningsBefore } from "../../client/governance/absence.ts";
+import { STOPS_CLUSTER, STRANDS_CLUSTER } from "../../client/governance/review/finding.ts";
+import { type Finding, type Review, requireApprovable } from "../../client/governance/review/review.ts";
+import { STOPS } from "../../client/governance/review/screen.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
@@ -22,11 +24,9 @@ import { ask } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
 import { writeErr, writeOut, writeReport } from "../terminal/io.ts";
 import { askStatus, levelsOf, requireEverybody } from "../view/levels.ts";
-import { type Command, reading } from "./connection.ts";
-import { presentAccess, summaryLines, summaryOf } from "./summary.ts";
+import type { Command } from "./connection.ts";
 import { warningsText } from "./text.ts";
 
-const STOPS = "THIS CHANGE WOULD STOP THE CLUSTER; read the warning above";
 const STRANDS =
   "this change could stop the cluster permanently; wait until kv status shows that the absent members vote, or replace them; for a new replica, repeat the command that invites it; to proceed anyway, add --force";
 
@@ -88,19 +88,22 @@ export async function runSequence(command: Command, route: Route): Promise<void>
   let accepted: readonly Finding[] = [];
   const review = async (): Promise<void> => {
     const shown = await route.review();
+    const revokes = contact !== null && revokesClient(contact.connection.known.chain.newest, contact.identity, shown);
+    // The review comes last, so that it is directly above the prompt.
+    if (revokes && !shown.protectsClient) writeErr(io, `warning: ${OWN_REVOCATION}\n`);
     writeReport(io, "stderr", shown.text ?? "");
     if (shown.review) requireApprovable(shown.review, options);
+    if (revokes && shown.protectsClient) throw usageError(OWN_REVOCATION);
     if (contact) {
-      checkOwnClient(command, contact, shown);
       await requireReleases(command, contact, shown.raisesLevelTo ?? shown.review?.raisesLevelTo ?? null);
     }
     accepted = shown.review?.warnings ?? shown.warnings ?? [];
-    await requireConsent(command, contact, { ...shown, warnings: accepted });
+    await requireConsent(command, { ...shown, warnings: accepted });
   };
   const check: Check = async (warnings) => {
     writeErr(io, warningsText(warnings.filter(({ text }) => !accepted.some((seen) => seen.text === text))));
     const isGraver = [STOPS_CLUSTER, STRANDS_CLUSTER].some((code) => has(warnings, code) && !has(accepted, code));
-    if (isGraver) await requireConsent(command, contact, { warnings, summary: "apply the signed change", asks: false });
+    if (isGraver) await requireConsent(command, { warnings, summary: "apply the signed change", asks: false });
     accepted = [...accepted, ...warnings];
   };
   await review();
@@ -109,8 +112,7 @@ export async function runSequence(command: Command, route: Route): Promise<void>
   await deliver(check);
 }
 
-async function requireConsent(command: Command, contact: Contact | null, shown: Shown): Promise<void> {
-  const { io, options } = command;
+async function requireConsent({ io, options }: Command, shown: Shown): Promise<void> {
   const { yes, force } = options;
   const { warnings = [], review, summary = "", asks } = shown;
   if (has(warnings, STRANDS_CLUSTER) && !force) throw new QuorateError("REFUSED", STRANDS, { reason: STRANDS_CLUSTER });
@@ -118,16 +120,7 @@ async function requireConsent(command: Command, contact: Contact | null, shown: 
   // With stderr redirected, the prompt would be invisible.
   const insists = stops && io.stdin.isTTY && io.stderr.isTTY && !(yes && force);
   if (!insists && (!asks || yes)) return;
-  const offline = review ? summaryLines(review, null) : [summary];
-  const lines = review && contact ? await summaryOf(review, () => reading(command, options, presentAccess)) : offline;
-  await ask(io, [...lines, ...(stops ? [STOPS] : [])], shown);
-}
-
-/** Later steps could not be sent, and a signer would be left without its connection. */
-function checkOwnClient({ io }: Command, { connection, identity }: Contact, shown: Shown): void {
-  if (!revokesClient(connection.known.chain.newest, identity, shown)) return;
-  if (shown.protectsClient) throw usageError(OWN_REVOCATION);
-  writeErr(io, `warning: ${OWN_REVOCATION}\n`);
+  await ask(io, review ? [] : [summary, ...(stops ? [STOPS] : [])], shown);
 }
 
 export function networkFor({ io, cluster }: Command, { identity }: Contact): Promise<Network> {

@@ -1,8 +1,14 @@
 /** The route of `kv sign` for a statement of `--sign-only`. The signer sees what an approver of a proposal sees. */
 
-import { descriptionLines } from "../../client/governance/describe.ts";
-import { isStandard } from "../../client/governance/finding.ts";
-import { effectLines, type Review, requireApprovable, validityText } from "../../client/governance/review.ts";
+import { descriptionLines } from "../../client/governance/review/describe.ts";
+import { isStandard } from "../../client/governance/review/finding.ts";
+import {
+  effectLines,
+  findingLines,
+  type Review,
+  requireApprovable,
+  validityText,
+} from "../../client/governance/review/review.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { partyRevocationIn } from "../../protocol/governance/party-access.ts";
@@ -13,7 +19,7 @@ import { outdated, signatureProgressText, writeOrderFile } from "../view/order-f
 import type { Command } from "./connection.ts";
 import { readAbsence, runSequence, type Shown } from "./sequence.ts";
 import { awaitReady, type Signing, withSigning } from "./signing.ts";
-import { linesText, printResult, warningsText } from "./text.ts";
+import { printResult, screenText } from "./text.ts";
 import { contextIfTold, reviewOfSteps } from "./warnings.ts";
 
 const UNREAD = { names: new Map(), namesUnread: true, level: null, pending: [], pendingUnread: true, chartered: true };
@@ -64,7 +70,7 @@ async function reviewStatement(signing: Signing, statement: SignedStatement, pat
   const lines = [...steps.flatMap(descriptionLines), validityText(review), ...effectLines(review)];
   const decides = chain.newest.administratorThreshold <= (command.options.adminKey?.length ?? 1);
   return {
-    text: linesText(lines) + warningsText(warnings) + linesText(risks.map((risk) => `needs --force: ${risk.text}`)),
+    text: screenText(command, review, { fields: [...lines, ...findingLines(review)], above: [] }),
     json: { done: false, number, notAfterMs, change: steps[0], effects, warnings, risks },
     review,
     steps: [statement],

@@ -1,21 +1,34 @@
 /** Formats proposals, and the next steps for the user or the other parties. */
 
-import { isOpen } from "../../client/governance/progress.ts";
-import type { ProposalInfo, Voter } from "../../client/governance/proposal-info.ts";
-import { type Finding, type Review, reviewLines } from "../../client/governance/review.ts";
-import { SHORT_ID_DIGITS } from "../../client/governance/rivals.ts";
+import { isOpen } from "../../client/governance/ballots/progress.ts";
+import type { ProposalInfo, Voter } from "../../client/governance/ballots/proposal-info.ts";
+import { isStandard } from "../../client/governance/review/finding.ts";
+import { type Finding, type Review, reviewLines } from "../../client/governance/review/review.ts";
+import { SHORT_ID_DIGITS } from "../../client/governance/review/rivals.ts";
+import { screenLines } from "../../client/governance/review/screen.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { writeOut, writeVerbatim } from "../terminal/io.ts";
 import { printableText, tableText, timeText } from "../terminal/text.ts";
-import type { Invocation } from "./connection.ts";
+import type { Command, Invocation } from "./connection.ts";
 
 export const linesText = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join("");
 
 export const warningsText = (warnings: readonly Finding[]): string =>
   linesText(warnings.map(({ text }) => `warning: ${text}`));
 
-export const reviewText = (review: Review): string => linesText(reviewLines(review));
+/**
+ * What an approver sees before the prompt. The signed `fields` come first, and only with `--steps` or if the steps are not standard.
+ * `above` are lines that belong to the screen.
+ */
+export function screenText(
+  { options }: Command,
+  review: Review,
+  { fields = reviewLines(review), above = [`proposal ${review.id}`], validity = true } = {},
+): string {
+  const all = options.steps || !isStandard(review) ? [...fields, ""] : [];
+  return linesText([...all, ...above, ...screenLines(review, { validity })]);
+}
 
 /** A command's result in both formats. */
 export interface Outcome {

@@ -1,9 +1,9 @@
 /** The routes of a proposal: proposing, approving, and finishing. */
 
-import { closed } from "../../client/governance/finish.ts";
+import { closed } from "../../client/governance/ballots/finish.ts";
+import { isOpen } from "../../client/governance/ballots/progress.ts";
+import type { ProposalInfo } from "../../client/governance/ballots/proposal-info.ts";
 import type { Governance } from "../../client/governance/governance.ts";
-import { isOpen } from "../../client/governance/progress.ts";
-import type { ProposalInfo } from "../../client/governance/proposal-info.ts";
 import type { ProposedChange } from "../../client/governance/steps.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
@@ -16,7 +16,7 @@ import { administratorsOf } from "../view/administrators.ts";
 import { type Command, governed, reading } from "./connection.ts";
 import { reviewedFile, signedFileBytes } from "./file.ts";
 import { type Check, requireReleases, runSequence, type Signed } from "./sequence.ts";
-import { ownCommand, printStanding, reviewText, shortId } from "./text.ts";
+import { ownCommand, printStanding, screenText, shortId } from "./text.ts";
 
 /** Without a terminal, confirmation is needed only for a serious change that takes effect at once. */
 export async function propose(
@@ -34,7 +34,7 @@ export async function propose(
     const decides = connection.view.administratorThreshold <= keys.length;
     const grave = steps.some(({ type }) => ["reconfigure", "upgrade", "encryption"].includes(type));
     const asks = Boolean(io.stdin.isTTY) || (decides && grave);
-    const words = { text: reviewText(review), json: { review }, question: "propose and approve this?" };
+    const words = { text: screenText(command, review), json: { review }, question: "propose and approve this?" };
     await runSequence(command, {
       contact,
       review: () => ({ ...draft, ...words, asks, protectsClient: decides }),
@@ -57,7 +57,15 @@ export async function approveProposal(command: Command, id: string): Promise<voi
     const otherwise = `to approve, run: ${ownCommand(command, `proposal approve ${info.id} --yes${force ? " --force" : ""}`)}`;
     await runSequence(command, {
       contact: { connection, identity },
-      review: () => ({ text: reviewText(review), review, steps, names, asks: true, question: APPROVE, otherwise }),
+      review: () => ({
+        text: screenText(command, review),
+        review,
+        steps,
+        names,
+        asks: true,
+        question: APPROVE,
+        otherwise,
+      }),
       sign: async () =>
         finishIfApproved(command, connection, await connection.approve(info.id, { force, finish: false }), steps),
     });

@@ -2,9 +2,9 @@
 
 import { nextNumber } from "../../client/admin/statements.ts";
 import { knownView } from "../../client/files/known-cluster.ts";
-import { OLDER_RELEASE } from "../../client/governance/equal-answers.ts";
-import { type Finding, type Review, type ReviewContext, reviewOf } from "../../client/governance/review.ts";
-import type { SurveyedContext } from "../../client/governance/survey.ts";
+import type { SurveyedContext } from "../../client/governance/ballots/survey.ts";
+import { OLDER_RELEASE } from "../../client/governance/reads/equal-answers.ts";
+import { type Finding, type Review, type ReviewContext, reviewOf } from "../../client/governance/review/review.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";

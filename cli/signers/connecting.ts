@@ -4,8 +4,9 @@ import { dirname, join } from "node:path";
 import { areAdministrators } from "../../client/admin/statements.ts";
 import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+import { reconfigurationsIn } from "../../client/governance/review/plan.ts";
 import { type AdministratorKey, isIdentity } from "../../client/signers/signer.ts";
-import { hex } from "../../protocol/base/bytes.ts";
+import { hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { clientIdOf, type Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -21,7 +22,7 @@ const CANNOT_CONNECT = "an administrator key in an agent, token or key service c
 const DETOUR = "another party must run kv proposal export, and kv proposal import after kv sign";
 export const NO_CLIENTS_WARNING = `${CANNOT_CONNECT}, and with --clients none its party's client cannot either; it needs --identity with its replica.key, or for each of its approvals ${DETOUR}`;
 export const OWN_REVOCATION =
-  "this change revokes the client key in use, which could then send no further step or change; specify another key with --identity, such as your replica.key";
+  "this change revokes the client key in use, or removes the replica whose key is in use, so later steps could not be sent; with --identity, specify a key that stays valid, such as your replica.key if your replica stays";
 
 export interface Caller {
   readonly globals: Globals;
@@ -68,7 +69,7 @@ export async function withConnection<C extends { close(): Promise<unknown> }, T>
   }
 }
 
-/** Whether the steps revoke the key that connects in place of an administrator. */
+/** Whether the steps revoke the client that connects in place of an administrator, or remove such a replica before the last step. */
 export function revokesClient(
   view: View,
   identity: Identity,
@@ -80,5 +81,11 @@ export function revokesClient(
     const revocation = partyRevocationIn(step);
     return revocation ? revocation.party === party && revocation.except !== id : hex(step.body) === hex(id);
   };
-  return !areAdministrators(view, [identity]) && steps.some((step) => step.type === "revoke" && revokes(step));
+  const own = view.members.find(({ signKey }) => sameBytes(signKey, identity.signKey));
+  const leaves = reconfigurationsIn(steps.slice(0, -1)).some(
+    ({ change }) => "id" in change && change.type !== "setAddress" && change.id === own?.id,
+  );
+  return (
+    !areAdministrators(view, [identity]) && (leaves || steps.some((step) => step.type === "revoke" && revokes(step)))
+  );
 }

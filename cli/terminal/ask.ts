@@ -1,4 +1,4 @@
-/** The prompt before an administrator signs. A summary of the effect is always shown directly above it. */
+/** The prompt before an administrator signs. A summary or a review of the change is directly above it. */
 import { createInterface } from "node:readline/promises";
 import { usageError } from "./exit.ts";
 import { type Io, writeReport } from "./io.ts";
@@ -11,7 +11,7 @@ export async function ask(
   summary: readonly string[],
   { question = "make this change?", otherwise = "add --yes to make the change, or --dry-run to see it" } = {},
 ): Promise<void> {
-  writeReport(io, "stderr", `summary: ${summary.join("\n")}\n`);
+  if (summary.length > 0) writeReport(io, "stderr", `summary: ${summary.join("\n")}\n`);
   if (!io.stdin.isTTY) throw usageError(`cannot ask for confirmation without a terminal; ${otherwise}`);
   const terminal = createInterface({ input: io.stdin, output: io.stderr });
   try {

@@ -1,6 +1,6 @@
 /** Validates the arguments for granting and revoking rights. */
 
-import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
+import { latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { GRANT_PREFIXES_MAX } from "../../protocol/base/limits.ts";
 import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
@@ -42,10 +42,4 @@ export function grantBody({ keys, read = [], write = [], expiresMs = 0 }: GivenG
     throw new QuorateError("INVALID_ARGUMENT", message);
   }
   return encodeGrant(body);
-}
-
-/** @throws QuorateError INVALID_ARGUMENT */
-export function clientIdIn(digits: string): Uint8Array {
-  if (/^[0-9a-f]{64}$/.test(digits)) return fromHex(digits);
-  throw new QuorateError("INVALID_ARGUMENT", "a client id must be 64 hexadecimal digits; see kv client list");
 }

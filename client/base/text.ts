@@ -1,5 +1,5 @@
 /** Formats untrusted text, times and settings for display. */
-import { hex, textOf } from "../../protocol/base/bytes.ts";
+import { bytesOf, hex, textOf } from "../../protocol/base/bytes.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 
 /**
@@ -45,4 +45,15 @@ export function formatBytes(bytes: number): string {
   let unit = 0;
   for (; value >= 1023.95 && unit < UNITS.length - 1; unit++) value /= 1024;
   return `${value.toFixed(1)} ${UNITS[unit]}`;
+}
+
+/** `prefixes` are in Latin-1. Null if none ends with a star. */
+export function starWarning(prefixes: readonly string[]): string | null {
+  const [first, ...others] = new Set(prefixes.filter((prefix) => prefix.endsWith("*")));
+  if (first === undefined) return null;
+  let end = first.length;
+  while (first[end - 1] === "*") end--;
+  const more = others.length > 0 ? ` (and of ${others.length} more)` : "";
+  const todo = `a prefix covers every key that begins with it, so you probably mean ${quotedBytes(bytesOf(first.slice(0, end)))}`;
+  return `the * at the end of the prefix ${quotedBytes(bytesOf(first))}${more} is an ordinary character, not a wildcard; ${todo}`;
 }

@@ -43,6 +43,8 @@ import { newProbe, type Probe } from "./plain-gateway.ts";
 import { type Uploaded, Uploads } from "./uploads.ts";
 import type { LinksVerdict } from "./view-follower.ts";
 
+/** How long an address may be silent while another one has not been tried. */
+const HELLO_MS_MAX = 1_500;
 const BACKOFF_MS_MIN = 100;
 /** The maximum reconnect backoff. Short, because attempts are cheap and calls are waiting. */
 const BACKOFF_MS_MAX = 1_000;
@@ -107,8 +109,8 @@ export interface ConnectionOptions {
   readonly clock: Clock;
   /** Overrides the view's address of a member. */
   readonly reachedAt?: (member: Member) => Member;
-  /** Another address at which the member may be. */
-  readonly guess?: ((member: Member) => Address | null) | undefined;
+  /** Other addresses at which the member may be. */
+  readonly guess?: ((member: Member) => readonly Address[]) | undefined;
   readonly events: ConnectionEvents;
 }
 
@@ -123,6 +125,7 @@ export class Connection {
   #closed = false;
   #greeted = false;
   #guessed = false;
+  #hasUntriedGuess = false;
   #greetedTimeMs: number | null = null;
   #greetedAt = 0;
   #capabilities: Capabilities | null = null;
@@ -318,11 +321,11 @@ export class Connection {
   #connect(): void {
     const { transport, clock, member, reachedAt, guess } = this.#options;
     // Alternate between the address from the signed list, which may be stale, and the view's. A wrong one is harmless, since replicas authenticate.
-    const guessed = guess?.(member);
-    const turn = this.#attempts % (guessed ? 3 : 2);
-    this.#guessed = turn === 2;
-    this.dialled = turn === 0 && reachedAt ? reachedAt(member) : member;
-    if (guessed && this.#guessed) this.dialled = { ...member, host: guessed.host, clientPort: guessed.clientPort };
+    const guesses = (guess?.(member) ?? []).map(({ host, clientPort }) => ({ ...member, host, clientPort }));
+    const turn = this.#attempts % (guesses.length + 2);
+    this.dialled = [reachedAt?.(member) ?? member, ...guesses][turn] ?? member;
+    this.#guessed = guesses.includes(this.dialled);
+    this.#hasUntriedGuess = this.#attempts < guesses.length;
     this.#greeted = false;
     this.#capabilities = null;
     this.#misplaced = false;
@@ -340,9 +343,13 @@ export class Connection {
       },
     });
     this.#channel = channel;
-    this.#timer = clock.after(HANDSHAKE_MS_MAX, () =>
-      this.#fail({ code: "TIMEOUT", message: "it did not complete the handshake", definite: false }),
-    );
+    const giveUp = (): void =>
+      this.#fail({ code: "TIMEOUT", message: "it did not complete the handshake", definite: false });
+    const goOn = (): void => {
+      if (this.#greeted) this.#timer = clock.after(HANDSHAKE_MS_MAX - HELLO_MS_MAX, giveUp);
+      else giveUp();
+    };
+    this.#timer = this.#hasUntriedGuess ? clock.after(HELLO_MS_MAX, goOn) : clock.after(HANDSHAKE_MS_MAX, giveUp);
   }
 
   /** Closes the channel and ignores its later events. */
@@ -366,7 +373,8 @@ export class Connection {
     this.#drop();
     // What another program answers at a guessed address says nothing about the member.
     const wrongGuess = this.#guessed && !this.#greeted;
-    const fault = wrongGuess ? (this.#fault ?? SILENT) : cause;
+    const isOpen = this.#hasUntriedGuess && !this.#greeted;
+    const fault = wrongGuess ? (this.#fault ?? SILENT) : isOpen ? { ...cause, definite: false } : cause;
     if (wrongGuess) this.dialled = this.member;
     this.#fault = fault;
     const { clock, events } = this.#options;

@@ -3,22 +3,14 @@
  * running members, not only a quorum: a leader change waits for that many, and the new view may have another leader.
  * The reports are unproven, so `--force` overrides every result.
  */
+
 import { hex, textOf, utf8 } from "../../protocol/base/bytes.ts";
-import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { FORBIDDEN } from "../../protocol/gateway/sealed-request.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { type KnownAddresses, reachedView } from "../../protocol/membership/address-list.ts";
-import { changedView } from "../../protocol/membership/next-view.ts";
-import {
-  awaitsReady,
-  type Change,
-  decodeReconfiguration,
-  type Reconfiguration,
-  readyOf,
-  sameAddress,
-} from "../../protocol/membership/reconfiguration.ts";
+import { awaitsReady, type Change, sameAddress } from "../../protocol/membership/reconfiguration.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { parseStatus, READY_LAG_MAX, type ReportedStatus } from "../../protocol/status.ts";
 import type { MemberAnswer, MemberRequests } from "../admin/member-requests.ts";
@@ -26,12 +18,10 @@ import { hasLostJournal, hasVotingState, isVoting } from "../admin/serving.ts";
 import { pause } from "../base/cancelling.ts";
 import type { Clock } from "../base/ports.ts";
 import { quoted } from "../base/text.ts";
-import type { Finding } from "./finding.ts";
+import { median } from "./reads/settling.ts";
+import { type Finding, STOPS_CLUSTER, STRANDS_CLUSTER } from "./review/finding.ts";
+import { type PlannedChange, reconfigurationsIn, stagesOf } from "./review/plan.ts";
 
-export const STOPS_CLUSTER = "STOPS_CLUSTER";
-
-/** Comes with `STOPS_CLUSTER` if starting the absent members may not help. */
-export const STRANDS_CLUSTER = "STRANDS_CLUSTER";
 export const STATUS = { path: "/status", timeoutMs: 2_000, bytesMax: 1024 * 1024 };
 /** How long to wait for a member that is not voting, as happens briefly after startup or a view change. */
 const SETTLE_MS = 1_000;
@@ -47,8 +37,6 @@ export interface AbsenceSources {
   readonly askAnyPort?: (member: Member) => Promise<ReportedStatus | null>;
 }
 
-export type PlannedChange = Pick<Reconfiguration, "expected" | "change">;
-
 interface Absence {
   readonly why: string;
   /** Undefined if it is unknown whether it has its journal. */
@@ -61,14 +49,6 @@ type Absent = Map<ReplicaId, Absence>;
 
 export function statusIn(answer: MemberAnswer): ReportedStatus | null {
   return answer.problem === null ? parseStatus(textOf(answer.body) ?? "") : null;
-}
-
-/** Steps that cannot be decoded are left out; the review refuses them. */
-export function reconfigurationsIn(steps: readonly Step[]): Reconfiguration[] {
-  return steps.flatMap(({ type, body }) => {
-    const read = type === "reconfigure" ? decoded(() => decodeReconfiguration(body)) : null;
-    return read === null || isRejection(read) ? [] : [read];
-  });
 }
 
 /** The check of any steps. Steps that are `signed` are about to be sent. */
@@ -175,18 +155,6 @@ async function absentNow(sources: AbsenceSources, view: View): Promise<Absent> {
   return absent;
 }
 
-/** Leaves out changes that are done or impossible. */
-export function stagesOf(crypto: Crypto, first: View, changes: readonly PlannedChange[]) {
-  let view = first;
-  return changes.flatMap(({ expected, change }) => {
-    if (expected !== view.digest) return [];
-    const made = changedView(crypto, view, { change, instance: readyOf(change)?.instance ?? 0 });
-    if ("refused" in made) return [];
-    view = made.view;
-    return [{ change, view }];
-  });
-}
-
 /** The member whose new address must be checked, if any. A joiner is checked once it has sent its READY. */
 function placedBy(change: Change, { now, view }: { now: View; view: View }): Member | undefined {
   if ("member" in change) return awaitsReady(change) ? undefined : change.member;
@@ -262,7 +230,8 @@ async function whyNotJoining(sources: AbsenceSources, member: Member, notes: Fin
 /** A replica that is not a member gets every batch from the log, so under writes it is always fetching. */
 function judgeJoiner(status: ReportedStatus, earlier: ReportedStatus | null): string | null {
   const { votes, recovery, decided, peers = [] } = status;
-  const isNear = peers.some((peer) => peer.connected && (peer.decided ?? 0) - decided <= READY_LAG_MAX);
+  const positions = peers.flatMap((peer) => (peer.connected ? (peer.decided ?? []) : []));
+  const isNear = positions.length > 0 && median(positions) - decided <= READY_LAG_MAX;
   const follows = !recovery || (earlier !== null && decided > earlier.decided && isNear);
   return votes !== false && follows ? null : idleText(status);
 }

@@ -1,7 +1,13 @@
 /** The options of `Governance`'s methods and the fields of its changes, so that any other gets a warning. */
 import { CALL, checkOptions, type Known, warnOnce } from "../base/options.ts";
-import type { ApproveOptions, FinishOptions, ImportOptions, PostOptions, ProposeOptions } from "./proposal-info.ts";
-import type { LogOptions } from "./reads.ts";
+import type {
+  ApproveOptions,
+  FinishOptions,
+  ImportOptions,
+  PostOptions,
+  ProposeOptions,
+} from "./ballots/proposal-info.ts";
+import type { LogOptions } from "./reads/reads.ts";
 import type { ProposedChange } from "./steps.ts";
 
 export const FINISH: Known<FinishOptions> = { ...CALL, waitMs: true, onProgress: true, beforeViewChange: true };

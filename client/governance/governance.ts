@@ -18,23 +18,19 @@ import {
 import { type KnownAddresses, reachedView } from "../../protocol/membership/address-list.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { type AdminSession, type AdminSessionOptions, openAdminSession } from "../admin/admin-session.ts";
-import type { ClientList } from "../admin/administration.ts";
 import { type MemberProblem, MemberRequests } from "../admin/member-requests.ts";
 import { nextNumber, submitStatement } from "../admin/statements.ts";
 import { onAbort } from "../base/cancelling.ts";
+import type { ClientList } from "../base/client-rights.ts";
 import type { CallOptions } from "../base/kv-types.ts";
 import { CALL, checkOptions } from "../base/options.ts";
 import { warnOfStars } from "../base/stars.ts";
 import { timeText } from "../base/text.ts";
 import type { Session, WaitOptions } from "../session/session.ts";
 import type { AdministratorKey } from "../signers/signer.ts";
-import { BallotBox } from "./ballot-box.ts";
-import { readUsageWarnings } from "./effects/usage.ts";
-import type { Finding } from "./finding.ts";
-import { closed, Finisher, type FinishParts } from "./finish.ts";
-import { APPROVE, checkChange, FINISH, IMPORT, LOG, PROPOSE } from "./governance-options.ts";
-import { type ChangeLog, loggedChange } from "./logged-change.ts";
-import { isOpen } from "./progress.ts";
+import { BallotBox } from "./ballots/ballot-box.ts";
+import { closed, Finisher, type FinishParts } from "./ballots/finish.ts";
+import { isOpen } from "./ballots/progress.ts";
 import {
   approvalBy,
   castIn,
@@ -42,7 +38,7 @@ import {
   proposalFileText,
   readProposalFile,
   requireSeat,
-} from "./proposal-file.ts";
+} from "./ballots/proposal-file.ts";
 import type {
   ApproveOptions,
   FinishOptions,
@@ -50,12 +46,16 @@ import type {
   PostOptions,
   ProposalInfo,
   ProposeOptions,
-} from "./proposal-info.ts";
-import { GovernanceReads, type LogOptions } from "./reads.ts";
-import { type Review, requireApprovable, reviewOf } from "./review.ts";
+} from "./ballots/proposal-info.ts";
+import { Survey, type SurveyedContext } from "./ballots/survey.ts";
+import { idPrefix, Tallies, type Tally } from "./ballots/tally.ts";
+import { APPROVE, checkChange, FINISH, IMPORT, LOG, PROPOSE } from "./governance-options.ts";
+import { type ChangeLog, loggedChange } from "./logged-change.ts";
+import { readUsageWarnings } from "./reads/read-present.ts";
+import { GovernanceReads, type LogOptions } from "./reads/reads.ts";
+import type { Finding } from "./review/finding.ts";
+import { type Review, requireApprovable, reviewOf } from "./review/review.ts";
 import { type ProposedChange, stepsOf } from "./steps.ts";
-import { Survey, type SurveyedContext } from "./survey.ts";
-import { idPrefix, Tallies, type Tally } from "./tally.ts";
 
 const NOT_ASKED: MemberProblem = { problem: "was not asked", cause: "timeout" };
 const TOO_MANY_CLIENTS =

@@ -24,9 +24,9 @@ import { Scope } from "../commands/scope.ts";
 import type { Condition, Operation } from "../commands/txn-types.ts";
 import { checkOperation } from "../kv/kv-options.ts";
 import { comparisonOf } from "../kv/transaction.ts";
-import { rangeOf } from "./after-steps.ts";
-import { idOf, isInertPolicyKey, type Present, rangesAtStake } from "./present.ts";
-import { keysIn } from "./settling.ts";
+import { keysIn } from "./review/access-state.ts";
+import { rangeOf } from "./review/after-steps.ts";
+import { idOf, isInertPolicyKey, type Present, rangesAtStake } from "./review/present.ts";
 
 type Value = string | Uint8Array;
 

@@ -1,8 +1,8 @@
 /** The audit log of changes, with the descriptions that approvers see. */
 import { hex } from "../../protocol/base/bytes.ts";
-import { describeStatement } from "./describe.ts";
-import type { Description } from "./description.ts";
-import type { LogEntry } from "./reads.ts";
+import type { LogEntry } from "./reads/reads.ts";
+import { describeStatement } from "./review/describe.ts";
+import type { Description } from "./review/description.ts";
 
 /** A statement that the cluster has executed or refused. */
 export interface LoggedChange {

@@ -1,16 +1,8 @@
-/**
- * Turns a change into a proposal's steps (protocol section 11). Their order is: invitation, membership change,
- * rights, names, and last the administrators, because that step can void the signatures on the others. Each membership change expects the
- * result of the one before it.
- */
+/** Turns the arguments of a change into the steps of a proposal (protocol section 11). */
 
-import { type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
-import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
-import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
-import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
-import { encodeNamedGrant, encodePartyRevocation } from "../../protocol/governance/party-access.ts";
+import { clientIdOf } from "../../protocol/crypto/identity.ts";
 import {
   joiningMember,
   type PartyFile,
@@ -19,41 +11,20 @@ import {
   verifyParty,
 } from "../../protocol/governance/party-file.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
-import { encodeStep } from "../../protocol/governance/statements.ts";
 import { firstIssue } from "../../protocol/membership/cluster.ts";
+import type { Address, Change } from "../../protocol/membership/reconfiguration.ts";
+import type { Member, ReplicaId } from "../../protocol/ordering/view.ts";
 import {
-  type Address,
-  type Change,
-  encodeInvitation,
-  encodeReconfiguration,
-} from "../../protocol/membership/reconfiguration.ts";
-import { encodeGrant, type Grant } from "../../protocol/ordering/grants.ts";
-import { faultsTolerated, type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import {
-  type ClientList,
   encryptionStep,
   type GrantOptions,
   grantStep,
   historyStep,
   limitStep,
   moveStep,
-  nameStep,
-  revocationStep,
 } from "../admin/administration.ts";
-import { areAdministrators } from "../admin/statements.ts";
 import type { HistoryLimits } from "../base/kv-types.ts";
 import { type JointChange, jointStep } from "./joint-steps.ts";
-import { administeringParties, partyOfKey, seatKeysOf } from "./parties.ts";
-import { planOf } from "./plan.ts";
-import type { Present } from "./present.ts";
-
-/** A name for a key. */
-export interface KeyName {
-  /** The signing key of a member or an administrator, or the id of a client: 64 hexadecimal digits. */
-  readonly key: string;
-  /** `party` or `party/label`. An empty string deletes the name. */
-  readonly name: string;
-}
+import { type Joiner, type KeyName, partySteps, type StepContext, standardSteps } from "./review/standard-steps.ts";
 
 /** A party that joins. */
 export interface JoiningParty {
@@ -112,35 +83,17 @@ export type ProposedChange =
 
 export type MembershipChange = Extract<ProposedChange, { readonly type: Change["type"] }>;
 
-export interface StepContext {
-  readonly view: View;
-  readonly level: number;
-  /** Names by signing key or client id, in hex. */
-  readonly names: ReadonlyMap<string, string>;
-  /** Used only when parties change. */
-  readonly clients: ClientList;
-  /** Used only for joint writes. */
-  readonly present?: Present | null | undefined;
-}
-
 /** @throws QuorateError INVALID_ARGUMENT; REFUSED if the cluster would refuse a membership change */
 export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepContext): Step[] {
-  const { view, names } = context;
-  const alone = (single: MembershipChange): Step[] => new ViewSteps(crypto, view).of(changeOf(single, view));
   switch (change.type) {
     case "grant":
-      return [
-        namedGrant(context, grantStep(change).body, change.name),
-        ...named(clientIdOf(crypto, publicKeysFrom(change.keys)), change.name),
-      ];
+      return standardSteps(crypto, { type: "grant", body: grantStep(change).body, name: change.name }, context);
     case "write":
     case "compact":
     case "rule":
     case "quota":
     case "successor":
       return [jointStep(change, context.present, context.level)];
-    case "revoke":
-      return [change.id, ...(change.others ?? [])].map((id) => revocationStep(id));
     case "limitClients":
       return [limitStep(change.maxClients)];
     case "limitHistory":
@@ -149,23 +102,6 @@ export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepCon
       return [encryptionStep(change.required)];
     case "moveLeader":
       return [moveStep(change.replica)];
-    case "upgrade":
-      return upgradeSteps(context.level, change.to ?? LEVEL_NEWEST);
-    case "name":
-      return change.names.map(nameStep);
-    case "add":
-    case "replace":
-      return [...alone(change), ...named(change.member.signKey, change.name)];
-    case "rotateKey": {
-      const before = memberOf(view, change.id);
-      return [...alone(change), ...named(change.signKey, before && names.get(hex(before.signKey)))];
-    }
-    case "remove":
-    case "setF":
-    case "setAddress":
-      return alone(change);
-    case "administrators":
-      return [...(change.names ?? []).map(nameStep), ...alone(change)];
     case "addParty":
       return partySteps(crypto, context, { ...change, leaves: null, joins: joinerOf(crypto, context, change.party) });
     case "replaceParty":
@@ -177,154 +113,8 @@ export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepCon
     case "removeParty":
       return partySteps(crypto, context, { ...change, leaves: change.name, joins: null });
     default:
-      return assertNever(change);
+      return standardSteps(crypto, change, context);
   }
-}
-
-/** The change as signed, without the joining replica's READY. */
-export function changeOf(change: MembershipChange, view: View): Change {
-  if (change.type === "administrators")
-    return administratorsChange(change.keys, change.threshold ?? view.administratorThreshold);
-  return "member" in change || change.type === "rotateKey" ? { ...change, ready: null } : change;
-}
-
-const invalid = (message: string): QuorateError => new QuorateError("INVALID_ARGUMENT", message);
-
-function named(key: Uint8Array | string, name: string | undefined): Step[] {
-  return name === undefined ? [] : [nameStep({ key: hex(key), name })];
-}
-
-/** From level 7 the grant includes the name. A NAME step is still needed, to invalidate earlier NAME statements for this client. */
-function namedGrant({ level }: StepContext, grant: Uint8Array, name: string | undefined): Step {
-  return { type: "grant", body: name && level >= SINCE.partyAccess ? encodeNamedGrant(grant, name) : grant };
-}
-
-function upgradeSteps(from: number, to: number): Step[] {
-  if (!Number.isInteger(to) || to > LEVEL_NEWEST) throw invalid(`this release supports levels up to ${LEVEL_NEWEST}`);
-  if (to <= from) throw invalid(`level ${from} is in force, and the new level must be higher`);
-  return Array.from({ length: to - from }, (_, index) => encodeStep("upgrade", from + 1 + index));
-}
-
-function administratorsChange(keys: readonly Uint8Array[], threshold: number): Change {
-  const sorted = [...new Map(keys.map((key) => [latin1(key), key]))].sort(([a], [b]) => (a < b ? -1 : 1));
-  if (sorted.length < keys.length) throw invalid("the same administrator key would be listed twice");
-  if (keys.length > ADMINISTRATORS_MAX) throw invalid(`there can be at most ${ADMINISTRATORS_MAX} administrators`);
-  return { type: "administrators", keys: sorted.map(([, key]) => key), threshold };
-}
-
-/** Builds membership changes, each of which expects the result of the previous one. */
-class ViewSteps {
-  readonly #crypto: Crypto;
-  view: View;
-
-  constructor(crypto: Crypto, view: View) {
-    this.#crypto = crypto;
-    this.view = view;
-  }
-
-  /** Includes the invitation if a replica joins. */
-  of(change: Change): Step[] {
-    const expected = this.view.digest;
-    this.view = planOf(this.#crypto, this.view, change).next;
-    const body = encodeReconfiguration({ expected, resulting: this.view.digest, change });
-    const invitation: Step[] =
-      "member" in change ? [{ type: "invite", body: encodeInvitation(change.member, expected) }] : [];
-    return [...invitation, { type: "reconfigure", body }];
-  }
-}
-
-/** What the steps say of a party that joins. */
-export interface Joiner {
-  readonly name: string;
-  /** @throws QuorateError INVALID_ARGUMENT if its replica cannot join this view */
-  member(): Member;
-  readonly administrator: Uint8Array;
-  readonly client: Digest;
-  readonly grant: Grant | null;
-}
-
-interface PartyChange {
-  readonly leaves: string | null;
-  readonly joins: Joiner | null;
-  readonly threshold?: number | undefined;
-  readonly successor?: string | undefined;
-}
-
-/** A departing party's keys keep their names, so that the audit log still shows who signed. */
-export function partySteps(crypto: Crypto, context: StepContext, change: PartyChange): Step[] {
-  const { view, names } = context;
-  const { leaves, joins } = change;
-  requireParties(context, leaves, joins);
-  const goes = (key: string): boolean => leaves !== null && partyOfKey(names, key) === leaves;
-  const views = new ViewSteps(crypto, view);
-  const leaving = view.members.filter(({ signKey }) => goes(hex(signKey))).map(({ id }) => id);
-  const members = memberChanges(view, leaving, joins?.member() ?? null).flatMap((each) => views.of(each));
-  const exempt = joins?.name === leaves && joins.grant ? joins.client : null;
-  const keys = [...view.administrators.filter((key) => !goes(hex(key))), ...(joins ? [joins.administrator] : [])];
-  const usual = view.administratorThreshold === view.quorum ? views.view.quorum : view.administratorThreshold;
-  const threshold = change.threshold ?? Math.min(usual, keys.length);
-  const isSame =
-    keys.length === view.administrators.length &&
-    areAdministrators(
-      view,
-      keys.map((signKey) => ({ signKey })),
-    );
-  const stay = isSame && threshold === view.administratorThreshold;
-  return [
-    ...members,
-    ...(leaves === null ? [] : revocationSteps(context, leaves, exempt)),
-    ...successorSteps(context, change),
-    ...(joins ? welcomeSteps(context, joins) : []),
-    ...(stay ? [] : views.of(administratorsChange(keys, threshold))),
-  ];
-}
-
-/** @throws QuorateError INVALID_ARGUMENT */
-function successorSteps({ view, names }: StepContext, { leaves, joins, successor }: PartyChange): Step[] {
-  if (leaves === null || successor === undefined) return [];
-  const others = [...administeringParties(view, names), joins?.name].filter((party) => party && party !== leaves);
-  if (others.length === 0) throw invalid("the successor must be another party, but no other administrator has a name");
-  if (!others.includes(successor))
-    throw invalid(`the successor must be one of the other parties: ${[...new Set(others)].sort().join(", ")}`);
-  return [jointStep({ type: "successor", party: leaves, successor })];
-}
-
-/** Below level 7, only the clients that the party has now can be revoked. */
-function revocationSteps({ level, names, clients }: StepContext, party: string, except: Digest | null): Step[] {
-  if (clients.open) return [];
-  if (level >= SINCE.partyAccess) return [{ type: "revoke", body: encodePartyRevocation({ party, except }) }];
-  return clients.clients
-    .filter(({ id, state }) => partyOfKey(names, id) === party && state !== "revoked")
-    .map(({ id }) => revocationStep(id));
-}
-
-/** @throws QuorateError INVALID_ARGUMENT */
-function requireParties({ view, names }: StepContext, leaves: string | null, joins: Joiner | null): void {
-  const parties = [...new Set(seatKeysOf(view).flatMap((key) => partyOfKey(names, key) ?? []))].sort();
-  if (leaves !== null && !parties.includes(leaves)) {
-    const known =
-      parties.length > 0 ? `the parties are ${parties.join(", ")}` : "give them names first with kv name set";
-    throw invalid(`no replica or administrator belongs to a party with this name; ${known}`);
-  }
-  if (joins && joins.name !== leaves && parties.includes(joins.name)) {
-    throw invalid(`the party ${joins.name} already exists; choose another name, or use kv party replace ${joins.name}`);
-  }
-}
-
-/** Lowers f first if the remaining replicas could not tolerate f faults. */
-function memberChanges({ n, f, mode }: View, leaving: readonly ReplicaId[], member: Member | null): Change[] {
-  const [first, ...others] = leaving;
-  const removed = member ? others : leaving;
-  const most = faultsTolerated({ n: Math.max(1, n - removed.length), mode });
-  const joining = (joiner: Member): Change =>
-    first === undefined
-      ? { type: "add", member: joiner, ready: null }
-      : { type: "replace", id: first, member: joiner, ready: null };
-  return [
-    ...(member ? [joining(member)] : []),
-    ...(most < f ? [{ type: "setF", f: most } as const] : []),
-    ...removed.map((id) => ({ type: "remove", id }) as const),
-  ];
 }
 
 /** @throws QuorateError CONFIG_INVALID */
@@ -339,9 +129,4 @@ function joinerOf(crypto: Crypto, context: StepContext, { file, clients }: Joini
     client: clientIdOf(crypto, party.client),
     grant: context.clients.open || clients === "none" ? null : partyGrant(party, clients),
   };
-}
-
-function welcomeSteps(context: StepContext, { name, member, administrator, client, grant }: Joiner): Step[] {
-  const names = [member().signKey, administrator, client].flatMap((key) => named(key, name));
-  return grant ? [namedGrant(context, encodeGrant(grant), name), ...names] : names;
 }

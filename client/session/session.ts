@@ -7,7 +7,7 @@ import { bytesOf, concat, type Digest, utf8 } from "../../protocol/base/bytes.ts
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
-import { type KnownAddresses, movedFrom, reachedAt } from "../../protocol/membership/address-list.ts";
+import { earlierAddresses, type KnownAddresses, reachedAt } from "../../protocol/membership/address-list.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { Address } from "../../protocol/membership/reconfiguration.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
@@ -104,7 +104,7 @@ export class Session {
       clock,
       crypto,
       reachedAt: (member) => reachedAt(this.#views.known, this.#views.view, member),
-      guess: (member) => this.#guessAddress(member),
+      guess: (member) => this.#guessAddresses(member),
       events: {
         onReady: (position) => {
           this.#requests.connected(position);
@@ -287,10 +287,11 @@ export class Session {
   }
 
   /** No other member can say where the only one is. It may have moved already, or may have failed to. */
-  #guessAddress({ id }: Member): Address | null {
+  #guessAddresses(member: Member): readonly Address[] {
     const { view, known } = this.#views;
-    if (view.n > 1) return null;
-    return this.#expected?.view === view.id ? this.#expected.address : movedFrom(known, view, id);
+    if (view.n > 1) return [];
+    const expected = this.#expected?.view === view.id ? [this.#expected.address] : [];
+    return [...expected, ...earlierAddresses(known, view, member)];
   }
 
   #adopt(view: View): void {

@@ -139,12 +139,19 @@ export function reachedAt({ chain, list }: KnownAddresses, view: View, member: M
   return { ...member, host, clientPort, peerPort, adminPort };
 }
 
-/** The member at its previous address, if the change that began this view moved it. */
-export function movedFrom(known: KnownAddresses, view: View, id: ReplicaId): Member | null {
-  const previous = view.id > 0 ? known.chain.of(view.id - 1) : null;
-  const [before, now] = [previous && memberOf(previous, id), memberOf(view, id)];
-  if (!previous || !before || !now || sameAddress(before, now)) return null;
-  return known.list && known.list.view < view.id ? reachedAt(known, previous, before) : before;
+const EARLIER_ADDRESSES_MAX = 4;
+
+/** The member at the other addresses that it had before this view, newest first. */
+export function earlierAddresses(known: KnownAddresses, view: View, member: Member): Member[] {
+  const found = [reachedAt(known, view, member)];
+  for (let id = view.id - 1; id >= 0 && found.length <= EARLIER_ADDRESSES_MAX; id--) {
+    const earlier = known.chain.of(id) ?? view;
+    const named = memberOf(earlier, member.id);
+    if (!named) break;
+    const at = known.list && known.list.view <= id ? reachedAt(known, earlier, named) : named;
+    if (!found.some((each) => sameAddress(each, at))) found.push(at);
+  }
+  return found.slice(1);
 }
 
 /** The members whose listed address was superseded by a later view. */

@@ -3,13 +3,14 @@
  *
  * Invariants:
  * 1. A port is opened at an address that a proven view, or a signed list, has given to this replica.
- * 2. The view's address is tried first. If it fails, the newest address that the members know follows, and then the one before a move.
+ * 2. The view's address is tried first. If it fails, the newest address that the members know follows, and then those before a move.
  * 3. The only member also serves clients at the address that it has just left, because nobody else can tell them the new one.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { movedFrom } from "../../protocol/membership/address-list.ts";
+import { earlierAddresses } from "../../protocol/membership/address-list.ts";
+import { sameAddress } from "../../protocol/membership/reconfiguration.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
-import type { View } from "../../protocol/ordering/view.ts";
+import { type Member, memberOf, type View } from "../../protocol/ordering/view.ts";
 import type { ListenAddresses, ServerConfig } from "../config.ts";
 import { isAwaited } from "../network/base/address-wait.ts";
 import { askForViews } from "../network/gateway/ask-for-views.ts";
@@ -18,16 +19,14 @@ import { serverCrypto } from "../ports/sodium.ts";
 import { dialledAt, listenAs, listenAt } from "./listen-at.ts";
 
 const STAYS =
-  "listening at the previous address instead; correct the address with kv view set-address, or free it and restart";
-
-/** `second` is an address at which clients are served too. */
-type Open<T> = (listen: ListenAddresses, second: ListenAddresses | null) => Promise<T>;
+  "listening at an earlier address instead; correct the address with kv view set-address, or free it and restart";
 
 export class OwnPorts {
   readonly #config: ServerConfig;
   readonly #logger: DriverLogger;
   readonly #chain: () => ViewChain;
-  #firstView: number | null = null;
+  /** Where clients were served last. */
+  #served: ListenAddresses | null = null;
 
   constructor(config: ServerConfig, logger: DriverLogger, chain: () => ViewChain) {
     this.#config = config;
@@ -35,28 +34,50 @@ export class OwnPorts {
     this.#chain = chain;
   }
 
+  /** `second` is served too. @throws the error of `open` at the view's address */
+  openForClients<T>(
+    view: View,
+    open: (listen: ListenAddresses, second: ListenAddresses | null) => Promise<T>,
+  ): Promise<T> {
+    const [wanted, left] = [listenAt(this.#config, this.#chain(), view), view.n === 1 ? this.#served : null];
+    return this.open(view, async (listen) => {
+      const others = [wanted, left].filter(
+        (at) => at && (at.host !== listen.host || at.clientPort !== listen.clientPort),
+      );
+      const opened = await open(listen, others[0] ?? null);
+      this.#served = listen;
+      return opened;
+    });
+  }
+
   /** @throws the error of `open` at the view's address */
-  async open<T>(view: View, open: Open<T>): Promise<T> {
+  async open<T>(view: View, open: (listen: ListenAddresses) => Promise<T>): Promise<T> {
     const [config, chain] = [this.#config, this.#chain()];
-    const wanted = listenAt(config, chain, view);
-    const moved = movedFrom({ chain, list: config.addresses?.list ?? null }, view, config.replica);
-    const previous = moved && listenAs(config, moved);
-    this.#firstView ??= view.id;
     try {
-      return await open(wanted, view.n === 1 && view.id > this.#firstView ? previous : null);
+      return await open(listenAt(config, chain, view));
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       const newer = await this.#askMembers();
       const atNewer =
-        newer.newest.id > view.id && (await open(listenAt(config, newer, newer.newest), null).catch(() => null));
+        newer.newest.id > view.id && (await open(listenAt(config, newer, newer.newest)).catch(() => null));
       if (atNewer) return atNewer;
-      // One of several members waits for a host that may still come, because the others could not reach it at the previous one.
-      if (view.n > 1 && isAwaited(error)) throw error;
-      const atPrevious = previous && (await open(previous, wanted).catch(() => null));
-      if (!atPrevious) throw error;
-      this.#logger.error({ error: error.message }, STAYS);
-      return atPrevious;
+      for (const member of this.#listFallbacks(view, error)) {
+        const opened = await open(listenAs(config, member)).catch(() => null);
+        if (!opened) continue;
+        this.#logger.error({ error: error.message }, STAYS);
+        return opened;
+      }
+      throw error;
     }
+  }
+
+  /** The others cannot reach one of several members at an earlier address. So it waits for a host, and stays only right after a move. */
+  #listFallbacks(view: View, error: QuorateError): Member[] {
+    const [{ replica, addresses }, chain] = [this.#config, this.#chain()];
+    const [own, before] = [view, chain.of(view.id - 1) ?? view].map((each) => memberOf(each, replica));
+    if (!own || !before) return [];
+    const earlier = earlierAddresses({ chain, list: addresses?.list ?? null }, view, own);
+    return view.n === 1 || !(isAwaited(error) || sameAddress(own, before)) ? earlier : [];
   }
 
   /** The longest chain that any member proves. */
@@ -65,7 +86,9 @@ export class OwnPorts {
     const others = chain.newest.members
       .filter(({ id }) => id !== config.replica)
       .map(dialledAt(config, chain, chain.newest));
-    const chains = await Promise.all(others.map((member) => askForViews(serverCrypto, chain, member)));
+    const chains = await Promise.all(
+      others.map((member) => askForViews(serverCrypto, chain, member).catch(() => chain)),
+    );
     return chains.reduce((longest, each) => (each.newest.id > longest.newest.id ? each : longest), chain);
   }
 }

@@ -76,7 +76,7 @@ export function createHost(config: ServerConfig, parts: ProcessParts, wiring: Wi
         const second = also ? { host: also.host, port: also.clientPort } : undefined;
         return wiring.openGateway({ ...gatewayOptions(config, replica, { ...at, listen }), limits, second });
       };
-      return waiting.until(() => ports.open(view, open));
+      return waiting.until(() => ports.openForClients(view, open));
     },
     service,
     hooks,

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
-import { proposalFileText, withApproval } from "../../client/governance/proposal-file.ts";
+import { proposalFileText, withApproval } from "../../client/governance/ballots/proposal-file.ts";
 import type { ProposalInfo } from "../../client/index.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";

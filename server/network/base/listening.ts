@@ -46,7 +46,7 @@ export function listenError(options: ListenOptions & { cause: unknown }): Quorat
   const code = systemCode(cause);
   const detail = { host: listen.host, port: listen.port, errno: code };
   if (code === "EADDRINUSE") {
-    const message = `port ${listen.port} is in use: stop the process that uses it, or change ${setting} with kv view set-address`;
+    const message = `port ${listen.port} is in use: stop the process that uses it, or change ${setting} with kv view set-address (set-addresses if no quorum answers)`;
     return new QuorateError("PORT_IN_USE", message, detail, cause);
   }
   if (code === "EACCES" && listen.port < 1_024) {

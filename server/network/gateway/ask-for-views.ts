@@ -11,8 +11,8 @@ import type { Member } from "../../../protocol/ordering/view.ts";
 
 const TIMEOUT_MS = 3_000;
 
-/** Resolves with the chain, as far as the member has extended it in time. */
-export function askForViews(crypto: Crypto, known: ViewChain, { host, clientPort }: Member): Promise<ViewChain> {
+/** Resolves with the chain, as far as the member has extended it in time. Rejects if its host is invalid. */
+export async function askForViews(crypto: Crypto, known: ViewChain, { host, clientPort }: Member): Promise<ViewChain> {
   let chain = known;
   const socket = new WebSocket(`ws://${hostPort(host, clientPort)}/`, {
     maxPayload: FRAME_BYTES_MAX,
@@ -29,7 +29,7 @@ export function askForViews(crypto: Crypto, known: ViewChain, { host, clientPort
     chain = longer;
     ask();
   });
-  return new Promise<void>((resolve) => socket.once("close", () => resolve())).then(() => {
+  return await new Promise<void>((resolve) => socket.once("close", () => resolve())).then(() => {
     clearTimeout(timer);
     return chain;
   });

@@ -1,5 +1,6 @@
 // Tier: component
 /** The guards of commands whose administrator key is a signer. */
+
 import { execFileSync } from "node:child_process";
 import { writeFile } from "node:fs/promises";
 import { expect, test } from "vitest";
@@ -7,10 +8,11 @@ import { revokesClient } from "../../../cli/signers/connecting.ts";
 import { readIdentityFile } from "../../../client/files/identity-file.ts";
 import { newIdentity } from "../../../client/index.ts";
 import { type Digest, hex } from "../../../protocol/base/bytes.ts";
-import { clientIdOf } from "../../../protocol/crypto/identity.ts";
+import { clientIdOf, type Identity } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { encodePartyRevocation } from "../../../protocol/governance/party-access.ts";
 import { folderPerTest } from "../../unit/cli/streams.ts";
+import { steps, view, world } from "../../unit/client/governance/named-parties.ts";
 import { Reconfigured } from "../../unit/protocol/view-fixture.ts";
 
 const folder = folderPerTest();
@@ -25,6 +27,12 @@ test("refuses to revoke the party of the client in use, unless that client is ex
       names,
     });
   expect([revokes(null), revokes(id)]).toEqual([true, false]);
+});
+
+test("a change that removes the connecting replica before its last step cannot be sent with that key", () => {
+  const list = steps({ type: "removeParty", name: "dave" });
+  const cuts = (id: number) => revokesClient(view, world.identities.get(id) as Identity, { steps: list });
+  expect([cuts(3), cuts(2)]).toEqual([true, false]);
 });
 
 test("a public key from a pipe gets a message that names the cause", async () => {

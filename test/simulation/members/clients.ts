@@ -6,7 +6,6 @@ import type { Transport } from "../../../client/base/ports.ts";
 import type { ViewStore } from "../../../client/connections/view-follower.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { encrypting } from "../../../client/transports/encryption.ts";
-import { movedFrom } from "../../../protocol/membership/address-list.ts";
 import type { Address } from "../../../protocol/membership/reconfiguration.ts";
 import { memberOf } from "../../../protocol/ordering/view.ts";
 import { joiner } from "../administration.ts";
@@ -77,7 +76,7 @@ export class Clients {
     const views = Array.from({ length: view.id + 1 }, (_, id) => chain.of(view.id - id) ?? view);
     const own = views.map((each) => memberOf(each, self)).find(Boolean) ?? joiner(self);
     const hasMoved = view.n === 1 && view.id > (this.#firstViews.get(host) ?? 0);
-    const previous = hasMoved ? movedFrom({ chain, list: null }, view, self) : null;
+    const previous = hasMoved && memberOf(views[1] ?? view, self);
     return previous ? [own, previous] : [own];
   }
 

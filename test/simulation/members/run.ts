@@ -2,13 +2,9 @@
  * One run of the search for stranded clusters (protocol section 7, "No accepted change strands the cluster"). An operator makes random
  * changes as `kv` does, without `--force`. A client writes all the time. After each change, the members that `kv` named are started, and the cluster must serve.
  */
-import {
-  absenceWarnings,
-  type PlannedChange,
-  reconfigurationsIn,
-  STOPS_CLUSTER,
-  STRANDS_CLUSTER,
-} from "../../../client/governance/absence.ts";
+import { absenceWarnings } from "../../../client/governance/absence.ts";
+import { STOPS_CLUSTER, STRANDS_CLUSTER } from "../../../client/governance/review/finding.ts";
+import { type PlannedChange, reconfigurationsIn } from "../../../client/governance/review/plan.ts";
 import { type ProposedChange, stepsOf } from "../../../client/governance/steps.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { hex } from "../../../protocol/base/bytes.ts";

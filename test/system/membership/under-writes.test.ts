@@ -72,6 +72,7 @@ test.each([0, 1])(
     const taken = await freeBasePort(1);
     for (const port of [taken, taken + 1, taken + 2]) await occupy(port);
     await view(`set-address 0 ${portsFrom(taken)}`);
+    await view(`set-address 0 --client-port ${taken + 1} --peer-port ${taken}`);
     await cluster.kill(0, "SIGTERM");
     await cluster.startOne(0);
     await load.progress(20);
@@ -82,6 +83,15 @@ test.each([0, 1])(
     await conclude();
   },
 );
+
+test("clients of the only member find it although another cluster has its new port", async () => {
+  const { cluster, view, conclude } = await writing({ replicas: 1 });
+  const other = await TestCluster.start({ replicas: 1 });
+  await view(`set-address 0 --client-port ${other.member(0).clientPort}`);
+  expect(await cluster.kv(["put", "k", "v"])).toMatchObject({ code: 0 });
+  await view(`set-address 0 --client-port ${cluster.member(0).clientPort}`);
+  await conclude();
+});
 
 test("a member gets its address back after a wrong host, and recovers from a lost disk although its old ports are taken", async () => {
   const { cluster, view, conclude } = await writing({});

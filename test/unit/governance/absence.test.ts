@@ -1,11 +1,11 @@
 /** Warnings about unavailable members before a view change. */
 import { describe, expect, test } from "vitest";
 import { explainStop, missingQuorum } from "../../../client/admin/serving.ts";
-import { absenceWarnings, reconfigurationsIn } from "../../../client/governance/absence.ts";
-import { planOf } from "../../../client/governance/plan.ts";
-import type { Finding } from "../../../client/governance/review.ts";
+import { absenceWarnings } from "../../../client/governance/absence.ts";
+import { Survey } from "../../../client/governance/ballots/survey.ts";
+import { planOf, reconfigurationsIn } from "../../../client/governance/review/plan.ts";
+import type { Finding } from "../../../client/governance/review/review.ts";
 import type { ProposedChange } from "../../../client/governance/steps.ts";
-import { Survey } from "../../../client/governance/survey.ts";
 import { hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { faultsTolerated, type Member, viewOf } from "../../../protocol/ordering/view.ts";
 import type { ReportedStatus } from "../../../protocol/status.ts";

@@ -1,8 +1,8 @@
 // Tier: slow-unit
 /** A step that was executed or overtaken cannot run again, so neither a review nor a proposal's state may count on it. */
 import { expect, it } from "vitest";
+import { Survey } from "../../../client/governance/ballots/survey.ts";
 import { type ProposedChange, stepsOf } from "../../../client/governance/steps.ts";
-import { Survey } from "../../../client/governance/survey.ts";
 import { hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { clientIdOf, newIdentity, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
@@ -78,7 +78,7 @@ it("a review shows who gets a seat if the proposal's executed NAME was changed s
   const text = await parties.reviewText(rotation);
   await parties.finish(rotation);
   expect(parties.bench.executor.governed.names.get(latin1(signKey))).toBe("dave");
-  expect(text).toMatch(/^party dave gains: administrator.*dave would have 2 administrators' keys/s);
+  expect(text).toMatch(/^dave gains: administrator.*dave would have 2 administrators' keys/s);
 });
 
 it("the review of a removal does not promise a revocation or a successor that was executed and undone", async () => {

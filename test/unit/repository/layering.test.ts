@@ -177,6 +177,21 @@ describe("source code layering", () => {
     expect(specifiers.filter((path) => !/^(?:\.|\.\.\/\.\.\/\.\.\/protocol\/\w+)\/[\w-]+\.ts$/.test(path))).toEqual([]);
   });
 
+  it("the review of proposals imports only itself, protocol/ and two files of client/base/, and neither waits nor reads a clock", () => {
+    const isOwn = (file: string): boolean => file.startsWith("client/governance/review/");
+    const base = ["client/base/text.ts", "client/base/client-rights.ts"];
+    const own = [...files].filter(([file]) => isOwn(file) || base.includes(file));
+    expect(own.length).toBeGreaterThan(20);
+    const reached = own.flatMap(([file, text]) => [
+      ...importedFiles(file, text),
+      ...imports(text).filter((each) => !each.startsWith(".")),
+    ]);
+    expect(reached.filter((file) => !isOwn(file) && !base.includes(file) && !file.startsWith("protocol/"))).toEqual([]);
+    expect(
+      own.filter(([, text]) => /\b(?:async|await|Promise|Date\.now|Math\.random)\b/.test(text)).map(([file]) => file),
+    ).toEqual([]);
+  });
+
   it("only readVariable reads the value of a setting from the environment", () => {
     const direct = /\benv(?:\.(?:QUORATE|KV|ETCDCTL)_\w+\b(?! (?:[!=]== undefined|\?\?=))|\[(?:setting\.)?variable\])/;
     const readers = [...files].filter(([file, text]) => !/^(?:test|examples)\//.test(file) && direct.test(text));

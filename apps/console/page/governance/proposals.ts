@@ -1,9 +1,9 @@
 /** The list of proposals, and the page for one proposal. The console signs nothing; it shows the commands to run. */
 
 import { timeText } from "../../../../client/base/text.ts";
-import { isStandard } from "../../../../client/governance/finding.ts";
-import type { ProposalInfo } from "../../../../client/governance/proposal-info.ts";
-import type { Finding, Review } from "../../../../client/governance/review.ts";
+import type { ProposalInfo } from "../../../../client/governance/ballots/proposal-info.ts";
+import { isStandard, SOLE_CONTROL } from "../../../../client/governance/review/finding.ts";
+import type { Finding, Review } from "../../../../client/governance/review/review.ts";
 import type { Named, ProposalLine } from "../../api.ts";
 import { addressOf } from "../address.ts";
 import { type Child, make, time } from "../dom.ts";
@@ -74,7 +74,7 @@ function item(proposal: ProposalLine): HTMLElement {
   return make(
     "li",
     { "data-id": id },
-    make("h3", {}, make("a", { href: addressOf({ type: "proposal", id }) }, capital(title))),
+    make("h3", {}, make("a", { href: addressOf({ type: "proposal", id }) }, headline(title))),
     standing(proposal),
     noteOf(note),
     reason === null ? null : make("p", {}, sentence(reason)),
@@ -93,20 +93,35 @@ export function proposalPage(proposal: ProposalInfo, administrators: readonly Na
   const { review, reason } = proposal;
   const commands = commandsFor(proposal, command);
   return [
-    heading(capital(review.title), standing(proposal), reason === null ? null : `. ${sentence(reason)}`),
-    review.effects?.length
-      ? section(
-          "Effect",
-          make("ul", { class: "effects" }, ...review.effects.map(({ text }) => make("li", {}, ...effectParts(text)))),
-        )
-      : null,
+    heading(headline(review.title), standing(proposal), reason === null ? null : `. ${sentence(reason)}`),
+    review.mainEffects?.length ? section("Effect", effects(review.mainEffects)) : null,
     review.keysToConfirm?.length ? section("Keys to confirm with their owner", fields(review.keysToConfirm)) : null,
     noteOf(review.note),
     findings(review),
     section("Approvals", ballots(proposal, administrators)),
-    section("What is signed", ...signed(proposal)),
+    section("What is signed", ...(isStandard(review) ? [folded(proposal)] : signed(proposal))),
     commands.length > 0 ? section("Run on an administrator's machine", ...commands) : null,
   ];
+}
+
+/** The title of a change of parties begins with a name. */
+function headline(title: string): string {
+  return /^\S+ (?:joins|leaves|replaces)\b/.test(title) ? title : capital(title);
+}
+
+function effects(all: readonly Finding[]): HTMLElement {
+  return make("ul", { class: "effects" }, ...all.map(({ text }) => make("li", {}, ...effectParts(text))));
+}
+
+function folded(proposal: ProposalInfo): HTMLElement {
+  const { effects: all = [], mainEffects = [], steps } = proposal.review;
+  const isMerged = all.some(({ text }, at) => text !== mainEffects[at]?.text);
+  const summary = make(
+    "summary",
+    {},
+    `Every field of ${counted(steps.length, "step")}${isMerged ? ", and every effect" : ""}`,
+  );
+  return make("details", {}, summary, isMerged ? effects(all) : null, ...signed(proposal));
 }
 
 function effectParts(text: string): Child[] {
@@ -122,7 +137,16 @@ function findings({ refusals, risks, warnings }: Review): HTMLElement {
     { class: "notes" },
     ...notes("It cannot be approved", "bad", refusals),
     ...notes("Approving it needs --force", "bad", risks),
-    ...notes("Warning", "busy", warnings),
+    ...notes(
+      "One party gains control",
+      "bad",
+      warnings.filter(({ code }) => code === SOLE_CONTROL),
+    ),
+    ...notes(
+      "Warning",
+      "busy",
+      warnings.filter(({ code }) => code !== SOLE_CONTROL),
+    ),
   );
 }
 
@@ -153,7 +177,7 @@ function signed({ id, review, steps, state }: ProposalInfo): Child[] {
     { label: "valid until", value: timeText(notAfterMs) },
     {
       label: "drops old clients",
-      value: dropsOldClients ? "yes: programs need an SDK that supports level 6 first" : "no",
+      value: dropsOldClients ? "yes: programs with the SDK of release 0.1.0 must be updated first" : "no",
     },
   ]);
   const items = review.steps.map((step, index) => {

@@ -93,7 +93,9 @@ test("kv client encryption required lists the clients that do not encrypt, and t
 test("kv client encryption supports --sign-only, and is refused below protocol level 3", async () => {
   const order = folder.in("order.json");
   expect((await kv("client", "encryption", "required", "--sign-only", order)).code).toBe(0);
-  expect((await kv("sign", order, "--dry-run")).out).toMatch(/^clients must encrypt their connections\nmade /);
+  expect((await kv("sign", order, "--dry-run", "--steps")).out).toMatch(
+    /^clients must encrypt their connections\nmade /,
+  );
   found(LEVEL_3 - 1);
   const early = await kv("client", "encryption", "required", "--yes");
   expect(early).toMatchObject({ code: 4, err: expect.stringContaining("below level 3") });

@@ -8,7 +8,7 @@ import { keyMeant } from "../../../../cli/proposal/keys.ts";
 import { shortId } from "../../../../cli/proposal/text.ts";
 import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
-import { proposalFileText, withApproval } from "../../../../client/governance/proposal-file.ts";
+import { proposalFileText, withApproval } from "../../../../client/governance/ballots/proposal-file.ts";
 import { type ProposedChange, stepsOf } from "../../../../client/governance/steps.ts";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { type Identity, keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
@@ -145,7 +145,7 @@ describe("kv sign on an exported proposal for an administrative change", () => {
   test("shows the proposal, marks the party names in it as unverified, and signs only after confirmation", async () => {
     const text = await exported(undefined, { note: "\u001b[2J" });
     writeFileSync(file, text);
-    const shown = await kv("sign", file, "--dry-run");
+    const shown = await kv("sign", file, "--dry-run", "--steps");
     expect(shown.out).toMatch(
       /says: "\\u\{1b\}\[2J"\nstep 1: allow at most 9 clients\n[\s\S]*the names in the file are not verified/,
     );
@@ -156,11 +156,11 @@ describe("kv sign on an exported proposal for an administrative change", () => {
     expect((await kv("sign", file, "--yes")).out).toMatch(/has 2 of 2 approvals\n.*kv proposal import /);
   });
 
-  test("prints the summary directly above the confirmation prompt", async () => {
+  test("prints the review, without the signed fields, directly above the confirmation prompt", async () => {
     writeFileSync(file, await exported());
     const argv = ["--cluster", folder.in("cluster.json"), "sign", file];
     const { err } = await run(argv, { network, terminal: true, stdin: "n\n" });
-    expect(err).toMatch(/\nsummary: allow at most 9 clients\n[^\n]*approve this\?/);
+    expect(err).toMatch(/\nproposal \w+\nallow at most 9 clients\nvalid until [^\n]*\n[^\n]*approve this\?/);
   });
 
   test("refuses one dated in the future even with --force, and a risky one without --force", async () => {

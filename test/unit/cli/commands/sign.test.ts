@@ -51,7 +51,7 @@ test("kv sign applies a change that needs two administrators when the second one
   const signed = await as("alice", "view", "set-f", "0", "--yes", "--sign-only", order);
   expect(signed).toMatchObject({ code: 0, out: expect.stringContaining("has 1 of the 2 signatures that it needs") });
   expect((await as("alice", "sign", order, "--yes")).out).toContain("has 1 of the 2 signatures");
-  const shown = await as("bob", "sign", order, "--dry-run");
+  const shown = await as("bob", "sign", order, "--dry-run", "--steps");
   expect(shown).toMatchObject({ code: 0, out: expect.stringMatching(/^set f from 1 to 0: view 0 -> 1\n/) });
   const stranger = await as("mallory", "sign", order, "--yes");
   expect(stranger).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_ADMINISTRATOR]") });
@@ -92,14 +92,14 @@ test("kv client grant and revoke can be signed offline, and kv sign --dry-run sh
   expect(granted.code).toBe(0);
   const again = await as("alice", "sign", order, "--yes", "-o", "json");
   expect(JSON.parse(again.out)).toEqual({ file: order, signatures: 1, needed: 2 });
-  const shown = (await as("carol", "sign", order, "--dry-run")).out;
+  const shown = (await as("carol", "sign", order, "--dry-run", "--steps")).out;
   expect(shown).toContain(`  keys:    ${keys}\n  read:    "a/"\n  write:   nothing\n  expires: never\nmade `);
   expect(shown).toMatch(
     /other signed steps are unchecked.*warning: the names and pending proposals could not be read/s,
   );
   const id = /client: +(\w{64})/.exec(shown)?.[1] as string;
   expect((await as("alice", "client", "revoke", id, "--sign-only", order)).code).toBe(0);
-  expect((await as("carol", "sign", order, "--dry-run")).out).toContain(
+  expect((await as("carol", "sign", order, "--dry-run", "--steps")).out).toContain(
     `revoke client ${id.slice(0, 8)}\n  client: ${id}\n`,
   );
   const stranger = await as("mallory", "client", "revoke", id, "--sign-only", order);
@@ -135,7 +135,7 @@ test("kv retention set can be signed by two administrators, offline or in one co
   const limits = ["--seconds", "86400", "--changes", "5000000", "--bytes", "4294967296"];
   expect((await as("alice", "retention", "set", ...limits, "--sign-only", order)).code).toBe(0);
   const text = "keep at most 86400 seconds of history, 5000000 changes, 4294967296 bytes\n";
-  expect((await as("bob", "sign", order, "--dry-run")).out).toContain(text);
+  expect((await as("bob", "sign", order, "--dry-run", "--steps")).out).toContain(text);
   expect(await as("bob", "sign", order, "--yes")).toMatchObject({ code: 0, out: "done\n" });
   const both = ["--admin-key", folder.in("alice.key")];
   expect(await as("bob", "retention", "set", ...limits, ...both)).toEqual({ code: 0, out: text, err: "" });

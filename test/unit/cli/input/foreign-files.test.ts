@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { afterAll, expect, it } from "vitest";
 import { orderIn } from "../../../../cli/view/order-file.ts";
-import { readProposalFile } from "../../../../client/governance/proposal-file.ts";
+import { readProposalFile } from "../../../../client/governance/ballots/proposal-file.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { jsonExcess, longList } from "../../../../protocol/base/json-limits.ts";
 import { clusterFileFrom } from "../../../../protocol/config/file-text.ts";

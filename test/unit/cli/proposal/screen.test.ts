@@ -1,30 +1,20 @@
 /** What an approver sees on screen when the proposer chose its text to mislead. */
 import { describe, expect, it } from "vitest";
 import { run } from "../../../../cli/program.ts";
-import { type PresentAccess, summaryLines } from "../../../../cli/proposal/summary.ts";
 import { folded } from "../../../../cli/terminal/folding.ts";
 import { writeErr, writeOut, writeReport } from "../../../../cli/terminal/io.ts";
 import { oneLine, tableText } from "../../../../cli/terminal/text.ts";
-import type { ClientRights } from "../../../../client/admin/administration.ts";
 import { quoted } from "../../../../client/base/text.ts";
-import { reviewLines } from "../../../../client/governance/review.ts";
-import { hex, utf8 } from "../../../../protocol/base/bytes.ts";
-import { clientIdOf, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
+import { reviewLines } from "../../../../client/governance/review/review.ts";
+import { newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { reviewed, steps } from "../../client/governance/named-parties.ts";
 import { crypto } from "../../protocol/view-fixture.ts";
 import { kv, type TestIo, testIo } from "../streams.ts";
 
 const identity = newIdentity(crypto);
 const keys = publicKeysBytes(identity);
-const id = hex(clientIdOf(crypto, identity));
-const names = new Map([[id, "dave/app"]]);
 const forged = `d${"x".repeat(200)} step 2: nothing${" ".repeat(80)}read:    nothing`;
 const grant = steps({ type: "grant", keys, read: [""], write: ["alice/", "bob/", forged] });
-const listing = (state: ClientRights["state"]): PresentAccess => ({
-  open: false,
-  names,
-  clients: [{ id, state, keys, read: [], write: [utf8("dave/")], expiresMs: null }],
-});
 
 describe("kv's quoting of untrusted text", () => {
   it.each([
@@ -93,51 +83,5 @@ describe("kv's terminal output of untrusted text", () => {
     const io = terminal(20);
     expect(await run(["completion", "bash"], io)).toBe(0);
     expect(io.out()).toBe((await kv(["completion", "bash"])).out);
-  });
-});
-
-describe("the summary that kv shows to approvers of a proposal", () => {
-  it("shows a client's rights before and after, and counts prefixes that are too long to show", () => {
-    expect(summaryLines(reviewed(grant), listing("granted"))).toEqual([
-      `grant rights to client ${id.slice(0, 8)}`,
-      '  before: read nothing; write "dave/"; expires never',
-      '  after:  read every key; write "bob/", "alice/", 1 prefix NOT SHOWN; expires never',
-    ]);
-  });
-
-  it.each<[string, string, PresentAccess | null]>([
-    ["a client that could not be looked up", "unknown", null],
-    ["an unlisted client", "no rights", { open: false, names, clients: [] }],
-    ["a client whose grant has expired", "no rights", listing("expired")],
-    [
-      "an unlisted client of an open cluster",
-      "all rights, like every client of an open cluster",
-      { open: true, names, clients: [] },
-    ],
-  ])('gives the previous rights of %s as "%s"', (_, words, clients) => {
-    expect(summaryLines(reviewed(grant), clients)[1]).toBe(`  before: ${words}`);
-  });
-
-  it("counts the clients that removing a party revokes, and the unnamed ones that it cannot revoke", () => {
-    const removal = reviewed(steps({ type: "removeParty", name: "dave" }));
-    expect(summaryLines(removal, listing("granted")).slice(2, 4)).toEqual([
-      "  before: 1 client has rights",
-      "  after:  no rights",
-    ]);
-    expect(summaryLines(removal, { ...listing("granted"), names: new Map() })[3]).toContain("unnamed clients (1)");
-  });
-
-  it("explains nothing if a grant follows revocations", () => {
-    const lines = summaryLines(reviewed([...steps({ type: "revoke", id }), ...grant]), null);
-    expect(lines).toEqual(["(non-standard steps)", "  read the warning above"]);
-  });
-
-  it("counts the revocations that do not fit", () => {
-    const lines = summaryLines(reviewed(steps({ type: "revoke", id, others: Array(31).fill(id) })), null);
-    expect(lines.length).toBe(12);
-    expect(lines.slice(-3, -1)).toEqual([
-      "  after:  no rights",
-      "  NOT SHOWN: 29 more of the steps that change rights; review them above",
-    ]);
   });
 });

@@ -1,6 +1,6 @@
 /** How the removal of a party is proposed and reviewed (protocol section 11, "Removing a party"). */
 import { expect, it } from "vitest";
-import type { Review } from "../../../../client/governance/review.ts";
+import type { Review } from "../../../../client/governance/review/review.ts";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import type { Step } from "../../../../protocol/governance/proposal.ts";

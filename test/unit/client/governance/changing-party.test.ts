@@ -1,6 +1,6 @@
 /** Governance reads while a party keeps changing its clients and keys, and its replica does not answer (protocol section 11). */
 import { expect, test } from "vitest";
-import { keysIn } from "../../../../client/governance/settling.ts";
+import { keysIn } from "../../../../client/governance/review/access-state.ts";
 import { EMPTY, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { adding, id, only, quota, rule, Shared } from "../../service/rules/fixture.ts";
 import { put } from "../../service/store/fixture.ts";

@@ -1,20 +1,19 @@
 /** The predictions of usage and of lost history, compared with what the real executor then does. */
 import { describe, expect, test } from "vitest";
 import { formatBytes } from "../../../../client/base/text.ts";
-import type { AccessState } from "../../../../client/governance/access-state.ts";
-import { transitionOf } from "../../../../client/governance/after-steps.ts";
+import { OLDER_RELEASE } from "../../../../client/governance/reads/equal-answers.ts";
+import { readUsage, type UsageSources } from "../../../../client/governance/reads/read-present.ts";
+import { settleUsage } from "../../../../client/governance/reads/settling.ts";
+import type { AccessState } from "../../../../client/governance/review/access-state.ts";
+import { transitionOf } from "../../../../client/governance/review/after-steps.ts";
 import {
   type ClusterUsage,
   historyWarnings,
   quotaWarnings,
-  readUsage,
   type Stage,
-  type UsageSources,
   usageEffects,
-} from "../../../../client/governance/consequences.ts";
-import { predictUsage } from "../../../../client/governance/effects/usage.ts";
-import { OLDER_RELEASE } from "../../../../client/governance/equal-answers.ts";
-import { settleUsage } from "../../../../client/governance/settling.ts";
+} from "../../../../client/governance/review/consequences.ts";
+import { predictUsage } from "../../../../client/governance/review/effects/usage.ts";
 import { bytesOf, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { decode, encode } from "../../../../protocol/base/codec.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";

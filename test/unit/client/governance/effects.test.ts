@@ -2,10 +2,9 @@
 /** A review shows the difference that the signed steps make, and warns of a rule whose keys can still change. */
 
 import { describe, expect, test } from "vitest";
-import { summaryLines } from "../../../../cli/proposal/summary.ts";
-import { type Present, readPresent } from "../../../../client/governance/present.ts";
-import { reviewLines } from "../../../../client/governance/review.ts";
-import type { ProposedChange, StepContext } from "../../../../client/governance/steps.ts";
+import { reviewLines } from "../../../../client/governance/review/review.ts";
+import { screenLines } from "../../../../client/governance/review/screen.ts";
+import type { ProposedChange } from "../../../../client/governance/steps.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
 import { bytesOf, hex, latin1 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
@@ -30,7 +29,6 @@ import {
   offer,
   only,
   outcome,
-  PARTIES,
   quota,
   rule,
   Shared,
@@ -39,36 +37,8 @@ import {
 } from "../../service/rules/fixture.ts";
 import { put, remove, set, txn } from "../../service/store/fixture.ts";
 import { DAY_MS, joiningParty, NOW_MS, proposalOf, reviewed, steps } from "./named-parties.ts";
-import { readsOf, withStatus } from "./party-reads.ts";
-
-function registry(level = LEVEL_NEWEST): Shared {
-  const cluster = Shared.with(rule("names/", "owned shared"), { level });
-  for (const party of PARTIES) cluster.grant(party, { read: [""], write: [`${party}/`] });
-  cluster.run("dave", adding("dave", "dave/app", only("names/")));
-  cluster.tries("dave/app", put("names/elm", ""), put("names/oak", ""));
-  return cluster;
-}
-
-const proposed = (cluster: Shared, ...changes: (ProposedChange | Step)[]) =>
-  proposedAt(NOW_MS * 1_000, cluster, changes);
-
-async function proposedAt(
-  number: number,
-  cluster: Shared,
-  changes: (ProposedChange | Step)[],
-  form: Partial<StepContext> = {},
-) {
-  const sources = readsOf(cluster, withStatus(cluster));
-  const { reads, chain, view } = sources;
-  const context = { view, level: cluster.executor.level, names: await reads.names() };
-  const stepsWith = (present?: Present) =>
-    changes.flatMap((change) => ("body" in change ? [change] : steps(change, { ...context, ...form, present })));
-  const present = await readPresent(sources, { ...context, steps: stepsWith() }, {});
-  const signed = stepsWith(present);
-  const review = reviewed(proposalOf(signed, { number }), { ...context, chain, present });
-  const plain = (findings: readonly { text: string }[]) => findings.map(({ text }) => text.replace(/ \(\w{8}\)/g, ""));
-  return { signed, review, effects: plain(review.effects ?? []), warnings: plain(review.warnings).join("\n") };
-}
+import { readsOf } from "./party-reads.ts";
+import { proposed, proposedAt, registry } from "./registry.ts";
 
 const granting = (label: string, rights: Granted, name?: string): Step => {
   const grant = encodeGrant(grantOf(label, rights));
@@ -105,7 +75,6 @@ test.each<[string, Step[]]>([
   ["a compaction behind another step", [MOTD, encodeStep("apply", { type: "compact", revision: 3 })]],
   ["a quota after an upgrade", [encodeStep("upgrade", 7), writing(quota("*", 1))]],
   ["a step that cannot be read", [{ type: "grant", body: bytesOf("?") }]],
-  ["an unknown reserved key", [writing({ ".quorate/later/x": "" })]],
 ])("the review of %s has no title, no effect and one risk", (_, list) => {
   expect(reviewed(list)).toMatchObject({
     title: "(non-standard steps)",
@@ -121,7 +90,7 @@ describe("a review shows", () => {
     [
       "the keys that a grant's name moves",
       named("dave/app", "bob/shop", only("names/")),
-      "the keys last written by dave/app, 2 in all, and their quota usage move to bob",
+      "all data written by dave/app until this runs (now 2 keys) passes to bob, and to its quota",
     ],
     [
       "a client that leaves its parent",
@@ -132,6 +101,12 @@ describe("a review shows", () => {
       "a successor of a party that has not left",
       writing(successor("alice", "dave")),
       "whenever alice is not a party, its keys and leases belong to dave",
+    ],
+    ["a reserved key", writing({ ".quorate/note": "" }), expect.stringContaining("a later release may give")],
+    [
+      "what an unused key writes later",
+      naming("spare", ""),
+      expect.stringMatching(/passes to no party, outside every quota/),
     ],
     ["a name for a key without rights", naming("spare", "alice"), expect.stringMatching(/will be named alice/)],
     [
@@ -258,7 +233,7 @@ test.each<[string, ProposedChange, string[]]>([
   expect([...review.refusals, ...review.risks, ...review.warnings].map(({ code }) => code)).toEqual(codes);
 });
 
-test("the effects of replacing a party with many clients and prefixes fit in 20 lines, and the summary has them all", async () => {
+test("the effects of replacing a party with many clients and prefixes fit in 20 lines, and the screen merges the prefixes", async () => {
   const cluster = registry();
   cluster.apply(quota("*", 2 ** 30));
   for (let at = 0; at < 30; at++) {
@@ -270,17 +245,20 @@ test("the effects of replacing a party with many clients and prefixes fit in 20 
   expect(added).toBeGreaterThan(10);
   expect(effects).toContain(`each of ${added} other clients of dave loses: all rights`);
   expect(reviewLines(review).findLastIndex((line) => line.startsWith("effect"))).toBeLessThan(20);
-  expect(summaryLines(review, null).slice(1, -1)).toEqual(review.effects?.map(({ text }) => `  ${text}`));
+  expect(screenLines(review).join()).toMatch(
+    /31 groups of keys can get another owner; from dave; to erin; among .*"dave\/"/,
+  );
 });
 
 describe("the effects listed in a proposal's review", () => {
   test("include, for a party's removal, the clients that it added and the keys that it owns", async () => {
     expect((await proposed(registry(), { type: "removeParty", name: "dave" })).effects).toEqual([
-      "party dave loses: administrator",
-      '2 keys under "names/" will no longer belong to dave, and have no owner',
+      "approvals needed for a change: 3 of 3 (before: 3 of 4)",
+      "dave loses: administrator",
       'dave loses: read every key; write "dave/", "names/"; act for dave; add and revoke the clients of dave',
       "1 other client of dave loses: all rights",
-      expect.stringMatching(/^if only some steps run: dave can keep/),
+      '2 keys under "names/" will no longer belong to dave, and have no owner',
+      expect.stringMatching(/^if only some steps run: dave may keep/),
     ]);
   });
 
@@ -306,6 +284,7 @@ describe("the effects listed in a proposal's review", () => {
     const { effects } = await proposed(cluster, { type: "name", names: [{ key: hex(id(LONER)), name: "bob" }] });
     expect(effects).toEqual([
       'bob gains: read "names/"; write "names/"; act for bob; add and revoke the clients of bob (without expiry)',
+      expect.stringMatching(/^all data written by \w+ until this runs passes to bob/),
     ]);
   });
 
@@ -330,7 +309,7 @@ describe("the effects listed in a proposal's review", () => {
     );
     expect(head).toEqual(
       expect.arrayContaining([
-        expect.stringMatching(/^effect: party erin gains: replica 4 .*; administrator /),
+        expect.stringMatching(/^effect: erin gains: administrator /),
         "effect: every present client of dave loses: all rights",
         `key to confirm, replica 4 of erin: ${hex(identities.replica.signKey)}`,
         `key to confirm, administrator of erin: ${hex(identities.admin.signKey)}`,
@@ -430,7 +409,6 @@ describe("a name for an existing client", () => {
   test.each([
     ["", "own"],
     ["", "none"],
-    ["guest", "own"],
     ["erin/trial", "own"],
   ] as const)(
     "a join whose client is named %j and gets %s rights is standard, and lists that key to confirm",
@@ -480,7 +458,7 @@ describe("a name for an existing client", () => {
       const { review, warnings } = await proposedAt(number - 1, cluster, [naming("spare", "dave/spare"), step]);
       cluster.submit(cluster.requestOf({ ...step, number, notAfterMs: cluster.nowMs + 1_000 }));
       expect(cluster.tries(label, put("names/ash", ""))).toEqual([revokes ? "request NOT_PERMITTED" : "written"]);
-      expect(summaryLines(review, null)[1]?.includes("loses: all rights")).toBe(revokes);
+      expect(screenLines(review).join().includes("loses: all rights")).toBe(revokes);
       expect(warnings).toMatch(revokes ? /^[^\n]*because step 2 is dated before a removal[^\n]*$/ : /^$/);
     });
   });
@@ -531,7 +509,7 @@ test.each<[string, Step[]]>([
   ["a successor", [writing(successor("dave", "bob"))]],
 ])("in the review of %s, unread names and proposals are unchecked, not absent", (_, signed) => {
   const review = reviewed(signed, { names: new Map(), namesUnread: true, pending: [], pendingUnread: true });
-  expect(summaryLines(review, null).join()).toMatch(/unchecked which party holds.*other signed steps are unchecked/);
+  expect(screenLines(review).join()).toMatch(/other signed steps are unchecked.*unchecked which party holds/);
   expect(reviewLines(review).join()).not.toMatch(/unnamed|would have no name|there is no party/);
 });
 

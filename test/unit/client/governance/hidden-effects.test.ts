@@ -6,13 +6,13 @@
 
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { isStandard } from "../../../../client/governance/finding.ts";
-import { seatsOf } from "../../../../client/governance/parties.ts";
-import { readPresent } from "../../../../client/governance/present.ts";
-import type { Finding } from "../../../../client/governance/review.ts";
+import { readPresent } from "../../../../client/governance/reads/read-present.ts";
+import { isStandard } from "../../../../client/governance/review/finding.ts";
+import { seatsOf } from "../../../../client/governance/review/parties.ts";
+import type { Finding } from "../../../../client/governance/review/review.ts";
 import type { ProposedChange } from "../../../../client/governance/steps.ts";
 import { bytesOf, fromHex, hex, latin1, prefixEnd } from "../../../../protocol/base/bytes.ts";
-import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import { LEVEL_NEWEST, SINCE } from "../../../../protocol/base/levels.ts";
 import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import type { JointOperation } from "../../../../protocol/governance/joint-write.ts";
 import { encodeNamedGrant, encodePartyRevocation } from "../../../../protocol/governance/party-access.ts";
@@ -49,12 +49,13 @@ import { put } from "../../service/store/fixture.ts";
 import { reviewed, steps as written } from "./named-parties.ts";
 import { readsOf } from "./party-reads.ts";
 
-const CLIENTS = ["bob", "dave", "bob/app", "dave/app", "bob/idle", LONER, "spare"];
+const CLIENTS = ["bob", "dave", "bob/app", "dave/app", "bob/idle", LONER, "spare", "fay", "dave/late"];
 const WRITERS: Record<string, string> = {
   "names/elm": "bob",
   "names/oak": "bob/app",
   "names/ash": "dave/app",
   "names/yew": LONER,
+  "names/fig": "fay",
   "log/1": "bob",
   "fees/1": "bob",
   "bob/contact": "bob",
@@ -142,7 +143,7 @@ function administering(...others: string[]) {
 
 const REPLICA = keyOf("new replica");
 
-function joining(given: string) {
+function joining(given: string, { admin = "erin", client: label = "spare" } = {}) {
   const about = {
     name: given,
     level: LEVEL_NEWEST,
@@ -152,8 +153,8 @@ function joining(given: string) {
   return {
     file: signPartyFile(crypto, about, {
       replica: REPLICA,
-      admin: keyOf("administrator of erin"),
-      client: keyOf("spare"),
+      admin: keyOf(`administrator of ${admin}`),
+      client: keyOf(label),
     }),
   };
 }
@@ -206,6 +207,28 @@ const SHAPES: readonly { what: string; change: ProposedChange; form?: number; le
   { what: "a removal of release 0.2.0", change: { type: "removeParty", name: "dave" }, form: 6 },
   { what: "a replacement", change: { type: "replaceParty", name: "dave", party: joining("erin"), successor: "erin" } },
   { what: "a party's new keys", change: { type: "replaceParty", name: "dave", party: joining("dave") } },
+  {
+    what: "a party's new replica, with its other keys",
+    change: { type: "replaceParty", name: "dave", party: joining("dave", { admin: "dave", client: "dave" }) },
+  },
+  { what: "a party's return", change: { type: "addParty", party: joining("fay", { admin: "fay", client: "fay" }) } },
+  {
+    what: "a removed party's administrator key under another name",
+    change: { ...administering("bob", "carol", "dave", "fay"), names: [renaming(administratorOf("fay"), "erin")] },
+  },
+  {
+    what: "an administrator's new key that relabels the old one, and names a client",
+    change: {
+      ...administering("bob", "carol", "erin"),
+      names: [
+        renaming(administratorOf("erin"), "dave"),
+        renaming(administratorOf("dave"), ""),
+        renaming(id(LONER), "dave"),
+      ],
+    },
+  },
+  { what: "a name for a key that writes later", change: { type: "name", names: [renaming(id("dave/late"), "bob/x")] } },
+  { what: "no name for a key that writes later", change: { type: "name", names: [renaming(id("dave/late"), "")] } },
 ];
 
 // ---- what clients can do
@@ -217,11 +240,19 @@ function populated(level: number): Shared {
   // An added client that has lost its name keeps its grant.
   cluster.run("bob", adding("bob", "bob/idle", only("bob/")));
   cluster.name(id("bob/idle"), "");
+  // Fay has left, and its keys keep their names. Its client was not revoked, as below level 7.
+  for (const each of [latin1(administratorOf("fay")), id("fay")]) cluster.name(each, "fay");
+  cluster.grant("fay", only("names/"));
   for (const [text, writer] of Object.entries(WRITERS)) cluster.run(writer, put(text, ""));
   // Before there is a rule, anyone can write an offer for any key.
   cluster.run(LONER, put(offer("names/elm"), "dave"));
   cluster.apply({ ...rule("names/", "owned shared"), ...rule("log/", "append shared"), ...rule("fees/", "joint") });
-  cluster.apply({ ...successor("erin", "dave"), ...successor("dave", "bob"), [offer("fees/1")]: "dave" });
+  cluster.apply({
+    ...successor("erin", "dave"),
+    ...successor("dave", "bob"),
+    ...successor("fay", "bob"),
+    [offer("fees/1")]: "dave",
+  });
   cluster.grant("bob", only("bob/"));
   cluster.grant("dave", only("fees/", "log/", "names/"));
   return cluster;
@@ -251,12 +282,12 @@ function observe(cluster: Shared) {
       ? writableKeys(cluster, label)
       : [],
   );
-  const { history, view, governed } = cluster.executor;
+  const { history, view, governed, level } = cluster.executor;
   const parties = governed.parties as Parties;
   const clients = CLIENTS.map((label, at) => {
     const rights = parties.rightsOf(id(label), cluster.nowMs);
     const isMain = parties.partyLedBy({ client: id(label), timestampMs: cluster.nowMs }) !== null;
-    const payer = history?.keysOf?.(id(label)) ? parties.partyOf(id(label)) : null;
+    const payer = history?.keysOf?.(id(label)) ? (parties.partyOf(id(label)) ?? "no party") : null;
     return { label, rights, party: rights && parties.partyOf(id(label)), isMain, keys: keys[at] ?? [], payer };
   });
   const kinds = new Map(governed.rules?.rules.map(({ prefix, kind }) => [latin1(prefix), kind]));
@@ -265,7 +296,8 @@ function observe(cluster: Shared) {
     holder: governed.names.get(latin1(fromHex(digits)))?.split("/")[0],
   }));
   const threshold = view.administratorThreshold;
-  return { clients, kinds, seats, threshold, present: KEYS.filter((text) => history?.authorOf?.(text)) };
+  const names = CLIENTS.map((label) => governed.names.get(id(label)));
+  return { level, clients, names, kinds, seats, threshold, present: KEYS.filter((text) => history?.authorOf?.(text)) };
 }
 
 type Observed = ReturnType<typeof observe>;
@@ -286,7 +318,10 @@ function hiddenGains(before: Observed, now: Observed, effects: readonly Finding[
   const covering = (text: string) => `(every key|${[...text, ""].map((_, at) => `"${text.slice(0, at)}"`).join("|")})`;
   const seats = now.seats
     .filter(({ seat, holder }) => !before.seats.some((was) => was.seat === seat && (!holder || was.holder === holder)))
-    .filter(({ seat, holder = "" }) => !says("SEATS", `${holder} gains:`, seat))
+    .filter(
+      ({ seat, holder = "" }) =>
+        !says("SEATS", `${holder} gains:`, seat) && !says("SEATS", `${holder} is a party again`),
+    )
     .map(({ seat, holder }) => `${holder} has ${seat}`);
   if (now.threshold !== before.threshold && !says("SEATS", `change: ${now.threshold}`)) seats.push("the threshold");
   const isDaveGone = !now.seats.some(({ seat, holder }) => holder === "dave" && seat.startsWith("administrator"));
@@ -296,6 +331,10 @@ function hiddenGains(before: Observed, now: Observed, effects: readonly Finding[
     const gains = (...parts: (string | RegExp)[]) =>
       says("RIGHTS_GAINED", digits, ...parts) || says("PARTIAL_GAINS", digits, ...parts);
     if (says("HALFWAY", "with all that this name gives") && says("NAME", digits)) return [];
+    if (label === "fay" && says("SEATS", "fay is a party again, and takes back its data")) return [];
+    // The usage of a party's own clients follows that party's administrator key.
+    const isMoveShown = (to: string) =>
+      says("USAGE_MOVED", digits, `to ${to}`) || (now.names[at] === before.names[at] && says("SEATS", "administrator"));
     const had = (right: "read" | "write", text: string) =>
       was.rights?.[right].some((prefix) => text.startsWith(prefix));
     const gainsRight = (right: string, text: string) => new RegExp(`${right} [^;]*${covering(text)}`);
@@ -315,8 +354,9 @@ function hiddenGains(before: Observed, now: Observed, effects: readonly Finding[
         says("OWNER", under, new RegExp(`to ${acting}$`)) ||
         says("OFFER", `${acting} may take "${text}"`) ||
         says("OFFER", under, "begin to count");
-      const wasOwn = earlier === "owned" && WRITERS[text]?.split("/")[0] === acting;
-      const isInherited = isDaveGone && acting === "bob" && WRITERS[text] === "dave/app";
+      const owner = WRITERS[text] === "fay" && before.level >= SINCE.successors ? "bob" : WRITERS[text]?.split("/")[0];
+      const wasOwn = earlier === "owned" && owner === acting;
+      const isInherited = acting === "bob" && (WRITERS[text] === "fay" || (isDaveGone && WRITERS[text] === "dave/app"));
       return isHanded || wasOwn || (isInherited && (says("HALFWAY", "successor") || says("SUCCESSOR", "will name")));
     };
     return [
@@ -332,7 +372,7 @@ function hiddenGains(before: Observed, now: Observed, effects: readonly Finding[
         ? [`lead ${acting}`]
         : []),
       ...keys.filter((text) => !was.keys.includes(text) && !isKeyShown(text)).map((text) => `overwrite ${text}`),
-      ...(payer && payer !== was.payer && !says("USAGE_MOVED", digits, `to ${payer}`) ? [`charge ${payer}`] : []),
+      ...(payer && payer !== was.payer && !isMoveShown(payer) ? [`charge ${payer}`] : []),
     ].map((gain) => `${label} can ${gain}`);
   });
   return [...seats, ...ofClients];
@@ -386,8 +426,13 @@ function fingerprintOf({ executor: { governed, view, level }, nowMs }: Shared): 
 it.each(SHAPES)(
   "no subset or order of the steps for $what gives more than its review shows",
   async (shape) => {
-    const { cluster, before, steps, review } = await prepared(shape);
+    const { cluster, steps, review } = await prepared(shape);
     const { effects = [], warnings, risks, refusals } = await review(steps);
+    if (shape.what.endsWith("writes later")) {
+      cluster.run("dave", adding("dave", "dave/late", only("names/")));
+      expect(cluster.tries("dave/late", put("names/late", ""))).toEqual(["written"]);
+    }
+    const before = observe(cluster);
     expect([isStandard({ risks }), refusals]).toEqual([true, []]);
     const sent = [...steps.entries()].filter(([, { type }]) => type !== "invite");
     const seen = new Set<string>();

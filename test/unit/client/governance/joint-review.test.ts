@@ -1,9 +1,9 @@
 /** What approvers see of joint writes, rules, quotas, names and changes of parties. */
 import { expect, it } from "vitest";
 import { parseSize } from "../../../../cli/input/numbers.ts";
-import type { ClientRights } from "../../../../client/admin/administration.ts";
-import type { Present } from "../../../../client/governance/present.ts";
-import { reviewLines } from "../../../../client/governance/review.ts";
+import type { ClientRights } from "../../../../client/base/client-rights.ts";
+import type { Present } from "../../../../client/governance/review/present.ts";
+import { reviewLines } from "../../../../client/governance/review/review.ts";
 import type { ProposedChange } from "../../../../client/governance/steps.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
 import { bytesOf, fromHex, hex } from "../../../../protocol/base/bytes.ts";
@@ -142,7 +142,7 @@ it("the review of an administrator key rotation warns if the new key is not yet 
     reviewed(rotation, { names: now })
       .warnings.map(({ text }) => text)
       .join();
-  expect(warnings(names)).toContain("alice loses its keys and added clients");
+  expect(warnings(names)).toContain("alice loses its data and added clients");
   expect(warnings(new Map([...names, [name.key, "alice"]]))).not.toContain("alice loses");
 });
 

@@ -1,6 +1,7 @@
 /** Four named parties with a threshold of three, and helpers that build and review proposals, also dishonest ones. */
-import { type Review, type ReviewContext, reviewOf } from "../../../../client/governance/review.ts";
-import { type ProposedChange, type StepContext, stepsOf } from "../../../../client/governance/steps.ts";
+import { type Review, type ReviewContext, reviewOf } from "../../../../client/governance/review/review.ts";
+import type { StepContext } from "../../../../client/governance/review/standard-steps.ts";
+import { type ProposedChange, stepsOf } from "../../../../client/governance/steps.ts";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";

@@ -1,10 +1,10 @@
 /** The client's governance reads against the real handlers of four executors that parties share. */
 import type { MemberAnswer, MemberRequest } from "../../../../client/admin/member-requests.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
-import { GovernanceReads } from "../../../../client/governance/reads.ts";
+import { GovernanceReads } from "../../../../client/governance/reads/reads.ts";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
-import { type Member, viewOf } from "../../../../protocol/ordering/view.ts";
+import { type Member, type View, viewOf } from "../../../../protocol/ordering/view.ts";
 import { readHandlers } from "../../../../server/governance/reads.ts";
 import { crypto, Reconfigured } from "../../protocol/view-fixture.ts";
 import { keyOf, type Shared } from "../../service/rules/fixture.ts";
@@ -16,10 +16,10 @@ export type Answering = (
 ) => MemberAnswer | Promise<MemberAnswer>;
 
 /** One executor answers for every member, so a test changes it between two answers to make them differ. */
-export function readsOf(cluster: Shared, answering: Answering = (_, __, answer) => answer()) {
+export function readsOf(cluster: Shared, answering: Answering = (_, __, answer) => answer(), shown?: View) {
   const { administrators, cluster: id } = cluster.executor.view;
   const genesis = { ...new Reconfigured().genesis, cluster: id, administrators, administratorThreshold: 3 };
-  const view = cluster.executor.view.n > 1 ? cluster.executor.view : viewOf(crypto, genesis);
+  const view = shown ?? (cluster.executor.view.n > 1 ? cluster.executor.view : viewOf(crypto, genesis));
   const chain = ViewChain.of(view);
   const handlers = new Map(readHandlers({ crypto, readable: () => cluster.executor, nowMs: () => cluster.nowMs }));
   const ask = async (member: Member, { path, body = EMPTY }: MemberRequest) =>

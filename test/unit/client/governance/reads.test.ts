@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import type { MemberAnswer, MemberRequest } from "../../../../client/admin/member-requests.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
-import { GovernanceReads, type LogPage } from "../../../../client/governance/reads.ts";
+import { GovernanceReads, type LogPage } from "../../../../client/governance/reads/reads.ts";
 import { bytesOf, EMPTY, hex, latin1 } from "../../../../protocol/base/bytes.ts";
 import { type Identity, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { NAMES_PAGE_MAX } from "../../../../protocol/governance/reads.ts";

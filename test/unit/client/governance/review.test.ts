@@ -1,7 +1,7 @@
 /** What an approver sees and refuses if the proposer is dishonest (protocol section 11, "What an approver sees"). */
 import { describe, expect, it } from "vitest";
-import { describeStatement, descriptionLines } from "../../../../client/governance/describe.ts";
-import { type Finding, requireApprovable, reviewLines } from "../../../../client/governance/review.ts";
+import { describeStatement, descriptionLines } from "../../../../client/governance/review/describe.ts";
+import { type Finding, requireApprovable, reviewLines } from "../../../../client/governance/review/review.ts";
 import { hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
@@ -310,6 +310,6 @@ describe("the review of a proposal while others are pending", () => {
     const lower = (threshold: number) => steps({ type: "administrators", keys: administrators, threshold });
     expect(told(lower(2), { pending: pendingOf(grant, -5, 1) })).toEqual([]);
     expect(told(lower(2), { pending: pendingOf(grant, -5, 2) })).toEqual(["COMPLETES"]);
-    expect(told(lower(1))).toEqual(["THRESHOLD"]);
+    expect(told(lower(1))).toEqual(["SOLE_CONTROL", "THRESHOLD"]);
   });
 });

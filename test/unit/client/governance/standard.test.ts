@@ -1,11 +1,11 @@
 /** Which steps a review recognizes as those that `kv` writes (protocol section 11, "Standard proposals"). */
 import { expect, it } from "vitest";
-import { clientRightsOf } from "../../../../client/admin/administration.ts";
-import { isStandard } from "../../../../client/governance/finding.ts";
-import { requireApprovable } from "../../../../client/governance/review.ts";
+import { clientRightsOf } from "../../../../client/base/client-rights.ts";
+import { isStandard } from "../../../../client/governance/review/finding.ts";
+import { requireApprovable } from "../../../../client/governance/review/review.ts";
 import type { ProposedChange } from "../../../../client/governance/steps.ts";
 import { fromHex, hex, latin1 } from "../../../../protocol/base/bytes.ts";
-import { newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
+import { clientIdOf, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { JOINT_WRITER_ID } from "../../../../protocol/governance/names.ts";
 import { encodePartyRevocation } from "../../../../protocol/governance/party-access.ts";
 import type { Step } from "../../../../protocol/governance/proposal.ts";
@@ -83,14 +83,6 @@ it.each<[string, Step[]]>([
     "exempts a departing party's client",
     steps(replace).with(2, { type: "revoke", body: encodePartyRevocation({ party: "dave", except: latin1(app) }) }),
   ],
-  [
-    "names another party's administrator as a joining client",
-    steps({ type: "addParty", party: { ...party, clients: "none" } }).with(
-      4,
-      encodeStep("name", { key: alice, name: "erin" }),
-    ),
-  ],
-  ["names a client along with the administrators", steps({ ...rotation, names: [{ key: hex(app), name: "alice" }] })],
 ])("a proposal that %s needs --force", (_, list) => {
   expect(() => requireApprovable(reviewed(list))).toThrow(/^kv does not write these steps.*--force$/);
   requireApprovable(reviewed(list), { force: true });
@@ -98,9 +90,8 @@ it.each<[string, Step[]]>([
 
 it("the review of an administrator's new key shows the replaced seat", () => {
   const { effects = [], risks } = reviewed(steps(rotation));
-  expect([...risks, ...effects.slice(0, 2).map(({ text }) => text)]).toEqual([
-    `party alice gains: administrator (${hex(stranger.signKey).slice(0, 8)})`,
-    `party alice loses: administrator (${hex(alice).slice(0, 8)})`,
+  expect([...risks, effects[0]?.text]).toEqual([
+    `alice gains: administrator (${hex(stranger.signKey).slice(0, 8)}); alice loses: administrator (${hex(alice).slice(0, 8)})`,
   ]);
 });
 
@@ -110,3 +101,17 @@ it("a name for the joint writer is neither written nor approved, but can be dele
     reviewed([encodeStep("name", { key: fromHex(JOINT_WRITER_ID), name })], { level: 7 }).refusals;
   expect([refusalsOf("dave"), refusalsOf("")]).toMatchObject([[{ code: "STEP_INVALID" }], []]);
 });
+
+it.each(["replica", "admin", "client"] as const)(
+  "a join whose %s key has a removed party's name is not standard, unless that party returns",
+  (role) => {
+    const { file, identities } = joiningParty("erin");
+    const key = role === "client" ? clientIdOf(crypto, identities.client) : identities[role].signKey;
+    const risksWith = (name: string) =>
+      reviewed(steps({ type: "addParty", party: { file } }), { names: new Map([...names, [hex(key), name]]) }).risks;
+    expect(risksWith("fay")).toEqual([
+      { code: "NON_STANDARD", text: expect.stringMatching(/^erin would join with a key that belongs to fay;/) },
+    ]);
+    expect(risksWith("erin")).toEqual([]);
+  },
+);

@@ -1,6 +1,6 @@
 /** The steps that a change becomes (protocol section 11, "What an approver sees"). */
 import { describe, expect, it } from "vitest";
-import type { ClientRights } from "../../../../client/admin/administration.ts";
+import type { ClientRights } from "../../../../client/base/client-rights.ts";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { decodeUpgrade } from "../../../../protocol/ordering/administration.ts";

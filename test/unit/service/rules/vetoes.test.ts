@@ -1,7 +1,7 @@
 /** One party cannot void a rule that the administrators approved, nor undo it with a lease (docs/internals/rules.md, "Rules"). */
 import { describe, expect, test } from "vitest";
 import { jointStep } from "../../../../client/governance/joint-steps.ts";
-import type { Present } from "../../../../client/governance/present.ts";
+import type { Present } from "../../../../client/governance/review/present.ts";
 import { bytesOf } from "../../../../protocol/base/bytes.ts";
 import { presentPage } from "../../../../server/governance/present.ts";
 import { getAt, put, remove, set } from "../store/fixture.ts";

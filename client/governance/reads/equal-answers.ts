@@ -1,0 +1,219 @@
+/**
+ * Sends one query to all members until a quorum returns matching answers (protocol section 11).
+ *
+ * Guarantees:
+ * 1. Q members of the client's newest view gave the page after the call began, and each was in that view. So it is
+ *    true, and includes every statement whose result a client had seen by then.
+ * 2. With `settle`, which is for data that one party can change at any rate, the page may instead be made from Q different ones.
+ * 3. Only a member's latest answer counts. Members are asked again only after Q of them answered without agreeing.
+ */
+import { latin1 } from "../../../protocol/base/bytes.ts";
+import { decode } from "../../../protocol/base/codec.ts";
+import { decoded, isRejection, QuorateError } from "../../../protocol/base/errors.ts";
+import { ANSWER_BYTES_MAX, encoded, type Read } from "../../../protocol/governance/reads.ts";
+import { reachedAt } from "../../../protocol/membership/address-list.ts";
+import type { Member, ReplicaId, View } from "../../../protocol/ordering/view.ts";
+import type { MemberAnswer, MemberRequests } from "../../admin/member-requests.ts";
+import { aborted, onAbort } from "../../base/cancelling.ts";
+import type { Clock, Scheduled } from "../../base/ports.ts";
+import { followToNewest } from "../../session/newest-view.ts";
+import type { Session, WaitOptions } from "../../session/session.ts";
+
+const PAUSE_MS_MIN = 20;
+const PAUSE_MS_MAX = 500;
+/** How long Q different pages are given to become equal, before they are settled. */
+const SETTLE_MS = 300;
+/** The `detail.reason` of a REFUSED error when too many members do not support these reads. */
+export const OLDER_RELEASE = "OLDER_RELEASE";
+
+export interface Asking {
+  readonly members: Pick<MemberRequests, "ask">;
+  /** With `submit`, the session can also follow newer views. */
+  readonly session: Pick<Session, "known"> | Pick<Session, "known" | "submit">;
+  readonly clock: Clock;
+}
+
+export interface PollOptions<P> extends WaitOptions {
+  readonly bytesMax?: number;
+  /** Combines different pages, if it can. What `confirming` of them say is true. */
+  readonly settle?: (pages: readonly P[], confirming: number) => P | undefined;
+  /** Called for each member that does not support the read. */
+  readonly onUnsupported?: (() => void) | undefined;
+}
+
+type Vote<P> =
+  | { readonly type: "page"; readonly bytes: string; readonly page: P }
+  | { readonly type: "forbidden" | "unsupported" | "newer" | "none"; readonly problem: string };
+
+/** @throws QuorateError NOT_PERMITTED, REFUSED (`OLDER_RELEASE`), QUORUM_UNAVAILABLE, ABORTED */
+export function equalAnswer<Q, P>(asking: Asking, read: Read<Q, P>, question: Q, wait: PollOptions<P>): Promise<P> {
+  return new Promise((resolve, reject) => new Poll<Q, P>(asking, read, question, wait, { resolve, reject }).start());
+}
+
+class Poll<Q, P> {
+  readonly #asking: Asking;
+  readonly #read: Read<Q, P>;
+  readonly #body: Uint8Array;
+  readonly #wait: PollOptions<P>;
+  readonly #caller: { resolve(page: P): void; reject(error: unknown): void };
+  readonly #votes = new Map<ReplicaId, Vote<P>>();
+  readonly #asked = new Set<ReplicaId>();
+  readonly #undo: (() => void)[] = [];
+  #view: View;
+  #tick: Scheduled | null = null;
+  /** Since when Q members have given pages. */
+  #answeredMs: number | null = null;
+  #following = false;
+  #ended = false;
+
+  constructor(
+    asking: Asking,
+    read: Read<Q, P>,
+    question: Q,
+    wait: PollOptions<P>,
+    caller: { resolve(page: P): void; reject(error: unknown): void },
+  ) {
+    this.#asking = asking;
+    this.#read = read;
+    this.#body = encoded(read.question, question);
+    this.#wait = wait;
+    this.#caller = caller;
+    this.#view = asking.session.known.chain.newest;
+  }
+
+  start(): void {
+    const { timeoutMs, signal } = this.#wait;
+    const timer = this.#asking.clock.after(timeoutMs, () => this.#fail(this.#timedOut()));
+    this.#undo.push(() => timer.cancel());
+    this.#undo.push(onAbort(signal, () => this.#fail(aborted(signal))));
+    if (this.#ended) return;
+    this.#askAll();
+    this.#lookAfter(PAUSE_MS_MIN);
+  }
+
+  #lookAfter(pauseMs: number): void {
+    this.#tick = this.#asking.clock.after(pauseMs, () => {
+      const { newest } = this.#asking.session.known.chain;
+      const changed = newest !== this.#view;
+      if (changed) {
+        this.#view = newest;
+        this.#votes.clear();
+        this.#asked.clear();
+      }
+      if (this.#settled()) return;
+      if (this.#count("newer") > 0) this.#follow();
+      if (changed || this.#votes.size >= newest.quorum) this.#askAll();
+      this.#lookAfter(Math.min(2 * pauseMs, PAUSE_MS_MAX));
+    });
+  }
+
+  #settled(): boolean {
+    const { settle } = this.#wait;
+    const pages = [...this.#votes.values()].flatMap((vote) => (vote.type === "page" ? [vote.page] : []));
+    if (!settle || pages.length < this.#view.quorum) return false;
+    const nowMs = this.#asking.clock.monotonicMs();
+    this.#answeredMs ??= nowMs;
+    const page = nowMs - this.#answeredMs < SETTLE_MS ? undefined : settle(pages, this.#view.f + 1);
+    if (page === undefined) return false;
+    this.#end();
+    this.#caller.resolve(page);
+    return true;
+  }
+
+  /** Tries to follow a member's claim of a newer view. A false claim changes nothing. */
+  #follow(): void {
+    const { session } = this.#asking;
+    if (this.#following || !("submit" in session)) return;
+    this.#following = true;
+    const done = (): void => {
+      this.#following = false;
+    };
+    followToNewest(session, this.#wait.timeoutMs).then(done, done);
+  }
+
+  #askAll(): void {
+    for (const member of this.#view.members) if (!this.#asked.has(member.id)) void this.#ask(member, this.#view);
+  }
+
+  async #ask(member: Member, view: View): Promise<void> {
+    const { members, session } = this.#asking;
+    const request = {
+      path: this.#read.path,
+      body: this.#body,
+      timeoutMs: this.#wait.timeoutMs,
+      bytesMax: this.#wait.bytesMax ?? ANSWER_BYTES_MAX,
+    };
+    this.#asked.add(member.id);
+    const answer = await members.ask(reachedAt(session.known, view, member), request);
+    if (this.#ended || view !== this.#view) return;
+    const vote = this.#voteOf(answer);
+    this.#asked.delete(member.id);
+    this.#votes.set(member.id, vote);
+    if (vote.type === "unsupported") this.#wait.onUnsupported?.();
+    if (vote.type === "page" && this.#equalTo(vote) >= view.quorum) {
+      this.#end();
+      this.#caller.resolve(vote.page);
+    } else if (this.#count("forbidden") >= view.quorum) this.#fail(forbidden());
+    else if (this.#count("unsupported") >= view.blocking) this.#fail(unsupported());
+  }
+
+  #voteOf(answer: MemberAnswer): Vote<P> {
+    if (answer.problem !== null) {
+      const { problem, cause } = answer;
+      return { type: cause === "refused" ? "forbidden" : cause === "unsupported" ? "unsupported" : "none", problem };
+    }
+    if (answer.status === 403) return { type: "forbidden", problem: "refuses this key" };
+    if (answer.status === 404) return { type: "unsupported", problem: "runs an older release" };
+    if (answer.status === 503) return { type: "none", problem: "is not ready" };
+    const body = answer.status === 200 ? decoded(() => decode(this.#read.answer, answer.body)) : null;
+    if (body === null || isRejection(body)) return { type: "none", problem: "sent an unexpected response" };
+    if (body.view === this.#view.id) return { type: "page", bytes: latin1(answer.body), page: body.page };
+    return { type: body.view > this.#view.id ? "newer" : "none", problem: `is in view ${body.view}` };
+  }
+
+  #count(type: Vote<P>["type"]): number {
+    return [...this.#votes.values()].filter((vote) => vote.type === type).length;
+  }
+
+  #equalTo({ bytes }: { readonly bytes: string }): number {
+    return [...this.#votes.values()].filter((vote) => vote.type === "page" && vote.bytes === bytes).length;
+  }
+
+  #timedOut(): QuorateError {
+    const { members, quorum: need, blocking } = this.#view;
+    if (this.#count("forbidden") >= blocking) return forbidden();
+    const equal = (vote: Vote<P> | undefined): number => (vote?.type === "page" ? this.#equalTo(vote) : 0);
+    const have = Math.max(0, ...[...this.#votes.values()].map(equal));
+    if (have + this.#count("unsupported") >= need) return unsupported();
+    const problems = members.flatMap(({ id }) => {
+      const vote = this.#votes.get(id);
+      if (vote?.type !== "page") return [`; replica ${id}: ${vote?.problem ?? "no answer in time"}`];
+      return equal(vote) < have ? [`; replica ${id}: different answer`] : [];
+    });
+    const message = `${have} replicas gave matching responses, and ${need} are needed${problems.join("")}; see kv status`;
+    return new QuorateError("QUORUM_UNAVAILABLE", message, { have, need });
+  }
+
+  #fail(error: QuorateError): void {
+    this.#end();
+    this.#caller.reject(error);
+  }
+
+  #end(): void {
+    this.#ended = true;
+    this.#tick?.cancel();
+    for (const undo of this.#undo) undo();
+  }
+}
+
+function forbidden(): QuorateError {
+  const message =
+    "this key does not have permission to read this data; use an administrator's key, or that of a client that may read every key";
+  return new QuorateError("NOT_PERMITTED", message);
+}
+
+function unsupported(): QuorateError {
+  const message =
+    "too many replicas run an older release, which does not support this request; install this release on them";
+  return new QuorateError("REFUSED", message, { reason: OLDER_RELEASE });
+}

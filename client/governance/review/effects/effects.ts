@@ -1,0 +1,137 @@
+/** What a standard proposal changes: one difference between now and its end (protocol section 11, "The effect"). */
+
+import { hex } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
+import type { Crypto } from "../../../../protocol/crypto/contract.ts";
+import { clientIdOf, publicKeysFrom } from "../../../../protocol/crypto/identity.ts";
+import { shownName } from "../../../../protocol/governance/names.ts";
+import { partyRevocationIn, splitGrant } from "../../../../protocol/governance/party-access.ts";
+import type { Step } from "../../../../protocol/governance/proposal.ts";
+import { decodeGrant } from "../../../../protocol/ordering/grants.ts";
+import { type Reviewed, revokingNames } from "../access.ts";
+import { transitionOf } from "../after-steps.ts";
+import type { Description, Field } from "../description.ts";
+import type { Finding } from "../finding.ts";
+import { seatKeysOf, seatsOf } from "../parties.ts";
+import { concernsAccess, concernsHistory, jointWriteIn, operationsIn, type Present } from "../present.ts";
+import { halfwayText } from "../shape-words.ts";
+import type { Shape } from "../standard.ts";
+import { compactionEffects, HISTORY_UNKNOWN, retentionWarnings } from "./history.ts";
+import { movedUsage, ownerEffects } from "./owners.ts";
+import type { Effect } from "./ranking.ts";
+import {
+  abilitiesText,
+  expiryFacts,
+  keptRightsWarnings,
+  nameEffects,
+  prefixFacts,
+  rightsEffects,
+  ruleEffects,
+  unrevokedWarnings,
+  untilText,
+} from "./rights.ts";
+import { seatEffects, soleControl } from "./seats.ts";
+import { predictUsage } from "./usage.ts";
+import { writeEffects } from "./writes.ts";
+
+export const EFFECTS_UNKNOWN = "EFFECTS_UNKNOWN";
+
+interface Proposed extends Reviewed {
+  readonly shape: Shape;
+  /** One for each step. */
+  readonly described: readonly Description[];
+  readonly present: Present | null | undefined;
+}
+
+type Findings = Record<"effects" | "warnings", Effect[]>;
+
+const USAGE_UNKNOWN: Finding = {
+  code: "USAGE_UNKNOWN",
+  text: "the usage could not be read, so it is not known whether a quota will be exceeded or the history shortened",
+};
+
+export function effectsOf(crypto: Crypto, proposed: Proposed, remaining: readonly Step[]): Findings {
+  const { shape, steps, before, after, level, present } = proposed;
+  const text = `the cluster is at level ${level}, where the steps may have effects that this release does not know`;
+  const unknown = (level ?? 0) > LEVEL_NEWEST ? [{ code: "UNKNOWN_STEP", text }] : [];
+  const revoked = revokingNames(crypto, proposed).map((text) => ({ code: "NAME_REVOKES", text }));
+  const ofHistory = steps.find(concernsHistory);
+  const { effects, warnings } = ofHistory
+    ? historyFindings(ofHistory, present)
+    : accessFindings(crypto, { ...proposed, steps: remaining });
+  const halfway = halfwayText(shape, present?.state?.successors);
+  const partial = halfway === null ? [] : [{ code: "HALFWAY", text: `if only some steps run: ${halfway}` }];
+  return {
+    effects: [...unknown, ...revoked, ...seatEffects(before, after), ...effects, ...partial],
+    warnings: [...unknown, ...revoked, ...warnings, ...soleControl(before, after)],
+  };
+}
+
+function historyFindings(step: Step, present: Proposed["present"]): Findings {
+  if (!present?.history) return { effects: [HISTORY_UNKNOWN], warnings: present ? [HISTORY_UNKNOWN] : [] };
+  const write = jointWriteIn(step);
+  if (write?.type === "compact") return { effects: compactionEffects(write.revision, present.history), warnings: [] };
+  const warnings = retentionWarnings(step, present.history);
+  return { effects: warnings.map(({ text }) => ({ code: "HISTORY", text })), warnings };
+}
+
+function accessFindings(crypto: Crypto, proposed: Proposed): Findings {
+  const { shape, steps, present } = proposed;
+  if (!steps.some(concernsAccess)) return { effects: [], warnings: [] };
+  const operations = steps.flatMap(operationsIn);
+  const unread = present?.usage === null ? [USAGE_UNKNOWN] : [];
+  if (!present?.state) {
+    const text =
+      "the present rights, owners and usage are unchecked, so their changes and a loss of history are not shown";
+    const signed = [
+      ...signedRights(crypto, proposed),
+      ...movedUsage(crypto, proposed, null),
+      ...writeEffects(operations, null),
+    ];
+    return { effects: [{ code: EFFECTS_UNKNOWN, text }, ...signed], warnings: unread };
+  }
+  const transition = transitionOf(crypto, present.state, steps);
+  const usage = present.usage ? predictUsage(transition, steps, present.usage) : { effects: [], warnings: unread };
+  const { gains, losses } = rightsEffects(transition, shape.type === "party" ? shape.leaves : null);
+  return {
+    effects: [
+      ...gains,
+      ...ruleEffects(transition),
+      ...ownerEffects(transition, present),
+      ...movedUsage(crypto, proposed, { ...transition, contents: present }),
+      ...nameEffects(transition),
+      ...losses,
+      ...writeEffects(operations, { ...transition, contents: present }),
+      ...usage.effects,
+    ],
+    warnings: [...keptRightsWarnings(transition), ...unrevokedWarnings(transition, shape), ...usage.warnings],
+  };
+}
+
+/** What the steps do to rights, whatever they are now. */
+function signedRights(crypto: Crypto, { steps, before, after }: Proposed): Effect[] {
+  return steps.flatMap((step): Effect[] => {
+    const who = (id: string): string => shownName(after.names.get(id) ?? before.names.get(id), id);
+    const party = partyRevocationIn(step)?.party;
+    const losing = party ? `every present client of ${party}` : who(hex(step.body));
+    if (step.type === "revoke") return [{ code: "RIGHTS_LOST", text: `${losing} loses: all rights` }];
+    if (step.type !== "grant") return [];
+    const { keys, expiresMs, ...rights } = decodeGrant(splitGrant(step.body).grant);
+    const [facts, ends] = [prefixFacts(rights, null), { expiresMs: expiresMs || null }];
+    const text = `${who(hex(clientIdOf(crypto, publicKeysFrom(keys))))} will have: ${abilitiesText(facts) || "no rights"} (${untilText(ends)})`;
+    return [{ code: "RIGHTS_GAINED", text, facts: [...facts, ...expiryFacts(ends)] }];
+  });
+}
+
+/** The keys that the proposal would trust for the first time, or as a client with another name. */
+export function keysToConfirm({ shape, described, before, after: { view, names }, present }: Proposed): Field[] {
+  const staying = (present?.clients ?? []).filter(({ id }) => before.names.get(id) === names.get(id));
+  const known = new Set([...seatKeysOf(before.view), ...staying.map(({ id }) => id)]);
+  const granted = described.flatMap(({ access }) =>
+    access && "client" in access && access.rights ? access.client : [],
+  );
+  const clients = shape.type === "party" && shape.joins ? [hex(shape.joins.client)] : granted;
+  return [...seatsOf(view), ...clients.map((key) => ({ role: "client", key }))]
+    .filter(({ key }) => !known.has(key))
+    .map(({ role, key }) => ({ label: names.has(key) ? `${role} of ${names.get(key)}` : role, value: key }));
+}

@@ -1,0 +1,65 @@
+/**
+ * The review on one screen (protocol section 11, "The screen").
+ *
+ * Invariants:
+ * 1. The order is fixed: title, effects by rank, keys, warnings, and last whether one party gains control.
+ * 2. No input makes it longer than a fixed number of rows. What does not fit is merged or counted, never dropped silently.
+ */
+import { timeText } from "../../base/text.ts";
+import { counted, rowsOf, shortened } from "./effects/phrases.ts";
+import { type Finding, isStandard, SOLE_CONTROL, STOPS_CLUSTER } from "./finding.ts";
+import type { Review } from "./review.ts";
+
+const KEYS_MAX = 6;
+const DETAIL_ROWS_MAX = 6;
+const FINDING_ROWS_MAX = 8;
+export const STOPS = "THIS CHANGE WOULD STOP THE CLUSTER; read the warning above";
+
+/** `validity` is false for steps that are sent at once. */
+export function screenLines(review: Review, { validity = true } = {}): string[] {
+  const { mainEffects = [], keysToConfirm: keys = [], warnings, note } = review;
+  const hasKeys = keys.length > 0;
+  const others = warnings.filter(({ code }) => code !== SOLE_CONTROL && !(hasKeys && code === "NEW_KEYS"));
+  const width = Math.max(...keys.slice(0, KEYS_MAX).map(({ label }) => label.length + 1));
+  const until = validity ? `valid until ${timeText(review.notAfterMs).replace(/:\d\d\.\d+Z$/, "Z")}; ` : "";
+  return [
+    shortened(review.title.replace(/: view \d+ -> \d+(?=$|; also name [^"]*$)/, ""), 2),
+    ...mainEffects.filter(({ text }) => !others.some((each) => each.text === text)).map(({ text }) => `  ${text}`),
+    ...(isStandard(review) ? detailLines(review).map((line) => `  ${line}`) : []),
+    ...(hasKeys ? ["confirm each key with its owner, over a channel that the proposer does not control:"] : []),
+    ...keys.slice(0, KEYS_MAX).map(({ label, value }) => `  ${`${label}:`.padEnd(width)} ${value}`),
+    ...(keys.length > KEYS_MAX ? [`  and ${counted(keys.length - KEYS_MAX, "more key")}; see --steps`] : []),
+    ...(note === "" ? [] : [shortened(`the proposer says: ${note}`, 1)]),
+    `${until}${review.dropsOldClients ? "drops clients of release 0.1.0; " : ""}--steps shows every signed field`,
+    ...findingLines("warning", others),
+    ...findingLines("needs --force", review.risks),
+    ...findingLines("cannot be approved", review.refusals),
+    ...(warnings.some(({ code }) => code === STOPS_CLUSTER) ? [STOPS] : []),
+    ...warnings.filter(({ code }) => code === SOLE_CONTROL).map(({ text }) => text),
+  ];
+}
+
+/** The values of a joint write, and the notes on the main step. Those on the steps of a party would describe views that soon pass. */
+function detailLines({ steps, effects = [] }: Review): string[] {
+  const main = steps.filter(({ type }) => !["name", "invite"].includes(type));
+  if (main.some(({ type }) => type !== main[0]?.type) || main.filter(({ type }) => type === "reconfigure").length > 1)
+    return [];
+  const fields = effects.some(({ code }) => code === "DATA") ? main.flatMap((step) => step.fields) : [];
+  const values = fields.filter(({ label }) => label !== "only if");
+  const lines = values.map(({ label, value }) => `${label}: ${value}`);
+  const notes = [...new Set(main.flatMap((step) => step.notes))].map((note) => shortened(`note: ${note}`, 2));
+  const bounded = (all: string[], what: string): string[] =>
+    rowsOf(all) <= DETAIL_ROWS_MAX ? all : [`${what} are NOT SHOWN; see --steps`];
+  return [...bounded(lines, "the values"), ...bounded(notes, counted(notes.length, "note"))];
+}
+
+/** If they are too many, the first of each kind stands for the others. */
+function findingLines(word: string, findings: readonly Finding[]): string[] {
+  const all = findings.map(({ text }) => `${word}: ${text}`);
+  if (rowsOf(all) <= FINDING_ROWS_MAX) return all;
+  return [...new Set(findings.map(({ code }) => code))].map((code) => {
+    const [first = "", ...rest] = all.filter((_, at) => findings[at]?.code === code);
+    const line = shortened(first, code === STOPS_CLUSTER ? FINDING_ROWS_MAX : 2);
+    return rest.length === 0 ? line : `${line} (and ${rest.length} more like it; see --steps)`;
+  });
+}

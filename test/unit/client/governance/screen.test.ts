@@ -1,0 +1,138 @@
+// Tier: slow-unit
+/** The review before the prompt fits one screen, in an order that no proposer can change. */
+import { expect, test } from "vitest";
+import { folded } from "../../../../cli/terminal/folding.ts";
+import type { Review } from "../../../../client/governance/review/review.ts";
+import { screenLines } from "../../../../client/governance/review/screen.ts";
+import type { ProposedChange } from "../../../../client/governance/steps.ts";
+import { op } from "../../../../client/kv/operations.ts";
+import { hex, latin1 } from "../../../../protocol/base/bytes.ts";
+import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
+import { viewOf } from "../../../../protocol/ordering/view.ts";
+import { addressOf, crypto, memberFrom, Reconfigured } from "../../protocol/view-fixture.ts";
+import { CLUSTER } from "../../service/fixtures.ts";
+import { adding, administratorOf, id, keyOf, only, PARTIES, quota, rule, Shared } from "../../service/rules/fixture.ts";
+import { put } from "../../service/store/fixture.ts";
+import { administrators, joiningParty, NOW_MS, reviewed, steps } from "./named-parties.ts";
+import { proposedAt } from "./registry.ts";
+
+/** The id above the screen, and the prompt below it. */
+const OTHER_ROWS = 2;
+const rowsOf = (review: Review): string[] => screenLines(review).flatMap((line) => folded(line, 100).split("\n"));
+const ADMINISTRATORS = PARTIES.map(administratorOf);
+const NEW_KEY = keyOf("new administrator").signKey;
+const GENESIS = viewOf(crypto, {
+  ...new Reconfigured().genesis,
+  cluster: CLUSTER,
+  administrators: ADMINISTRATORS.toSorted(Buffer.compare),
+});
+
+/** As in several-parties.md and share-data.md. */
+function parties(): Shared {
+  const cluster = new Shared({}, { view: GENESIS });
+  for (const { id: at, signKey } of GENESIS.members) cluster.name(latin1(signKey), PARTIES[at] as string);
+  cluster.apply({ ...rule("names/", "owned shared"), ...quota("*", 2 ** 30) });
+  for (const party of PARTIES) cluster.grant(party, { read: [""], write: [`${party}/`] });
+  cluster.run("dave", adding("dave", "dave/app", only("names/")));
+  cluster.tries("dave/app", put("names/elm", ""), put("names/oak", ""));
+  return cluster;
+}
+
+/** The fixture signs with one key, so only the review is told of the threshold. */
+const proposed = (cluster: Shared, change: ProposedChange) =>
+  proposedAt(NOW_MS * 1_000, cluster, [change], { view: viewOf(crypto, { ...GENESIS, administratorThreshold: 3 }) });
+
+const party = (name: string) => ({ file: joiningParty(name, 4, CLUSTER).file });
+const rotation = (name: string, threshold?: number): ProposedChange => ({
+  type: "administrators",
+  keys: [NEW_KEY, ...ADMINISTRATORS.slice(0, 3)],
+  names: [{ key: hex(NEW_KEY), name }],
+  threshold,
+});
+
+const EVERYDAY: Record<string, ProposedChange> = {
+  "a grant": { type: "grant", keys: publicKeysBytes(keyOf("spare")), name: "bob/app", ...only("shared/") },
+  "a revocation": { type: "revoke", id: hex(id("dave")) },
+  "a name": { type: "name", names: [{ key: hex(id("dave/app")), name: "bob/app" }] },
+  "a rule": { type: "rule", prefix: "log/", kind: "owned", shared: true },
+  "a quota": { type: "quota", party: "*", bytes: 2 ** 31 },
+  "a successor": { type: "successor", party: "dave", successor: "bob" },
+  "a joint write": { type: "write", do: [op.put("fees/basic", "12")] },
+  "a limit": { type: "limitClients", maxClients: 500 },
+  "a move of the leader": { type: "moveLeader", replica: 1 },
+  "an address": { type: "setAddress", id: 2, address: addressOf(9) },
+  "a replica's keys": { type: "rotateKey", id: 2, ...keyOf("next") },
+  "a replica": { type: "replace", id: 2, member: memberFrom(4, keyOf("next")), name: "carol" },
+  "an administrator's key": rotation("dave"),
+  "a new party": { type: "addParty", party: party("erin") },
+  "a replaced party": { type: "replaceParty", name: "dave", party: party("erin"), successor: "erin" },
+  "a party's new keys": { type: "replaceParty", name: "dave", party: party("dave") },
+};
+
+test("each everyday proposal fits 24 rows of 100 columns, cuts nothing, and advises no other command", async () => {
+  const screens: string[] = [];
+  for (const [what, change] of Object.entries(EVERYDAY)) {
+    const { review } = await proposed(parties(), change);
+    const rows = rowsOf({
+      ...review,
+      note: '"as agreed on Monday"',
+      dropsOldClients: "party" in change && change.type !== "quota" && change.type !== "successor",
+    });
+    expect.soft(rows.length + OTHER_ROWS, what).toBeLessThanOrEqual(24);
+    expect.soft(rows.join("\n"), what).not.toMatch(/NOT SHOWN|see --steps|warning: .*\bkv [a-z]|level \d/);
+    screens.push(`==== ${what}\n${rows.join("\n")}\n`);
+  }
+  await expect(
+    screens.join("\n").replace(/\b[0-9a-f]{8,64}\b/g, (digits) => "0".repeat(digits.length)),
+  ).toMatchFileSnapshot("screens.txt");
+});
+
+test("many clients with long prefixes are counted, and the new threshold comes first and last", async () => {
+  const cluster = parties();
+  for (let at = 0; at < 63; at++)
+    cluster.run("dave", adding("dave", `dave/shop-${at}`, { write: [`dave/shop-${at}/${"archive ".repeat(100)}`] }));
+  const change = {
+    ...rotation("dave-inc", 1),
+    names: [
+      { key: hex(NEW_KEY), name: "dave-inc" },
+      { key: hex(id("dave")), name: "dave-inc" },
+    ],
+  };
+  const { review } = await proposed(cluster, change as ProposedChange);
+  const rows = rowsOf(review);
+  expect(JSON.stringify(review.effects).length).toBeGreaterThan(10_000);
+  expect(rows.length + OTHER_ROWS, rows.join("\n")).toBeLessThanOrEqual(30);
+  expect(rows.join("\n")).toMatch(/\n {2}\d\d clients lose rights; of dave;/);
+  expect(rows.at(-1)).toMatch(/^AFTERWARDS ONE APPROVAL IS ENOUGH/);
+});
+
+test("no prefix can hide behind others", () => {
+  const grant = (write: string[]) =>
+    screenLines(reviewed(steps({ type: "grant", keys: publicKeysBytes(keyOf("spare")), write }))).find((line) =>
+      line.includes("gains rights"),
+    );
+  const decoys = (first: (at: number) => string) => Array.from({ length: 60 }, (_, at) => `${first(at)}-${at}/`);
+  expect(grant([...decoys(() => "dave/shop"), "alice/private/ledger"])).toMatch(
+    /write keys that begin with "alice\/\w+", "dave\/shop-"/,
+  );
+  expect(grant(decoys((at) => String.fromCharCode(48 + at)))).toContain("write keys that may begin with anything");
+});
+
+test("a value, a note or a list of keys that is too long is flagged, and does not lengthen the screen", async () => {
+  const puts = Array.from({ length: 100 }, (_, at) => op.put(`fees/${at}`, "x".repeat(500)));
+  const { review } = await proposed(parties(), { type: "write", do: puts, compare: false });
+  const rows = rowsOf({ ...review, note: `"${"n".repeat(1_000)}"` });
+  expect(rows.length).toBeLessThanOrEqual(12);
+  expect(rows.join("\n")).toMatch(
+    /100 keys or ranges change; it writes keys that begin with "fees\/".*\n.*the values are NOT SHOWN/,
+  );
+});
+
+test("names that give one party the threshold are announced last", () => {
+  const renaming = (count: number, name: string) =>
+    screenLines(
+      reviewed(steps({ type: "name", names: administrators.slice(0, count).map((key) => ({ key: hex(key), name })) })),
+    );
+  expect(renaming(2, "dave").at(-1)).toMatch(/^AFTERWARDS ONE PARTY CAN CHANGE EVERYTHING ALONE: dave /);
+  expect(renaming(1, "dave").join()).not.toContain("AFTERWARDS");
+});
