@@ -7,7 +7,7 @@ import { hostPort } from "../../../../protocol/config/host-name.ts";
 import { shownName } from "../../../../protocol/governance/names.ts";
 import type { View } from "../../../../protocol/ordering/view.ts";
 import { type Finding, SOLE_CONTROL } from "../finding.ts";
-import { administeringParties, type NamedView, partyOfKey, seatsOf } from "../parties.ts";
+import { administeringParties, administers, type NamedView, partyOfKey, seatsOf } from "../parties.ts";
 import { append, counted } from "./phrases.ts";
 
 const HOLDERS_LISTED_MAX = 2;
@@ -27,6 +27,7 @@ export function seatEffects(before: NamedView, after: NamedView): Finding[] {
       : [`approvals needed for a change: ${needed(will)} (before: ${needed(was)})`]),
     ...oneLine(changes("administrator")),
     ...formerHolders(before, after),
+    ...oneLine(passingHolders(before, after)).map((text) => `until the administrators change, ${text}`),
     ...(was.f === will.f ? [] : [`replicas that may be faulty: ${will.f} (before: ${was.f})`]),
     ...oneLine([
       ...changes("replica"),
@@ -62,6 +63,15 @@ function formerHolders(before: NamedView, after: NamedView): string[] {
   const who = [...returning].join(", ");
   const text = `a new administrator key still has the name ${who}; until it is renamed, ${who} is a party again, and takes back its data from any successor`;
   return returning.size === 0 ? [] : [text];
+}
+
+/** A key that leaves can get another party's name first, and stay if the last step is skipped. */
+function passingHolders(before: NamedView, after: NamedView): string[] {
+  const leaving = before.view.administrators.filter(
+    (key) => !administers(after.view, key) && after.names.has(hex(key)),
+  );
+  const renamed = { ...after, view: { ...before.view, administrators: leaving } };
+  return seatsOnlyIn(renamed, before, { kind: "administrator", verb: "gains" });
 }
 
 /** Warns if a party could approve alone afterwards, and cannot now. Any NAME may be skipped, so a key counts under its old and its new name. */
