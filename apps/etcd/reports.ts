@@ -2,9 +2,10 @@
  * Derives etcd's alarms and database size from the replicas' unverified reports. An alarm is reported when fewer than a quorum of replicas
  * are free of it. The size never exceeds that of the largest correct replica.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { credibleMaximum } from "../../client/requests/quorum.ts";
-import type { View } from "../../protocol/ordering/view.ts";
+import { reachableOf, type View } from "../../protocol/ordering/view.ts";
 
 export interface ReplicaReport {
   /** The codes of its alarms (docs/operating/troubleshooting.md). */
@@ -50,7 +51,8 @@ export class Reports {
   /** The disk usage of one replica. If fewer than n-f replicas report it, the last known size, or 1: etcdctl divides by it. */
   async storeBytes({ n, f }: Pick<View, "n" | "f">): Promise<number> {
     const sizes = (await this.#reportsWithin(CALL_MS)).flatMap(({ stateBytes }) => stateBytes ?? []);
-    if (sizes.length >= n - f) this.#storeBytes = Math.max(1, credibleMaximum({ weakQuorum: f + 1 }, sizes));
+    if (sizes.length >= reachableOf({ n, f }))
+      this.#storeBytes = Math.max(1, credibleMaximum({ weakQuorum: f + 1 }, sizes));
     return this.#storeBytes;
   }
 

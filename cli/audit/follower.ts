@@ -8,8 +8,7 @@
  * 4. Nothing is added after a proven contradiction.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import type { ArchiveWriter, OtherHistory } from "../../apps/audit/index.ts";
-import { OTHER_HISTORY_FILE, rivalLink } from "../../apps/audit/index.ts";
+import { type ArchiveWriter, OTHER_HISTORY_FILE, type OtherHistory, rivalLink } from "../../apps/audit/index.ts";
 import { DENIED } from "../../client/admin/admin-port.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { HISTORY_BATCHES_MAX, HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
@@ -146,8 +145,7 @@ export class Follower {
         if (await this.#take(next)) more = true;
       }
     }
-    const { n, f } = archive.chain.newest;
-    if (this.#current().filter(({ denied }) => denied).length >= n - f) throw notPermitted();
+    if (this.#current().filter(({ denied }) => denied).length >= archive.chain.newest.reachable) throw notPermitted();
     return this.#isGone() ? await this.#beginAnew() : more;
   }
 
@@ -274,12 +272,12 @@ export class Follower {
   /** Whether n-f members have truncated the log that the archive needs next. The others get `graceMs` to supply it. */
   #isGone(): boolean {
     const { archive, graceMs } = this.#options;
-    const { n, f } = archive.chain.newest;
+    const { n, reachable } = archive.chain.newest;
     const next = archive.last.instance + 1;
     const lacking = this.#offers().filter(
       ({ logFirst, decided }) => logFirst > next || (logFirst === 0 && decided >= next),
     );
-    this.#goneSinceMs = lacking.length >= n - f ? (this.#goneSinceMs ?? performance.now()) : null;
+    this.#goneSinceMs = lacking.length >= reachable ? (this.#goneSinceMs ?? performance.now()) : null;
     return this.#goneSinceMs !== null && (lacking.length === n || performance.now() - this.#goneSinceMs >= graceMs);
   }
 

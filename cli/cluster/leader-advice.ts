@@ -10,7 +10,7 @@
  */
 
 import type { StatusAnswer } from "../../client/admin/replica-status.ts";
-import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
+import { type Mode, type ReplicaId, reachableOf } from "../../protocol/ordering/view.ts";
 
 /** A leader move is recommended only if it saves at least this fraction and this many milliseconds, more than load usually explains. */
 const GAIN_SHARE_MIN = 0.1;
@@ -61,7 +61,7 @@ export function putTimes(
 }
 
 export function estimateMs(sizes: Sizes, ids: readonly ReplicaId[], distance: Distance, leader: ReplicaId): number {
-  const counted = sizes.n - sizes.f;
+  const counted = reachableOf(sizes);
   const puts = ascending(ids.map(putTimes(sizes, ids, distance, leader))).slice(0, counted);
   return puts.length < counted ? Number.POSITIVE_INFINITY : puts.reduce((sum, ms) => sum + ms, 0) / counted;
 }
@@ -81,7 +81,7 @@ export function leaderAdvice(
   const distance: Distance = (one, other) => Math.max(said(one, other), said(other, one));
   const ids = [...reports].flatMap(([id, { votes }]) => (votes === false ? [] : [id]));
   // With fewer than n-f voters, a leader change would stall.
-  if (ids.length < cluster.n - cluster.f) return null;
+  if (ids.length < reachableOf(cluster)) return null;
   const estimates = ids
     .map((leader) => ({ leader, milliseconds: estimateMs(cluster, ids, distance, leader) }))
     .filter(({ milliseconds }) => Number.isFinite(milliseconds))

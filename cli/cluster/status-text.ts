@@ -9,11 +9,11 @@ import { versionText } from "../../platform/version.ts";
 import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { quoted } from "../../protocol/config/json-text.ts";
 import { shownName } from "../../protocol/governance/names.ts";
-import type { Mode } from "../../protocol/ordering/view.ts";
+import { type Mode, reachableOf } from "../../protocol/ordering/view.ts";
 import type { RecoveryStatus, ReportedStatus } from "../../protocol/status.ts";
 import { formatDurationMs } from "../terminal/duration.ts";
 import { withProposals } from "../terminal/party-advice.ts";
-import { formatBytes, printableText, tableText } from "../terminal/text.ts";
+import { counted, formatBytes, printableText, tableText } from "../terminal/text.ts";
 import { gainsEnough, leaderAdvice } from "./leader-advice.ts";
 
 interface Named {
@@ -151,9 +151,10 @@ function accusedLines(cluster: ClusterStatus): string[] {
   const [accused, voting] = [replicas.length - withoutAccused(cluster).replicas.length, countVoting(cluster)];
   if (accused === 0) return [];
   if (accused > f) return [`warning: more than f=${f} replicas are accused, so answers may be wrong`];
-  const spare = voting - (n - f);
+  const reachable = reachableOf(cluster);
+  const spare = voting - reachable;
   const left = `${spare === 0 ? "no other replica" : `only ${spare} more`} may fail`;
-  const short = `${n - f} are needed; bring the others back before you stop an accused one`;
+  const short = `${reachable} are needed; bring the others back before you stop an accused one`;
   return [`warning: ${voting} of ${n} replicas vote and are not accused, ${spare < 0 ? `but ${short}` : `so ${left}`}`];
 }
 
@@ -165,10 +166,9 @@ function countVoting(cluster: ClusterStatus): number {
 function toleranceLines(cluster: ClusterStatus): string[] {
   const accused = accusedLines(cluster);
   if (accused.length > 0) return accused;
-  const { n, f, quorum } = cluster;
-  const voting = countVoting(cluster);
-  if (voting < quorum || voting >= n - f) return [];
-  return [`warning: only ${voting} replicas report that they are voting; a leader change needs ${n - f} (n-f)`];
+  const [voting, reachable] = [countVoting(cluster), reachableOf(cluster)];
+  if (voting < cluster.quorum || voting >= reachable) return [];
+  return [`warning: only ${voting} replicas report that they are voting; a leader change needs ${reachable} (n-f)`];
 }
 
 /** Only if every member reports, because `kv view upgrade` asks them all. A replica that does not vote may not know the level yet. */
@@ -226,7 +226,9 @@ function historyLines({ replicas }: ClusterStatus): string[] {
   if (!newest?.history) return [];
   const { oldest, changes, bytes, most } = newest.history;
   const limits = `${most.seconds} seconds, ${most.changes} changes, ${formatBytes(most.bytes)}`;
-  return [`history from revision ${oldest} on: ${changes} changes, ${formatBytes(bytes)} (limits: ${limits})`];
+  return [
+    `history from revision ${oldest} on: ${counted(changes, "change")}, ${formatBytes(bytes)} (limits: ${limits})`,
+  ];
 }
 
 /** Mirrors can serve a prefix only if a quorum of replicas mirrors it. */
@@ -241,7 +243,7 @@ function mirroredLines({ replicas, quorum }: ClusterStatus): string[] {
     const [ids, late] = [idsOf(own), idsOf(own.filter(({ waitingCuts }) => waitingCuts > 1))];
     return [
       `mirrored ${quoted(prefix)}: ${listed(ids)}`,
-      `${most("keys")} keys, ${formatBytes(most("bytes"))}`,
+      `${counted(most("keys"), "key")}, ${formatBytes(most("bytes"))}`,
       ...(late.length > 0 ? [`signed tree heads are delayed on ${listed(late)}`] : []),
       ...(ids.length < quorum
         ? [`no signed tree heads until ${quorum} running replicas list it in their "mirrored" setting`]
@@ -259,8 +261,8 @@ function diskLines({ replicas, needsProposals }: ClusterStatus): string[] {
   const { replica, status, disk } = largest;
   const { freeableBytes, asideBytes = 0 } = disk;
   const parts = [`disk: up to ${formatBytes(bytesOnDisk(disk))} (replica ${replica})`];
-  if (freeableBytes !== undefined) {
-    const how = status.history && freeableBytes > 0 ? ` with kv compact${needsProposals ? " --propose" : ""}` : "";
+  if (freeableBytes) {
+    const how = status.history ? ` with kv compact${needsProposals ? " --propose" : ""}` : "";
     parts.push(`about ${formatBytes(freeableBytes)} can be freed${how}`);
   }
   if (asideBytes > 0) parts.push(`${formatBytes(asideBytes)} in old stores under aside/, which you may delete`);

@@ -21,6 +21,7 @@ import { parseTtl } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
 import { progressOn } from "../terminal/progress.ts";
+import { counted } from "../terminal/text.ts";
 import { consistencyOption, revisionOption } from "./get.ts";
 import { writeLines } from "./range.ts";
 
@@ -194,8 +195,8 @@ export function importText(format: Format, result: Imported & { elapsedMs: numbe
   const compared =
     more.equal === undefined
       ? ""
-      : `compared ${more.equal} keys with revision ${more.etcdRevision} of etcd: all match\n`;
-  return `imported ${imported} records in ${seconds} s (${recordsPerSecond} records/s)\n${compared}${more.incomplete ? INCOMPLETE : ""}`;
+      : `compared ${counted(more.equal, "key")} with revision ${more.etcdRevision} of etcd: all match\n`;
+  return `imported ${counted(imported, "record")} in ${seconds} s (${recordsPerSecond} records/s)\n${compared}${more.incomplete ? INCOMPLETE : ""}`;
 }
 
 export function exportCommand(io: Io): Command {

@@ -127,7 +127,7 @@ function verifyCommand(io: Io): Command {
           "The command recomputes the whole state and checks the signatures of f+1 replicas. The exit code is 2 if the file is invalid,\n" +
           "and 4 if it is unproven (signed by only one replica). With --cluster (or $KV_CLUSTER) the snapshot must belong to that\n" +
           "cluster, and match the views in CLUSTER.views, which kv view show updates. Otherwise the command trusts the cluster file\n" +
-          "inside the snapshot, so compare the cluster id that it prints. It needs free space next to the file, or in $TMPDIR.",
+          "inside the snapshot, so compare the fingerprint that it prints. It needs free space next to the file, or in $TMPDIR.",
         json: `${JSON_FORM}; ${JSON_NOTES}`,
         examples: [
           "kv snapshot verify backup.qsnap --cluster cluster.json",

@@ -34,6 +34,7 @@ import { submitChange } from "../proposal/submit.ts";
 import { parseValidityMs } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
+import { counted } from "../terminal/text.ts";
 import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { levelsAmong, statusesOf } from "../view/levels.ts";
 import { plainClientsAmong } from "../view/plain-clients.ts";
@@ -180,7 +181,7 @@ async function submit(
 function namesOf(keys: readonly Uint8Array[], names: readonly string[] = []): KeyName[] {
   if (names.length > 0 && names.length !== keys.length) {
     throw usageError(
-      `--name has ${names.length} names for ${keys.length} keys; give one for each key, in the same order`,
+      `--name has ${counted(names.length, "name")} for ${counted(keys.length, "key")}; give one for each key, in the same order`,
     );
   }
   return names.map((name, index) => ({ key: hex(keys[index] as Uint8Array), name }));

@@ -13,7 +13,7 @@ import { checkedRecord, type KeyValue, LineError } from "../input/jsonl.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { progressOn } from "../terminal/progress.ts";
-import { printable } from "../terminal/text.ts";
+import { counted, printable } from "../terminal/text.ts";
 import type { Arrival } from "./arrival.ts";
 import { CopiedLeases } from "./leases.ts";
 import { NamedKeys } from "./named-keys.ts";
@@ -54,12 +54,12 @@ export async function copyEtcd(move: Move): Promise<EtcdCopy> {
   if (v2Keys?.length && count === 0 && bounds.to === null)
     throw new CommandExit(EXIT.REFUSED, "nothing was imported, because etcd has only v2 keys");
   arrival.expectRevision(revision);
-  arrival.note(`copying the ${count} keys that etcd has at revision ${revision}`);
+  arrival.note(`copying ${count === 1 ? "the key" : `the ${count} keys`} that etcd has at revision ${revision}`);
   const leases = new CopiedLeases(kv, (id) => etcd.leaseSeconds(id));
   try {
     const begun = { ...move, revision, count, leases, begunMs: performance.now() };
     const imported = await importRecords(kv, recordsOf(begun), progressOn(io, { label: "copied", unit: "keys" }));
-    arrival.note(`copied ${imported.imported} keys; comparing both sides`);
+    arrival.note(`copied ${counted(imported.imported, "key")}; comparing both sides`);
     const equal = await compare(begun);
     const newest = (await etcd.count(bounds)).revision;
     if (newest > revision) {
@@ -149,7 +149,7 @@ async function* wholePages({ etcd, bounds, revision, count }: Begun): AsyncGener
   }
   if (read >= count) return;
   const todo = "import again, from an etcd member instead of a proxy";
-  throw new CommandExit(EXIT.REFUSED, `etcd counted ${count} keys, but sent only ${read}; ${todo}`);
+  throw new CommandExit(EXIT.REFUSED, `etcd counted ${counted(count, "key")}, but sent only ${read}; ${todo}`);
 }
 
 function requireFit(record: KeyValue): void {

@@ -1,5 +1,5 @@
 /** Counts keys, and names the first ones in a message. */
-import { printable } from "../terminal/text.ts";
+import { counted, printable } from "../terminal/text.ts";
 
 const NAMED_MAX = 3;
 
@@ -22,6 +22,6 @@ export class NamedKeys {
 
   toString(): string {
     const names = [...this.#first, ...(this.count > NAMED_MAX ? ["…"] : [])].join(", ");
-    return `${this.count} ${this.#noun}${this.count === 1 ? "" : "s"} (${names})`;
+    return `${counted(this.count, this.#noun)} (${names})`;
   }
 }

@@ -1,4 +1,5 @@
 /** Implements `kv party found`. Everything is checked before the first file is written. */
+
 import { join } from "node:path";
 import { isPublicKeyFile } from "../../platform/public-key-file.ts";
 import { hex } from "../../protocol/base/bytes.ts";
@@ -26,7 +27,7 @@ import { foundable } from "../snapshot/foundable.ts";
 import { withSnapshotFile } from "../snapshot/source.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
-import { tableText } from "../terminal/text.ts";
+import { formatBytes, tableText } from "../terminal/text.ts";
 import { gatherParties } from "./own-party.ts";
 import { type Refounding, refoundingOf } from "./refounding.ts";
 import { refoundingJson, refoundingLines, refoundingSteps, refoundingWarnings } from "./refounding-text.ts";
@@ -73,7 +74,7 @@ async function foundFrom(io: Io, globals: Globals, files: readonly string[], opt
       `${HEADINGS[written]} ${directory}: you are ${own.name}, replica ${replica}`,
       partiesTable(rows),
       ...settingsLines(cluster.view, settings),
-      ...(quota === undefined ? [] : [`quota        ${quota} bytes for each party by default`]),
+      ...(quota === undefined ? [] : [`quota        ${formatBytes(quota)} for each party by default`]),
       ...(old ? ["", ...refoundingLines(old)] : []),
       "",
       `fingerprint  ${fingerprint}`,

@@ -1,4 +1,5 @@
 /** Resolves a charter's settings: from the options, else from the snapshot's cluster, else the defaults. */
+
 import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { CLIENTS_DEFAULT } from "../../protocol/base/limits.ts";
 import type { CharterSettings } from "../../protocol/governance/charter.ts";
@@ -9,6 +10,7 @@ import {
   type Mode,
   quorumOf,
   ROTATION_DEFAULT,
+  reachableOf,
   replicasFor,
 } from "../../protocol/ordering/view.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -76,7 +78,7 @@ export function settingsWarnings(n: number, { mode, f, threshold, clients }: Cha
     const who = threshold === 1 ? "each party" : `${threshold} faulty parties`;
     warnings.push(`with a threshold of ${threshold}, ${who} can change the cluster alone; choose a higher --threshold`);
   }
-  if (threshold > n - f) {
+  if (threshold > reachableOf({ n, f })) {
     warnings.push(
       `with a threshold of ${threshold}, no change is possible once ${n - threshold + 1} of ${n} parties refuse or lose their key; choose a lower --threshold`,
     );

@@ -1,4 +1,5 @@
 /** Opens an administrator's key file. A public key signs by command or agent, which only flags and variables choose (decision 110). */
+
 import { statSync } from "node:fs";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
 import type { AdministratorKey, AdministratorSigner } from "../../client/signers/signer.ts";
@@ -12,6 +13,7 @@ import { fileText } from "../../protocol/config/file-text.ts";
 import type { Globals } from "../input/globals.ts";
 import { keyFileWarner } from "../input/public-keys.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
+import { counted } from "../terminal/text.ts";
 
 /** Takes the place of admin.key in a party's directory. */
 export const ADMIN_PUBLIC_FILE = "admin.pub";
@@ -56,7 +58,7 @@ function signerFor({ globals, io }: User, signKey: Uint8Array): AdministratorSig
   return {
     signKey,
     async sign(message, { remaining }) {
-      const count = remaining === 1 ? "1 signature" : `${remaining} signatures`;
+      const count = counted(remaining, "signature");
       if (remaining !== expected) writeErr(io, `kv: asking ${who} for ${count} with key ${hex(signKey).slice(0, 8)}\n`);
       expected = remaining - 1;
       const [{ signByAgent }, { signByCommand }] = await Promise.all([

@@ -2,9 +2,11 @@
  * Keeps `kv init --from-snapshot` from making a cluster less safe than the snapshot's. If the user named the old cluster
  * file, its settings are the defaults. Otherwise the usual defaults stay, and each lost protection gets a warning.
  */
+
 import { hex } from "../../protocol/base/bytes.ts";
 import { rotationOf } from "../../protocol/membership/cluster.ts";
 import type { FaultModel, Mode } from "../../protocol/ordering/view.ts";
+import { counted } from "../terminal/text.ts";
 import type { Foundable } from "./foundable.ts";
 
 /** The user's options; each is undefined unless it was given. */
@@ -65,7 +67,8 @@ export function restoredSettings({ summary, contents, known }: Foundable, chosen
     else lost("the old cluster required signed requests, and the new one does not", orNamed("--signed-requests"));
   }
   const grants = contents.clients.filter(({ type }) => type === "granted").length;
-  if (grants > 0) lines.push(`warning: the grants of ${grants} clients are not restored; use kv client grant again`);
+  if (grants > 0)
+    lines.push(`warning: the grants of ${counted(grants, "client")} are not restored; use kv client grant again`);
   if (contents.settings.clientsMustEncrypt) {
     lines.push("warning: clients need not encrypt until you run: kv client encryption required");
   }

@@ -4,7 +4,9 @@ import { viewsOf } from "../../client/files/known-cluster.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { fingerprintOf } from "../../protocol/governance/charter.ts";
 import { shownName } from "../../protocol/governance/names.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { timeOfLink, type ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { SnapshotSigner, SnapshotSummary } from "../../server/snapshot/verify.ts";
 import { formatBytes, timeText } from "../terminal/text.ts";
@@ -59,6 +61,7 @@ export function verifiedText(path: string, summary: SnapshotSummary, known: Know
   return [
     `${path} is ${VERDICTS[standing]}`,
     `cluster id ${clusterFile.clusterId} (${trust})`,
+    `${INDENT}fingerprint ${fingerprintOf(clusterOf(nodeCrypto, clusterFile))}`,
     `view       ${viewText(summary)}`,
     `time       ${instance === 0 ? "none: nothing was executed" : timeText(summary.timestampMs)}`,
     `instance   ${instance}`,

@@ -1,7 +1,7 @@
 /** Bytes, sizes and tables as text that is safe for a terminal. */
 import { hex, textOf } from "../../protocol/base/bytes.ts";
 
-export { formatBytes, timeText } from "../../client/base/text.ts";
+export { counted, formatBytes, timeText } from "../../client/base/text.ts";
 
 /** Escapes bytes into one terminal-safe line; distinct inputs stay distinct. Bytes that are not UTF-8 become `\xNN`. */
 export function printable(bytes: Uint8Array): string {

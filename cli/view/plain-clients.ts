@@ -5,7 +5,7 @@
 
 import type { View } from "../../protocol/ordering/view.ts";
 import type { ReportedStatus } from "../../protocol/status.ts";
-import { tableText } from "../terminal/text.ts";
+import { counted, tableText } from "../terminal/text.ts";
 
 export interface PlainClients {
   /** Whether the cluster refuses unencrypted clients. */
@@ -32,7 +32,7 @@ export function plainClientsAmong(view: View, statuses: readonly ReportedStatus[
 
 export function plainClientsText({ refused, count, newest }: PlainClients): string {
   if (count === 0) return refused ? "clients must encrypt their connections\n" : "";
-  const clients = count === 1 ? "1 client" : `${count} clients`;
+  const clients = counted(count, "client");
   const head = refused
     ? `clients must encrypt their connections; ${clients} tried to connect without encryption in the last 7 days:\n`
     : `${clients} connected without encryption in the last 7 days:\n`;

@@ -1,8 +1,9 @@
 /** Reads what replicas report about themselves. Only a report's format is checked; its content is unverified. */
+
 import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
 import { FORBIDDEN } from "../../protocol/gateway/sealed-request.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
-import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
+import { reachableOf, type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
 import { parseStatus, type ReportedStatus } from "../../protocol/status.ts";
 import { credibleMaximum } from "../requests/quorum.ts";
 import { NOT_RUNNING } from "./admin-port.ts";
@@ -19,7 +20,7 @@ export function levelsIn({ level = FOUNDING_LEVEL, levelNewest = FOUNDING_LEVEL 
 
 /** The highest level that a weak quorum reports. Null if fewer than n-f answer, because the rest may know a higher one. */
 export function levelInForce({ n, f, mode }: Pick<View, "n" | "f" | "mode">, said: readonly number[]): number | null {
-  return said.length < n - f ? null : credibleMaximum({ weakQuorum: weakQuorumOf({ f, mode }) }, said);
+  return said.length < reachableOf({ n, f }) ? null : credibleMaximum({ weakQuorum: weakQuorumOf({ f, mode }) }, said);
 }
 
 export interface StatusAnswer {

@@ -1,6 +1,6 @@
 /** Determines from the replicas' reports whether the cluster can order writes, for `kv status` and the console. */
+import { reachableOf, type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
 
-import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
 import type { ReportedStatus } from "../../protocol/status.ts";
 import type { StatusAnswer } from "./replica-status.ts";
 
@@ -72,5 +72,5 @@ export function missingQuorum(
   if (count !== undefined) return `${count} of ${n} replicas ${what}, ${quorum} are needed`;
   const absent = answers.filter(({ status }) => !status || !isVoting(status)).map(({ replica }) => replica);
   if (absent.length <= f || !needsNewLeader(answers, absent, rotation)) return null;
-  return `${voting} of ${n} replicas vote, ${n - f} are needed to replace the leader`;
+  return `${voting} of ${n} replicas vote, ${reachableOf(sizes)} are needed to replace the leader`;
 }

@@ -28,6 +28,10 @@ export function timeText(ms: number): string {
   return Number.isNaN(date.getTime()) ? `${ms}` : date.toISOString();
 }
 
+export function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}
+
 export function encryptionText(required: boolean): string {
   return required ? "clients must encrypt their connections" : "clients need not encrypt their connections";
 }

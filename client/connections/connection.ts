@@ -12,7 +12,7 @@
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { assertNever, type ErrorCode, isRejection } from "../../protocol/base/errors.ts";
+import { assert, assertNever, type ErrorCode, isRejection } from "../../protocol/base/errors.ts";
 import { CONNECTION_QUEUE_BYTES_MAX, HANDSHAKE_MS_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
@@ -319,6 +319,7 @@ export class Connection {
   }
 
   #connect(): void {
+    assert(this.#channel === null, "at most one channel is in use");
     const { transport, clock, member, reachedAt, guess } = this.#options;
     // Alternate between the address from the signed list, which may be stale, and the view's. A wrong one is harmless, since replicas authenticate.
     const guesses = (guess?.(member) ?? []).map(({ host, clientPort }) => ({ ...member, host, clientPort }));
@@ -471,6 +472,7 @@ export class Connection {
   }
 
   #welcomed(channel: Channel): void {
+    assert(this.#greeted && !this.#ready, "a channel becomes ready once, and only after HELLO");
     this.#ready = true;
     this.revoked = false;
     this.superseded = false;

@@ -5,8 +5,8 @@
  * 3. A replica that sends links without a valid proof is disconnected. Verification stops at the first wrong signature.
  * 4. A list of addresses changes only where members are reached. An older list never replaces a newer one.
  */
+import { assert, isRejection } from "../../protocol/base/errors.ts";
 
-import { isRejection } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Links } from "../../protocol/gateway/capabilities.ts";
 import {
@@ -104,6 +104,7 @@ export class ViewFollower {
     if (fromView !== this.view.id || links.length === 0) return "nothing";
     const chain = followLinks(this.#crypto, this.#chain, links);
     if (isRejection(chain)) return "invalid";
+    assert(chain.newest.id === fromView + links.length, "each adopted view follows the last one, by its link");
     this.#chain = chain;
     this.#save();
     this.#onAdopted(chain.newest);

@@ -3,7 +3,7 @@
 import { latin1, prefixEnd } from "../../protocol/base/bytes.ts";
 import { assertNever } from "../../protocol/base/errors.ts";
 import { JOINT_WRITER_ID, JOINT_WRITER_NAME, shownName } from "../../protocol/governance/names.ts";
-import { quoted, quotedBytes, timeText } from "../base/text.ts";
+import { counted, quoted, quotedBytes, timeText } from "../base/text.ts";
 import type { Contradicted, DoubleVote, Signer, Verdict } from "./judge-files.ts";
 import type { ReceiptEntry, ReceiptPut, ReceiptRange, VerifiedReceipt } from "./verified-receipt.ts";
 
@@ -81,10 +81,6 @@ function claimsOf({ ranges, entries, after, revision }: VerifiedReceipt): string
     if (key !== null) return `${key} ${count === 0 ? "did not exist" : "existed"}`;
     return `${count === 0 ? "no key" : `exactly ${counted(count, "key")}`} existed ${rangeText(range)}`;
   });
-}
-
-function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
 
 function rangeText({ from, to }: ReceiptRange): string {

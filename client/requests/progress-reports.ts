@@ -53,7 +53,7 @@ export class ProgressReports {
   unanswered(since: number): boolean {
     const { view, connections } = this.#replicas;
     const open = connections.flatMap(({ uploads }) => (uploads && this.#asked.get(uploads)) ?? []);
-    return open.length > view.n - view.quorum || open.some((askedAt) => askedAt > since);
+    return open.length >= view.blocking || open.some((askedAt) => askedAt > since);
   }
 
   ask(entry: InFlight, now: number): void {

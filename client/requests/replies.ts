@@ -1,7 +1,7 @@
 /** Verifies the replies to a session's requests, counts them as votes, and acts on the verdict (protocol section 3). */
 
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
-import { assertNever, decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
+import { assert, assertNever, decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
   type CollectedReply,
@@ -9,6 +9,7 @@ import {
   REPLY_STATUSES,
   type Reply,
 } from "../../protocol/gateway/client-frames.ts";
+import type { View } from "../../protocol/ordering/view.ts";
 import { decodeResults, type Resolution } from "../../protocol/store/commands.ts";
 import { type Call, type InFlight, isUnordered, type ReplicaReply } from "./call.ts";
 import { endedWith, interrupted, lostSession, refusedBy, resultGone, undecodable } from "./failures.ts";
@@ -109,6 +110,7 @@ export class Replies {
 
   #answer(entry: InFlight, reply: Reply, result: Uint8Array): void {
     const { clock, calls: promises, sender, replicas, wrongAnswers } = this.#options;
+    assert(isConfirmed(entry, reply, replicas.view), "a result has Q votes, unless it is immutable or a local read's");
     const now = clock.monotonicMs();
     this.#requests.timeouts.served(entry, now);
     const { calls, lane, route, votes } = entry;
@@ -240,6 +242,12 @@ export class Replies {
     const largeMs = allowanceMs(this.#requests.queues[entry.lane].largeResultBytes(entry.calls.length));
     entry.resendAt = Math.min(entry.resendAt, now + router.bytesMissingMs + largeMs);
   }
+}
+
+function isConfirmed({ lane, calls, votes }: InFlight, { resultDigest }: Reply, view: View): boolean {
+  const equal = votes.count("OK", resultDigest);
+  if (equal >= view.quorum || lane === "local") return true;
+  return lane === "query" && equal >= view.weakQuorum && calls.every(({ immutable }) => immutable);
 }
 
 function wasAskedAlone({ route }: InFlight, position: number): boolean {

@@ -2,8 +2,9 @@
  * Decides a request's outcome from its votes (protocol section 3). That needs a quorum of equal votes, except for local reads and immutable
  * results. Advice (BUSY, MUST_SIGN) needs a weak quorum, which includes a correct replica.
  */
+
 import { textOf } from "../../protocol/base/bytes.ts";
-import { assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
+import { assert, assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
 import { Reader } from "../../protocol/base/layout.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Reply, ReplyStatus } from "../../protocol/gateway/client-frames.ts";
@@ -56,21 +57,21 @@ export interface Judge {
 export function judgeOrdered(judge: Judge, reply: Reply): Verdict {
   const { view, votes } = judge;
   const { status } = reply;
+  const equal = votes.count(status, reply.resultDigest);
+  assert(equal > 0, "a reply is counted before it is judged");
   switch (status) {
     case "OK":
-      return votes.count(status, reply.resultDigest) >= view.quorum ? resultOf(judge, reply) : WAIT;
+      return equal >= view.quorum ? resultOf(judge, reply) : WAIT;
     case "SEQUENCE_CONFLICT":
     case "DEADLINE":
     case "CANCELLED":
     case "WINDOW_FULL":
     case "ACKED":
-      return votes.count(status, reply.resultDigest) >= view.quorum ? { type: "ended", status } : WAIT;
+      return equal >= view.quorum ? { type: "ended", status } : WAIT;
     case "SESSION_EXPIRED":
       return votes.countStatus(status) >= view.quorum ? { type: "expired", watermark: watermarkOf(judge) } : WAIT;
     case "REFUSED":
-      return votes.count(status, reply.resultDigest) >= view.quorum
-        ? { type: "refused", reason: reasonOf(judge, reply) }
-        : WAIT;
+      return equal >= view.quorum ? { type: "refused", reason: reasonOf(judge, reply) } : WAIT;
     case "BUSY":
       return votes.countStatus(status) >= view.weakQuorum ? BUSY : WAIT;
     case "MUST_SIGN":
@@ -86,6 +87,7 @@ export function judgeOrdered(judge: Judge, reply: Reply): Verdict {
 /** `reply` is already among the votes. `pending` members may still answer; `need` equal results suffice. */
 export function judgeUnordered(judge: Judge, reply: Reply, pending: number, need = judge.view.quorum): Verdict {
   const { view, votes } = judge;
+  assert(need >= view.weakQuorum, "a result needs the vote of a correct replica");
   if (reply.status === "OK" && votes.count("OK", reply.resultDigest) >= need) {
     const verdict = resultOf(judge, reply);
     return verdict.type === "result" || pending > 0 ? verdict : REORDER;

@@ -12,6 +12,7 @@
 
 import { countBefore } from "../../protocol/base/binary-search.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
+import { assert } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { encodeResults } from "../../protocol/store/commands.ts";
@@ -174,6 +175,8 @@ export class Proof {
   }
 
   #add(changes: readonly WireChange[], from: number): void {
+    assert(from > this.#proven, "a proven change never changes");
+    assert(from > (this.#changes.at(-1)?.revision ?? -1), "changes are kept in the order of the history");
     for (const change of changes) {
       this.#changes.push(change);
       this.#bytes += bytesOf(change);
@@ -225,6 +228,8 @@ export class Proof {
   take(): Proven | null {
     const upTo = this.#proven;
     if (upTo === this.#taken) return null;
+    const confirming = this.#members.filter(({ confirmed }) => confirmed >= upTo).length;
+    assert(upTo > this.#taken && confirming >= this.#view.quorum, "changes are returned once, when Q confirm them");
     const changes = this.#changes.slice(this.#indexAfter(this.#taken), this.#indexAfter(upTo));
     this.#taken = upTo;
     this.#forget();

@@ -113,6 +113,10 @@ export function weakQuorumOf({ f, mode }: { f: number; mode: Mode }): number {
   return mode === "bft" ? f + 1 : 1;
 }
 
+export function reachableOf({ n, f }: { n: number; f: number }): number {
+  return n - f;
+}
+
 export function faultsTolerated(sizes: { n: number; mode: Mode }): number {
   return sizes.mode === "bft" ? Math.floor((sizes.n - 1) / 3) : Math.floor((sizes.n - 1) / 2);
 }
@@ -159,7 +163,7 @@ export function viewOf(crypto: Crypto, options: ViewOptions): View {
     rememberers: n - quorumOf({ n, f, mode }) + (mode === "bft" ? Math.max(f, 1) : 1),
     consulted: mode === "bft" ? n - quorumOf({ n, f, mode }) + f : n - f - 1,
     rootWitnesses: mode === "bft" ? f : 0,
-    reachable: n - f,
+    reachable: reachableOf({ n, f }),
     digest: viewDigest(crypto, base),
   };
 }

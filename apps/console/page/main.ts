@@ -2,10 +2,14 @@
  * The page of `kv ui`. It connects to all replicas with the SDK, which verifies each response with a quorum. The local server supplies
  * governance data and the status reports, which the page passes to the judge.
  */
+
 import { judge } from "../../../client/admin/judge.ts";
 import { bytes, connect, identityFromKeyFile, type Kv, type ViewStore } from "../../../client/browser.ts";
 import { isKeyRefused } from "../../../client/connections/refused-key.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
+import { portableCrypto } from "../../../protocol/crypto/portable.ts";
+import { fingerprintOf } from "../../../protocol/governance/charter.ts";
+import { clusterOf } from "../../../protocol/membership/cluster.ts";
 import { quorumOf, weakQuorumOf } from "../../../protocol/ordering/view.ts";
 import type { ClusterAnswer, StatusReport } from "../api.ts";
 import { isOfKeys, routeIn } from "./address.ts";
@@ -131,7 +135,9 @@ class Page {
       location.hash = "#verify";
       this.#verify.add(files);
     });
-    write(byId("name"), `cluster id ${cluster.cluster.clusterId.slice(0, 8)}`);
+    const fingerprint = fingerprintOf(clusterOf(portableCrypto, cluster.cluster));
+    write(byId("name"), `fingerprint ${fingerprint.slice(0, 9)}…`);
+    byId("name").title = fingerprint;
     addEventListener("hashchange", () => this.#route());
     addEventListener("beforeunload", (event) => this.#keys?.unsaved && event.preventDefault());
     document.addEventListener("visibilitychange", () => void (document.hidden || this.#look()));

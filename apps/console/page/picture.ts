@@ -7,7 +7,7 @@ import { explain, type Verdict } from "../../../client/admin/judge.ts";
 import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
 import { cutOff, isVoting, needsNewLeader } from "../../../client/admin/serving.ts";
 import { credibleMaximum } from "../../../client/requests/quorum.ts";
-import type { View } from "../../../protocol/ordering/view.ts";
+import { reachableOf, type View } from "../../../protocol/ordering/view.ts";
 import type { ReportedStatus } from "../../../protocol/status.ts";
 import type { Condition, LocalReplica } from "../conditions.ts";
 import { ALARM_ADVICE } from "./alarm-advice.ts";
@@ -279,7 +279,7 @@ export function pictureOf(known: Known): Picture {
     return say("bad", "The cluster has no quorum", detail, false);
   }
   if (absent > view.f && needsNewLeader(answers, [...silent, ...idle], view.rotation) && known.writesFailed !== 0) {
-    const detail = `${doNot(silent, "answer")}${doNot(idle, "vote")}A leader change needs ${view.n - view.f} of ${view.n} replicas, so writes wait.`;
+    const detail = `${doNot(silent, "answer")}${doNot(idle, "vote")}A leader change needs ${reachableOf(view)} of ${view.n} replicas, so writes wait.`;
     return say("bad", "The cluster cannot replace its leader", detail, false);
   }
   const liarsMax = view.mode === "cft" ? 0 : view.f;

@@ -7,9 +7,10 @@
  * 2. With `settle`, which is for data that one party can change at any rate, the page may instead be made from Q different ones.
  * 3. Only a member's latest answer counts. Members are asked again only after Q of them answered without agreeing.
  */
+
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { decode } from "../../../protocol/base/codec.ts";
-import { decoded, isRejection, QuorateError } from "../../../protocol/base/errors.ts";
+import { assert, decoded, isRejection, QuorateError } from "../../../protocol/base/errors.ts";
 import { ANSWER_BYTES_MAX, encoded, type Read } from "../../../protocol/governance/reads.ts";
 import { reachedAt } from "../../../protocol/membership/address-list.ts";
 import type { Member, ReplicaId, View } from "../../../protocol/ordering/view.ts";
@@ -115,8 +116,7 @@ class Poll<Q, P> {
     this.#answeredMs ??= nowMs;
     const page = nowMs - this.#answeredMs < SETTLE_MS ? undefined : settle(pages, this.#view.f + 1);
     if (page === undefined) return false;
-    this.#end();
-    this.#caller.resolve(page);
+    this.#accept(page);
     return true;
   }
 
@@ -150,10 +150,8 @@ class Poll<Q, P> {
     this.#asked.delete(member.id);
     this.#votes.set(member.id, vote);
     if (vote.type === "unsupported") this.#wait.onUnsupported?.();
-    if (vote.type === "page" && this.#equalTo(vote) >= view.quorum) {
-      this.#end();
-      this.#caller.resolve(vote.page);
-    } else if (this.#count("forbidden") >= view.quorum) this.#fail(forbidden());
+    if (vote.type === "page" && this.#equalTo(vote) >= view.quorum) this.#accept(vote.page);
+    else if (this.#count("forbidden") >= view.quorum) this.#fail(forbidden());
     else if (this.#count("unsupported") >= view.blocking) this.#fail(unsupported());
   }
 
@@ -192,6 +190,13 @@ class Poll<Q, P> {
     });
     const message = `${have} replicas gave matching responses, and ${need} are needed${problems.join("")}; see kv status`;
     return new QuorateError("QUORUM_UNAVAILABLE", message, { have, need });
+  }
+
+  #accept(page: P): void {
+    const giving = this.#view.members.filter(({ id }) => this.#votes.get(id)?.type === "page");
+    assert(giving.length >= this.#view.quorum, "Q members of the view gave a page");
+    this.#end();
+    this.#caller.resolve(page);
   }
 
   #fail(error: QuorateError): void {

@@ -5,6 +5,7 @@
  */
 
 import { bytesOf, hex } from "../../../protocol/base/bytes.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import type { Naming } from "../../../protocol/governance/names.ts";
 import type { ManagedClient, PresentPage, PresentQuestion } from "../../../protocol/governance/reads.ts";
 import { HISTORY_CUTS, type UsagePage } from "../../../protocol/governance/usage-read.ts";
@@ -28,14 +29,19 @@ export function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0;
 }
 
-/** The versions of each entry that enough pages have. A page counts once for each id. */
+/** The versions of each entry that enough pages have. */
 function versionsIn<T>(pages: readonly (readonly T[])[], idOf: (entry: T) => Uint8Array, confirming: number): T[][] {
   const byId = new Map<string, T[]>();
   for (const page of pages) {
     for (const [id, entry] of new Map(page.map((each) => [hex(idOf(each)), each])))
       byId.set(id, [...(byId.get(id) ?? []), entry]);
   }
-  return [...byId.values()].filter(({ length }) => length >= confirming);
+  const versions = [...byId.values()];
+  assert(
+    versions.every(({ length }) => length <= pages.length),
+    "a page counts once for each id",
+  );
+  return versions.filter(({ length }) => length >= confirming);
 }
 
 export function settleNames(party: string, pages: readonly Naming[][], confirming: number): Naming[] {

@@ -16,10 +16,10 @@ import {
 import { type KeyRange, rangeOfPrefix } from "../../../protocol/store/key-ranges.ts";
 import { rangeText } from "../../../protocol/store/refusal-text.ts";
 import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../../protocol/store/store-commands.ts";
-import { formatBytes, quotedBytes } from "../../base/text.ts";
+import { counted, formatBytes, quotedBytes } from "../../base/text.ts";
 import { rangeOf } from "./after-steps.ts";
 import type { DescriptionContext, Field, Words } from "./description.ts";
-import { counted, quotedKey } from "./effects/phrases.ts";
+import { quotedKey } from "./effects/phrases.ts";
 import { administeringParties } from "./parties.ts";
 import { guardedBy, idOf, listOutdated, listUnchecked, rangesAtStake, reachesPolicy } from "./present.ts";
 import { leaseWarnings, ruleWarnings } from "./rule-warnings.ts";
@@ -125,7 +125,10 @@ function keysIn(context: DescriptionContext, range: KeyRange): string {
   const counts = writers
     .toSorted((a, b) => b.keys - a.keys)
     .map(({ id, keys }) => `${keys} by ${whoWrote(context, id)}`);
-  return `${more ? "more than " : ""}${writers.reduce((sum, { keys }) => sum + keys, 0)} keys${counts.length > 0 ? `: ${listed(counts)}` : ""}`;
+  return `${more ? "more than " : ""}${counted(
+    writers.reduce((sum, { keys }) => sum + keys, 0),
+    "key",
+  )}${counts.length > 0 ? `: ${listed(counts)}` : ""}`;
 }
 
 function meaningOf(context: DescriptionContext, operation: JointOperation): Words {

@@ -23,13 +23,12 @@ import {
 } from "../../../protocol/membership/reconfiguration.ts";
 import { decodeUpgrade } from "../../../protocol/ordering/administration.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
-import { quoted, timeText } from "../../base/text.ts";
+import { counted, quoted, timeText } from "../../base/text.ts";
 import { accessChangeOf, accessWarnings } from "./access.ts";
 import { rangeOf } from "./after-steps.ts";
 import { describeStatement, descriptionLines } from "./describe.ts";
 import type { Description, DescriptionContext, Field } from "./description.ts";
 import { effectsOf, keysToConfirm } from "./effects/effects.ts";
-import { counted } from "./effects/phrases.ts";
 import { rankEffects } from "./effects/ranking.ts";
 import { type Finding, isStandard, OTHER_STEPS } from "./finding.ts";
 import { levelOfJointWrite } from "./joint-words.ts";

@@ -5,8 +5,8 @@
  * 1. The order is fixed: title, effects by rank, keys, warnings, and last whether one party gains control.
  * 2. No input makes it longer than a fixed number of rows. What does not fit is merged or counted, never dropped silently.
  */
-import { timeText } from "../../base/text.ts";
-import { counted, rowsOf, shortened } from "./effects/phrases.ts";
+import { counted, timeText } from "../../base/text.ts";
+import { rowsOf, shortened } from "./effects/phrases.ts";
 import { type Finding, isStandard, SOLE_CONTROL, STOPS_CLUSTER } from "./finding.ts";
 import type { Review } from "./review.ts";
 

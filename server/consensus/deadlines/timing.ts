@@ -58,7 +58,7 @@ export const TIMES_T = {
   grace: FORWARD,
   /** In crash mode, a follower that has not heard the leader shares any suspicion. */
   leaderSilent: DECISION,
-  /** A proposal is held for unauthenticated requests. */
+  /** How long a proposal may wait because this replica cannot authenticate one of its requests. */
   unproven: UNPROVEN,
   /** The median delay of a slow leader's proposals. */
   slowLeader: SLOW_LEADER,

@@ -429,7 +429,7 @@ export class Metrics {
       this.peers.map(({ replica, connected, roundTripMs = null }) => {
         return { replica, up: Number(connected), seconds: roundTripMs === null ? null : roundTripMs / 1_000 };
       });
-    const roundTrip = "Median round-trip time of the link to the replica in the last 5 seconds";
+    const roundTrip = "Median round-trip time of the link to the replica in the last five samples";
     this.#publishRows("replica", links, [
       ["quorate_replica_connected", "1 while the replica is connected", "up"],
       ["quorate_replica_round_trip_seconds", roundTrip, "seconds"],

@@ -100,7 +100,7 @@ export class Reports {
     this.#keptBytes = 0;
   }
 
-  /** Builds the largest allowed report after revision `told`. Reading starts at `clean`, so later changes must not be compacted. */
+  /** Builds the next report, with as many changes as fit. The history must still have all changes after `clean`. */
   next(history: StoreHistory, filter: Filter, { told, clean }: Cursor): Report {
     const name = `${filter.name}${told}.${clean}`;
     const kept = this.#kept.get(name);

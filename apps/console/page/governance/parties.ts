@@ -82,7 +82,9 @@ function roundTrips({ parties: { members }, answers }: Observed): Child[] {
   );
   return [
     make("div", { class: "matrix", role: "region", "aria-label": "Round-trip times", tabindex: 0 }, matrix),
-    quiet("Each row shows one replica's measurements: the median over 5 seconds, including delays in a busy process."),
+    quiet(
+      "Each row shows one replica's measurements: the median of five samples, 4 s apart, including delays in a busy process.",
+    ),
   ];
 }
 

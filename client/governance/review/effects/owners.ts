@@ -7,12 +7,13 @@ import { JOINT_WRITER_ID, partyOf, shownName } from "../../../../protocol/govern
 import { ownerNamed } from "../../../../protocol/governance/permissions.ts";
 import { OFFER_PREFIX, RuleFinder, SUCCESSOR_PREFIX } from "../../../../protocol/governance/rules.ts";
 import { type KeyRange, rangeOfPrefix } from "../../../../protocol/store/key-ranges.ts";
+import { counted } from "../../../base/text.ts";
 import { accessChangeOf, type Reviewed } from "../access.ts";
 import { type AccessState, type PresentRange, successionOf } from "../access-state.ts";
 import { keysOfBoth, type Transition } from "../after-steps.ts";
 import type { Finding } from "../finding.ts";
 import { partyOfKey } from "../parties.ts";
-import { append, counted, quotedKey } from "./phrases.ts";
+import { append, quotedKey } from "./phrases.ts";
 import type { Effect, Fact } from "./ranking.ts";
 
 /** A party; null for a key that has no owner under an `owned` rule; undefined without such a rule. */

@@ -3,8 +3,9 @@
  * concerned, but never understates it.
  */
 import { canonicalPrefixes } from "../../../../protocol/store/key-ranges.ts";
+import { counted } from "../../../base/text.ts";
 import type { Finding } from "../finding.ts";
-import { append, counted, quotedKey, rowsOf, shortened } from "./phrases.ts";
+import { append, quotedKey, rowsOf, shortened } from "./phrases.ts";
 
 /** A verb, and a name or the beginning of keys. */
 export type Fact = readonly [verb: string, object: string | { readonly prefix: string }];

@@ -4,13 +4,13 @@ import { hex } from "../../../../protocol/base/bytes.ts";
 import { partyOf, shownName } from "../../../../protocol/governance/names.ts";
 import type { StoredRule } from "../../../../protocol/governance/rules.ts";
 import { prefixOf } from "../../../../protocol/store/key-ranges.ts";
-import { timeText } from "../../../base/text.ts";
+import { counted, timeText } from "../../../base/text.ts";
 import { type ClientPermissions, permissionsIn } from "../access-state.ts";
 import { keysOfBoth, type Transition } from "../after-steps.ts";
 import type { Finding } from "../finding.ts";
 import { partyOfKey, seatKeysOf } from "../parties.ts";
 import type { Shape } from "../standard.ts";
-import { append, counted, quotedKey } from "./phrases.ts";
+import { append, quotedKey } from "./phrases.ts";
 import type { Effect, Fact } from "./ranking.ts";
 
 type Prefixes = Record<"read" | "write", readonly string[]>;

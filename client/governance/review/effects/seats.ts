@@ -6,9 +6,10 @@ import { hex } from "../../../../protocol/base/bytes.ts";
 import { hostPort } from "../../../../protocol/config/host-name.ts";
 import { shownName } from "../../../../protocol/governance/names.ts";
 import type { View } from "../../../../protocol/ordering/view.ts";
+import { counted } from "../../../base/text.ts";
 import { type Finding, SOLE_CONTROL } from "../finding.ts";
 import { administeringParties, administers, type NamedView, partyOfKey, seatsOf } from "../parties.ts";
-import { append, counted } from "./phrases.ts";
+import { append } from "./phrases.ts";
 
 const HOLDERS_LISTED_MAX = 2;
 

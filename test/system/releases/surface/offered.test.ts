@@ -1,13 +1,13 @@
 // Tier: external
 /**
- * Today's package offers everything that the released ones did. `COMMIT.txt` lists what that was; with `QUORATE_RECORD=1` and the released
- * packages at hand, this file writes the lists.
+ * Today's package offers everything that the released ones did. `offered.txt` is the union of what they offered; with `QUORATE_RECORD=1` and a released
+ * package at hand, this file adds to it.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { compiled } from "../../../support/programs.ts";
 import { releasedPrograms } from "../../../support/released.ts";
-import { RELEASE, RELEASES, type Release } from "../../../support/released-package.ts";
+import { RELEASE, RELEASES } from "../../../support/released-package.ts";
 import { surfaceOf } from "./surface.ts";
 
 const TIMEOUT_MS = 600_000;
@@ -21,7 +21,8 @@ const ONLY_REFUSED = new Set(
   ["maintenance/transfer-leadership", "auth/role/list", "auth/user/list"].map((path) => `route etcd GET /v3/${path}`),
 );
 
-const recordOf = (release: Release): URL => new URL(`${release}.txt`, import.meta.url);
+const RECORD = new URL("offered.txt", import.meta.url);
+const readOffered = (): string[] => readFileSync(RECORD, "utf8").trimEnd().split("\n");
 
 if (process.env.QUORATE_RECORD === "1") {
   test.each(RELEASES)("records the public surface of release %s", { timeout: TIMEOUT_MS }, async (release) => {
@@ -30,7 +31,8 @@ if (process.env.QUORATE_RECORD === "1") {
     const steady = lines.filter((line) => !BY_CHANCE.test(line) && !BY_TIME.test(line));
     const isContinued = (line: string): boolean =>
       steady.some((other) => [".", ":", "[]"].some((next) => other.startsWith(line + next)));
-    writeFileSync(recordOf(release), `${steady.filter((line) => !isContinued(line)).join("\n")}\n`);
+    const union = new Set([...readOffered(), ...steady.filter((line) => !isContinued(line))]);
+    writeFileSync(RECORD, `${[...union].sort().join("\n")}\n`);
   });
 }
 
@@ -39,15 +41,8 @@ test("the exports, flags, JSON fields, routes and metrics of all earlier release
 }, async () => {
   const programs = { kv: compiled("cli/main"), server: compiled("server/main"), sdk: compiled("client/index") };
   const today = new Set(await surfaceOf(programs));
-  for (const release of RELEASES) {
-    const offered = readFileSync(recordOf(release), "utf8").trimEnd().split("\n");
-    const kinds = new Set(offered.map((line) => line.split(" ")[0]));
-    expect([...kinds]).toEqual(["documented", "export", "field", "flag", "metric", "route", "variable", "verb"]);
-    expect
-      .soft(
-        offered.filter((line) => !today.has(line) && !ONLY_REFUSED.has(line)),
-        `gone since ${release}`,
-      )
-      .toEqual([]);
-  }
+  const offered = readOffered();
+  const kinds = new Set(offered.map((line) => line.split(" ")[0]));
+  expect([...kinds]).toEqual(["documented", "export", "field", "flag", "metric", "route", "variable", "verb"]);
+  expect(offered.filter((line) => !today.has(line) && !ONLY_REFUSED.has(line))).toEqual([]);
 });

@@ -102,7 +102,7 @@ describe("throttling of clients with large results", () => {
     }
   });
 
-  it("does not impose an elapsed delay again while the batch timestamp stands still", () => {
+  it("charges each batch the same delay, even if the timestamps of batches do not advance", () => {
     const debts = new Debts();
     for (let nowUs = 0; nowUs < 5_000_000; nowUs = debts.paidUs(GREEDY)) {
       debts.executed(batch([0, 1], greedy(COST), 10_000), nowUs);
