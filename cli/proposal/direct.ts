@@ -6,6 +6,7 @@
 import { explainRefusal } from "../../client/admin/administration.ts";
 import { requireAdministrators } from "../../client/admin/statements.ts";
 import { levelTooLow } from "../../client/base/results.ts";
+import { soleControl } from "../../client/governance/review/effects/seats.ts";
 import { administratorNotes, type Plan, planOf, reconfigurationsIn } from "../../client/governance/review/plan.ts";
 import { effectLines, type Finding, stepLines } from "../../client/governance/review/review.ts";
 import { changeOf } from "../../client/governance/review/standard-steps.ts";
@@ -93,9 +94,14 @@ export async function changeMembership(command: Command, wanted: (view: View) =>
         const movesData = current().type === "administrators" && signOnly === undefined;
         warnings = await readAbsence(command, signing, steps);
         if (movesData) warnings.push(...(await readUsageWarnings(command, steps)));
+        const [before, after] = [
+          { ...NO_CONTEXT, view: connection.view },
+          { ...NO_CONTEXT, view: plan.next },
+        ];
+        const control = before.view.administratorThreshold > 1 ? soleControl(before, after) : [];
         const [text, json] = [
           planText({ ...plan, notes: [...administratorNotes(connection.view, plan.next), ...plan.notes] }) +
-            warningsText(warnings),
+            warningsText([...warnings, ...control]),
           planJson(plan, false, warnings),
         ];
         return { text, json, warnings, summary: plan.text, asks: true };

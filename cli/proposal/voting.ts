@@ -92,7 +92,11 @@ export async function importProposal(command: Command, path: string): Promise<vo
   await reading(command, command.options, (connection, identity) =>
     runSequence(command, {
       contact: { connection, identity },
-      review: () => ({ steps, names: file.names, raisesLevelTo: review.raisesLevelTo, asks: false }),
+      async review() {
+        // The file has only the names that its steps mention, and so may lack that of this client.
+        const names = await connection.names().catch(() => file.names);
+        return { steps, names, raisesLevelTo: review.raisesLevelTo, asks: false };
+      },
       sign: async () =>
         finishIfApproved(command, connection, await connection.import(bytes, { name: path, finish: false }), steps),
     }),

@@ -14,6 +14,7 @@
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert, assertNever, type ErrorCode, isRejection } from "../../protocol/base/errors.ts";
 import { CONNECTION_QUEUE_BYTES_MAX, HANDSHAKE_MS_MAX } from "../../protocol/base/limits.ts";
+import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
   type Capabilities,
@@ -45,6 +46,8 @@ import type { LinksVerdict } from "./view-follower.ts";
 
 /** How long an address may be silent while another one has not been tried. */
 const HELLO_MS_MAX = 1_500;
+/** For this many attempts, about 10 s, an address that has served is the only one worth trying. */
+const RESTART_ATTEMPTS = 15;
 const BACKOFF_MS_MIN = 100;
 /** The maximum reconnect backoff. Short, because attempts are cheap and calls are waiting. */
 const BACKOFF_MS_MAX = 1_000;
@@ -125,6 +128,7 @@ export class Connection {
   #closed = false;
   #greeted = false;
   #guessed = false;
+  #servedAt: string | null = null;
   #hasUntriedGuess = false;
   #greetedTimeMs: number | null = null;
   #greetedAt = 0;
@@ -322,9 +326,15 @@ export class Connection {
     assert(this.#channel === null, "at most one channel is in use");
     const { transport, clock, member, reachedAt, guess } = this.#options;
     // Alternate between the address from the signed list, which may be stale, and the view's. A wrong one is harmless, since replicas authenticate.
-    const guesses = (guess?.(member) ?? []).map(({ host, clientPort }) => ({ ...member, host, clientPort }));
+    const listed = reachedAt?.(member) ?? member;
+    const mayRestart = this.#servedAt === hostPort(listed.host, listed.clientPort) && this.#attempts < RESTART_ATTEMPTS;
+    const guesses = (mayRestart ? [] : (guess?.(member) ?? [])).map(({ host, clientPort }) => ({
+      ...member,
+      host,
+      clientPort,
+    }));
     const turn = this.#attempts % (guesses.length + 2);
-    this.dialled = [reachedAt?.(member) ?? member, ...guesses][turn] ?? member;
+    this.dialled = [listed, ...guesses][turn] ?? member;
     this.#guessed = guesses.includes(this.dialled);
     this.#hasUntriedGuess = this.#attempts < guesses.length;
     this.#greeted = false;
@@ -350,7 +360,8 @@ export class Connection {
       if (this.#greeted) this.#timer = clock.after(HANDSHAKE_MS_MAX - HELLO_MS_MAX, giveUp);
       else giveUp();
     };
-    this.#timer = this.#hasUntriedGuess ? clock.after(HELLO_MS_MAX, goOn) : clock.after(HANDSHAKE_MS_MAX, giveUp);
+    const isUnsure = this.#hasUntriedGuess || this.#guessed;
+    this.#timer = isUnsure ? clock.after(HELLO_MS_MAX, goOn) : clock.after(HANDSHAKE_MS_MAX, giveUp);
   }
 
   /** Closes the channel and ignores its later events. */
@@ -474,6 +485,7 @@ export class Connection {
   #welcomed(channel: Channel): void {
     assert(this.#greeted && !this.#ready, "a channel becomes ready once, and only after HELLO");
     this.#ready = true;
+    this.#servedAt = hostPort(this.dialled.host, this.dialled.clientPort);
     this.revoked = false;
     this.superseded = false;
     this.handshakeMs = this.#options.clock.monotonicMs() - this.#greetedAt;

@@ -133,7 +133,7 @@ function accountText({ used, quota, inherited }: Account, { level }: Stage): str
   if (inherited === 0) return own;
   return level < SINCE.freeInheritance
     ? `${own}, including ${formatBytes(inherited)} that it inherits`
-    : `${own}, and inherit ${formatBytes(inherited)}, of which each key counts once it writes that key`;
+    : `${own}, and inherit ${formatBytes(inherited)}, which counts once rewritten`;
 }
 
 /** One line for each party with a quota whose usage, inheritance or quota changes. */
@@ -141,7 +141,8 @@ export function usageEffects(usage: ClusterUsage, before: Stage, after: Stage): 
   const limited = changedAccounts(usage, before, after).filter((both) => both.some(({ quota }) => quota !== null));
   return limited.map(([was, will]) => {
     const earlier = `${formatBytes(was.used)} ${was.quota === null ? "without a quota" : `of ${formatBytes(was.quota)}`}`;
-    return { code: "USAGE", text: `${will.party} will use ${accountText(will, after)} (before: ${earlier})` };
+    const change = was.used === will.used && was.quota === will.quota ? "" : ` (before: ${earlier})`;
+    return { code: "USAGE", text: `${will.party} will use ${accountText(will, after)}${change}` };
   });
 }
 

@@ -67,8 +67,9 @@ export function concentrations(before: NamedView, after: NamedView): string[] {
       found.push(`${party} would have ${administrators} administrators' keys`);
     }
     if (replicas - most(after.view) > Math.max(0, was.replicas - most(before.view))) {
+      const tolerated = f === 0 ? "no faulty one" : `only ${f} faulty ${f === 1 ? "one" : "ones"}`;
       const who = f === 0 && replicas === 1 ? "a single party" : party;
-      found.push(`${who} would have ${replicas} of the replicas, but the cluster tolerates only ${f} faulty ones`);
+      found.push(`${who} would have ${replicas} of the replicas, but the cluster tolerates ${tolerated}`);
     }
     return found;
   });

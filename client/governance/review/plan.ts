@@ -88,10 +88,12 @@ function place({ host, clientPort }: Pick<Member, "host" | "clientPort">): strin
   return hostPort(host, clientPort);
 }
 
-/** Shows all three ports if the addresses would otherwise look the same. */
+/** Shows all three ports, unless the other two move with the client port. */
 function moveText(from: Address, to: Address): string {
   const whole = (address: Address): string => `${place(address)},${address.peerPort},${address.adminPort}`;
-  const text = place(from) === place(to) ? whole : place;
+  const shift = to.clientPort - from.clientPort;
+  const movesAlong = to.peerPort - from.peerPort === shift && to.adminPort - from.adminPort === shift;
+  const text = movesAlong && place(from) !== place(to) ? place : whole;
   return `from ${text(from)} to ${text(to)}`;
 }
 
@@ -137,6 +139,14 @@ export function administratorNotes({ administrators: before }: View, { administr
   ];
 }
 
+export function skippedIdNotes({ idsBelow }: View, { id }: Member): string[] {
+  if (id > idsBelow + IDS_SKIPPED_MAX)
+    return [`replica ids must increase, so only ${REPLICA_ID_MAX - id} will remain for new replicas`];
+  return id > idsBelow
+    ? [`afterwards no replica with an id below ${id} can join; if one is waiting, add it first`]
+    : [];
+}
+
 function notesOn(
   view: View,
   { change, before, after, reached }: { change: Change; before: Sizes; after: Sizes; reached: readonly Member[] },
@@ -151,11 +161,7 @@ function notesOn(
     const how = view.administratorThreshold > 1 ? " --propose" : "";
     notes.push(`${after.n} replicas can tolerate ${most} faulty ones: kv view set-f ${most}${how}`);
   }
-  if ("member" in change && change.member.id > view.idsBelow + IDS_SKIPPED_MAX) {
-    notes.push(`replica ids must increase, so only ${REPLICA_ID_MAX - change.member.id} will remain for new replicas`);
-  } else if ("member" in change && change.member.id > view.idsBelow) {
-    notes.push(`afterwards no replica with an id below ${change.member.id} can join; if one is waiting, add it first`);
-  }
+  if ("member" in change) notes.push(...skippedIdNotes(view, change.member));
   if (change.type === "setAddress") notes.push(moveNote(view, reached, change));
   if (change.type === "administrators" && change.keys.length === change.threshold) {
     const { threshold } = change;

@@ -42,7 +42,7 @@ import {
   unguardedRemovals,
   weakThreshold,
 } from "./parties.ts";
-import { planOf, reconfigurationsIn } from "./plan.ts";
+import { planOf, reconfigurationsIn, skippedIdNotes } from "./plan.ts";
 import { concernsAccess, operationsIn, reachesPolicyOrOffers } from "./present.ts";
 import { type PendingProposal, proposalText, rivalries } from "./rivals.ts";
 import { titleOf } from "./shape-words.ts";
@@ -173,6 +173,9 @@ function explain(
       ...warnings,
       ...starFindings(proposal.steps),
       ...atAnyStage("NEW_KEYS", newKeys),
+      ...dryRun.view.members
+        .flatMap((member) => skippedIdNotes(before.view, member))
+        .map((text) => ({ code: "IDS_SKIPPED", text })),
       ...(canName ? [] : unnamed),
       ...atAnyStage("THRESHOLD", weakThreshold),
       ...described.flatMap(({ warnings = [] }) => warnings.map((text) => ({ code: "OVERWRITES", text }))),

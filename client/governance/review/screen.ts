@@ -6,6 +6,7 @@
  * 2. No input makes it longer than a fixed number of rows. What does not fit is merged or counted, never dropped silently.
  */
 import { counted, timeText } from "../../base/text.ts";
+import type { Field } from "./description.ts";
 import { rowsOf, shortened } from "./effects/phrases.ts";
 import { type Finding, isStandard, SOLE_CONTROL, STOPS_CLUSTER } from "./finding.ts";
 import type { Review } from "./review.ts";
@@ -39,18 +40,34 @@ export function screenLines(review: Review, { validity = true } = {}): string[] 
   ];
 }
 
-/** The values of a joint write, and the notes on the main step. Those on the steps of a party would describe views that soon pass. */
-function detailLines({ steps, effects = [] }: Review): string[] {
+/** The values of a joint write or of a lone invitation, and the notes on the main steps. Of several changes, only the last view stays. */
+function detailLines({ steps, effects = [], warnings }: Review): string[] {
   const main = steps.filter(({ type }) => !["name", "invite"].includes(type));
-  if (main.some(({ type }) => type !== main[0]?.type) || main.filter(({ type }) => type === "reconfigure").length > 1)
-    return [];
-  const fields = effects.some(({ code }) => code === "DATA") ? main.flatMap((step) => step.fields) : [];
-  const values = fields.filter(({ label }) => label !== "only if");
-  const lines = values.map(({ label, value }) => `${label}: ${value}`);
-  const notes = [...new Set(main.flatMap((step) => step.notes))].map((note) => shortened(`note: ${note}`, 2));
+  const lastView = main.findLast(({ type }) => type === "reconfigure");
+  const noted = new Set((lastView ? [lastView] : main).flatMap((step) => step.notes));
+  const notes = [...noted].filter((note) => !warnings.some(({ text }) => text === note));
+  const invited = steps.filter(({ type }) => type === "invite" && !lastView).flatMap((step) => step.fields);
+  const written = effects.some(({ code }) => code === "DATA") ? main.flatMap((step) => step.fields) : [];
   const bounded = (all: string[], what: string): string[] =>
     rowsOf(all) <= DETAIL_ROWS_MAX ? all : [`${what} are NOT SHOWN; see --steps`];
-  return [...bounded(lines, "the values"), ...bounded(notes, counted(notes.length, "note"))];
+  return [
+    ...bounded([...invited.map(({ label, value }) => `${label}: ${value}`), ...operationLines(written)], "the values"),
+    ...bounded(
+      notes.map((note) => shortened(`note: ${note}`, 2)),
+      counted(notes.length, "note"),
+    ),
+  ];
+}
+
+/** One line for each operation. The present value is not the proposer's text, so it may be cut. */
+function operationLines(fields: readonly Field[]): string[] {
+  const lines: string[] = [];
+  for (const { label, value } of fields) {
+    if (label === "now") lines.push(`${lines.pop()}; now: ${shortened(value, 1)}`);
+    else if (label === "new") lines.push(`${lines.pop()}; new: ${value}`);
+    else if (label !== "only if") lines.push(`${label} ${value}`);
+  }
+  return lines;
 }
 
 /** If they are too many, the first of each kind stands for the others. */

@@ -35,8 +35,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "12: a gap needs n-f members",
     foundBy: "test/component/cli/audit/follow.test.ts",
     file: "cli/audit/follower.ts",
-    find: "lacking.length >= n - f",
-    replace: "lacking.length >= f",
+    find: "lacking.length >= reachable",
+    replace: "lacking.length >= n - reachable",
   },
   {
     name: "audit-no-look-back",

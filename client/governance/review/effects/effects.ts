@@ -4,21 +4,22 @@ import { hex } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import type { Crypto } from "../../../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../../../protocol/crypto/identity.ts";
-import { shownName } from "../../../../protocol/governance/names.ts";
+import { isPartyName, partyOf, shownName } from "../../../../protocol/governance/names.ts";
 import { partyRevocationIn, splitGrant } from "../../../../protocol/governance/party-access.ts";
 import type { Step } from "../../../../protocol/governance/proposal.ts";
 import { decodeGrant } from "../../../../protocol/ordering/grants.ts";
-import { type Reviewed, revokingNames } from "../access.ts";
-import { transitionOf } from "../after-steps.ts";
+import { accessChangeOf, type Reviewed, revokingNames } from "../access.ts";
+import { permissionsIn } from "../access-state.ts";
+import { type Transition, transitionOf } from "../after-steps.ts";
 import type { Description, Field } from "../description.ts";
 import type { Finding } from "../finding.ts";
-import { seatKeysOf, seatsOf } from "../parties.ts";
+import { partyOfKey, seatKeysOf, seatsOf } from "../parties.ts";
 import { concernsAccess, concernsHistory, jointWriteIn, operationsIn, type Present } from "../present.ts";
 import { halfwayText } from "../shape-words.ts";
 import type { Shape } from "../standard.ts";
 import { compactionEffects, HISTORY_UNKNOWN, retentionWarnings } from "./history.ts";
 import { movedUsage, ownerEffects } from "./owners.ts";
-import type { Effect } from "./ranking.ts";
+import type { Effect, Fact } from "./ranking.ts";
 import {
   abilitiesText,
   expiryFacts,
@@ -85,6 +86,7 @@ function accessFindings(crypto: Crypto, proposed: Proposed): Findings {
       "the present rights, owners and usage are unchecked, so their changes and a loss of history are not shown";
     const signed = [
       ...signedRights(crypto, proposed),
+      ...signedNames(crypto, proposed),
       ...movedUsage(crypto, proposed, null),
       ...writeEffects(operations, null),
     ];
@@ -96,6 +98,7 @@ function accessFindings(crypto: Crypto, proposed: Proposed): Findings {
   return {
     effects: [
       ...gains,
+      ...replacedGrants(crypto, proposed, transition),
       ...ruleEffects(transition),
       ...ownerEffects(transition, present),
       ...movedUsage(crypto, proposed, { ...transition, contents: present }),
@@ -109,18 +112,50 @@ function accessFindings(crypto: Crypto, proposed: Proposed): Findings {
 }
 
 /** What the steps do to rights, whatever they are now. */
-function signedRights(crypto: Crypto, { steps, before, after }: Proposed): Effect[] {
-  return steps.flatMap((step): Effect[] => {
-    const who = (id: string): string => shownName(after.names.get(id) ?? before.names.get(id), id);
-    const party = partyRevocationIn(step)?.party;
-    const losing = party ? `every present client of ${party}` : who(hex(step.body));
-    if (step.type === "revoke") return [{ code: "RIGHTS_LOST", text: `${losing} loses: all rights` }];
-    if (step.type !== "grant") return [];
-    const { keys, expiresMs, ...rights } = decodeGrant(splitGrant(step.body).grant);
-    const [facts, ends] = [prefixFacts(rights, null), { expiresMs: expiresMs || null }];
-    const text = `${who(hex(clientIdOf(crypto, publicKeysFrom(keys))))} will have: ${abilitiesText(facts) || "no rights"} (${untilText(ends)})`;
-    return [{ code: "RIGHTS_GAINED", text, facts: [...facts, ...expiryFacts(ends)] }];
+function signedRights(crypto: Crypto, proposed: Proposed): Effect[] {
+  return proposed.steps.flatMap((step): Effect[] => {
+    if (step.type === "grant") return [signedGrant(crypto, proposed, step).effect];
+    if (step.type !== "revoke") return [];
+    const [party, id] = [partyRevocationIn(step)?.party, hex(step.body)];
+    const losing = party ? `every present client of ${party}` : whoIs(proposed, id);
+    const facts: Fact[] = [["of", party ?? partyOfKey(proposed.before.names, id) ?? "no party"]];
+    return [{ code: "RIGHTS_LOST", text: `${losing} loses: all rights`, facts }];
   });
+}
+
+const whoIs = ({ before, after }: Proposed, id: string): string =>
+  shownName(after.names.get(id) ?? before.names.get(id), id);
+
+function signedGrant(crypto: Crypto, proposed: Proposed, { body }: Step): { id: string; effect: Effect } {
+  const { keys, expiresMs, ...rights } = decodeGrant(splitGrant(body).grant);
+  const [facts, ends] = [prefixFacts(rights, null), { expiresMs: expiresMs || null }];
+  const id = hex(clientIdOf(crypto, publicKeysFrom(keys)));
+  const text = `${whoIs(proposed, id)} will have: ${abilitiesText(facts) || "no rights"} (${untilText(ends)})`;
+  return { id, effect: { code: "RIGHTS_GAINED", text, facts: [...facts, ...expiryFacts(ends)] } };
+}
+
+/** The gains leave out what a client may do already. But it may owe that to a shared rule or a parent, which a grant of its own outlasts. */
+function replacedGrants(crypto: Crypto, proposed: Proposed, { before }: Transition): Effect[] {
+  const had = permissionsIn(before);
+  return proposed.steps
+    .flatMap((step) => (step.type === "grant" ? [signedGrant(crypto, proposed, step)] : []))
+    .filter(({ id }) => had(id).rights !== null)
+    .map(({ effect }) => ({ ...effect, code: "GRANT", text: `by its own grant, ${effect.text}` }));
+}
+
+/** The names of new seats are among the seats' effects. */
+function signedNames(crypto: Crypto, { steps, before, after }: Proposed): Effect[] {
+  const seats = seatKeysOf(after.view);
+  const given = steps.flatMap((step) => accessChangeOf(crypto, step) ?? []);
+  const names = new Map(given.flatMap((each) => ("name" in each && each.name !== null ? [[each.key, each.name]] : [])));
+  return [...names]
+    .filter(([key, name]) => before.names.get(key) !== name && (before.names.has(key) || !seats.includes(key)))
+    .map(([key, name]) => {
+      const isMain = isPartyName(name) && !seats.includes(key);
+      const outcome = name === "" ? "will have no name" : `will be named ${name}${isMain ? ", as a main client" : ""}`;
+      const fact: Fact = [isMain ? "to main clients of" : "to", name === "" ? "no party" : partyOf(name)];
+      return { code: "NAME", text: `key ${shownName(before.names.get(key), key)} ${outcome}`, facts: [fact] };
+    });
 }
 
 /** The keys that the proposal would trust for the first time, or as a client with another name. */

@@ -12,7 +12,7 @@ import { accessChangeOf, type Reviewed } from "../access.ts";
 import { type AccessState, type PresentRange, successionOf } from "../access-state.ts";
 import { keysOfBoth, type Transition } from "../after-steps.ts";
 import type { Finding } from "../finding.ts";
-import { partyOfKey } from "../parties.ts";
+import { administeringParties, partyOfKey } from "../parties.ts";
 import { append, quotedKey } from "./phrases.ts";
 import type { Effect, Fact } from "./ranking.ts";
 
@@ -150,7 +150,7 @@ function storedSuccessors(transition: Transition, contents: Contents): Finding[]
 /** Any key can be a client's id, and can write between the approval and the step. So this holds whatever the key is today. */
 export function movedUsage(
   crypto: Crypto,
-  { steps, before }: Reviewed,
+  { steps, before, after }: Reviewed,
   known: (Transition & { contents: Contents }) | null,
 ): Effect[] {
   const given = steps.flatMap((step) => accessChangeOf(crypto, step) ?? []);
@@ -161,11 +161,17 @@ export function movedUsage(
     const owner = known && ownerNamed(successionOf(known.after), name || null);
     append(keysByParty, owner ?? (name === "" ? null : partyOf(name)), key);
   }
+  const parties = known ? successionOf(known.after).parties : administeringParties(after.view, after.names);
+  const fateOf = (party: string | null): string => {
+    if (party === null) return "no party, outside every quota";
+    if (parties.includes(party)) return `${party}, and to its quota`;
+    return `${party}, and until that is a party, to ${known ? "" : "its successor or "}no party, outside every quota`;
+  };
   return [...keysByParty].map(([party, keys]) => {
     const now = keys.reduce((sum, key) => sum + (known?.contents.keysOf(key) ?? 0), 0);
     const who = keys.map((key) => shownName(before.names.get(key), key)).join(", ");
     const data = `all data written by ${who} until this runs${now > 0 ? ` (now ${counted(now, "key")})` : ""}`;
-    const text = `${data} passes to ${party ?? "no party, outside every quota"}${party ? ", and to its quota" : ""}`;
+    const text = `${data} passes to ${fateOf(party)}`;
     return { code: "USAGE_MOVED", text, count: keys.length, facts: [["to", party ?? "no party"]] };
   });
 }

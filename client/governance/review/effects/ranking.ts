@@ -27,6 +27,7 @@ const KINDS: Readonly<Record<string, string | null>> = {
   EFFECTS_UNKNOWN: null,
   NAME_REVOKES: "clients lose all rights",
   RIGHTS_GAINED: "clients gain rights",
+  GRANT: "clients get another grant",
   RULE: "rules change",
   RIGHTS_LOST: "clients lose rights",
   NAME: "keys change their names",
@@ -57,9 +58,9 @@ export function rankEffects(effects: readonly Effect[]): Record<"effects" | "mai
     if (!many || rowsOf(all.map(({ text }) => text)) <= KIND_ROWS_MAX) return plain(all);
     const count = all.reduce((sum, each) => sum + (each.count ?? 1), 0);
     const texts = all.map(({ text }) => text).join("; ");
-    if (count === 1 && !code.startsWith("RIGHTS")) return [{ code, text: shortened(texts, KIND_ROWS_MAX) }];
-    const subject =
-      count === 1 ? `the client ${code === "RIGHTS_LOST" ? "loses" : "gains"} rights` : `${count} ${many}`;
+    if (count === 1 && !code.startsWith("RIGHTS") && code !== "GRANT")
+      return [{ code, text: shortened(texts, KIND_ROWS_MAX) }];
+    const subject = count === 1 ? `the client ${many.replace(/^clients (\w+)/, "$1s")}` : `${count} ${many}`;
     return [
       { code, text: `${[subject, ...factTexts(all.flatMap(({ facts = [] }) => facts))].join("; ")} (see --steps)` },
     ];

@@ -297,7 +297,10 @@ describe("the effects listed in a proposal's review", () => {
     const cluster = registry();
     cluster.grant(LONER, { ...only("x/"), expiresMs: cluster.nowMs + 60_000 });
     const { effects } = await proposed(cluster, { type: "grant", keys: publicKeysBytes(keyOf(LONER)), ...only("x/") });
-    expect(effects).toEqual([expect.stringMatching(/will have rights without expiry \(before: 20\d\d-/)]);
+    expect(effects).toEqual([
+      expect.stringMatching(/will have rights without expiry \(before: 20\d\d-/),
+      expect.stringMatching(/^by its own grant/),
+    ]);
   });
 
   test("come before the steps, together with the public keys to confirm, even without a cluster connection", () => {

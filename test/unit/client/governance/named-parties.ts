@@ -50,6 +50,10 @@ export function reviewed(what: Proposal | readonly Step[], context: Partial<Revi
 export function joiningParty(name: string, replica = 4, cluster = view.cluster) {
   const identities = { replica: newIdentity(crypto), admin: newIdentity(crypto), client: newIdentity(crypto) };
   const join = { clusterId: hex(cluster), replica };
-  const file = signPartyFile(crypto, { name, level: LEVEL_NEWEST, address: addressOf(replica), join }, identities);
+  const file = signPartyFile(
+    crypto,
+    { name, level: LEVEL_NEWEST, address: addressOf(replica % 100), join },
+    identities,
+  );
   return { file, identities };
 }

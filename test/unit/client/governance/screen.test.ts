@@ -1,5 +1,6 @@
 // Tier: slow-unit
 /** The review before the prompt fits one screen, in an order that no proposer can change. */
+
 import { expect, test } from "vitest";
 import { folded } from "../../../../cli/terminal/folding.ts";
 import type { Review } from "../../../../client/governance/review/review.ts";
@@ -7,7 +8,9 @@ import { screenLines } from "../../../../client/governance/review/screen.ts";
 import type { ProposedChange } from "../../../../client/governance/steps.ts";
 import { op } from "../../../../client/kv/operations.ts";
 import { hex, latin1 } from "../../../../protocol/base/bytes.ts";
+import { REPLICA_ID_MAX } from "../../../../protocol/base/limits.ts";
 import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
+import { encodeStep } from "../../../../protocol/governance/statements.ts";
 import { viewOf } from "../../../../protocol/ordering/view.ts";
 import { addressOf, crypto, memberFrom, Reconfigured } from "../../protocol/view-fixture.ts";
 import { CLUSTER } from "../../service/fixtures.ts";
@@ -135,4 +138,62 @@ test("names that give one party the threshold are announced last", () => {
     );
   expect(renaming(2, "dave").at(-1)).toMatch(/^AFTERWARDS ONE PARTY CAN CHANGE EVERYTHING ALONE: dave /);
   expect(renaming(1, "dave").join()).not.toContain("AFTERWARDS");
+});
+
+const screenOf = async (change: ProposedChange, cluster = parties()) =>
+  screenLines((await proposed(cluster, change)).review).join("\n");
+
+test("a lone invitation shows the address and both keys of the replica that may fetch all data", () => {
+  const member = memberFrom(4, keyOf("next"));
+  const screen = screenLines(reviewed([encodeStep("invite", member)])).join("\n");
+  for (const shown of [hex(member.signKey), hex(member.boxKey), `${member.clientPort}`])
+    expect(screen).toContain(shown);
+});
+
+test("a party that joins with the last replica id draws a warning", async () => {
+  const file = joiningParty("erin", REPLICA_ID_MAX, CLUSTER).file;
+  expect(await screenOf({ type: "addParty", party: { file } })).toMatch(
+    /warning: .* only 0 will remain for new replicas/,
+  );
+});
+
+test("a grant shows a prefix that its client holds only through a shared rule or its parent", async () => {
+  for (const client of ["dave", "dave/app"]) {
+    const screen = await screenOf({ type: "grant", keys: publicKeysBytes(keyOf(client)), ...only("names/") });
+    expect(screen).toMatch(/by its own grant, .* will have: read "names\/"; write "names\/"/);
+  }
+});
+
+test("without a connection, every name is shown, and a main client is called one", () => {
+  const [first, second] = [hex(id("bob/app")), hex(id("alice/app"))];
+  const names = new Map([
+    [first, "bob/app"],
+    [second, "alice/app"],
+  ]);
+  const change = steps({
+    type: "name",
+    names: [
+      { key: first, name: "bob/shop" },
+      { key: second, name: "alice" },
+    ],
+  });
+  const screen = screenLines(reviewed(change, { names, level: null })).join("\n");
+  expect(screen).toMatch(/will be named bob\/shop\n.*will be named alice, as a main client/);
+});
+
+test("a name of no party takes the client's data out of every quota", async () => {
+  const screen = await screenOf({ type: "name", names: [{ key: hex(id("dave/app")), name: "dave2/app" }] });
+  expect(screen).toContain("until that is a party, to no party, outside every quota");
+});
+
+test("a few small writes show their values, even over a long one", async () => {
+  const cluster = parties();
+  cluster.tries("alice", put("alice/a", "x".repeat(400)));
+  const screen = await screenOf({ type: "write", do: ["alice/a", "b", "c"].map((key) => op.put(key, "12")) }, cluster);
+  expect(screen.match(/new: "12"/g)).toHaveLength(3);
+});
+
+test("a move shows a peer port that does not follow the client port", async () => {
+  const address = { ...addressOf(9), peerPort: 1 };
+  expect(await screenOf({ type: "setAddress", id: 2, address })).toContain(`${address.clientPort},1,`);
 });
