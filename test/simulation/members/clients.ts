@@ -22,7 +22,7 @@ export class Clients {
   /** The operator's `cluster.json.views`. */
   #saved: Uint8Array | null = null;
   #writer: Kv<string> | null = null;
-  /** The last value that the steady writer had acknowledged. */
+  /** The revision of the steady writer's last acknowledged put. Values say less, because a put that timed out may run after a later one. */
   acknowledged = 0;
 
   constructor(world: FaultFreeWorld) {
@@ -51,7 +51,7 @@ export class Clients {
         .catch(() => null);
       const kv = this.#writer;
       const written = await kv?.put("steady", `${value}`).catch(() => null);
-      if (written) this.acknowledged = value;
+      if (written) this.acknowledged = Number(written.revision);
       else if (kv && !kv.view.members.some((member) => memberOf(world.view, member.id) && this.#listenerAt(member))) {
         this.#writer = null;
         await kv.close();
@@ -63,8 +63,8 @@ export class Clients {
   /** @throws Violation */
   async requireSteadyWrites(kv: Kv<string>): Promise<void> {
     const { acknowledged } = this;
-    if (Number((await kv.get("steady"))?.value ?? 0) < acknowledged)
-      throw new Violation("durability", `steady write ${acknowledged} is lost`);
+    if (Number((await kv.get("steady"))?.modRevision ?? 0) < acknowledged)
+      throw new Violation("durability", `the steady write at revision ${acknowledged} is lost`);
   }
 
   /** The rule of server/process/own-ports.ts, if no port is taken. */
