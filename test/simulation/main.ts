@@ -6,6 +6,7 @@ import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { runCoreSchedules } from "./core-schedules-main.ts";
 import { runGuided } from "./guided.ts";
+import { runLateReplicas } from "./late-replica/command.ts";
 import { runMembers } from "./members/command.ts";
 import { runOverload } from "./overload/command.ts";
 import { drawOddPlan } from "./plan.ts";
@@ -33,7 +34,8 @@ const USAGE = `npm run sim -- [options]
   --progress ... the search for calls that wait too long, and for needless leader changes
   --overload ... the grid of slow disks, thin links and bursts, compared with its records
   --members ...  the search for accepted changes of members that stop the cluster
-Each of the last six has options of its own: add --help.`;
+  --late-replica ... the search for an order of messages that a slow replica gets wrong
+Each of the last seven has options of its own: add --help.`;
 
 /** Ways of running that have a command line of their own. */
 const WAYS: Readonly<Record<string, (args: readonly string[]) => Promise<number>>> = {
@@ -43,6 +45,7 @@ const WAYS: Readonly<Record<string, (args: readonly string[]) => Promise<number>
   "--progress": runProgress,
   "--overload": runOverload,
   "--members": runMembers,
+  "--late-replica": runLateReplicas,
 };
 
 const SEEDS = 1_000;

@@ -20,6 +20,7 @@ const STAGES: Readonly<Record<string, string>> = {
   members: `npm run sim -- --members --from ${seed} --seeds 1000`,
   cores: `npm run sim -- --core --from ${seed} --seeds 300`,
   policy: `npm run sim -- --core --random-policy --from ${seed} --seeds 1000`,
+  late: `npm run sim -- --late-replica --from ${seed} --seeds 1000`,
   progress: `npm run sim -- --progress --from ${seed} --seeds 300 --mutate 120`,
   overload: "npm run sim -- --overload",
   instructions: "npm run bench -- instructions",

@@ -510,4 +510,29 @@ export const BUGS: readonly Mutation[] = [
     find: "this.#revotingIn === this.chain.lastDecided.instance",
     replace: "this.#revotingIn !== null",
   },
+  {
+    name: "revote-ends-only-after-the-decision",
+    breaks: "safety",
+    rule: "4.4: a decided batch is never replaced in the journal",
+    foundBy: "test/simulation/tests/late-replica.test.ts",
+    file: "server/consensus/agreement/ordering.ts",
+    find: "this.#revotingIn === this.chain.lastDecided.instance",
+    replace: "this.#revotingIn !== null",
+    also: [
+      {
+        file: "server/consensus/agreement/ordering.ts",
+        find: "this.#own.decided(decided);",
+        replace: "this.#own.decided(decided); this.#revotingIn = null;",
+      },
+    ],
+  },
+  {
+    name: "progress-loops-past-an-upgrade",
+    breaks: "availability",
+    rule: "9: nothing is decided before a decided UPGRADE is executed",
+    foundBy: "test/simulation/tests/late-replica.test.ts",
+    file: "server/consensus/agreement/ordering.ts",
+    find: "while (this.#running !== before && !this.chain.upgrading) {",
+    replace: "if (this.chain.upgrading) return; while (this.#running !== before) {",
+  },
 ];
