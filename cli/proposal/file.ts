@@ -51,7 +51,10 @@ export async function reviewedFile(
   const file = readProposalFile(nodeCrypto, bytes, { name: path, chain: await knownChain(cluster) });
   const { proposal, chain, names } = file;
   const known = { chain, names, level: null, pending: [], pendingUnread: true, chartered: isChartered(cluster.file) };
-  return { file, review: reviewOf(proposal, { crypto: nodeCrypto, nowMs: Date.now(), ...known }) };
+  return {
+    file,
+    review: reviewOf(proposal, { crypto: nodeCrypto, nowMs: Date.now(), namesUnverified: true, ...known }),
+  };
 }
 
 const UNPROVEN =

@@ -40,6 +40,12 @@ export function namedClientsIn(crypto: Crypto, steps: readonly Step[]): string[]
   return steps.flatMap((step) => accessChangeOf(crypto, step) ?? []).flatMap((each) => ("key" in each ? each.key : []));
 }
 
+/** The last name that the steps give to each key; empty if they delete it. */
+export function namesGivenBy(crypto: Crypto, steps: readonly Step[]): Map<string, string> {
+  const changes = steps.flatMap((step) => accessChangeOf(crypto, step) ?? []);
+  return new Map(changes.flatMap((each) => ("name" in each && each.name !== null ? [[each.key, each.name]] : [])));
+}
+
 export interface Reviewed {
   readonly number: number;
   readonly steps: readonly Step[];

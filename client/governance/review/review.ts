@@ -7,6 +7,8 @@
 import { hex, sameBytes } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
+import type { Crypto } from "../../../protocol/crypto/contract.ts";
+import { partyOf } from "../../../protocol/governance/names.ts";
 import {
   PROPOSAL_AHEAD_MS_MAX,
   PROPOSAL_VALID_MS_MAX,
@@ -24,7 +26,7 @@ import {
 import { decodeUpgrade } from "../../../protocol/ordering/administration.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import { counted, quoted, timeText } from "../../base/text.ts";
-import { accessChangeOf, accessWarnings } from "./access.ts";
+import { accessChangeOf, accessWarnings, namesGivenBy, type Reviewed } from "./access.ts";
 import { rangeOf } from "./after-steps.ts";
 import { describeStatement, descriptionLines } from "./describe.ts";
 import type { Description, DescriptionContext, Field } from "./description.ts";
@@ -33,11 +35,13 @@ import { rankEffects } from "./effects/ranking.ts";
 import { type Finding, isStandard, OTHER_STEPS } from "./finding.ts";
 import { levelOfJointWrite } from "./joint-words.ts";
 import {
+  administeringParties,
   concentrations,
   type NamedView,
   newKeys,
   newlyUnnamed,
   type PartyShare,
+  partyOfKey,
   sharesOf,
   unguardedRemovals,
   weakThreshold,
@@ -87,6 +91,8 @@ export interface Review {
 
 export interface ReviewContext extends Omit<DescriptionContext, "later"> {
   readonly names: ReadonlyMap<string, string>;
+  /** True if the names come from a file, which its sender can edit. */
+  readonly namesUnverified?: boolean;
   readonly nowMs: number;
   /** The level in force; null without a connection. */
   readonly level: number | null;
@@ -159,10 +165,15 @@ function explain(
   const unnamed = atAnyStage("UNNAMED_KEY", newlyUnnamed);
   const canName = (dryRun.level ?? SINCE.names) >= SINCE.names;
   const proposed = { ...proposal, shape, described, before, after: dryRun, level, present, others };
-  const { effects, warnings } = effectsOf(crypto, proposed, dryRun.remaining);
+  const shown = context.namesUnverified ? withoutCancellingNames(crypto, proposed) : proposed;
+  const { effects, warnings } = effectsOf(crypto, shown, dryRun.remaining);
+  const parties = [before, dryRun].flatMap((each) => administeringParties(each.view, each.names));
   return {
-    ...rankEffects([...unread, ...effects, ...(proposal.steps.some(concernsAccess) ? otherSteps(context) : [])]),
-    keysToConfirm: keysToConfirm(proposed),
+    ...rankEffects(
+      [...unread, ...effects, ...(proposal.steps.some(concernsAccess) ? otherSteps(context) : [])],
+      parties,
+    ),
+    keysToConfirm: keysToConfirm(crypto, shown),
     risks: [
       ...unguardedRemovals(before.view, dryRun.later).map((text) => ({ code: "UNGUARDED_REMOVAL", text })),
       ...atAnyStage("PARTY_POWER", concentrations),
@@ -184,6 +195,14 @@ function explain(
       ...rivalries(crypto, { proposal, others, level, before: before.view, later: dryRun.later }),
     ],
   };
+}
+
+/** A false claim that a key belongs to its new party already must not hide the step that gives it. */
+function withoutCancellingNames<T extends Reviewed>(crypto: Crypto, proposed: T): T {
+  const names = new Map(proposed.before.names);
+  for (const [key, name] of namesGivenBy(crypto, proposed.steps))
+    if (partyOfKey(names, key) === partyOf(name)) names.delete(key);
+  return { ...proposed, before: { ...proposed.before, names } };
 }
 
 const OTHERS_LISTED_MAX = 3;

@@ -8,7 +8,8 @@ import { isPartyName, partyOf, shownName } from "../../../../protocol/governance
 import { partyRevocationIn, splitGrant } from "../../../../protocol/governance/party-access.ts";
 import type { Step } from "../../../../protocol/governance/proposal.ts";
 import { decodeGrant } from "../../../../protocol/ordering/grants.ts";
-import { accessChangeOf, type Reviewed, revokingNames } from "../access.ts";
+import { memberOf } from "../../../../protocol/ordering/view.ts";
+import { namesGivenBy, type Reviewed, revokingNames } from "../access.ts";
 import { permissionsIn } from "../access-state.ts";
 import { type Transition, transitionOf } from "../after-steps.ts";
 import type { Description, Field } from "../description.ts";
@@ -146,10 +147,9 @@ function replacedGrants(crypto: Crypto, proposed: Proposed, { before }: Transiti
 /** The names of new seats are among the seats' effects. */
 function signedNames(crypto: Crypto, { steps, before, after }: Proposed): Effect[] {
   const seats = seatKeysOf(after.view);
-  const given = steps.flatMap((step) => accessChangeOf(crypto, step) ?? []);
-  const names = new Map(given.flatMap((each) => ("name" in each && each.name !== null ? [[each.key, each.name]] : [])));
-  return [...names]
-    .filter(([key, name]) => before.names.get(key) !== name && (before.names.has(key) || !seats.includes(key)))
+  const newSeats = seats.filter((key) => !seatKeysOf(before.view).includes(key));
+  return [...namesGivenBy(crypto, steps)]
+    .filter(([key, name]) => before.names.get(key) !== name && (before.names.has(key) || !newSeats.includes(key)))
     .map(([key, name]) => {
       const isMain = isPartyName(name) && !seats.includes(key);
       const outcome = name === "" ? "will have no name" : `will be named ${name}${isMain ? ", as a main client" : ""}`;
@@ -159,14 +159,23 @@ function signedNames(crypto: Crypto, { steps, before, after }: Proposed): Effect
 }
 
 /** The keys that the proposal would trust for the first time, or as a client with another name. */
-export function keysToConfirm({ shape, described, before, after: { view, names }, present }: Proposed): Field[] {
+export function keysToConfirm(crypto: Crypto, proposed: Proposed): Field[] {
+  const { shape, steps, described, before, after, present } = proposed;
+  const { view, names } = after;
   const staying = (present?.clients ?? []).filter(({ id }) => before.names.get(id) === names.get(id));
   const known = new Set([...seatKeysOf(before.view), ...staying.map(({ id }) => id)]);
   const granted = described.flatMap(({ access }) =>
     access && "client" in access && access.rights ? access.client : [],
   );
-  const clients = shape.type === "party" && shape.joins ? [hex(shape.joins.client)] : granted;
-  return [...seatsOf(view), ...clients.map((key) => ({ role: "client", key }))]
+  const renamed = [...namesGivenBy(crypto, steps)]
+    .filter(([key, name]) => name !== "" && name !== before.names.get(key) && !seatKeysOf(view).includes(key))
+    .map(([key]) => key);
+  const clients = shape.type === "party" && shape.joins ? [hex(shape.joins.client)] : new Set([...granted, ...renamed]);
+  // The box key fetches the data. A party file signs it, but the file of a single replica does not.
+  const boxKeys = view.members
+    .filter(({ id, boxKey }) => shape.type !== "party" && hex(memberOf(before.view, id)?.boxKey ?? "") !== hex(boxKey))
+    .map(({ id, boxKey }) => ({ role: `box key of replica ${id}`, key: hex(boxKey) }));
+  return [...seatsOf(view), ...boxKeys, ...[...clients].map((key) => ({ role: "client", key }))]
     .filter(({ key }) => !known.has(key))
     .map(({ role, key }) => ({ label: names.has(key) ? `${role} of ${names.get(key)}` : role, value: key }));
 }

@@ -8,7 +8,7 @@ import { ownerNamed } from "../../../../protocol/governance/permissions.ts";
 import { OFFER_PREFIX, RuleFinder, SUCCESSOR_PREFIX } from "../../../../protocol/governance/rules.ts";
 import { type KeyRange, rangeOfPrefix } from "../../../../protocol/store/key-ranges.ts";
 import { counted } from "../../../base/text.ts";
-import { accessChangeOf, type Reviewed } from "../access.ts";
+import { namesGivenBy, type Reviewed } from "../access.ts";
 import { type AccessState, type PresentRange, successionOf } from "../access-state.ts";
 import { keysOfBoth, type Transition } from "../after-steps.ts";
 import type { Finding } from "../finding.ts";
@@ -153,8 +153,7 @@ export function movedUsage(
   { steps, before, after }: Reviewed,
   known: (Transition & { contents: Contents }) | null,
 ): Effect[] {
-  const given = steps.flatMap((step) => accessChangeOf(crypto, step) ?? []);
-  const names = new Map(given.flatMap((each) => ("name" in each && each.name !== null ? [[each.key, each.name]] : [])));
+  const names = namesGivenBy(crypto, steps);
   const keysByParty = new Map<string | null, string[]>();
   for (const [key, name] of names) {
     if (name !== "" && partyOfKey(before.names, key) === partyOf(name)) continue;

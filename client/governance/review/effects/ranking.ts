@@ -49,7 +49,11 @@ const KINDS: Readonly<Record<string, string | null>> = {
 const KIND_ROWS_MAX = 4;
 const OBJECTS_LENGTH_MAX = 60;
 
-export function rankEffects(effects: readonly Effect[]): Record<"effects" | "mainEffects", Finding[]> {
+/** The names of `parties` are listed even among many others. */
+export function rankEffects(
+  effects: readonly Effect[],
+  parties: readonly string[],
+): Record<"effects" | "mainEffects", Finding[]> {
   const byKind = new Map<string, Effect[]>(Object.keys(KINDS).map((code) => [code, []]));
   for (const effect of effects) append(byKind, effect.code, effect);
   const plain = (all: readonly Effect[]): Finding[] => all.map(({ code, text }) => ({ code, text }));
@@ -62,25 +66,37 @@ export function rankEffects(effects: readonly Effect[]): Record<"effects" | "mai
       return [{ code, text: shortened(texts, KIND_ROWS_MAX) }];
     const subject = count === 1 ? `the client ${many.replace(/^clients (\w+)/, "$1s")}` : `${count} ${many}`;
     return [
-      { code, text: `${[subject, ...factTexts(all.flatMap(({ facts = [] }) => facts))].join("; ")} (see --steps)` },
+      {
+        code,
+        text: `${[
+          subject,
+          ...factTexts(
+            all.flatMap(({ facts = [] }) => facts),
+            parties,
+          ),
+        ].join("; ")} (see --steps)`,
+      },
     ];
   });
   return { effects: plain([...byKind.values()].flat()), mainEffects };
 }
 
-function factTexts(facts: readonly Fact[]): string[] {
+function factTexts(facts: readonly Fact[], parties: readonly string[]): string[] {
   const byVerb = new Map<string, Fact[1][]>();
   for (const [verb, object] of facts) append(byVerb, verb, object);
   return [...byVerb].map(([verb, objects]) => {
     const names = [...new Set(objects.filter((each) => typeof each === "string"))].sort();
     const prefixes = objects.flatMap((each) => (typeof each === "string" ? [] : each.prefix));
-    return `${verb} ${prefixes.length > 0 ? coveringText(prefixes) : namesText(names)}`;
+    return `${verb} ${prefixes.length > 0 ? coveringText(prefixes) : namesText(names, parties)}`;
   });
 }
 
-function namesText(names: readonly string[]): string {
+function namesText(names: readonly string[], parties: readonly string[]): string {
   const text = names.join(", ");
-  return names.length === 1 || text.length <= OBJECTS_LENGTH_MAX ? text : counted(names.length, "different name");
+  if (names.length === 1 || text.length <= OBJECTS_LENGTH_MAX) return text;
+  const listed = names.filter((name) => parties.includes(name));
+  const others = names.length - listed.length;
+  return [...listed, ...(others > 0 ? [`${counted(others, "name")} of no party`] : [])].join(", ");
 }
 
 /** Shortens the prefixes until they fit, so that none can hide behind others. */

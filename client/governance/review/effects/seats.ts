@@ -88,7 +88,8 @@ export function soleControl(before: NamedView, after: NamedView): Finding[] {
   };
   const already = ruling(before.view, [before.names]);
   const gaining = ruling(after.view, [before.names, after.names]).filter((holder) => !already.includes(holder));
-  if (gaining.length === 0) return [];
+  const fallsToOne = after.view.administratorThreshold === 1 && before.view.administratorThreshold > 1;
+  if (gaining.length === 0 && !fallsToOne) return [];
   const text =
     after.view.administratorThreshold === 1
       ? "AFTERWARDS ONE APPROVAL IS ENOUGH: any administrator can change everything alone"

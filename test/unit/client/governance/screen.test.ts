@@ -16,7 +16,7 @@ import { addressOf, crypto, memberFrom, Reconfigured } from "../../protocol/view
 import { CLUSTER } from "../../service/fixtures.ts";
 import { adding, administratorOf, id, keyOf, only, PARTIES, quota, rule, Shared } from "../../service/rules/fixture.ts";
 import { put } from "../../service/store/fixture.ts";
-import { administrators, joiningParty, NOW_MS, reviewed, steps } from "./named-parties.ts";
+import { administrators, joiningParty, names as NAMES, NOW_MS, reviewed, steps } from "./named-parties.ts";
 import { proposedAt } from "./registry.ts";
 
 /** The id above the screen, and the prompt below it. */
@@ -196,4 +196,25 @@ test("a few small writes show their values, even over a long one", async () => {
 test("a move shows a peer port that does not follow the client port", async () => {
   const address = { ...addressOf(9), peerPort: 1 };
   expect(await screenOf({ type: "setAddress", id: 2, address })).toContain(`${address.clientPort},1,`);
+});
+
+test("a file that claims that a key has its new name already hides neither the name nor the key", () => {
+  const key = hex(id("alice/app"));
+  const change = steps({
+    type: "name",
+    names: [
+      { key: hex(id("spare")), name: "alice/backup" },
+      { key, name: "dave" },
+    ],
+  });
+  const names = new Map([...NAMES, [key, "dave"]]);
+  const screen = screenLines(reviewed(change, { names, namesUnverified: true, level: null })).join("\n");
+  expect(screen).toContain("will be named dave, as a main client");
+  expect(screen).toMatch(new RegExp(`client of dave: +${key}`));
+});
+
+test("made-up names do not push a party out of a merged line", async () => {
+  const given = ["bob", ..."wxyz".split("").map((letter) => letter.repeat(32))];
+  const names = given.map((name) => ({ key: hex(id(`key of ${name}`)), name }));
+  expect(await screenOf({ type: "name", names })).toContain("to bob, 4 names of no party");
 });
