@@ -536,7 +536,7 @@ describe.each<[string, () => Uint8Array]>([
 
   test("fail with PORT_IN_USE and suggest a fix if the peer port is taken", async () => {
     const again = harness.start(VICTIM, new Recorder());
-    const message = expect.stringMatching(/change peerPort of replica \d+ with kv view set-address$/);
+    const message = expect.stringMatching(/change peerPort of replica \d+ with kv view set-address \(set-addresses if/);
     await expect(again).rejects.toMatchObject({ code: "PORT_IN_USE", message });
   });
 });
