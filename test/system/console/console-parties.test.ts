@@ -105,6 +105,8 @@ if (SOAK)
       /One proposal is pending[\s\S]*1 of 3 approvals[\s\S]*approved by bob \(\w{8}\)\s+rejected by dave/,
     );
     await browser.click(".proposals a");
+    expect(await browser.shows(/Every field of 2 steps/)).not.toContain("Step 2: ");
+    await browser.click("summary");
     const page = await browser.shows(/alice \(\w{8}\)\s+no answer[\s\S]*Step 2: /);
     const escaped = HTML.replaceAll('"', '\\"');
     expect(page).toContain(`The proposer says: "${escaped}\\u{a}approved by alice\\u{202e}"`);
@@ -188,7 +190,9 @@ test("the web console shows rules, owners, quotas and pending proposals, and off
   const browser = await Browser.start();
   onTestFinished(() => browser.close());
   await openConsole(browser, at("alice", "cluster.json"), at("alice", "client.key"));
-  await browser.shows(/alice · cluster[\s\S]*Pending proposals[\s\S]*config\/fee[\s\S]*1 of 3 approvals/);
+  await browser.shows(
+    /alice · fingerprint [\da-f ]{9}…[\s\S]*Pending proposals[\s\S]*config\/fee[\s\S]*1 of 3 approvals/,
+  );
   await browser.click(".proposals a");
   await browser.shows(/config\/fee[\s\S]*Approvals[\s\S]*What is signed/);
   await browser.press("Rules");

@@ -97,7 +97,7 @@ describe.skipIf(!HAS_SIGNERS)("with ssh-agent, SoftHSM and pkcs11-tool", () => {
         `view set-administrators ~/quorate-admin.pub ${others} --name alice bob carol erin --propose`,
       );
       expect((await erin.kv(`proposal approve ${move.id} --yes`)).err).toMatch(
-        /alice gains: administrator.*\n.*alice loses: administrator/,
+        /alice gains: administrator.*; alice loses: administrator/,
       );
       expect(await carol.json(`proposal approve ${move.id} --yes`)).toMatchObject({ state: "done" });
       alice.sh("rm q/admin.key; cp quorate-admin.pub q/admin.pub");
