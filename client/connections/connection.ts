@@ -48,6 +48,8 @@ import type { LinksVerdict } from "./view-follower.ts";
 const HELLO_MS_MAX = 1_500;
 /** For this many attempts, about 10 s, an address that has served is the only one worth trying. */
 const RESTART_ATTEMPTS = 15;
+/** For this many attempts, about 2 s, a member that has just moved may still be reopening its old port. */
+const MOVE_ATTEMPTS = 6;
 const BACKOFF_MS_MIN = 100;
 /** The maximum reconnect backoff. Short, because attempts are cheap and calls are waiting. */
 const BACKOFF_MS_MAX = 1_000;
@@ -129,7 +131,7 @@ export class Connection {
   #greeted = false;
   #guessed = false;
   #servedAt: string | null = null;
-  #hasUntriedGuess = false;
+  #mayBeElsewhere = false;
   #greetedTimeMs: number | null = null;
   #greetedAt = 0;
   #capabilities: Capabilities | null = null;
@@ -327,7 +329,8 @@ export class Connection {
     const { transport, clock, member, reachedAt, guess } = this.#options;
     // Alternate between the address from the signed list, which may be stale, and the view's. A wrong one is harmless, since replicas authenticate.
     const listed = reachedAt?.(member) ?? member;
-    const mayRestart = this.#servedAt === hostPort(listed.host, listed.clientPort) && this.#attempts < RESTART_ATTEMPTS;
+    const hasServedThere = this.#servedAt === hostPort(listed.host, listed.clientPort);
+    const mayRestart = hasServedThere && this.#attempts < RESTART_ATTEMPTS;
     const guesses = (mayRestart ? [] : (guess?.(member) ?? [])).map(({ host, clientPort }) => ({
       ...member,
       host,
@@ -336,7 +339,8 @@ export class Connection {
     const turn = this.#attempts % (guesses.length + 2);
     this.dialled = [listed, ...guesses][turn] ?? member;
     this.#guessed = guesses.includes(this.dialled);
-    this.#hasUntriedGuess = this.#attempts < guesses.length;
+    const hasServedElsewhere = this.#servedAt !== null && !hasServedThere;
+    this.#mayBeElsewhere = guesses.length > 0 && (this.#attempts < MOVE_ATTEMPTS || hasServedElsewhere);
     this.#greeted = false;
     this.#capabilities = null;
     this.#misplaced = false;
@@ -360,7 +364,7 @@ export class Connection {
       if (this.#greeted) this.#timer = clock.after(HANDSHAKE_MS_MAX - HELLO_MS_MAX, giveUp);
       else giveUp();
     };
-    const isUnsure = this.#hasUntriedGuess || this.#guessed;
+    const isUnsure = this.#attempts < guesses.length || this.#guessed;
     this.#timer = isUnsure ? clock.after(HELLO_MS_MAX, goOn) : clock.after(HANDSHAKE_MS_MAX, giveUp);
   }
 
@@ -385,7 +389,7 @@ export class Connection {
     this.#drop();
     // What another program answers at a guessed address says nothing about the member.
     const wrongGuess = this.#guessed && !this.#greeted;
-    const isOpen = this.#hasUntriedGuess && !this.#greeted;
+    const isOpen = this.#mayBeElsewhere && !this.#greeted;
     const fault = wrongGuess ? (this.#fault ?? SILENT) : isOpen ? { ...cause, definite: false } : cause;
     if (wrongGuess) this.dialled = this.member;
     this.#fault = fault;

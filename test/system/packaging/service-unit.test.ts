@@ -60,14 +60,16 @@ set -e
 mount --make-rprivate /
 mount -t tmpfs tmpfs /opt
 mkdir /opt/package /opt/bin /opt/home
-mount --bind "${ROOT}" /opt/package
+# The checkout's own folder may be closed to other users.
+cp "${ROOT}/package.json" /opt/package
+for part in dist node_modules test; do mkdir /opt/package/$part; mount --bind "${ROOT}/$part" /opt/package/$part; done
 mount --bind "${dirname(process.execPath)}" /opt/bin
 mount --bind "${home}" /opt/home
 mount -t tmpfs tmpfs /var/lib
 mkdir "${state}"
 mount --move /opt/home "${state}"
 for hidden in /home /root /run /tmp /var/tmp; do mount -t tmpfs -o mode=1777 tmpfs $hidden; done
-for place in / /opt /opt/package /opt/bin /var/lib /home /root /run; do mount -o remount,bind,ro $place; done
+for place in / /opt /opt/package/*/ /opt/bin /var/lib /home /root /run; do mount -o remount,bind,ro $place; done
 mkdir /tmp/dev
 for device in null zero full random urandom tty; do cp -a /dev/$device /tmp/dev/; done
 mount --bind /tmp/dev /dev
