@@ -2,7 +2,6 @@
 
 import { type Asker, type Network, realTransport } from "../../client/admin/network.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
-import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
 import { viewStoreOf } from "../../client/files/known-cluster.ts";
 import { chooseCluster, chooseIdentity, DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
@@ -18,8 +17,6 @@ export interface SessionOptions {
   readonly orderedReads?: boolean;
   readonly consistency?: Consistency;
   readonly signal?: AbortSignal;
-  /** Also takes a replica's key, for a command that reads no data. */
-  readonly anyKey?: boolean;
 }
 
 let connected = false;
@@ -35,7 +32,7 @@ export async function openKv(globals: Globals, io: Io, options: SessionOptions =
   const { bytes, connect } = await import("../../client/index.ts");
   const kv = await connect({
     cluster: cluster.file,
-    identity: options.anyKey ? await readConnectingKeyFile(identity) : identity,
+    identity,
     views: viewStoreOf(cluster),
     transport: (await networkOf(io)).transport,
     codec: bytes,

@@ -100,25 +100,20 @@ function showCommand(io: Io): Command {
         await writeOut(io, await verifierKeysText(chooseCluster(globals), view, format === "json"));
       };
       if (typeof verifierKeys === "number") return await showKeys(verifierKeys);
-      await withKv(
-        globals,
-        io,
-        async (kv) => {
-          await kv.get("\0", { ordered: true }).catch(unlessRefused);
-          if (verifierKeys) return await showKeys(kv.view);
-          const states = new Map(kv.replicas().map((state) => [state.replica, state]));
-          const network = await networkOf(io, await askerFor(globals, chooseCluster(globals)));
-          const statuses = await statusesOf(network, kv.view, globals.timeout);
-          const levels = levelsAmong(kv.view, statuses);
-          const { viewNames } = await import("../../client/governance/reads/view-names.ts");
-          const reports = statuses.map((status) => ({ replica: status.replica, status }));
-          const known = await knownAddresses(chooseCluster(globals));
-          const names = (await viewNames(network, known, reports, globals.timeout)) ?? new Map();
-          const shown = { states, levels, plainClients: plainClientsAmong(kv.view, statuses), names };
-          await writeOut(io, format === "json" ? viewJson(kv.view, shown) : viewText(kv.view, shown));
-        },
-        { anyKey: true },
-      );
+      await withKv(globals, io, async (kv) => {
+        await kv.get("\0", { ordered: true }).catch(unlessRefused);
+        if (verifierKeys) return await showKeys(kv.view);
+        const states = new Map(kv.replicas().map((state) => [state.replica, state]));
+        const network = await networkOf(io, await askerFor(globals, chooseCluster(globals)));
+        const statuses = await statusesOf(network, kv.view, globals.timeout);
+        const levels = levelsAmong(kv.view, statuses);
+        const { viewNames } = await import("../../client/governance/reads/view-names.ts");
+        const reports = statuses.map((status) => ({ replica: status.replica, status }));
+        const known = await knownAddresses(chooseCluster(globals));
+        const names = (await viewNames(network, known, reports, globals.timeout)) ?? new Map();
+        const shown = { states, levels, plainClients: plainClientsAmong(kv.view, statuses), names };
+        await writeOut(io, format === "json" ? viewJson(kv.view, shown) : viewText(kv.view, shown));
+      });
     });
 }
 

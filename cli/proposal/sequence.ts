@@ -92,8 +92,8 @@ export async function runSequence(command: Command, route: Route): Promise<void>
     // The review comes last, so that it is directly above the prompt.
     if (revokes && !shown.protectsClient) writeErr(io, `warning: ${OWN_REVOCATION}\n`);
     writeReport(io, "stderr", shown.text ?? "");
-    if (shown.review) requireApprovable(shown.review, options);
     if (revokes && shown.protectsClient) throw usageError(OWN_REVOCATION);
+    if (shown.review) requireApprovable(shown.review, options);
     if (contact) {
       await requireReleases(command, contact, shown.raisesLevelTo ?? shown.review?.raisesLevelTo ?? null);
     }

@@ -41,7 +41,7 @@ test("after its last client is revoked, an administrator with a signer proposes 
   await json(`put a 1 --identity ${at("new.key")}`);
   await json(`proposal log ${asReplica}`);
   await json(`client list ${asReplica}`);
-  await json(`view show --identity ${at("replica-0/replica.key")}`);
+  await json(`status --identity ${at("replica-0/replica.key")}`);
   await json(`retention set --changes 2000000 --propose ${asReplica}`);
   await json(`client limit 50 --sign-only ${at("limit.json")}`);
   expect(await json(`sign ${at("limit.json")} --yes ${asReplica}`)).toEqual({ done: true });

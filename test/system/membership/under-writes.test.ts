@@ -34,7 +34,7 @@ async function writing(options: NewCluster) {
 }
 
 async function votesAt(port: number): Promise<void> {
-  const status = async () => (await fetch(`http://127.0.0.1:${port}/status`)).json();
+  const status = async () => (await fetch(`http://127.0.0.1:${port}/status`).catch(() => null))?.json();
   await eventually(async () => expect(await status()).toMatchObject({ state: "voting" }));
 }
 
