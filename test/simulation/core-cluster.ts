@@ -37,6 +37,7 @@ import {
   GENESIS,
   SECOND_CLIENT,
   type SimulatedReplica,
+  writeRecord,
 } from "./core-replica.ts";
 import { fastCrypto } from "./fast-crypto.ts";
 import { type Random, seeded } from "./random.ts";
@@ -495,15 +496,7 @@ export class CoreCluster {
   }
 
   #reachDisk({ disk }: SimulatedReplica, records: readonly CoreRecord[]): void {
-    for (const record of records) {
-      // A clean stop counts only while it is the newest write.
-      disk.cleanStop = null;
-      if (record.type === "instance") disk.instances.set(record.instance, record);
-      if (record.type === "regency") disk.regency = Math.max(disk.regency, record.regency);
-      if (record.type === "wanted" || record.type === "regency") disk.wanted = Math.max(disk.wanted, record.regency);
-      if (record.type === "forgotten") disk.forgotten = { until: record.until, regency: record.regency };
-      if (record.type === "remembered") disk.forgotten = null;
-    }
+    for (const record of records) writeRecord(disk, record);
   }
 
   verifyOne(replica: SimulatedReplica): void {

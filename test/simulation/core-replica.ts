@@ -84,6 +84,16 @@ export function emptyDisk(): Disk {
   return { instances: new Map(), regency: 0, wanted: 0, cleanStop: [], forgotten: null, installed: null };
 }
 
+export function writeRecord(disk: Disk, record: CoreRecord): void {
+  // A clean stop counts only while it is the newest write.
+  disk.cleanStop = null;
+  if (record.type === "instance") disk.instances.set(record.instance, record);
+  if (record.type === "regency") disk.regency = Math.max(disk.regency, record.regency);
+  if (record.type === "wanted" || record.type === "regency") disk.wanted = Math.max(disk.wanted, record.regency);
+  if (record.type === "forgotten") disk.forgotten = { until: record.until, regency: record.regency };
+  if (record.type === "remembered") disk.forgotten = null;
+}
+
 export function copyOfDisk(disk: Disk): Disk {
   return { ...disk, instances: new Map(disk.instances) };
 }

@@ -11,7 +11,7 @@ import { isFor } from "../../../protocol/ordering/message-routes.ts";
 import { encodeMessage, type Message, type MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { CoreRecord, Decision, Effect, Input } from "../../../server/consensus/state/contract.ts";
 import { Violation } from "../contract.ts";
-import { boot, copyOfDisk, type Disk, GENESIS, type SimulatedReplica } from "../core-replica.ts";
+import { boot, copyOfDisk, type Disk, GENESIS, type SimulatedReplica, writeRecord } from "../core-replica.ts";
 import { fastCrypto } from "../fast-crypto.ts";
 import type { Random } from "../random.ts";
 import { REQUEST_TIMEOUT_MS, type Recording, type Sent } from "./recording.ts";
@@ -222,12 +222,9 @@ export class SlowReplica {
   #reachDisk(records: readonly CoreRecord[]): void {
     const disk = this.#disk;
     for (const record of records) {
-      disk.cleanStop = null;
       if (record.type === "instance" && record.instance > disk.instances.size + 1)
         throw new Violation("journal", "its journal has a gap");
-      if (record.type === "instance") disk.instances.set(record.instance, record);
-      if (record.type === "regency") disk.regency = Math.max(disk.regency, record.regency);
-      if (record.type === "regency" || record.type === "wanted") disk.wanted = Math.max(disk.wanted, record.regency);
+      writeRecord(disk, record);
     }
   }
 }
