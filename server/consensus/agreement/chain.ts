@@ -8,6 +8,7 @@
  * 3. `settled` is true only while the last decided batch is in the journal.
  * 4. Nothing is decided between an UPGRADE's decision and its execution. An UPGRADE to a level that this release does
  *    not know is not decided at all.
+ * 5. `decide` takes no further step of the protocol. Its last act is `onDecided`.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
@@ -273,6 +274,7 @@ export class Chain {
     record.durable = true;
     if (certificate) this.#port.onLearned(certificate);
     this.journaled(running);
+    this.#port.progress();
   }
 
   /** Call when a record is on disk. If it holds the decided batch, the batch may be executed and the next instance voted on. */
@@ -285,9 +287,7 @@ export class Chain {
   }
 
   #durable(instance: number): void {
-    if (!this.#milestones.durable(instance)) return;
-    this.#context.emit({ type: "durable", instance });
-    this.#port.progress();
+    if (this.#milestones.durable(instance)) this.#context.emit({ type: "durable", instance });
   }
 
   /** Rewrites a decided batch's journal record without the invalid certificate. */
