@@ -9,6 +9,7 @@
  * 2. Only votes of the installed regency count, and only for the running instance or that of the regency's SYNC.
  * 3. A PROPOSE counts only from the leader of its instance, and only above the instance of the SYNC. View, regency and
  *    instance determine the leader.
+ * 4. The steps of `progress` never nest: each vote and each decision ends before the next begins.
  */
 
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
@@ -60,6 +61,7 @@ export class Ordering implements AgreementListener {
   readonly proposer: Proposer;
   /** The decided instance that the SYNC selected. It is voted on again until the next one is decided. */
   #revotingIn: number | null = null;
+  #progressing = false;
 
   constructor(
     context: AgreementContext,
@@ -336,6 +338,9 @@ export class Ordering implements AgreementListener {
 
   /** Takes every step that has become possible, in the order of the protocol. */
   progress(): void {
+    // A decision replays buffered messages, which lead back here. The loop acts on them in its next pass.
+    if (this.#progressing) return;
+    this.#progressing = true;
     let before: RunningInstance | null = null;
     while (this.#running !== before && !this.chain.upgrading) {
       before = this.#running;
@@ -344,6 +349,7 @@ export class Ordering implements AgreementListener {
       this.#vote(before);
       this.#decide();
     }
+    this.#progressing = false;
   }
 
   #vote(running: RunningInstance): void {

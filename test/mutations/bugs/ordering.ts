@@ -524,6 +524,12 @@ export const BUGS: readonly Mutation[] = [
         find: "this.#own.decided(decided);",
         replace: "this.#own.decided(decided); this.#revotingIn = null;",
       },
+      { file: "server/consensus/agreement/ordering.ts", find: "if (this.#progressing) return;", replace: "" },
+      {
+        file: "server/consensus/agreement/chain.ts",
+        find: 'this.#context.emit({ type: "durable", instance });',
+        replace: '{ this.#context.emit({ type: "durable", instance }); this.#port.progress(); }',
+      },
     ],
   },
   {
