@@ -106,7 +106,9 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
         await viewNames(await networkOf(io, asker), await knownAddresses(choice), reports, timeoutMs);
       const needsProposals = async (): Promise<boolean> => (await knownView(choice)).administratorThreshold > 1;
       const asking = { timeoutMs, asker, namesIn, needsProposals };
-      const first = await look(known, asking);
+      const { probeAnswers } = await import("../cluster/probe-answers.ts");
+      const findLiars = remembering(() => probeAnswers(globals, io, choice, timeoutMs));
+      const [first] = await Promise.all([look(known, asking), findLiars()]);
       const { editedLines } = await import("../cluster/edited-file.ts");
       for (const line of await editedLines(choice, first.replicas, asking)) writeErr(io, `kv: ${line}\n`);
       if (await isOutdated(first, choice)) await followViews(globals, io, choice);
@@ -114,8 +116,10 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const unlimited = first.replicas.filter(({ status }) => status?.usage?.some((u) => !u.party && u.quota === null));
       if (isChartered(file) && unlimited.length >= first.quorum) writeErr(io, NO_QUOTA);
       const serves = (): Promise<boolean> => orders(globals, io, choice);
-      const { probeAnswers } = await import("../cluster/probe-answers.ts");
-      const judged = judging(() => probeAnswers(globals, io, choice, timeoutMs));
+      const judged = async (cluster: ClusterFile, looking: ClusterStatus | Promise<ClusterStatus>) => {
+        const [seen, wrongAnswers] = await Promise.all([looking, findLiars()]);
+        return { ...seen, verdicts: judge({ cluster, reports: seen.replicas, wrongAnswers, nowMs: Date.now() }) };
+      };
       if (!options.watch) {
         const seen = await judged(file, isDeepStrictEqual(file, known) ? first : look(file, asking));
         const invocation = { io, format, cluster: choice, globals: { ...globals, timeout: timeoutMs } };
@@ -168,16 +172,16 @@ async function look(file: ClusterFile, { timeoutMs, asker, namesIn, needsProposa
   return { ...sizesOf(file), reachable, replicas, needsProposals: await needsProposals() };
 }
 
-/** Adds the verdicts to a status. Wrong answers are remembered, because a liar need not repeat them. */
-function judging(probe: () => Promise<{ signKey: string; lastMs: number }[]>) {
-  const wrong = new Map<string, { signKey: string; lastMs: number }>();
+/** Pauses between probes, and remembers their wrong answers, because a liar need not repeat them. */
+function remembering<T extends { readonly signKey: string }>(probe: () => Promise<T[]>): () => Promise<T[]> {
+  const wrong = new Map<string, T>();
   let probeAtMs = 0;
-  return async (cluster: ClusterFile, looking: ClusterStatus | Promise<ClusterStatus>): Promise<ClusterStatus> => {
-    const [seen, answers] = await Promise.all([looking, performance.now() >= probeAtMs ? probe() : null]);
-    if (answers) probeAtMs = performance.now() + PROBE_PAUSE_MS;
-    for (const answer of answers ?? []) wrong.set(answer.signKey, answer);
-    const wrongAnswers = [...wrong.values()];
-    return { ...seen, verdicts: judge({ cluster, reports: seen.replicas, wrongAnswers, nowMs: Date.now() }) };
+  return async () => {
+    if (performance.now() >= probeAtMs) {
+      for (const answer of await probe()) wrong.set(answer.signKey, answer);
+      probeAtMs = performance.now() + PROBE_PAUSE_MS;
+    }
+    return [...wrong.values()];
   };
 }
 
