@@ -1,6 +1,7 @@
 /** The part of the public API that Node and browsers share. */
 /// <reference lib="esnext.disposable" preserve="true" />
 
+export { enableJsonForms } from "../protocol/base/json-form.ts";
 export type { Identity } from "../protocol/crypto/identity.ts";
 export { JOINT_WRITER_ID } from "../protocol/governance/names.ts";
 export type { ClusterFile } from "../protocol/membership/cluster.ts";

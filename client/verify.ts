@@ -3,6 +3,7 @@
  * `quorate/client` has the same functions.
  */
 export { type ErrorCode, QuorateError } from "../protocol/base/errors.ts";
+export { enableJsonForms } from "../protocol/base/json-form.ts";
 export type { ClusterFile } from "../protocol/membership/cluster.ts";
 export { connectMirror } from "./proofs/connect-mirror.ts";
 export type { Mirror } from "./proofs/mirror.ts";

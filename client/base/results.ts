@@ -1,7 +1,7 @@
 /** Converts the results of the key-value service to values and errors for callers. */
 
 import { decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { withJson } from "../../protocol/base/json-form.ts";
+import { withOptionalJson } from "../../protocol/base/json-form.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { EARLIER_LIMITS } from "../../protocol/base/limits.ts";
 import { encodeResult, NO_COMMAND } from "../../protocol/store/commands.ts";
@@ -99,18 +99,22 @@ export function writtenOf(result: StoreResult): Written {
   if (result.type === "conflict") throw new ConflictError(BigInt(result.modRevision));
   if (result.type !== "written") throw refusal(result);
   const { modRevision, createRevision, version } = result;
-  return withJson({ revision: BigInt(modRevision), createRevision: BigInt(createRevision), version: BigInt(version) });
+  return withOptionalJson({
+    revision: BigInt(modRevision),
+    createRevision: BigInt(createRevision),
+    version: BigInt(version),
+  });
 }
 
 export function deletedOf(result: StoreResult): Deleted {
   if (result.type === "conflict") throw new ConflictError(BigInt(result.modRevision));
   if (result.type !== "deleted" && result.type !== "absent") throw refusal(result);
-  return withJson({ deleted: result.type === "deleted", revision: BigInt(result.revision) });
+  return withOptionalJson({ deleted: result.type === "deleted", revision: BigInt(result.revision) });
 }
 
 export function casResultOf(result: StoreResult): Swap {
   if (result.type !== "written" && result.type !== "conflict") throw refusal(result);
-  return withJson({ swapped: result.type === "written", revision: BigInt(result.modRevision) });
+  return withOptionalJson({ swapped: result.type === "written", revision: BigInt(result.modRevision) });
 }
 
 /** The encoded prefix of the refusal for a result that did not fit in the reply. */

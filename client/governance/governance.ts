@@ -2,7 +2,7 @@
 
 import { hex, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { withJson } from "../../protocol/base/json-form.ts";
+import { withOptionalJson } from "../../protocol/base/json-form.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { type Ballot, type Caster, castApproval, castRejection } from "../../protocol/governance/ballot.ts";
@@ -288,7 +288,7 @@ export class Governance implements AsyncDisposable {
     checkOptions("names", options, CALL);
     return this.#call(options, async (wait) => {
       const names = new Map(await this.#reads.names(wait));
-      return withJson(names, () => Object.fromEntries(names));
+      return withOptionalJson(names, () => Object.fromEntries(names));
     });
   }
 

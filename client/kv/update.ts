@@ -1,7 +1,7 @@
 /** `Kv.cas`, and `Kv.update`: optimistic read-modify-write, with exponential backoff. */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { withJson } from "../../protocol/base/json-form.ts";
+import { withOptionalJson } from "../../protocol/base/json-form.ts";
 import { checkExpiry, isPermanent, numberOf } from "../base/arguments.ts";
 import { pause } from "../base/cancelling.ts";
 import { systemClock } from "../base/clock.ts";
@@ -59,7 +59,7 @@ export async function update<T>(
     const value = await change(entry === null ? null : entry.value);
     const expect = entry?.modRevision ?? "absent";
     const { swapped, revision } = await kv.cas(key, { expect, value, ...call, ...expiry });
-    if (swapped) return withJson({ value, revision });
+    if (swapped) return withOptionalJson({ value, revision });
     // Jitter keeps conflicting clients from retrying together.
     const tryMs = clock.monotonicMs() - begunAt;
     const pauseMs = clock.random() * tryMs * Math.min(PAUSE_TRIES_MAX, 2 ** (lost + 1));

@@ -2,7 +2,7 @@
 
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { withJson } from "../../protocol/base/json-form.ts";
+import { withOptionalJson } from "../../protocol/base/json-form.ts";
 import { leaseIdOf, secondsOf } from "../base/arguments.ts";
 import type {
   CallOptions,
@@ -91,7 +91,7 @@ export class Leases {
         : ({ type: "revokeLeaseOf", id: leaseIdOf(lease), owner: ownerOf(owner) } as const);
     return this.#commands.write(options, command, (result) => {
       if (result.type !== "leaseRevoked") throw refusal(result);
-      return withJson({ deleted: result.deleted, revision: BigInt(result.revision) });
+      return withOptionalJson({ deleted: result.deleted, revision: BigInt(result.revision) });
     });
   }
 

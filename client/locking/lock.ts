@@ -7,6 +7,7 @@
  * it must check `held`.
  */
 
+import { withOptionalJson } from "../../protocol/base/json-form.ts";
 import type { Lease } from "../base/lease.ts";
 import type { QuorumListener } from "../base/quorum-news.ts";
 import type { Condition } from "../commands/txn-types.ts";
@@ -70,11 +71,7 @@ export class Lock implements AsyncDisposable {
     this.signal = signal;
     this.#lease = lease;
     this.#release = release;
-  }
-
-  /** @internal */
-  toJSON(): object {
-    return { fencingNumber: `${this.fencingNumber}` };
+    withOptionalJson(this, () => ({ fencingNumber: `${fencingNumber}` }));
   }
 
   /** @internal @see Lease.safeUntil */

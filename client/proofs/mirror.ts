@@ -5,7 +5,7 @@
 
 import { bytesOf, hex, textOf } from "../../protocol/base/bytes.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
-import { withJson } from "../../protocol/base/json-form.ts";
+import { withOptionalJson } from "../../protocol/base/json-form.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { encodeChain, encodeLink } from "../../protocol/membership/view-chain.ts";
 import type { ProvenEntry } from "../../protocol/proofs/proof-check.ts";
@@ -116,7 +116,7 @@ export class Mirror<T = string> {
     const request = requestOf(keys);
     const { url, head, parts, entries, next } = await this.#askAll(request, numberOf(minRevision), signal);
     const following = entries[request.limit]?.key ?? next;
-    return withJson({
+    return withOptionalJson({
       entries: entries.slice(0, request.limit).flatMap((entry) => this.#validEntryOf(entry, { onInvalid }) ?? []),
       continuation: following === null ? null : AT + hex(following),
       revision: BigInt(head.note.revision),

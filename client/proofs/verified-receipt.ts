@@ -2,7 +2,7 @@
 
 import { bytesOf, type Digest, hex, isBytes, latin1, textOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { jsonFields, withJson } from "../../protocol/base/json-form.ts";
+import { jsonFields, withOptionalJson } from "../../protocol/base/json-form.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { encodeChain } from "../../protocol/membership/view-chain.ts";
 import { withRepaired } from "../../protocol/proofs/mailed.ts";
@@ -127,7 +127,7 @@ export function receiptOf(crypto: Crypto, checked: CheckedNote, parts: ReceiptPa
       return entries[noted.findLastIndex((entry) => entry.key === wanted)] ?? null;
     },
   };
-  return withJson(receipt, () => jsonFields({ ...receipt, ranges: receipt.ranges.map(jsonFields) }));
+  return withOptionalJson(receipt, () => jsonFields({ ...receipt, ranges: receipt.ranges.map(jsonFields) }));
 }
 
 interface DecodedValue {
@@ -144,9 +144,9 @@ function receiptEntry(entry: NoteEntry, values: ReadonlyMap<Digest, DecodedValue
     writer: entry.writer === null ? null : hex(entry.writer),
     timeMs: entry.timeMs === 0 ? null : entry.timeMs,
   };
-  if (entry.type === "delete") return withJson({ type: "delete", ...change });
+  if (entry.type === "delete") return withOptionalJson({ type: "delete", ...change });
   const value = values.get(entry.valueHash);
-  return withJson({
+  return withOptionalJson({
     type: "put",
     ...change,
     createRevision: BigInt(entry.createRevision),

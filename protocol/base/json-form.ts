@@ -4,23 +4,24 @@
  */
 import { bytesField, isBytes } from "./bytes.ts";
 
-/** Gives `value` the JSON form that `toJSON` returns; by default, that of `jsonFields`. */
-export function withJson<T extends object>(value: T, toJSON?: () => object): T {
-  return Object.defineProperty(value, "toJSON", toJSON ? { value: toJSON } : DEFAULT_FORM);
+let enabled = false;
+
+/**
+ * Gives all later results and errors a JSON form, so that `Response.json(await kv.put(…))` works. Without this call, only entries and changes
+ * have one. It applies to the whole program: a replacer of `JSON.stringify` then gets revisions as text, not as bigints.
+ */
+export function enableJsonForms(on: boolean = true): void {
+  enabled = on;
 }
 
-function ownJson(this: object): object {
-  return jsonFields(this);
+export function withJson<T extends object>(value: T, toJSON: () => object = () => jsonFields(value)): T {
+  return Object.defineProperty(value, "toJSON", { value: toJSON, writable: true });
 }
 
-/** V8 defines a shared accessor faster than a value. The setter lets a program assign its own `toJSON`. */
-const DEFAULT_FORM: PropertyDescriptor = {
-  configurable: true,
-  get: () => ownJson,
-  set(this: object, value: unknown) {
-    Object.defineProperty(this, "toJSON", { value, writable: true });
-  },
-};
+/** For values that released programs serialize with their own replacer, from which `toJSON` would hide the bigints. */
+export function withOptionalJson<T extends object>(value: T, toJSON?: () => object): T {
+  return enabled ? withJson(value, toJSON) : value;
+}
 
 /** Converts only the top level. Bytes in `keyBytes` or `key` become `key` or `keyBase64`, and likewise for other names. */
 export function jsonFields(fields: object): Record<string, unknown> {

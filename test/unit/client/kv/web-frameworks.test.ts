@@ -1,12 +1,13 @@
 // Tier: slow-unit
 /** What web frameworks need: results and errors have a JSON form, and errors are recognized by every copy of the SDK. */
 import { deepStrictEqual } from "node:assert";
-import { describe, expect, test, vi } from "vitest";
+import { beforeEach, describe, expect, test, vi } from "vitest";
 import { bytes } from "../../../../client/base/codecs.ts";
 import { ConflictError, QuorateError, UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import type { InvalidEntry } from "../../../../client/base/kv-types.ts";
 import { RefusedError, withRefusal } from "../../../../client/base/refusals.ts";
 import { op } from "../../../../client/kv/operations.ts";
+import { enableJsonForms } from "../../../../protocol/base/json-form.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { awaitResult } from "../fixture.ts";
 import { signingCluster } from "../proofs/signing-cluster.ts";
@@ -14,9 +15,31 @@ import { connectedToService } from "../real-store.ts";
 
 const sent = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 const requestId = { session: 1, sequence: 2 };
-const refused = withRefusal(new QuorateError("NOT_PERMITTED", "no"), { type: "now" });
+const refusal = () => withRefusal(new QuorateError("NOT_PERMITTED", "no"), { type: "now" });
 
-describe("the JSON form", () => {
+test("by default, a program's replacer gets the bigints, bytes and errors, as with 0.6.0", async () => {
+  const tag = (_: string, value: unknown) => {
+    if (typeof value === "bigint") return `${value}n`;
+    if (value instanceof Uint8Array) return [...value];
+    return value instanceof ConflictError ? { failed: value.revision } : value;
+  };
+  const { clock, kv } = await connectedToService(() => LEVEL_NEWEST);
+  const written = await awaitResult(clock, kv.put("a", "1"), 500);
+  const updating = kv.withCodec(bytes).update("a", () => Uint8Array.of(0xff));
+  const updated = await awaitResult(clock, updating, 500);
+  expect(JSON.parse(JSON.stringify([written, updated, new ConflictError(7n)], tag))).toEqual([
+    { revision: "1n", createRevision: "1n", version: "1n" },
+    { value: [0xff], revision: "2n" },
+    { failed: "7n" },
+  ]);
+});
+
+describe("with enableJsonForms, the JSON form", () => {
+  beforeEach(() => {
+    enableJsonForms();
+    return () => enableJsonForms(false);
+  });
+
   test("of each result has revisions as text", async () => {
     const { clock, kv } = await connectedToService(() => LEVEL_NEWEST);
     const json = async (call: Promise<unknown>) => sent(await awaitResult(clock, call, 500));
@@ -82,7 +105,7 @@ describe("the JSON form", () => {
     const unknown = new UnknownOutcomeError("ABORTED", "why", { requestId, cause: new Error("secret") });
     const fields = { outcome: "unknown", requestId };
     expect(sent(unknown)).toEqual({ name: unknown.name, code: "ABORTED", message: "why", detail: fields, ...fields });
-    expect(sent(refused)).toMatchObject({ code: "NOT_PERMITTED", refusal: { reason: "other" } });
+    expect(sent(refusal())).toMatchObject({ code: "NOT_PERMITTED", refusal: { reason: "other" } });
   });
 });
 
@@ -97,7 +120,7 @@ describe("instanceof", () => {
     const types = [other.QuorateError, other.ConflictError, other.UnknownOutcomeError, other.RefusedError];
     const matches = (value: unknown): string => types.map((type) => Number(value instanceof type)).join("");
     const unknown = new UnknownOutcomeError("CLOSED", "", { requestId });
-    const errors = [new QuorateError("CONFLICT", ""), new ConflictError(1n), unknown, refused];
+    const errors = [new QuorateError("CONFLICT", ""), new ConflictError(1n), unknown, refusal()];
     expect(errors.map(matches)).toEqual(["1000", "1100", "1010", "1001"]);
     for (const value of [null, undefined, "text", new Error(), sent(unknown)]) expect(matches(value)).toBe("0000");
   });
