@@ -8,7 +8,6 @@
  * 3. `settled` is true only while the last decided batch is in the journal.
  * 4. Nothing is decided between an UPGRADE's decision and its execution. An UPGRADE to a level that this release does
  *    not know is not decided at all.
- * 5. `decide` takes no further step of the protocol. Its last act is `onDecided`.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
@@ -225,10 +224,7 @@ export class Chain {
     this.#port.onDecided(decided, candidate, below);
   }
 
-  /**
-   * Decides and journals the batches one at a time, because buffered messages may decide the next instance at once. The batch that
-   * `certificate` covers is journaled as an accept record, which supersedes any lost records.
-   */
+  /** Decides the batches in order. The one that `certificate` covers is journaled as an accept record, which supersedes any lost records. */
   learn(batches: readonly LearnedBatch[], certificate: Certificate | null = null): void {
     this.#learn(batches, certificate);
     this.#context.tell((part) => part.onBatches?.());

@@ -9,7 +9,7 @@
  * 2. Only votes of the installed regency count, and only for the running instance or that of the regency's SYNC.
  * 3. A PROPOSE counts only from the leader of its instance, and only above the instance of the SYNC. View, regency and
  *    instance determine the leader.
- * 4. The steps of `progress` never nest: each vote and each decision ends before the next begins.
+ * 4. Steps never nest: no vote is cast, and nothing else is decided, until `Chain.decide` has returned.
  */
 
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
@@ -416,7 +416,11 @@ export class Ordering implements AgreementListener {
     this.#own.resumeEarly();
     this.#context.tell((part) => part.onNextInstance?.(decided, batch));
     this.#future.dropBelow(batch.instance);
+    // `Chain.learn` decides outside of `progress`, and calls it afterwards.
+    const progressing = this.#progressing;
+    this.#progressing = true;
     this.#replay();
+    this.#progressing = progressing;
   }
 
   #replay(): void {
