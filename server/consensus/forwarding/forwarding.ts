@@ -109,14 +109,14 @@ export class Forwarding implements Listener {
     const { view, nowUs } = this.#context;
     const { size } = entry.holders;
     if (size >= view.weakQuorum) this.#queue.vouch(entry);
-    if (this.#isWitnessed(entry)) this.#queue.record(entry, "witnessedUs", nowUs);
+    if (this.#isWitnessed(entry, distanceAllowanceUs(this.#context))) this.#queue.record(entry, "witnessedUs", nowUs);
     if (size + (entry.announcedUs === null ? 0 : 1) >= view.weakQuorum) this.#queue.makeUrgent(entry, nowUs);
   }
 
   /** A later FORWARD counts for longer, because repetitions back off, and wait for their turn. */
-  #isWitnessed({ holders, arrivedUs }: PendingRequest): boolean {
+  #isWitnessed({ holders, arrivedUs }: PendingRequest, allowanceUs: number): boolean {
     const { nowUs, requestTimeoutUs, view } = this.#context;
-    const leastUs = TIMES_T.forwardExpiry * requestTimeoutUs + distanceAllowanceUs(this.#context);
+    const leastUs = TIMES_T.forwardExpiry * requestTimeoutUs + allowanceUs;
     const recent = [...holders.values()].filter((atUs) => nowUs - atUs <= Math.max(leastUs, 2 * (atUs - arrivedUs)));
     return recent.length + 1 >= view.witnesses;
   }
@@ -271,10 +271,11 @@ export class Forwarding implements Listener {
     if (peers.length === 0 || peers.some(({ id }) => this.announcer.hasRoom(id)))
       this.#forward([...this.firstTurns.take(first), ...this.#laterTurns.take(later)]);
     this.missing.fetch();
-    this.#queue.unconfirm((entry) => !this.#isWitnessed(entry));
+    const allowanceUs = distanceAllowanceUs(this.#context);
+    this.#queue.unconfirm((entry) => !this.#isWitnessed(entry, allowanceUs));
     const settled = (entry: PendingRequest): boolean => this.#isLeftOver(entry) || this.#isSettled(entry.request);
     this.#queue.dropSettled(nowUs - TIMES_T.settledCheck * requestTimeoutUs, settled, SETTLED_CHECKS_MAX);
-    const expiryUs = TIMES_T.forwardExpiry * leaderTimeoutUs + distanceAllowanceUs(this.#context);
+    const expiryUs = TIMES_T.forwardExpiry * leaderTimeoutUs + allowanceUs;
     this.#queue.dropHopeless(nowUs - expiryUs, view.witnesses, leads);
   }
 

@@ -450,7 +450,8 @@ export class RequestQueue {
   /** The requests stay, and further FORWARDs can confirm them again. */
   unconfirm(hasLapsed: (entry: PendingRequest) => boolean): void {
     for (const { urgent } of this.#urgent.queues)
-      for (const entry of (urgent ?? []) as Iterable<OwnedRequest>) if (hasLapsed(entry)) entry.witnessedUs = null;
+      for (const entry of (urgent ?? []) as Iterable<OwnedRequest>)
+        if (entry.witnessedUs !== null && hasLapsed(entry)) entry.witnessedUs = null;
   }
 
   confirmed(): Confirmed[] {
