@@ -409,6 +409,9 @@ export class Ordering implements AgreementListener {
   }
 
   #onDecided(decided: RunningInstance, candidate: Candidate, below: Digest): void {
+    // `Chain.learn` decides outside of `progress`, and calls it afterwards.
+    const progressing = this.#progressing;
+    this.#progressing = true;
     const { batch } = candidate;
     if (candidate.next) this.#viewEnd.decided(candidate, below);
     this.#own.decided(decided);
@@ -416,9 +419,6 @@ export class Ordering implements AgreementListener {
     this.#own.resumeEarly();
     this.#context.tell((part) => part.onNextInstance?.(decided, batch));
     this.#future.dropBelow(batch.instance);
-    // `Chain.learn` decides outside of `progress`, and calls it afterwards.
-    const progressing = this.#progressing;
-    this.#progressing = true;
     this.#replay();
     this.#progressing = progressing;
   }
