@@ -4,14 +4,16 @@
  */
 import { bytesField, isBytes } from "./bytes.ts";
 
-let enabled = false;
+/** Shared by all copies of the SDK, since a bundler may load several. */
+const ENABLED = Symbol.for("quorate.jsonForms");
+const shared = globalThis as { [ENABLED]?: boolean };
 
 /**
  * Gives all later results and errors a JSON form, so that `Response.json(await kv.put(…))` works. Without this call, only entries and changes
  * have one. It applies to the whole program: a replacer of `JSON.stringify` then gets revisions as text, not as bigints.
  */
 export function enableJsonForms(on: boolean = true): void {
-  enabled = on;
+  shared[ENABLED] = on;
 }
 
 export function withJson<T extends object>(value: T, toJSON: () => object = () => jsonFields(value)): T {
@@ -20,7 +22,7 @@ export function withJson<T extends object>(value: T, toJSON: () => object = () =
 
 /** For values that released programs serialize with their own replacer, from which `toJSON` would hide the bigints. */
 export function withOptionalJson<T extends object>(value: T, toJSON?: () => object): T {
-  return enabled ? withJson(value, toJSON) : value;
+  return shared[ENABLED] ? withJson(value, toJSON) : value;
 }
 
 /** Converts only the top level. Bytes in `keyBytes` or `key` become `key` or `keyBase64`, and likewise for other names. */
