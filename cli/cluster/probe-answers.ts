@@ -1,5 +1,7 @@
 /** Catches a replica that lies only to clients. The reads are polls, so they go to every replica and are never ordered. */
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+// `visit` needs the SDK. Loading it during the probe would use up the timeout of other requests.
+import "../../client/index.ts";
 import type { Polls } from "../../client/requests/polls.ts";
 import { Votes } from "../../client/requests/quorum.ts";
 import { judgeUnordered } from "../../client/requests/verdict.ts";

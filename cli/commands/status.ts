@@ -108,7 +108,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const asking = { timeoutMs, asker, namesIn, needsProposals };
       const { probeAnswers } = await import("../cluster/probe-answers.ts");
       const findLiars = remembering(() => probeAnswers(globals, io, choice, timeoutMs));
-      const [first] = await Promise.all([look(known, asking), findLiars()]);
+      const [first] = await Promise.all([look(known, asking), findLiars(known)]);
       const { editedLines } = await import("../cluster/edited-file.ts");
       for (const line of await editedLines(choice, first.replicas, asking)) writeErr(io, `kv: ${line}\n`);
       if (await isOutdated(first, choice)) await followViews(globals, io, choice);
@@ -117,7 +117,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       if (isChartered(file) && unlimited.length >= first.quorum) writeErr(io, NO_QUOTA);
       const serves = (): Promise<boolean> => orders(globals, io, choice);
       const judged = async (cluster: ClusterFile, looking: ClusterStatus | Promise<ClusterStatus>) => {
-        const [seen, wrongAnswers] = await Promise.all([looking, findLiars()]);
+        const [seen, wrongAnswers] = await Promise.all([looking, findLiars(cluster)]);
         return { ...seen, verdicts: judge({ cluster, reports: seen.replicas, wrongAnswers, nowMs: Date.now() }) };
       };
       if (!options.watch) {
@@ -172,14 +172,16 @@ async function look(file: ClusterFile, { timeoutMs, asker, namesIn, needsProposa
   return { ...sizesOf(file), reachable, replicas, needsProposals: await needsProposals() };
 }
 
-/** Pauses between probes, and remembers their wrong answers, because a liar need not repeat them. */
-function remembering<T extends { readonly signKey: string }>(probe: () => Promise<T[]>): () => Promise<T[]> {
+/** Pauses between probes of the same members. It remembers wrong answers, because a liar need not repeat them. */
+function remembering<T extends { readonly signKey: string }>(
+  probe: () => Promise<T[]>,
+): (cluster: ClusterFile) => Promise<T[]> {
   const wrong = new Map<string, T>();
-  let probeAtMs = 0;
-  return async () => {
-    if (performance.now() >= probeAtMs) {
+  let last: { readonly cluster: ClusterFile; readonly endMs: number } | undefined;
+  return async (cluster) => {
+    if (!last || performance.now() >= last.endMs + PROBE_PAUSE_MS || !isDeepStrictEqual(cluster, last.cluster)) {
       for (const answer of await probe()) wrong.set(answer.signKey, answer);
-      probeAtMs = performance.now() + PROBE_PAUSE_MS;
+      last = { cluster, endMs: performance.now() };
     }
     return [...wrong.values()];
   };
