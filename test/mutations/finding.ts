@@ -1,8 +1,8 @@
 /** The messages between the runner and a hunting process, and the ways in which a bug can show. */
-import type { Seed } from "./mutation.ts";
+import type { Suite } from "./mutation.ts";
 
 export interface SeedSearch {
-  readonly suite: Seed["suite"];
+  readonly suite: Suite;
   readonly seeds: readonly number[];
 }
 

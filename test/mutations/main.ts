@@ -1,5 +1,5 @@
 /**
- * `npm run planted-bugs` plants each bug in a copy of the tree, and requires its test file or seed to fail. The same tests and
+ * `npm run planted-bugs` plants each bug in a copy of the tree, and requires its test file or search to fail. The same tests and
  * seeds must then pass without a bug. Exits 1 otherwise.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -10,25 +10,27 @@ import { SEARCH_MS_MAX } from "../support/soak.ts";
 import { PLANTED_BUGS } from "./all.ts";
 import { type Finding, isFound, type Search } from "./finding.ts";
 import { Hunter } from "./hunter.ts";
-import { filesOf, type Mutation } from "./mutation.ts";
+import { filesOf, type Mutation, type Suite } from "./mutation.ts";
 import { changedSince } from "./tree.ts";
 
 const USAGE = `npm run planted-bugs -- [options]
   --only A,B,...  only these bugs
   --changed REV   only the bugs in files that have changed since this commit
   --results FILE  saves the results, and skips the bugs that the file lists as found
-  --seeds N       seeds to try if the recorded one no longer finds its bug (default 300)
+  --searches      only the bugs that name a search, and that search instead of their tests
+  --seeds N       the seeds of a search (default 300)
   --silence S     the timeout of one seed or test, in seconds (default 120)
   --workers W     bugs to run in parallel (default 2)
   --no-control    does not check that the tests and seeds pass without a bug`;
-/** The title of the test that last found each bug. Trying it first saves running the rest of its file. */
-const TITLES_CACHE = join(homedir(), ".cache/quorate/planted-bugs.json");
+/** The test title or seed that last found each bug, which is tried first. Seeds change with any timing, so the source has none. */
+const PLACES_CACHE = join(homedir(), ".cache/quorate/planted-bugs.json");
 
 const { values } = parseArgs({
   options: {
     only: { type: "string" },
     changed: { type: "string" },
     results: { type: "string" },
+    searches: { type: "boolean", default: false },
     seeds: { type: "string", default: "300" },
     silence: { type: "string", default: "120" },
     workers: { type: "string", default: "2" },
@@ -37,7 +39,7 @@ const { values } = parseArgs({
   },
 });
 const hunters: Hunter[] = [];
-const titles = load<string>(TITLES_CACHE);
+const lastPlaces = load<string>(PLACES_CACHE);
 const results = load<Finding | null>(values.results);
 
 function load<T>(path: string | undefined): Record<string, T> {
@@ -53,9 +55,10 @@ function chosen(): readonly Mutation[] {
   const names = values.only?.split(",");
   const named = PLANTED_BUGS.filter(({ name }) => !names || names.includes(name));
   if (names && named.length !== names.length) throw new Error(`unknown bug among ${values.only}`);
-  if (values.changed === undefined) return named;
-  const changed = changedSince(values.changed);
-  return named.filter((bug) => filesOf(bug).some((file) => changed.includes(file)));
+  const changed = values.changed === undefined ? null : changedSince(values.changed);
+  return named
+    .filter((bug) => !values.searches || bug.search)
+    .filter((bug) => !changed || filesOf(bug).some((file) => changed.includes(file)));
 }
 
 async function shareOut<T>(jobs: Iterable<T>, work: (hunter: Hunter, job: T) => Promise<void>): Promise<void> {
@@ -67,8 +70,18 @@ async function shareOut<T>(jobs: Iterable<T>, work: (hunter: Hunter, job: T) => 
   );
 }
 
-function finderOf({ foundBy }: Mutation): string {
-  return typeof foundBy === "string" ? foundBy : foundBy.suite;
+/** The search that must find the bug in this run, or undefined if its test file must. */
+function suiteOf({ foundBy, search }: Mutation): Suite | undefined {
+  return values.searches || !foundBy ? search : undefined;
+}
+
+function finderOf(bug: Mutation): string {
+  return suiteOf(bug) ?? bug.foundBy ?? "";
+}
+
+function cacheKeyOf(bug: Mutation): string {
+  const suite = suiteOf(bug);
+  return suite ? `${suite} ${bug.name}` : bug.name;
 }
 
 function described(bug: Mutation, finding: Finding | null | undefined): string {
@@ -77,17 +90,18 @@ function described(bug: Mutation, finding: Finding | null | undefined): string {
 }
 
 /** Cheapest first. */
-function searchesFor({ name, foundBy }: Mutation): Search[] {
-  if (typeof foundBy !== "string") {
-    const others = Array.from({ length: Number(values.seeds) }, (_, index) => index + 1);
-    return [{ suite: foundBy.suite, seeds: [...new Set([foundBy.seed, ...others])] }];
+function searchesFor(bug: Mutation): Search[] {
+  const [suite, last] = [suiteOf(bug), lastPlaces[cacheKeyOf(bug)]];
+  if (suite) {
+    const seeds = Array.from({ length: Number(values.seeds) }, (_, index) => index + 1);
+    return [{ suite, seeds: [...new Set([Number(last ?? 1), ...seeds])] }];
   }
-  const wholeFile = { file: foundBy, titles: [] };
-  return titles[name] ? [{ file: foundBy, titles: [titles[name]] }, wholeFile] : [wholeFile];
+  const wholeFile = { file: finderOf(bug), titles: [] };
+  return last ? [{ ...wholeFile, titles: [last] }, wholeFile] : [wholeFile];
 }
 
 async function plant(hunter: Hunter, bug: Mutation): Promise<void> {
-  const { name, foundBy } = bug;
+  const { name } = bug;
   const startedMs = performance.now();
   let finding: Finding | null = null;
   for (const search of searchesFor(bug)) finding ??= await hunter.hunt(search, Number(values.silence) * 1000, bug);
@@ -95,9 +109,7 @@ async function plant(hunter: Hunter, bug: Mutation): Promise<void> {
   if (values.results) save(values.results, results);
   const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
   console.log(`${name.padEnd(50)} ${seconds.padStart(5)} s  ${finding?.how ?? "SURVIVES"}`);
-  if (finding?.how !== "check") return;
-  if (typeof foundBy === "string") save(TITLES_CACHE, Object.assign(titles, { [name]: finding.at }));
-  else if (finding.at !== `${foundBy.seed}`) console.log(`  record its new seed: ${finding.at}`);
+  if (finding?.how === "check") save(PLACES_CACHE, Object.assign(lastPlaces, { [cacheKeyOf(bug)]: finding.at }));
 }
 
 async function passesWithoutBugs(found: readonly Mutation[]): Promise<boolean> {
@@ -105,10 +117,10 @@ async function passesWithoutBugs(found: readonly Mutation[]): Promise<boolean> {
   await shareOut(new Map(found.map((bug) => [finderOf(bug), bug])), async (hunter, [finder, bug]) => {
     const sharing = found.filter((other) => finderOf(other) === finder);
     const places = [...new Set(sharing.map(({ name }) => results[name]?.at ?? ""))];
-    const search =
-      typeof bug.foundBy === "string"
-        ? { file: bug.foundBy, titles: places.includes("") ? [] : places }
-        : { suite: bug.foundBy.suite, seeds: places.map(Number) };
+    const suite = suiteOf(bug);
+    const search = suite
+      ? { suite, seeds: places.map(Number) }
+      : { file: finder, titles: places.includes("") ? [] : places };
     const finding = await hunter.hunt(search, SEARCH_MS_MAX);
     if (!finding) return;
     console.log(`FAILS without a bug: ${described(bug, finding)}`);

@@ -1,9 +1,6 @@
-/** A planted bug: a small change that breaks a guarantee, with the test file or seed that must notice it. */
+/** A planted bug: a small change that breaks a guarantee, with the test file or search that must notice it. */
 
-export interface Seed {
-  readonly suite: "core" | "targeted" | "world" | "recovery" | "members";
-  readonly seed: number;
-}
+export type Suite = "core" | "targeted" | "world" | "recovery" | "members";
 
 export interface Change {
   readonly file: string;
@@ -18,8 +15,10 @@ export interface Mutation extends Change {
   readonly breaks: "safety" | "durability" | "availability" | "authorization" | "verification";
   /** The broken rule, after its protocol section. */
   readonly rule: string;
-  /** A test file, or a seed of the simulator. */
-  readonly foundBy: string | Seed;
+  /** A test file. */
+  readonly foundBy?: string;
+  /** A search of the simulator that finds the bug. It runs if there is no test file, or with `--searches`. */
+  readonly search?: Suite;
   /** Further changes, if the rule is enforced in several places. */
   readonly also?: readonly Change[];
 }

@@ -1,5 +1,7 @@
-/** A hanging disk makes a replica unready, but does not block its status reports. */
+/** When a replica calls itself ready. A hanging disk does not block its status reports. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { newIdentity } from "../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { Health, type HealthParts } from "../../../server/health/status.ts";
 
 beforeEach(() => void vi.useFakeTimers());
@@ -33,6 +35,24 @@ function opening() {
   };
   return { disk, host, health: new Health(parts as unknown as HealthParts) };
 }
+
+test("a joiner that cannot vote yet signs no READY, although it has a proven state", () => {
+  const identity = newIdentity(nodeCrypto);
+  const digest = "d".repeat(32);
+  const view = { digest, weakQuorum: 1, members: [] };
+  const core = { current: false, lastDecided: 1 };
+  const replica = { core, requestProvenState: () => ({ instance: 1, root: digest }) };
+  const member = { id: 4, host: "localhost", peerPort: 1, clientPort: 2 };
+  const parts = {
+    config: { replica: 4, member, cluster: { id: digest } },
+    host: { stage: { type: "replica", replica, executor: { view } }, views: { chain: { newest: view } } },
+    keys: { current: identity },
+  };
+  const health = new Health(parts as unknown as HealthParts);
+  expect(health.ready()).toBeNull();
+  core.current = true;
+  expect(health.ready()).toEqual(expect.any(String));
+});
 
 test("a stalled disk fails the readiness check, but not the liveness check", () => {
   const { disk, health } = opening();

@@ -1,10 +1,14 @@
 /** Loading the stored state at startup (protocol section 6). */
 import { describe, expect, it } from "vitest";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { recover } from "../../../server/replica/recover.ts";
+import { writeStatement } from "../../../protocol/ordering/messages.ts";
+import { acceptedIn, recover } from "../../../server/replica/recover.ts";
 import { kvService } from "../../../server/service/kv-service.ts";
 import type { StateStore } from "../../../storage/base/contract.ts";
+import { signerOf } from "../../simulation/core-cluster.ts";
+import { coreView } from "../../simulation/core-replica.ts";
 import { SimulatedDisk } from "../../simulation/disk.ts";
+import { fastCrypto } from "../../simulation/fast-crypto.ts";
 import { cluster } from "../requests/intake-requests.ts";
 import { ALICE, request } from "../service/fixtures.ts";
 import { stateOf } from "../storage/state-contract.ts";
@@ -48,4 +52,19 @@ describe("a deleted entry of the request deduplication table that reappears on d
     expect(await keysOf(storage.state)).toEqual(right);
     await storage.close();
   });
+});
+
+it("at startup, a journal record with a forged vote does not count as accepted, and the one before it does", async () => {
+  const view = coreView(4);
+  const recordOf = (instance: number, signers: number[]) => {
+    const place = { view: 0, regency: 0, instance, digest: "d".repeat(32) };
+    const statement = writeStatement(view.cluster, place);
+    const votes = signers.map((signer, replica) => ({ replica, signature: signerOf(signer)(statement) }));
+    return { instance, certificate: { ...place, votes } };
+  };
+  const records = [recordOf(1, [0, 1, 2]), recordOf(2, [0, 1, 3])];
+  const journal = { read: async (instance: number) => records[instance - 1] };
+  const options = { crypto: fastCrypto, view, journal, summary: { newestAccepted: records[1] } };
+  const { newestAccepted } = await acceptedIn(options as unknown as Parameters<typeof acceptedIn>[0]);
+  expect(newestAccepted).toBe(records[0]);
 });

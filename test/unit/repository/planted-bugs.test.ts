@@ -25,7 +25,8 @@ describe("planted bugs for mutation testing", () => {
     expect(problems).toEqual([]);
   });
 
-  it("refer only to test files that exist", () => {
+  it("each name a search, or a test file that exists", () => {
+    expect(PLANTED_BUGS.filter(({ foundBy, search }) => !foundBy && !search)).toEqual([]);
     const files = PLANTED_BUGS.map(({ foundBy }) => foundBy).filter((finder) => typeof finder === "string");
     expect(files.filter((file) => !existsSync(join(root, file)))).toEqual([]);
   });

@@ -79,6 +79,11 @@ describe("quorums and leaders (protocol section 1)", () => {
     expect(clusterOf(nodeCrypto, file(3, 1, "cft")).view.weakQuorum).toBe(1);
   });
 
+  it("a weak quorum is the smallest set that must contain a correct member", () => {
+    const views = [file(1, 0), file(4, 1), file(6, 1), file(7, 2)].map((each) => clusterOf(nodeCrypto, each).view);
+    expect(views.map(({ weakQuorum }) => weakQuorum)).toEqual([1, 2, 2, 3]);
+  });
+
   it("the leader is a pure function of the view, the regency (leader term) and the consensus instance", () => {
     const { view } = clusterOf(nodeCrypto, file(4, 1));
     expect([0, 1, 2, 3, 4, 5].map((regency) => leaderOf(view, regency, 9))).toEqual([0, 1, 2, 3, 0, 1]);
