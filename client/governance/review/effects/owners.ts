@@ -157,20 +157,22 @@ export function movedUsage(
   const keysByParty = new Map<string | null, string[]>();
   for (const [key, name] of names) {
     if (name !== "" && partyOfKey(before.names, key) === partyOf(name)) continue;
-    const owner = known && ownerNamed(successionOf(known.after), name || null);
-    append(keysByParty, owner ?? (name === "" ? null : partyOf(name)), key);
+    append(keysByParty, name === "" ? null : partyOf(name), key);
   }
   const parties = known ? successionOf(known.after).parties : administeringParties(after.view, after.names);
-  const fateOf = (party: string | null): string => {
+  const fateOf = (party: string | null, owner: string | null): string => {
     if (party === null) return "no party, outside every quota";
     if (parties.includes(party)) return `${party}, and to its quota`;
-    return `${party}, and until that is a party, to ${known ? "" : "its successor or "}no party, outside every quota`;
+    const until = `${party}, and until that is a party, to`;
+    if (!known || owner === null) return `${until} ${known ? "" : "its successor or "}no party, outside every quota`;
+    return `${until} its successor ${owner}, and to ${known.after.level < SINCE.freeInheritance ? "its" : "no party's"} quota`;
   };
   return [...keysByParty].map(([party, keys]) => {
     const now = keys.reduce((sum, key) => sum + (known?.contents.keysOf(key) ?? 0), 0);
     const who = keys.map((key) => shownName(before.names.get(key), key)).join(", ");
     const data = `all data written by ${who} until this runs${now > 0 ? ` (now ${counted(now, "key")})` : ""}`;
-    const text = `${data} passes to ${fateOf(party)}`;
-    return { code: "USAGE_MOVED", text, count: keys.length, facts: [["to", party ?? "no party"]] };
+    const owner = known && ownerNamed(successionOf(known.after), party);
+    const text = `${data} passes to ${fateOf(party, owner)}`;
+    return { code: "USAGE_MOVED", text, count: keys.length, facts: [["to", owner ?? party ?? "no party"]] };
   });
 }

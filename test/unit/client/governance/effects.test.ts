@@ -130,6 +130,17 @@ describe("a review shows", () => {
     expect((await proposed(registry(), change)).effects).toContainEqual(effect);
   });
 
+  test.each([
+    [8, "its"],
+    [LEVEL_NEWEST, "no party's"],
+  ])("at level %i, that inherited data passes to the successor, and to %s quota", async (level, whose) => {
+    const cluster = registry(level);
+    cluster.apply(successor("erin", "bob"));
+    expect((await proposed(cluster, naming("dave/app", "erin/app"))).effects.join()).toContain(
+      `passes to erin, and until that is a party, to its successor bob, and to ${whose} quota`,
+    );
+  });
+
   test("old rights under a new name, if the grant that narrows them is withheld", async () => {
     expect((await proposed(registry(), named(LONER, "bob/app", only("x/")))).warnings).toMatch(
       /^if only its name changes, bob.app keeps .* gains: read every key; write every key/,
