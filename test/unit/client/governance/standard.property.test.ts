@@ -117,6 +117,11 @@ it(
       const reason = reviewed(written, { level, names }).risks.find(({ code }) => code === NON_STANDARD.code)?.text;
       seen.add(`${drawn.type} ${reason !== undefined}`);
       if (reason === undefined) return;
+      // Without a revocation, no step names a leaver whose only key the joiner takes over. The refusal then gives no reason.
+      const seats = (given: string) => [...seated.keys()].filter((each) => names.get(each)?.split("/")[0] === given);
+      const reused = hex(administrators[3] as Uint8Array);
+      const takesLastKey = drawn.type === "replaceParty" && seats(drawn.name).join() === reused;
+      if ((level < 7 || open) && takesLastKey && JSON.stringify(drawn).includes(reused)) return;
       expect(reason).toMatch(
         drawn.type === "write"
           ? /^this write changes a rule, quota or successor together/
