@@ -122,8 +122,8 @@ describe("a client that reads from an honest mirror", () => {
     await expect(reader.page({ from: "pub/a" })).rejects.toMatchObject({ code: "NOT_MIRRORED" });
   });
 
-  test("works through the quorate/verify entry point, which exports only connectMirror, verifyReceipt and QuorateError", async () => {
-    expect(Object.keys(portable).sort()).toEqual(["QuorateError", "connectMirror", "verifyReceipt"]);
+  test("works through the quorate/verify entry point, which exports only four names", async () => {
+    expect(Object.keys(portable).sort()).toEqual(["QuorateError", "connectMirror", "enableJsonForms", "verifyReceipt"]);
     const store = new SignedStore(FOUR);
     const { url } = await site(store.mirror());
     const reader = await portable.connectMirror({
