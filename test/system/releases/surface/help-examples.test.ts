@@ -133,7 +133,10 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
   [/\$REVISION/, { before: "REVISION=$(kv put greeting v -o raw)" }],
   [/--identity alice/, { before: `${ALICE}; kv client grant --key-file alice.pub --read ''; kv put greeting v` }],
   [/^kv (get|history|delete) (greeting|readme)/, { before: "kv put greeting v; kv put readme v" }],
-  [/make-reports/, { before: "printf '#!/bin/sh\\n' >make-reports.sh; chmod +x make-reports.sh" }],
+  [
+    /\.\/[\w-]+\.sh/,
+    { before: "for name in make-reports nightly; do printf '#!/bin/sh\\n' >$name.sh; chmod +x $name.sh; done" },
+  ],
   [/^kv etcd$/, { options: "--listen 127.0.0.1:$PORT", until: /^ready/m }],
   [/^kv etcd/, { until: /^ready/m }],
   [/^kv import/, { before: "kv put user/1 v; kv export >users.jsonl" }],
