@@ -6,7 +6,8 @@ test("a decided batch is executed only once the journal has it", () => {
   const parts = { start: { lastDecided: { instance: 4 } }, storage: {}, executor: { unwrittenBytes: 0 } };
   const execution = new Execution(...([parts, {}] as unknown as ConstructorParameters<typeof Execution>));
   execution.decided({ instance: 5 } as Decision);
-  expect([execution.due, execution.next()]).toEqual([false, null]);
+  expect(execution.due).toBe(false);
+  expect(execution.next()).toBeNull();
   execution.durable(5);
   expect(execution.due).toBe(true);
 });
