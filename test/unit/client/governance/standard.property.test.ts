@@ -4,6 +4,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { clientRightsOf } from "../../../../client/base/client-rights.ts";
 import { NON_STANDARD } from "../../../../client/governance/review/finding.ts";
+import { partyOfKey } from "../../../../client/governance/review/parties.ts";
 import type { ProposedChange } from "../../../../client/governance/steps.ts";
 import { op } from "../../../../client/kv/operations.ts";
 import { fromHex, hex } from "../../../../protocol/base/bytes.ts";
@@ -118,7 +119,7 @@ it(
       seen.add(`${drawn.type} ${reason !== undefined}`);
       if (reason === undefined) return;
       // Without a revocation, no step names a leaver whose only key the joiner takes over. The refusal then gives no reason.
-      const seats = (given: string) => [...seated.keys()].filter((each) => names.get(each)?.split("/")[0] === given);
+      const seats = (given: string) => [...seated.keys()].filter((each) => partyOfKey(names, each) === given);
       const reused = hex(administrators[3] as Uint8Array);
       const takesLastKey = drawn.type === "replaceParty" && seats(drawn.name).join() === reused;
       if ((level < 7 || open) && takesLastKey && JSON.stringify(drawn).includes(reused)) return;
