@@ -18,6 +18,16 @@ export function editsOf(founded: ClusterFile, edited: ClusterFile): string {
   return [...edits.slice(0, EDITS_MAX), ...more].join("; ");
 }
 
+/**
+ * For two files with the same genesis digest: the edit that makes them execute differently, or null if there is none.
+ * The digest covers every input of execution, except that `"clients": "open"` and an empty list hash alike. So no
+ * signature proves which of the two a cluster was founded with.
+ */
+export function findUnhashedEdit(founded: ClusterFile, edited: ClusterFile): string | null {
+  if ((founded.clients === "open") === (edited.clients === "open")) return null;
+  return `clients is ${edited.clients === "open" ? '"open" instead of a list' : 'a list instead of "open"'}`;
+}
+
 function* memberEdits(founded: ClusterFile, edited: ClusterFile): Generator<string> {
   for (const member of edited.members) {
     const { id, signKey, boxKey } = member;
@@ -69,12 +79,11 @@ function* settingEdits(founded: ClusterFile, edited: ClusterFile): Generator<str
   if (JSON.stringify(was.origin) !== JSON.stringify(is.origin)) yield `origin differs (${FOR_EVER})`;
 }
 
-function* clientEdits({ clients: was }: ClusterFile, { clients: is }: ClusterFile): Generator<string> {
-  if (was === "open" || is === "open") {
-    if (was !== is)
-      yield `clients is ${is === "open" ? '"open" instead of a list' : 'a list instead of "open"'} (${FOR_EVER})`;
-    return;
-  }
+function* clientEdits(founded: ClusterFile, edited: ClusterFile): Generator<string> {
+  const openness = findUnhashedEdit(founded, edited);
+  if (openness !== null) yield `${openness} (${FOR_EVER})`;
+  const [was, is] = [founded.clients, edited.clients];
+  if (was === "open" || is === "open") return;
   const [before, after] = [new Set(was), new Set(is)];
   for (const id of after) if (!before.has(id)) yield `client ${id.slice(0, 8)} was added (kv client grant)`;
   for (const id of before) if (!after.has(id)) yield `client ${id.slice(0, 8)} was removed (kv client revoke ${id})`;

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
-import type { ClusterFile } from "../../../../protocol/membership/cluster.ts";
-import { editsOf } from "../../../../protocol/membership/cluster-edits.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { type ClusterFile, clusterOf } from "../../../../protocol/membership/cluster.ts";
+import { editsOf, findUnhashedEdit } from "../../../../protocol/membership/cluster-edits.ts";
 
 const key = (digit: number): string => String(digit).repeat(64);
 const member = (id: number, more: object = {}) => ({
@@ -66,4 +67,14 @@ test("reordering lists or spelling out a default does not count as an edit of th
     faultModel: "plain",
   };
   expect(editsOf(FILE, same)).toBe("");
+});
+
+test("an open cluster and one without clients have the same genesis digest, but are told apart", () => {
+  const open: ClusterFile = { ...FILE, clients: "open" };
+  const closed: ClusterFile = { ...FILE, clients: [] };
+  expect(clusterOf(nodeCrypto, open).genesis).toBe(clusterOf(nodeCrypto, closed).genesis);
+  expect(findUnhashedEdit(open, closed)).toBe('clients is a list instead of "open"');
+  expect(findUnhashedEdit(closed, open)).toBe('clients is "open" instead of a list');
+  expect(findUnhashedEdit(open, { ...open, faultModel: "plain" })).toBeNull();
+  expect(findUnhashedEdit(FILE, { ...FILE, clients: [key(7), key(6), key(7)] })).toBeNull();
 });
