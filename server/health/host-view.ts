@@ -17,7 +17,7 @@ export interface HostView {
   diskLow: boolean;
   lookAtHeap(): void;
   lookAtInvitations(): void;
-  /** Halts the replica if its stores were deleted from the disk. */
+  /** Halts the replica if its stores were deleted from the disk, and flushes a store that has lost its log file. */
   lookAtStores(): Promise<void>;
   diskUse(): Promise<DiskUse>;
   readonly lastDiskUse: DiskUse;

@@ -13,6 +13,7 @@ export class LastingAlarms {
   readonly #wallMs: () => number;
   /** The latest repair alarm of each store. */
   readonly #repairs = new Map<Repair["store"], Alarm>();
+  readonly #lostLogs = new Map<Repair["store"], Alarm>();
   #rollback: Alarm | null = null;
   #unfounded: Alarm | null = null;
   #views: Alarm | null = null;
@@ -27,7 +28,7 @@ export class LastingAlarms {
 
   get list(): readonly Alarm[] {
     const others = [this.#rollback, this.#unfounded, this.#views, this.#otherHistory].filter((alarm) => alarm !== null);
-    return [...this.#repairs.values(), ...others];
+    return [...this.#repairs.values(), ...this.#lostLogs.values(), ...others];
   }
 
   /** Why the snapshot that the cluster starts from is missing; null if it is present or not needed. */
@@ -64,6 +65,15 @@ export class LastingAlarms {
 
   get keepsOtherHistory(): boolean {
     return this.#otherHistory !== null;
+  }
+
+  /** Returns null if the store already has this alarm. */
+  raiseLostLog(store: Repair["store"]): Alarm | null {
+    if (this.#lostLogs.has(store)) return null;
+    const detail = `the file ${store}/*.log, which holds the newest writes, was deleted or emptied; the replica saves them again from memory if the disk has space. Exclude the data directory from log rotation and cleanup jobs`;
+    const alarm = this.#alarm("LOG_FILE_LOST", detail);
+    this.#lostLogs.set(store, alarm);
+    return alarm;
   }
 
   rolledBack(detail: string): void {

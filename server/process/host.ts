@@ -178,10 +178,14 @@ export class Host implements HostView {
 
   /**
    * Halts a replica whose stores were deleted, so that they are repaired like damaged ones. Otherwise its writes would be lost unnoticed
-   * until LevelDB needs a new file.
+   * until LevelDB needs a new file. A store that has lost only its log file is flushed instead: the same cleanup job may
+   * run on all replicas, and setting all journals aside would destroy the cluster.
    */
   async lookAtStores(): Promise<void> {
     const stage = this.#stage;
+    if (stage.type === "replica" || stage.type === "transfer") {
+      for (const store of await stage.storage.rescueWrites()) this.#repairs.reportLostLog(store);
+    }
     if (stage.type !== "replica") return;
     // An operator clears OTHER_HISTORY by deleting a file in `aside/`. A read error leaves the alarm set.
     if (this.#lasting.keepsOtherHistory) {
@@ -310,8 +314,11 @@ export class Host implements HostView {
       case "retired":
         this.#interruption.stop();
         this.#parts.retired();
+        await storage?.flush();
         return storage?.close();
       case "stopped":
+        // A cleanup or a copy that drops the log files of a stopped replica then loses nothing.
+        await storage?.flush();
         return storage?.close();
       case "installed":
         // `install` has already closed the directory.

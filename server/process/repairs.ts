@@ -88,6 +88,12 @@ export class Repairs {
     await storage.close();
   }
 
+  /** Not counted as a repair, because nothing is set aside. */
+  reportLostLog(store: Store): void {
+    const alarm = this.#alarms.raiseLostLog(store);
+    if (alarm) this.#parts.logger.error({ code: alarm.code, store }, alarm.detail);
+  }
+
   #report(repair: Repair): void {
     const { store, reason, setAside } = repair;
     this.#alarms.repaired(repair);

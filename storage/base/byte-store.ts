@@ -69,6 +69,11 @@ export interface ByteStore {
   sizeBytes(): Promise<number>;
   /** False if the files were deleted or replaced. Writes would then go to the old files and be lost. */
   present(): Promise<boolean>;
+  /**
+   * Returns whether LevelDB's log file was deleted or emptied. If so, it flushes that file's writes from memory into a
+   * table; on a full disk, a later call does. Never rejects.
+   */
+  rescueWrites(): Promise<boolean>;
   close(): Promise<void>;
 }
 

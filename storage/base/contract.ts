@@ -247,6 +247,10 @@ export interface Storage {
   shrink(thorough: boolean): Promise<boolean>;
   /** The store whose files were deleted or moved (the journal, if both), or null. Never rejects. */
   lost(): Promise<"journal" | "state" | null>;
+  /** Flushes the stores that have lost their log file (`ByteStore.rescueWrites`), and returns them. Never rejects. */
+  rescueWrites(): Promise<readonly ("journal" | "state")[]>;
+  /** Moves all writes from the log files into tables, as far as the disk allows. Never rejects. */
+  flush(): Promise<void>;
   close(): Promise<void>;
 }
 

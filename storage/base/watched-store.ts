@@ -37,6 +37,7 @@ export function watchedStore(name: StoreName, store: BareStore, observer: DiskOb
     rewriteSparse: (thorough) => during("compaction", store.rewriteSparse(thorough)),
     sizeBytes: () => during("stat", store.sizeBytes()),
     present: () => during("stat", store.present()),
+    rescueWrites: () => during("stat", store.rescueWrites()),
     close: () => store.close(),
   };
 }

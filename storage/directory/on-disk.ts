@@ -167,6 +167,8 @@ class DataDirectory implements Directory {
     const opened = await LevelStore.open(place, path, this.#memtableBytes, this.#scale);
     opened.onClosed = onClosed;
     try {
+      // LevelDB renames CURRENT and deletes the old file list and log files without syncing the store's directory.
+      await this.#try("written", () => syncPath(path));
       await this.#try("written", () => syncPath(this.#path));
       if (misplaced && misplaced.length > 0) await opened.write(misplaced);
       if (misplaced) await this.#try("written", () => noteOrder(path));

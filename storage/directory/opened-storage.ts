@@ -3,13 +3,15 @@
 import { assert } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
-import type { ByteStore } from "../base/byte-store.ts";
+import { type ByteStore, NO_KEYS } from "../base/byte-store.ts";
 import type { DiskUse, Repair, Storage } from "../base/contract.ts";
 import type { KeptHistory } from "../base/kept-history.ts";
 import type { StoredJournal } from "../journal/journal.ts";
 import { StoredStaging } from "../state/staging.ts";
 import type { StoredState } from "../state/state.ts";
 import { type Directory, installStaged, isDamage } from "./directory.ts";
+
+const STORES = ["journal", "state"] as const;
 
 interface Parts {
   readonly directory: Directory;
@@ -132,6 +134,18 @@ export class OpenedStorage implements Storage {
     const { journal, state } = this.#stores;
     if (!(await journal.present())) return "journal";
     return (await state.present()) ? null : "state";
+  }
+
+  async rescueWrites(): Promise<readonly ("journal" | "state")[]> {
+    const lost = await Promise.all(STORES.map((store) => this.#stores[store].rescueWrites()));
+    return STORES.filter((_, at) => lost[at]);
+  }
+
+  async flush(): Promise<void> {
+    // If the directory was replaced, a flush would write into another store.
+    if ((await this.lost()) !== null) return;
+    // After a failure, the writes are still in the log file.
+    await Promise.allSettled(STORES.map((store) => this.#stores[store].compact(NO_KEYS)));
   }
 
   async close(): Promise<void> {

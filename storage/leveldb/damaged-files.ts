@@ -2,7 +2,8 @@
  * Looks for damage in a closed LevelDB directory. It must be found before LevelDB opens it:
  * - A compaction can begin at once, and copies unchecked blocks into new ones with correct checksums.
  * - Tables are mapped into memory, so an unreadable part crashes the process (SIGBUS).
- * - LevelDB silently skips unreadable and damaged writes in its log files.
+ * - LevelDB silently skips unreadable and damaged writes in its log files, and does not notice a missing one.
+ * - It can take a damaged record for the end of the file list, and then deletes the tables of the later records.
  */
 import { closeSync, fstatSync, openSync, read as readWithCallback } from "node:fs";
 import { readdir } from "node:fs/promises";
@@ -10,10 +11,12 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { isMissing } from "../base/files.ts";
 import { isUnreadable } from "./errors.ts";
-import { fileListIn } from "./file-list.ts";
+import { type FileList, fileListIn } from "./file-list.ts";
+import { isMarkedEmpty, listLogs, logName } from "./log-files.ts";
 import { hasDamagedRecord } from "./log-format.ts";
 import { tableIntact, tableName } from "./tables.ts";
 
+const NAMES_FILE_LIST = /^(MANIFEST-\d{1,20})\n$/;
 const HOLDS_DATA = /\.(ldb|log|values)$/;
 /** The factor by which a read buffer is oversized, so that it also fits the next table, which usually has almost the same size. */
 const SPARE = 9 / 8;
@@ -45,13 +48,14 @@ class FileBuffer {
 }
 
 /**
- * Describes the damage, or returns null. At most two files are in memory at a time. Without `needsLastWrites`, a log may end early because of
- * a damaged record: a state that loses its last writes only lags behind the journal.
+ * Describes the damage, or returns null. At most two files are in memory at a time. Without `needsLastWrites`, the last log file may be
+ * missing or damaged: a state that loses its last writes only lags behind the journal.
  */
 export async function damageIn(directory: string, { needsLastWrites = false } = {}): Promise<string | null> {
   try {
     const names = await namesIn(directory);
     if (names.includes("CURRENT")) {
+      await checkFirstLog(directory, needsLastWrites);
       await checkTables(directory);
       for (const name of names.filter((each) => each.endsWith(".log"))) {
         const log = await read(directory, name);
@@ -78,7 +82,7 @@ async function namesIn(directory: string): Promise<string[]> {
 }
 
 async function checkTables(directory: string): Promise<void> {
-  const tables = [...(await tablesOf(directory))];
+  const tables = [...(await readFileList(directory)).tables.keys()];
   // Double buffering: the next table is read while one is checked. Allocating per table would cost as much as the check.
   const [even, odd] = [new FileBuffer(), new FileBuffer()];
   const begin = (at: number): Promise<Buffer | null> | null => {
@@ -95,18 +99,34 @@ async function checkTables(directory: string): Promise<void> {
     next = begin(at + 1);
     if (bytes && tableIntact(bytes)) continue;
     // A running server may have just deleted the table and removed it from the file list.
-    if (!bytes && !(await tablesOf(directory)).has(table)) continue;
+    if (!bytes && !(await readFileList(directory)).tables.has(table)) continue;
     // Windows cannot move the store while one of its files is open.
     await next?.catch(() => undefined);
     throw new Damage(bytes ? `a block of ${name} does not match its checksum` : `its file ${name} is missing`);
   }
 }
 
-async function tablesOf(directory: string): Promise<ReadonlySet<number>> {
-  const current = ((await read(directory, "CURRENT")) ?? "").toString("latin1").trim();
+/** LevelDB creates a log file before the file list names it, and deletes it only after the list names a later one. */
+async function checkFirstLog(directory: string, needsLastWrites: boolean): Promise<void> {
+  const { logFrom } = await readFileList(directory);
+  const logs = await listLogs(directory);
+  // The number is 0 if a crash interrupted the store's creation.
+  if (logFrom === 0 || logs.includes(logFrom) || (await isMarkedEmpty(directory, logFrom))) return;
+  // A running server may have just flushed the log file.
+  if ((await readFileList(directory)).logFrom !== logFrom) return;
+  const missing = `its file ${logName(logFrom)} is missing`;
+  // Opening would leave a gap in the writes, and delete the tables that the list has lost.
+  if (logs.some((log) => log > logFrom)) throw new Damage(`${missing}, or the end of its MANIFEST file is damaged`);
+  if (needsLastWrites) throw new Damage(missing);
+}
+
+async function readFileList(directory: string): Promise<FileList> {
+  const current = NAMES_FILE_LIST.exec((await read(directory, "CURRENT"))?.toString("latin1") ?? "")?.[1];
+  if (!current) throw new Damage("its file CURRENT does not name a MANIFEST file");
   const list = await read(directory, current);
   if (!list) throw new Damage(`its file ${current} is missing`);
-  return new Set(fileListIn(list).tables.keys());
+  if (hasDamagedRecord(list)) throw new Damage(`a record of ${current} does not match its checksum`);
+  return fileListIn(list);
 }
 
 /** Null if the file does not exist. */

@@ -71,7 +71,7 @@ function apply(record: Buffer, list: FileList): void {
   }
 }
 
-/** Stops at a bad record without an error, because LevelDB itself refuses such a directory. */
+/** Stops at a bad record without an error, because a crash can tear the last one. `damageIn` detects the rest. */
 export function fileListIn(bytes: Buffer): FileList {
   const list: FileList = { tables: new Map(), logFrom: 0 };
   try {

@@ -7,7 +7,7 @@ import { checksumHolds } from "./tables.ts";
 
 const BLOCK_BYTES = 32 * 1024;
 /** A record is cut into *fragments* at block boundaries. Each has this header: u32 checksum, u16 length, u8 type. */
-const HEADER_BYTES = 7;
+export const HEADER_BYTES = 7;
 /** A record is one whole fragment, or a first, any number of middle ones and a last. */
 const WHOLE = 1;
 const FIRST = 2;

@@ -77,6 +77,10 @@ export class QuietStore implements ByteStore {
     return this.#store.present();
   }
 
+  rescueWrites(): Promise<boolean> {
+    return this.#store.rescueWrites();
+  }
+
   async close(): Promise<void> {
     this.#closed = true;
     if (this.#rewriting) await this.#rewriting.catch(() => undefined);

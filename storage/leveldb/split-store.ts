@@ -192,6 +192,10 @@ export class SplitStore implements BareStore {
     return (await this.#level.present()) && this.#files.present();
   }
 
+  rescueWrites(): Promise<boolean> {
+    return this.#level.rescueWrites();
+  }
+
   async close(): Promise<void> {
     this.#closed = true;
     try {

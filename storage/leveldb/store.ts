@@ -20,6 +20,7 @@ import {
 import { exists, inodeOf, sizeBytes } from "../base/files.ts";
 import { levelsIn, sliceEnd, spaceNeeded } from "./compaction-space.ts";
 import { accessError, openError } from "./errors.ts";
+import { LogFiles } from "./log-files.ts";
 import { copyTables } from "./table-copy.ts";
 import { NODE_SYSTEM } from "./value-system.ts";
 
@@ -122,17 +123,19 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
   readonly #level: ClassicLevel<Buffer, Buffer>;
   readonly #inode: number | null;
   readonly #sizes: Sizes;
+  readonly #logs: LogFiles;
   #copies = 0;
 
   private constructor(
     name: StoreName,
-    options: { path: string; level: ClassicLevel<Buffer, Buffer>; inode: number | null; sizes: Sizes },
+    options: { path: string; level: ClassicLevel<Buffer, Buffer>; inode: number | null; sizes: Sizes; logs: LogFiles },
   ) {
     this.#name = name;
     this.#path = options.path;
     this.#level = options.level;
     this.#inode = options.inode;
     this.#sizes = options.sizes;
+    this.#logs = options.logs;
   }
 
   static async open(name: StoreName, path: string, memtableBytes: number, scale = 1): Promise<LevelStore> {
@@ -154,7 +157,7 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
       throw openError(name, path, cause);
     }
     try {
-      return new LevelStore(name, { path, level, inode: await inodeOf(path), sizes });
+      return new LevelStore(name, { path, level, inode: await inodeOf(path), sizes, logs: await LogFiles.track(path) });
     } catch (cause) {
       await level.close();
       throw failed(name, "could not be inspected", cause);
@@ -210,12 +213,13 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
     try {
       if (!last && Array.isArray(changes) && changes.length === 1) {
         const [key, value] = changes[0] as PlainChange;
-        if (value) return await this.#level.put(key as Buffer, value as Buffer, SYNCED);
+        if (value) return await this.#logs.write(() => this.#level.put(key as Buffer, value as Buffer, SYNCED));
       }
       const batch = this.#level.batch() as unknown as WriteBatch;
       await addTo(batch, changes);
       if (last) await addTo(batch, await last());
-      await batch.write(SYNCED);
+      // An empty batch does not reach the log file.
+      await (batch.length === 0 ? batch.write(SYNCED) : this.#logs.write(() => batch.write(SYNCED)));
     } catch (cause) {
       throw cause instanceof QuorateError ? cause : this.#error("could not be written", cause);
     }
@@ -224,21 +228,21 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
   /** Compacts in slices, because LevelDB cannot be closed during a compaction, and needs free space for each. */
   async compact(range: KeyRange, liveBytes = Number.POSITIVE_INFINITY): Promise<boolean> {
     try {
-      await this.#level.compactRange(NO_KEYS.from as Buffer, NO_KEYS.to as Buffer);
+      await this.#compactRange(NO_KEYS);
       const { tableBytes, spareBytes } = this.#sizes;
       let isComplete = true;
       for (let { from } = range; Buffer.compare(from, range.to) < 0; ) {
-        const free = await NODE_SYSTEM.freeBytes(this.#path).catch(() => Number.POSITIVE_INFINITY);
+        const free = await this.#freeBytes();
         if (this.#level.status !== "open") return false;
         const levels = levelsIn(this.#level.getProperty("leveldb.sstables"));
         const bytes = Math.min(SLICE_TABLES_MAX * tableBytes, free * SLICE_SHARE);
         const to = sliceEnd(levels, { from, to: range.to }, bytes);
         const needed = Math.min(spaceNeeded(levels, { from, to }, tableBytes), liveBytes + spareBytes);
         if (needed > 0 && needed + spareBytes > free) isComplete = false;
-        else await this.#level.compactRange(from as Buffer, to as Buffer);
+        else await this.#compactRange({ from, to });
         from = to;
       }
-      return isComplete;
+      return isComplete && this.#level.status === "open";
     } catch (cause) {
       throw this.#error("could not be written", cause);
     }
@@ -261,13 +265,41 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
     }
   }
 
+  async rescueWrites(): Promise<boolean> {
+    if (!(await this.#hasLostLog())) return false;
+    // A failed flush makes LevelDB refuse all writes, and reopening it drops the memtable. So wait for space.
+    const fits = (await this.#freeBytes()) >= this.#sizes.spareBytes / SPARE_MEMTABLES;
+    if (fits) await this.#compactRange(NO_KEYS);
+    return true;
+  }
+
   async close(): Promise<void> {
     try {
+      // The memtable has the only copy of a lost log file's writes.
+      if (await this.#hasLostLog()) await this.#compactRange(NO_KEYS);
+      await this.#logs.close();
       await this.#level.close();
       await removeCopies(this.#path);
     } finally {
       this.onClosed?.();
     }
+  }
+
+  /** False if the directory was replaced, because a flush would then write into another store. */
+  async #hasLostLog(): Promise<boolean> {
+    return this.#level.status === "open" && (await this.#logs.isLost()) && this.present();
+  }
+
+  /** Flushes the memtable first. LevelDB reports a failure only at the next write. */
+  #compactRange({ from, to }: KeyRange): Promise<void> {
+    return this.#logs.flush(async () => {
+      // The store may have been closed while its log files were listed.
+      if (this.#level.status === "open") await this.#level.compactRange(from as Buffer, to as Buffer);
+    });
+  }
+
+  #freeBytes(): Promise<number> {
+    return NODE_SYSTEM.freeBytes(this.#path).catch(() => Number.POSITIVE_INFINITY);
   }
 
   #error(what: string, cause: unknown): QuorateError {

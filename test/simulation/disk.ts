@@ -422,6 +422,7 @@ export class SimulatedDisk {
       compact: async () => true,
       sizeBytes: async () => medium.bytes,
       present: async () => true,
+      rescueWrites: async () => false,
       close: async () => {
         if (!closed && generation === this.#generation) medium.lockedBy = -1;
         closed = true;

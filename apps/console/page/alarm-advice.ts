@@ -14,6 +14,8 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   DISK_STALLED: "check the device, its mount and the kernel log. The replica resumes when the disk responds",
   DUPLICATE_REPLICA:
     "stop the duplicate permanently. If there is none, check the network between the two replicas; the reporting replica may also be faulty",
+  LOG_FILE_LOST:
+    "exclude the data directory from log rotation and cleanup jobs. If the disk is full, free up space before you restart",
   MEMORY_LOW: "see docs/operating/sizing.md",
   NOT_VOTING:
     "if it is fetching a large checkpoint, wait, and follow its progress in `recovery`; otherwise check its log, links and clock",

@@ -125,6 +125,8 @@ export class FakeStorage implements Storage {
 
   diskUse = unused;
   lost = unused;
+  rescueWrites = unused;
+  flush = unused;
 
   async close(): Promise<void> {}
 }
