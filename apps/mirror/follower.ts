@@ -4,6 +4,7 @@
  * 1. Its requests depend on the clock and on the cluster, never on readers.
  * 2. The served head never regresses, and is served through any failure.
  * 3. If the watch ends, or the keys do not match a head, the prefix is reloaded.
+ * 4. A slow load or watch is reported. The client chooses the replicas (protocol section 3, "Slow sources").
  */
 import { pause } from "../../client/base/cancelling.ts";
 import type { Clock } from "../../client/base/ports.ts";
@@ -22,6 +23,8 @@ const PAUSE_MS_MIN = 250;
 const QUIET_MS = 20;
 /** Changes are queued for at most about this long, because any newly fetched tree head includes all older ones. */
 const WAITING_MS_MAX = 30_000;
+/** A load, or a wait for the changes of a head, is reported after this long. */
+const BEHIND_MS = 10_000;
 
 export interface KeyChange {
   readonly key: string;
@@ -53,7 +56,8 @@ export interface FollowerOptions {
   readonly clock: Clock;
   /** The interval between heads, a multiple of one second. */
   readonly everyMs: number;
-  onHead(head: Head): void;
+  /** `isLate`: the mirror is still behind, although it has reached this head. */
+  onHead(head: Head, isLate?: boolean): void;
   /** Reports a problem. The follower retries unless this throws. */
   onProblem(problem: QuorateError): void;
 }
@@ -152,7 +156,8 @@ class Following {
    * every later change.
    */
   async #load(): Promise<void> {
-    const { source, keys } = this.#options;
+    const { source, keys, clock } = this.#options;
+    const since = clock.monotonicMs();
     keys.stageEmpty();
     for (let from: string | null | undefined; from !== null; ) {
       const continuation: string | undefined = from;
@@ -160,8 +165,19 @@ class Following {
       for (const [key, entry] of page.entries) keys.stage(key, entry);
       this.#floor = Math.max(this.#floor, page.revision);
       from = page.continuation;
+      if (from !== null) this.#reportLag(since, "the keys of the prefix");
     }
     this.#loaded = true;
+  }
+
+  /** Returns whether the wait was long enough to be reported. */
+  #reportLag(since: number, awaited: string): boolean {
+    const lagMs = this.#options.clock.monotonicMs() - since;
+    if (lagMs < BEHIND_MS) return false;
+    const what = `it has waited ${Math.floor(lagMs / SECOND_MS)} s for ${awaited}`;
+    const message = `${what}; if this lasts, check its bandwidth to the replicas`;
+    this.#options.onProblem(new QuorateError("STALE", message, { reason: "BEHIND" }));
+    return true;
   }
 
   #stageWhile(isDue: (change: KeyChange) => boolean): void {
@@ -176,8 +192,9 @@ class Following {
     const { clock, everyMs, onHead } = this.#options;
     for (;;) {
       const { head, nowMs } = await this.#again(() => this.#fetchHead());
-      const adopted = await this.#reach(head);
-      if (adopted) onHead(head);
+      const since = clock.monotonicMs();
+      const adopted = await this.#reach(head, since);
+      if (adopted) onHead(head, clock.monotonicMs() - since >= BEHIND_MS);
       const stepMs = adopted ? everyMs : SECOND_MS;
       const nextMs = nowMs - (nowMs % stepMs) + stepMs + MARGIN_MS;
       await this.#pause(Math.max(head.madeAt + nextMs - head.timeMs - clock.monotonicMs(), PAUSE_MS_MIN));
@@ -202,8 +219,9 @@ class Following {
    * Returns false if the keys are already past this head. The watch skips revisions that changed only other keys, so the roots are compared
    * instead. A mismatch is expensive, so the comparison waits until changes stop arriving.
    */
-  async #reach(head: Head): Promise<boolean> {
+  async #reach(head: Head, since: number): Promise<boolean> {
     const { keys } = this.#options;
+    let isReported = false;
     if (keys.head !== null && (head.revision < keys.head.revision || head.timeMs < keys.head.timeMs)) return false;
     for (let seen = this.#received, tried = -1; head.revision >= this.#floor; await this.#pause(QUIET_MS)) {
       this.#stageWhile(({ revision }) => revision <= head.revision);
@@ -214,6 +232,7 @@ class Following {
         tried = seen;
       }
       seen = this.#received;
+      if (!isReported) isReported = this.#reportLag(since, `the changes up to revision ${head.revision}`);
     }
     return false;
   }

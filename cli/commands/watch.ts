@@ -36,7 +36,7 @@ interface Wanted {
 }
 
 export interface Watcher {
-  watch(options: Wanted & { readonly signal: AbortSignal }): AsyncIterable<ShownChange>;
+  watch(options: Wanted & { readonly signal: AbortSignal; onLag(lagMs: number): void }): AsyncIterable<ShownChange>;
 }
 
 export function watchCommand(io: Io, end: (code: number) => void): Command {
@@ -118,7 +118,13 @@ export async function handleChanges(
   kv: Watcher,
   { io, wanted, handle, asked }: { io: Pick<Io, "stderr">; wanted: Wanted; handle: Handler; asked: AbortSignal },
 ): Promise<number> {
-  for await (const change of kv.watch({ ...wanted, signal: asked })) {
+  let isBehind = false;
+  const onLag = (lagMs: number): void => {
+    if (lagMs === 0) writeErr(io, "kv: the watch has caught up\n");
+    else if (!isBehind) writeErr(io, `kv: the watch is ${Math.round(lagMs / 1_000)} s behind the cluster\n`);
+    isBehind = lagMs > 0;
+  };
+  for await (const change of kv.watch({ ...wanted, onLag, signal: asked })) {
     const handled = await handle(change, asked);
     if (asked.aborted) break;
     if (handled === EXIT.OK) continue;

@@ -25,6 +25,7 @@ export async function withMirrors<T>(
   const known = await knownViews(cluster);
   if (known.damaged) throw usageError(damagedViewsText(known));
   const { genesis } = clusterOf(nodeCrypto, cluster.file);
+  const slow = new Set<string>();
   const mirror = new Mirror(
     { crypto: nodeCrypto, genesis, chain: known.chain },
     {
@@ -34,6 +35,10 @@ export async function withMirrors<T>(
       timeoutMs: globals.timeout,
       codec: bytes,
       onFault: ({ url, code, message }) => writeErr(io, `kv: warning: mirror ${url}: ${oneLine(message)} [${code}]\n`),
+      onLag(lagMs, url) {
+        if (!slow.has(url)) writeErr(io, `kv: warning: mirror ${url} is slow: its answers are ${lagMs} ms late\n`);
+        slow.add(url);
+      },
     },
   );
   const before = mirror.views;

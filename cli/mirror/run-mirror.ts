@@ -29,7 +29,7 @@ import { type Io, writeErr } from "../terminal/io.ts";
 import { oneLine, printable } from "../terminal/text.ts";
 
 /** Codes and reasons of transient problems. */
-const PASSING: ReadonlySet<string> = new Set(["COMPACTED", "HEAD_GONE", "TIME_AHEAD", "OTHER_ROOT"]);
+const PASSING: ReadonlySet<string> = new Set(["COMPACTED", "HEAD_GONE", "TIME_AHEAD", "OTHER_ROOT", "BEHIND"]);
 
 export interface MirrorSettings {
   readonly prefix: string;
@@ -79,11 +79,12 @@ export function reporter(
     return format === "json" ? JSON.stringify(fields) : `mirror  ${url}`;
   };
   return {
-    onHead(head) {
+    onHead(head, isLate) {
       if (!serves) io.stdout.write(`${ready(head)}\n`);
-      else if (served.problem !== null) writeErr(io, `kv: the mirror is up to date, at revision ${head.revision}\n`);
+      else if (served.problem !== null && !isLate)
+        writeErr(io, `kv: the mirror is up to date, at revision ${head.revision}\n`);
       serves = true;
-      served.problem = null;
+      if (!isLate) served.problem = null;
     },
     onProblem(problem) {
       const kind = typeof problem.detail.reason === "string" ? problem.detail.reason : problem.code;

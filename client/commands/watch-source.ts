@@ -11,6 +11,9 @@ import type { Subscription } from "../watch/watches.ts";
 import type { Commands } from "./commands.ts";
 import { levelOf } from "./history.ts";
 
+/** A shorter lag is usually cured by another sender, and is not reported. */
+const REPORTED_LAG_MS = 5_000;
+
 export async function hasStamps(commands: Commands, options: CallOptions): Promise<boolean> {
   return (await levelOf(commands, { ...options, consistency: "linearizable" })) >= SINCE.stamps;
 }
@@ -22,6 +25,7 @@ export class WatchSource {
   #subscription: Subscription;
   #after: number;
   #awaitsStamps: boolean;
+  #onLag: ((lagMs: number) => void) | null = null;
 
   /** `awaitsStamps`: stamps are wanted, but the cluster is still below level 6. */
   constructor(commands: Commands, wanted: Wanted, { after, awaitsStamps }: { after: number; awaitsStamps: boolean }) {
@@ -37,12 +41,28 @@ export class WatchSource {
     return this.#subscription.news.listen(listener);
   }
 
+  /** See `WatchOptions.onLag`. */
+  onLag(listener: (lagMs: number) => void): void {
+    let isBehind = false;
+    this.#onLag = (lagMs) => {
+      if (!isBehind && lagMs < REPORTED_LAG_MS) return;
+      isBehind = lagMs > 0;
+      try {
+        listener(lagMs);
+      } catch (error) {
+        this.end(error);
+      }
+    };
+    this.#subscription.onLag(this.#onLag);
+  }
+
   async next(): Promise<Proven> {
     const proven = await this.#subscription.feed.next();
     if (this.#awaitsStamps && proven.changes.length > 0 && (await this.#isRaised())) {
       this.#awaitsStamps = false;
       this.#subscription.close();
       this.#subscription = this.#commands.service.watch(this.#wanted, this.#after, this.#subscription.news);
+      if (this.#onLag) this.#subscription.onLag(this.#onLag);
       return this.#subscription.feed.next();
     }
     this.#after = proven.upTo;

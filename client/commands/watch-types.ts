@@ -30,6 +30,12 @@ export interface WatchOptions extends Bounds, StampOptions, InvalidOptions {
   readonly progress?: boolean | undefined;
   /** Called when no quorum has served the watch for 2 seconds, and when it resumes. If this function throws, the loop throws the error. */
   readonly onQuorum?: QuorumListener | undefined;
+  /**
+   * Called about every second once the watch is 5 seconds behind the replicas, and with 0 when it has caught up. `lagMs`
+   * is how long the client has waited for a change that it knows of; the time that your loop takes is not included. If
+   * this function throws, the loop throws the error.
+   */
+  readonly onLag?: ((lagMs: number) => void) | undefined;
   /** Ends the watch. The loop then throws ABORTED. */
   readonly signal?: AbortSignal | undefined;
 }

@@ -43,6 +43,7 @@ export async function* watch<T, O extends WatchOptions>(
   const end = (error: unknown): void => source.end(error);
   const forget = onAbort(signal, () => end(aborted(signal)));
   const deafen = source.onQuorum(guarded(options.onQuorum, end));
+  if (options.onLag) source.onLag(options.onLag);
   // The compiler cannot derive the type of a change from the options.
   const told = (change: object) => change as unknown as Change<T, O>;
   try {

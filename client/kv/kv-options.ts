@@ -66,6 +66,7 @@ const WATCH: Known<WatchOptions> = {
   previous: true,
   progress: true,
   onQuorum: true,
+  onLag: true,
   signal: true,
 };
 

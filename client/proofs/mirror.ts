@@ -1,6 +1,6 @@
 /**
  * Reads from mirrors, which it does not trust (protocol section 12, "Mirrors"). On any fault it fails over to the next
- * mirror. mirror-answers.ts decides what is accepted.
+ * mirror. mirror-answers.ts decides what is accepted, and mirror-order.ts which mirror is asked first.
  */
 
 import { bytesOf, hex, textOf } from "../../protocol/base/bytes.ts";
@@ -19,6 +19,7 @@ import { StoredEntry } from "../commands/entries.ts";
 import { isInvalidEntry, naming, needsStamps, sifted } from "../commands/invalid.ts";
 import { type DownloadLimits, download } from "./download.ts";
 import { type Accepted, MirrorAnswers, viewOf } from "./mirror-answers.ts";
+import { fullnessOf, MirrorOrder } from "./mirror-order.ts";
 import { baseUrl, invalid, type MirrorRequest, refuseOthers, requestOf } from "./mirror-requests.ts";
 import type {
   MirrorEntry,
@@ -46,8 +47,8 @@ export class Mirror<T = string> {
   readonly #codec: Exclude<MirrorOptions<T>["codec"], undefined>;
   readonly #onFault: MirrorOptions<T>["onFault"];
   readonly #hasSlowName: ((url: string) => Promise<boolean>) | undefined;
-  /** The mirror that answered last comes first. */
-  #urls: readonly string[];
+  readonly #onLag: MirrorOptions<T>["onLag"];
+  readonly #order: MirrorOrder;
 
   /** @internal Use `connectMirror()`. */
   constructor(
@@ -55,18 +56,19 @@ export class Mirror<T = string> {
     options: Omit<MirrorOptions<T>, "cluster" | "views">,
     hasSlowName?: (url: string) => Promise<boolean>,
   ) {
-    const { urls, maxAgeMs = 60_000, minRevision = 0n, timeoutMs = 10_000, codec, onFault, ...others } = options;
+    const { urls, maxAgeMs = 60_000, minRevision = 0n, timeoutMs = 10_000, codec, onFault, onLag, ...others } = options;
     refuseOthers(others);
     refuseCrashMode(trust.chain.genesis);
     if (!Array.isArray(urls) || urls.length === 0) throw invalid("urls must be a list of at least one mirror URL");
     if (![maxAgeMs, timeoutMs].every((ms) => typeof ms === "number" && ms > 0)) {
       throw invalid("maxAgeMs and timeoutMs must be positive numbers of milliseconds");
     }
-    this.#urls = [...new Set(urls.map(baseUrl))];
+    this.#order = new MirrorOrder([...new Set(urls.map(baseUrl))], timeoutMs);
     this.#answers = new MirrorAnswers(trust, { maxAgeMs, minRevision: numberOf(minRevision) });
     this.#timeoutMs = timeoutMs;
     this.#codec = codec ?? { decode: text as (bytes: Uint8Array) => T };
     this.#onFault = onFault;
+    this.#onLag = onLag;
     this.#hasSlowName = hasSlowName;
   }
 
@@ -135,16 +137,30 @@ export class Mirror<T = string> {
     const limits = { clock, timeoutMs: this.#timeoutMs, signal };
     const faults = new Map<string, QuorateError>();
     let waitsUntil: number | undefined;
-    for (let urls = this.#urls; ; await pause(clock, AGAIN_MS, signal)) {
+    const read = { request, minRevision, limits, faults };
+    const mayCatchUp = (url: string): boolean => ["BEHIND", "OLD_VIEW"].includes(`${faults.get(url)?.detail.reason}`);
+    const { urls: order, trial } = this.#order;
+    const trialUntil = clock.monotonicMs() + this.#timeoutMs;
+    for (let urls = order; ; await pause(clock, AGAIN_MS, signal)) {
       for await (const url of this.#slowNamesLast(urls)) {
-        const accepted = await this.#ask(url, { request, minRevision, limits, faults });
+        let askedAt = clock.monotonicMs();
+        let accepted = await this.#ask(url, read);
+        // Without this wait, a slow mirror could keep the reader by always having the newest head.
+        while (accepted === null && url === trial && mayCatchUp(url) && clock.monotonicMs() < trialUntil) {
+          await pause(clock, AGAIN_MS, signal);
+          askedAt = clock.monotonicMs();
+          accepted = await this.#ask(url, read);
+        }
         if (accepted === null) continue;
-        this.#urls = [url, ...this.#urls.filter((other) => other !== url)];
+        const now = clock.monotonicMs();
+        const pages = fullnessOf(accepted, request.limit);
+        const lagMs = this.#order.record(url, { order, pages, tookMs: now - askedAt, now });
+        if (lagMs > 0) this.#onLag?.(lagMs, url);
         faults.delete(url);
         for (const fault of faultsOf(faults)) this.#onFault?.(fault);
         return { url, ...accepted };
       }
-      urls = urls.filter((url) => ["BEHIND", "OLD_VIEW"].includes(`${faults.get(url)?.detail.reason}`));
+      urls = urls.filter(mayCatchUp);
       waitsUntil ??= clock.monotonicMs() + this.#timeoutMs;
       if (urls.length === 0 || clock.monotonicMs() >= waitsUntil) throw failure(faults);
     }

@@ -11,6 +11,8 @@ export interface Watch {
   readonly wanted: Wanted;
   readonly feed: Feed;
   readonly news: QuorumNews;
+  /** Called at each check of the connections, while the watch has a stream. */
+  onLag?: (lagMs: number) => void;
   /** The watch has all changes up to this revision. */
   after: number;
   /** The maximum number of watches that may share this watch's stream. */

@@ -26,7 +26,7 @@ import { credibleMaximum } from "../requests/quorum.ts";
 
 /** The maximum size of unconfirmed changes. All changes of one revision must fit, with `CHANGE_BYTES` each. */
 const HELD_BYTES_MAX = 16 * 1024 * 1024;
-/** The maximum number of reports by which a member may be ahead of the sender. */
+/** The maximum number of reports that are kept for a member that is ahead of the sender. */
 const WAITING_MAX = 4_096;
 /** The size of the digest cache; members often confirm the same interval. */
 const DIGESTS_MAX = 32;
@@ -55,6 +55,11 @@ interface Member {
   confirmed: number;
   /** Reports that are ahead of the sender. The first begins after `confirmed`. */
   readonly waiting: Report[];
+  /** True if reports were dropped after those in `waiting`, so that the member must be asked again. */
+  overflowed: boolean;
+  /** The first and last revision of its newest report. */
+  newestFrom: number;
+  newestUpTo: number;
 }
 
 export interface Proven {
@@ -92,7 +97,14 @@ export class Proof {
     this.#sent = after;
     this.#proven = after;
     this.#taken = after;
-    this.#members = view.members.map(() => ({ state: "absent", confirmed: after, waiting: [] }));
+    this.#members = view.members.map(() => ({
+      state: "absent",
+      confirmed: after,
+      waiting: [],
+      overflowed: false,
+      newestFrom: after,
+      newestUpTo: after,
+    }));
   }
 
   /** A quorum has confirmed the changes up to this revision. */
@@ -124,6 +136,8 @@ export class Proof {
     member.state = state;
     member.confirmed = this.#proven;
     member.waiting.length = 0;
+    member.overflowed = false;
+    member.newestUpTo = this.#proven;
     this.#forget();
   }
 
@@ -134,13 +148,18 @@ export class Proof {
   report(position: number, report: Report): void {
     const member = this.#members[position];
     if (member?.state !== "asked") return;
-    const last = member.waiting.at(-1)?.upTo ?? member.confirmed;
+    const last = member.newestUpTo;
     // A member without new changes may repeat its last revision.
     if (report.upTo === last) return;
-    if (report.upTo < last || member.waiting.length >= WAITING_MAX) {
+    if (report.upTo < last) {
       contradict(member);
       return;
     }
+    member.newestFrom = last + 1;
+    member.newestUpTo = report.upTo;
+    // This is no contradiction: on a slow link, digests run far ahead of any sender.
+    member.overflowed ||= member.waiting.length >= WAITING_MAX;
+    if (member.overflowed) return;
     member.waiting.push(report);
     this.#judge(member);
     this.#advance();
@@ -247,13 +266,27 @@ export class Proof {
   }
 
   /**
-   * If the buffer is full, stops retaining changes for the lagging members in `behind`, which must be asked again. `room` is false if it is still full.
+   * An unproven revision that the watch must reach to deliver the newest change that a weak quorum reports, or 0. The end
+   * of a report would be too high: the other members may not mention revisions without changes for 10 s.
+   */
+  get pending(): number {
+    const claims = this.#members.map(({ waiting, newestFrom, confirmed }) =>
+      waiting.length > 0 ? newestFrom : (this.#changes[this.#indexAfter(confirmed) - 1]?.revision ?? 0),
+    );
+    const revision = credibleMaximum(this.#view, claims);
+    return revision > this.#proven ? revision : 0;
+  }
+
+  /**
+   * The members in `behind` must be asked again: those whose next report was dropped and, if the buffer is full, the
+   * lagging ones, for which no changes are retained any more. `room` is false if it is still full.
    */
   makeRoom(): { readonly room: boolean; readonly behind: readonly number[] } {
     const behind: number[] = [];
-    if (this.#bytes <= HELD_BYTES_MAX) return { room: true, behind };
-    for (const [position, { state, confirmed }] of this.#members.entries()) {
-      if (state !== "asked" || confirmed >= this.#taken) continue;
+    const isFull = this.#bytes > HELD_BYTES_MAX;
+    for (const [position, { state, confirmed, overflowed, waiting }] of this.#members.entries()) {
+      const isBehind = (isFull && confirmed < this.#taken) || (overflowed && waiting.length === 0);
+      if (state !== "asked" || !isBehind) continue;
       this.lost(position);
       behind.push(position);
     }

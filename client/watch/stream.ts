@@ -8,6 +8,7 @@
  * exponential backoff. Invariants:
  * 1. Only answers to the newest request to a replica count.
  * 2. Every proven change is delivered once and in order.
+ * 3. A stream that is behind moves to a faster sender, if there is one (protocol section 3, "Slow sources").
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
@@ -23,9 +24,11 @@ import {
   type StoreResultOf,
 } from "../../protocol/store/store-commands.ts";
 import type { Clock, Scheduled } from "../base/ports.ts";
+import { SourceRates } from "../base/source-rates.ts";
 import type { Replicas } from "../connections/replicas.ts";
 import { SLOW_LINK_STEP_MS } from "../connections/slow-link-budget.ts";
 import type { LoneRequest } from "../requests/sender.ts";
+import { Backlog } from "./backlog.ts";
 import { endOfWatch } from "./ending.ts";
 import { Proof, type Proven } from "./proof.ts";
 
@@ -34,7 +37,9 @@ import { Proof, type Proven } from "./proof.ts";
  */
 const LATE_MS = 200;
 const LATE_MS_MAX = 120_000;
-/** Each timely answer reduces the failure count by this much. */
+/** While the stream is behind, a report may take this many times as long as before: former senders share the link. */
+const LATE_MEASUREMENTS = 3;
+/** Each timely answer reduces the failure count by this much, unless the stream is behind. */
 const LATE_PER_ANSWER = 1 / 8;
 /** The pause after every replica has failed as the sender. */
 const PAUSE_MS = 100;
@@ -92,6 +97,9 @@ export class Stream {
   readonly #answered = new Set<number>();
   /** Ids of the members that have reported or declined in this view. */
   readonly #heard = new Set<number>();
+  readonly #backlog = new Backlog();
+  /** By position in the current view. */
+  #rates = new SourceRates<number>();
   #sender = -1;
   #over = false;
   #deliveredAt = 0;
@@ -128,11 +136,21 @@ export class Stream {
     return `${have} of the ${quorum} required replicas serve the watch; the others may have too many watches`;
   }
 
+  get lagMs(): number {
+    return this.#backlog.lagMs;
+  }
+
+  /** Must run every `stepMs`. */
+  measureLag(stepMs: number): void {
+    this.#backlog.look({ stepMs, pending: this.#proof?.pending ?? 0, now: this.#now });
+  }
+
   /** Starts the stream, or restarts it after a membership change. */
   begin(): void {
     const { view } = this.#options.replicas;
     this.#answered.clear();
     this.#heard.clear();
+    this.#rates = new SourceRates();
     const before = new Set(this.#asked.map(({ request }) => request));
     this.#asked = view.members.map(() => ({ request: null, attempts: 0, againAt: 0, end: null }));
     // Cancel at all members, because positions may differ from those of the previous view.
@@ -184,7 +202,7 @@ export class Stream {
     if (!proof.contradicts(position)) {
       asked.attempts = 0;
       asked.end = null;
-      asked.againAt = this.#now + SILENCE_MS_MAX;
+      asked.againAt = this.#now + Math.max(SILENCE_MS_MAX, position === this.#sender ? this.#lateMs : 0);
     }
     this.#deliver(proof);
   }
@@ -222,6 +240,11 @@ export class Stream {
       this.#deliveredAt = this.#now;
       this.#options.onProven(proven);
       if (this.#over) return;
+      const sender = this.#chooseSender(proven);
+      if (sender !== this.#sender) {
+        this.#begin(sender);
+        return;
+      }
     }
     const { room, behind } = proof.makeRoom();
     if (!room || proof.contradicts(this.#sender) || proof.missing === Number.POSITIVE_INFINITY) {
@@ -233,10 +256,19 @@ export class Stream {
     this.#schedule();
   }
 
+  #chooseSender(delivered: Proven): number {
+    const now = this.#deliveredAt;
+    const rate = this.#backlog.deliver(delivered, now);
+    if (rate === null) return this.#sender;
+    const ready = this.#options.replicas.connections.flatMap(({ ready }, position) => (ready ? [position] : []));
+    return this.#rates.choose(ready, { current: this.#sender, rate, now });
+  }
+
   #judgeSender({ sent, missing }: Proof): void {
     if (this.#due > 0 && (sent >= this.#due || missing === 0)) {
       this.#due = 0;
-      this.#late = Math.max(0, this.#late - LATE_PER_ANSWER);
+      // On a saturated link, a shorter timeout would only fail the next sender, again and again.
+      if (this.lagMs === 0) this.#late = Math.max(0, this.#late - LATE_PER_ANSWER);
     }
     if (this.#due > 0 || missing === 0) return;
     this.#due = missing;
@@ -244,7 +276,10 @@ export class Stream {
   }
 
   get #lateMs(): number {
-    return Math.min(LATE_MS_MAX, LATE_MS * 2 ** Math.floor(this.#late));
+    return Math.min(
+      LATE_MS_MAX,
+      Math.max(LATE_MS * 2 ** Math.floor(this.#late), LATE_MEASUREMENTS * this.#backlog.measuredMs),
+    );
   }
 
   /** REFUSED ends the stream at this replica, as does BUSY for a shared stream. Other statuses cause a retry. */
@@ -327,13 +362,14 @@ export class Stream {
   }
 
   /** Begins a round: asks every replica for the changes after the last delivered one. */
-  #begin(): void {
+  #begin(sender?: number): void {
     this.#stop();
     if (this.#over) return;
     const { crypto, replicas, wanted } = this.#options;
     const { view, connections } = replicas;
     this.#proof = new Proof({ crypto, view, after: this.#after, stamps: wanted.stamps });
-    this.#sender = replicas.nextReplier();
+    this.#sender = sender ?? replicas.nextReplier();
+    this.#backlog.measureFrom(this.#now);
     const request = this.#requestAfter(this.#after);
     for (const [position, { ready }] of connections.entries()) if (ready) this.#ask(position, request);
     this.#schedule();

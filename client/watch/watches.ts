@@ -39,6 +39,8 @@ export interface Subscription {
   readonly feed: Feed;
   /** Says whether a quorum serves this watch. */
   readonly news: QuorumNews;
+  /** Sets the function that is told the stream's lag at each check of the connections. */
+  onLag(listener: (lagMs: number) => void): void;
   close(): void;
 }
 
@@ -75,14 +77,20 @@ export class Watches implements Post {
       this.#leave(watch);
       this.#watches.delete(watch);
     };
-    return { feed, news, close };
+    const onLag: Subscription["onLag"] = (listener) => {
+      watch.onLag = listener;
+    };
+    return { feed, news, onLag, close };
   }
 
-  /** Tells each watch whether a quorum serves it, which open connections do not show. */
+  /** Tells each watch its lag, and whether a quorum serves it, which open connections do not show. */
   look(stepMs: number, whyNoQuorum: string | null): void {
     const { revision } = this.#options.floor;
+    for (const { stream } of this.#streams) stream.measureLag(stepMs);
     for (const [watch, shared] of [...this.#watches]) {
       watch.news.look(stepMs, whyNoQuorum ?? shared?.stream.whyUnserved(revision) ?? null);
+      // A listener may have closed the watch.
+      if (shared && this.#watches.has(watch)) watch.onLag?.(shared.stream.lagMs);
     }
   }
 

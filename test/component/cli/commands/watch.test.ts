@@ -80,7 +80,11 @@ describe("kv watch", () => {
         return 0;
       },
     });
-    expect({ code, seen, asked: kv.asked }).toEqual({ code: 0, seen: [3n, 4n], asked: [wanted] });
+    expect({ code, seen, asked: kv.asked }).toEqual({
+      code: 0,
+      seen: [3n, 4n],
+      asked: [{ ...wanted, onLag: expect.any(Function) }],
+    });
     expect(process.listenerCount("SIGINT")).toBe(before);
   });
 

@@ -101,7 +101,7 @@ function mirrorOf(cluster: Cluster, everyMs = 1_000) {
   const io = testIo();
   const reports = reporter(io, served, { prefix: "pub/", format: "simple", url: "URL" });
   const heads: Head[] = [];
-  const onHead = (head: Head): void => reports.onHead(heads[heads.push(head) - 1] as Head);
+  const onHead = (head: Head, isLate?: boolean): void => reports.onHead(heads[heads.push(head) - 1] as Head, isLate);
   const stop = new AbortController();
   const options = { source: cluster.source, keys: served.keys, clock, everyMs, ...reports, onHead };
   const ended = follow(options, stop.signal).catch((error: unknown) => error);
@@ -263,4 +263,33 @@ test("a starting mirror responds with 503 and retries until the replicas are rea
   cluster.failing.head = undefined;
   await advance(2_000);
   expect(mirror.values()).toEqual({ a: "1" });
+});
+
+test("a mirror whose watch lags reports it once, and is up to date only when it reaches a head in time", async () => {
+  const { cluster, mirror } = await started();
+  cluster.delivered = cluster.changes.length;
+  cluster.write({ "pub/a": "5" });
+  await advance(13_000);
+  expect(mirror.health()).toMatchObject({ status: "stale", problem: "BEHIND" });
+  cluster.write({ "pub/a": "6" });
+  await advance(1_000);
+  cluster.delivered++;
+  await advance(13_000);
+  expect(mirror.values()).toMatchObject({ a: "5" });
+  expect(mirror.io.err()).toMatch(/^kv: .* waited 10 s for the changes up to revision 2; .*\n$/);
+  cluster.delivered++;
+  await advance(2_000);
+  expect(mirror.health()).toMatchObject({ status: "ok", problem: null });
+  expect(mirror.io.err()).toContain("up to date, at revision 3");
+});
+
+test("a mirror reports a slow first load, and completes it", async () => {
+  const cluster = new Cluster({ "pub/a": "1", "pub/b": "2", "pub/c": "3" });
+  const page = cluster.page.bind(cluster);
+  cluster.page = (after, signal) => pause(clock, 6_000, signal).then(() => page(after, signal));
+  const mirror = mirrorOf(cluster);
+  await advance(13_000);
+  expect(mirror.health()).toMatchObject({ status: "starting", problem: "BEHIND" });
+  await advance(7_000);
+  expect(mirror.health()).toMatchObject({ status: "ok", keys: 3, problem: null });
 });

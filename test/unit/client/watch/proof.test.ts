@@ -273,3 +273,20 @@ describe("a watch's buffer of changes that replicas have yet to confirm", () => 
     expect(heard([20, 20, 0, 0]).makeRoom()).toEqual({ room: false, behind: [] });
   });
 });
+
+test("replicas that are over 4,096 reports ahead of a watch's sender are asked again, and do not contradict it", () => {
+  const proof = new Proof({ crypto, view: viewWith(4, "bft"), after: 0 });
+  const history = Array.from({ length: 4_100 }, (_, at) => changeAt(at + 1, "k"));
+  for (const position of [0, 1, 2]) proof.asked(position);
+  for (const [at, change] of history.entries()) {
+    for (const position of [1, 2]) proof.report(position, reportOf(at, at + 1, [change]));
+  }
+  expect([proof.missing, proof.pending, proof.makeRoom().behind]).toEqual([1, 4_100, []]);
+  proof.supply(0, { ...reportOf(0, 4_100, history), after: 0, changes: history });
+  expect([proof.take()?.upTo, proof.makeRoom().behind]).toEqual([4_096, [1, 2]]);
+  for (const position of [1, 2]) {
+    proof.asked(position);
+    proof.report(position, reportOf(4_096, 4_100, history.slice(4_096)));
+  }
+  expect(proof.take()?.changes).toEqual(history.slice(4_096));
+});
