@@ -18,7 +18,7 @@ import {
   requireFormat,
 } from "../input/globals.ts";
 import { deliver, destinationAt } from "../snapshot/destination.ts";
-import type { SavePhase } from "../snapshot/save.ts";
+import type { SavePhase } from "../snapshot/download-contract.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";
@@ -58,8 +58,8 @@ function saveCommand(io: Io): Command {
       helpTail({
         notes:
           "The file contains the state at one instance, and the proof that f+1 replicas signed it. It contains every write that was\n" +
-          "acknowledged before the command started. The command needs a client key that can read every key.\n" +
-          "--timeout limits how long it waits for checkpoints (default: 2m).",
+          "acknowledged before the command started; if no quorum of replicas confirms that, the command warns. It needs a client\n" +
+          "key that can read every key. --timeout limits how long it waits for checkpoints (default: 2m).",
         json: JSON_FORM,
         examples: [
           "kv snapshot save backup.qsnap",

@@ -12,7 +12,10 @@ import { FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { decodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
 
 const BUSY_MS = 250;
-const BUSY_TRIES_MAX = 40;
+/** A busy member is asked again for this long, however long each of its refusals takes. */
+const BUSY_MS_MAX = 10_000;
+/** Several members' chunks may share a slow line. The download compares them, and leaves a silent one much earlier. */
+const CHUNK_TIMEOUT_TIMES = 6;
 
 export type Fetched<T> =
   | { readonly value: T; readonly problem: null }
@@ -60,9 +63,11 @@ export class AdminClient {
     path: string,
     type: T,
   ): Promise<Fetched<MessageOf<T>>> {
-    const { timeoutMs, members = [] } = this.#options;
+    const { members = [] } = this.#options;
+    const timeoutMs = this.#options.timeoutMs * (type === "CHUNK" ? CHUNK_TIMEOUT_TIMES : 1);
+    const busyUntilMs = performance.now() + BUSY_MS_MAX;
     const address = members.find(({ id }) => id === member.id) ?? member;
-    for (let attempt = 1; ; attempt++) {
+    for (;;) {
       const options = { asker: this.#options, secret: true, timeoutMs, bytesMax: FRAME_BYTES_MAX };
       const answer = await askMember(address, path, options);
       if (answer.problem === null) {
@@ -71,7 +76,7 @@ export class AdminClient {
           return { value: null, problem: "sent an unexpected response" };
         return { value: message as MessageOf<T>, problem: null };
       }
-      if (answer.status !== 503 || attempt === BUSY_TRIES_MAX) {
+      if (answer.status !== 503 || performance.now() >= busyUntilMs) {
         return { value: null, problem: problemOf(answer), status: answer.status };
       }
       await pause(BUSY_MS);

@@ -1,6 +1,6 @@
 /**
  * Chooses the checkpoint to save and the roots that prove it (protocol section 6), from the replicas' offers: the
- * checkpoints, log and roots that each can send. A false offer may spoil a plan, so there are several. All functions are pure.
+ * checkpoints, log and roots that each can send. A false offer may spoil a plan (failures.ts). All functions are pure.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -9,14 +9,15 @@ import { certificateChecksAt, isVerified } from "../../protocol/ordering/certifi
 import { type ImageHeader, rootOf, rootStatement } from "../../protocol/ordering/image.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
+import { higher, SIZE_BYTES_ALWAYS, sizeBound } from "../../server/recovery/donor-choice.ts";
 import type { RootOfMember } from "../../server/snapshot/file.ts";
-
-/** Limits a checkpoint's size to this multiple of the size that a weak quorum reports, so that a faulty replica cannot offer a huge one. */
-const SIZE_FACTOR = 1.25;
+import type { Failures } from "./failures.ts";
 
 export interface CheckedOffer {
   readonly replica: number;
   readonly decided: number;
+  /** The last instance that the member claims to have accepted or decided. */
+  readonly accepted: number;
   readonly logFirst: number;
   readonly checkpoints: readonly ImageHeader[];
   /** The roots with valid signatures. */
@@ -31,7 +32,7 @@ export interface Plan {
   readonly root: Digest;
   /** The last instance of the log in the snapshot. */
   readonly end: number;
-  /** All known roots for the instances from the checkpoint to `end`. */
+  /** At most one root of each member, because each further instance costs a load and a scan of the state. */
   readonly roots: readonly RootOfMember[];
 }
 
@@ -49,12 +50,21 @@ export function checkedOffer(
     .map((root) => ({ replica, ...root }))
     .filter(({ instance, root, signature }) => {
       const statement = rootStatement(view.cluster, { view: view.id, instance, root });
-      return member !== undefined && crypto.verify(member.signKey, statement, signature);
+      return member !== undefined && crypto.verifyRelayed(member.signKey, statement, signature);
     });
   const checks = newest && certificateChecksAt((instance) => chain.at(instance), newest);
   const known = checks !== null && checks !== "unknown";
   const valid = known && checks.every((check) => isVerified(crypto, check));
-  return { replica, decided, logFirst, checkpoints, roots, proven: newest && valid ? newest.instance - 1 : 0 };
+  const accepted = Math.max(decided, newest?.instance ?? 0);
+  return {
+    replica,
+    decided,
+    accepted,
+    logFirst,
+    checkpoints,
+    roots,
+    proven: newest && valid ? newest.instance - 1 : 0,
+  };
 }
 
 /** The highest instance that a weak quorum reports as decided. */
@@ -63,55 +73,95 @@ export function credibleDecided(view: View, offers: readonly CheckedOffer[]): nu
   return claims[view.weakQuorum - 1] ?? 0;
 }
 
-/** All plans, best first: fewest roots needed from other members (any may be false), then latest end, then shortest log. */
-export function plansOf(crypto: Crypto, chain: ViewChain, offers: readonly CheckedOffer[]): Plan[] {
+/** The highest instance that is decided whatever f members claim. */
+export function knownDecided(chain: ViewChain, offers: readonly CheckedOffer[]): number {
   const view = chain.newest;
-  const proven = Math.max(0, ...offers.map((offer) => offer.proven));
-  const sizes = offers.map(({ checkpoints }) => Math.max(0, ...checkpoints.map(({ bytes }) => bytes)));
-  const claimed = sizes.sort((a, b) => b - a)[view.weakQuorum - 1] || Number.POSITIVE_INFINITY;
-  const ranked: { plan: Plan; extra: number }[] = [];
-  for (const donor of offers) {
-    for (const header of donor.checkpoints) {
-      if (header.bytes > SIZE_FACTOR * claimed) continue;
-      const root = rootOf(crypto, chain.genesis, header);
-      const own = donor.roots.some((signed) => signed.instance === header.instance && signed.root === root);
-      if (!own) continue;
-      // In crash mode the donor's own root is enough (W = 1), and unsigned votes could not prove a log.
-      const from = { donor: donor.replica, header, root, proven };
-      const others = view.mode === "cft" ? [] : firstRoots(offers, from);
-      const needed = view.weakQuorum - 1;
-      for (let count = needed; count <= others.length; count++) {
-        const end = others[count - 1]?.instance ?? header.instance;
-        if (!logReaches(offers, header.instance, end)) break;
-        const roots = offers.flatMap((offer) =>
-          offer.roots.filter(({ instance }) => instance >= header.instance && instance <= end),
-        );
-        ranked.push({ plan: { donor: donor.replica, header, root, end, roots }, extra: count - needed });
-      }
-    }
-  }
-  const logOf = ({ plan }: { plan: Plan }): number => plan.end - plan.header.instance;
-  ranked.sort((a, b) => a.extra - b.extra || b.plan.end - a.plan.end || logOf(a) - logOf(b));
-  return ranked.map(({ plan }) => plan);
+  return Math.max(
+    credibleDecided(view, offers),
+    chain.firstInstanceOf(view.id) - 1,
+    ...offers.map(({ proven }) => proven),
+  );
 }
 
-/** Each other member's first root at or after the checkpoint, sorted by instance. Later roots would only need a longer log. */
-function firstRoots(
-  offers: readonly CheckedOffer[],
-  from: { donor: number; header: ImageHeader; root: Digest; proven: number },
-): RootOfMember[] {
-  const { donor, header, root, proven } = from;
-  const passes = (signed: RootOfMember): boolean =>
+/**
+ * An instance above which no write was acknowledged before these offers; infinite with fewer than Q of them. Any Q
+ * include a correct member that has accepted the write's batch. Its certificate proves the instance before that batch,
+ * which caps the claims of the others.
+ */
+export function acknowledgedBound(chain: ViewChain, offers: readonly CheckedOffer[]): number {
+  const claim = offers.map(({ accepted }) => accepted).sort((a, b) => a - b)[chain.newest.quorum - 1];
+  return claim === undefined ? Number.POSITIVE_INFINITY : Math.min(claim, knownDecided(chain, offers) + 1);
+}
+
+/** The size of each member's largest checkpoint, in descending order. */
+export function sizesOffered(offers: readonly CheckedOffer[]): number[] {
+  const offering = offers.filter(({ checkpoints }) => checkpoints.length > 0);
+  return offering.map(({ checkpoints }) => Math.max(...checkpoints.map(({ bytes }) => bytes))).sort((a, b) => b - a);
+}
+
+export interface PlanQuestion {
+  readonly crypto: Crypto;
+  readonly chain: ViewChain;
+  readonly offers: readonly CheckedOffer[];
+  readonly failures: Failures;
+  /** The snapshot must end at this instance or later. */
+  readonly least: number;
+  /** The log can be proven up to this instance. */
+  readonly proven: number;
+  /** Allows a large checkpoint although fewer than W members offer any. */
+  readonly allowsUnconfirmedSize?: boolean;
+}
+
+/** Prefers members that have not failed, then the latest end, then the shortest log. */
+export function choosePlan(question: PlanQuestion): Plan | null {
+  const { chain, offers, failures, allowsUnconfirmedSize } = question;
+  const bytesMax =
+    sizeBound(chain.newest, sizesOffered(offers)) ??
+    (allowsUnconfirmedSize ? Number.POSITIVE_INFINITY : SIZE_BYTES_ALWAYS);
+  const senders = offers.filter(({ replica }) => failures.maySend(replica));
+  let best: { plan: Plan; rank: number[] } | null = null;
+  for (const donor of senders) {
+    for (const header of donor.checkpoints.filter(({ bytes }) => bytes <= bytesMax)) {
+      const plan = makePlan(question, donor, header);
+      if (!plan || !logReaches(senders, header.instance, plan.end)) continue;
+      // Nobody but the donor can spoil a plan without a log, and once it is new enough, a later one gains nothing.
+      const isSafe = question.least > 0 && plan.end === header.instance;
+      const rank = [-failures.countOf(plan.donor), Number(isSafe), plan.end, header.instance];
+      if (!best || higher(rank, best.rank)) best = { plan, rank };
+    }
+  }
+  return best?.plan ?? null;
+}
+
+/** Null if too few members have a root that could confirm this checkpoint. */
+function makePlan(question: PlanQuestion, { replica: donor, roots }: CheckedOffer, header: ImageHeader): Plan | null {
+  const { crypto, chain, offers, failures, least, proven } = question;
+  const root = rootOf(crypto, chain.genesis, header);
+  const own = roots.find((signed) => signed.instance === header.instance && signed.root === root);
+  if (!own) return null;
+  const from = Math.max(header.instance, least);
+  const others = offers
+    .filter(({ replica }) => replica !== donor)
+    .flatMap((offer) =>
+      offer.roots
+        .filter(({ instance }) => instance >= from)
+        .sort(byInstance)
+        .slice(0, 1),
+    )
+    .sort(byInstance);
+  const witnesses = others.filter((signed) =>
     signed.instance === header.instance
       ? signed.root === root
-      : signed.instance > header.instance && signed.instance <= proven;
-  const first: RootOfMember[] = [];
-  for (const offer of offers) {
-    if (offer.replica === donor) continue;
-    const [earliest] = offer.roots.filter(passes).sort((a, b) => a.instance - b.instance);
-    if (earliest) first.push(earliest);
-  }
-  return first.sort((a, b) => a.instance - b.instance);
+      : signed.instance <= proven && failures.mayWitness({ donor, witness: signed.replica }),
+  );
+  // In crash mode the donor's own root is enough (W = 1). Its unsigned votes could not prove a log.
+  const end = [own, ...witnesses][chain.newest.weakQuorum - 1]?.instance;
+  if (end === undefined || end < least) return null;
+  return { donor, header, root, end, roots: [own, ...others.filter(({ instance }) => instance <= end)] };
+}
+
+function byInstance(a: RootOfMember, b: RootOfMember): number {
+  return a.instance - b.instance;
 }
 
 function logReaches(offers: readonly CheckedOffer[], from: number, to: number): boolean {

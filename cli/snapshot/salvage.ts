@@ -17,9 +17,9 @@ import { encodeManifest, imageHeader, rootOf } from "../../protocol/ordering/ima
 import { encodeMessage, imageHeaderSchema } from "../../protocol/ordering/messages.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import { readKeyFile, type ServerConfig } from "../../server/config.ts";
+import { chunksOf, manifestOf } from "../../server/foreign/chunks.ts";
 import { NEXT_KEY_SUFFIX } from "../../server/process/replica-keys.ts";
 import { type NewestState, Survivor } from "../../server/process/survivor.ts";
-import { chunksOf, manifestOf } from "../../server/snapshot/chunks.ts";
 import { SnapshotReader, SnapshotWriter, salvageSchema, salvageStatement } from "../../server/snapshot/file.ts";
 import { type SnapshotSummary, verifySnapshot } from "../../server/snapshot/verify.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";

@@ -56,7 +56,7 @@ const VERDICTS = { current: "valid", former: "valid, but only by former keys", u
 export function verifiedText(path: string, summary: SnapshotSummary, known: KnownViews | null): string {
   const { clusterFile, standing, instance, revision, bytes, root, signedBy, contradictedBy, sha256 } = summary;
   const trust = known === null ? "taken from the snapshot, not verified" : `of ${known.cluster.path}`;
-  const liars = contradictedBy.map((holder) => `replica ${holder.replica} at ${holder.instance}`).join(", ");
+  const differing = contradictedBy.map((holder) => `replica ${holder.replica} at ${holder.instance}`).join(", ");
   const named = signedBy.some(({ name }) => name !== null);
   return [
     `${path} is ${VERDICTS[standing]}`,
@@ -71,7 +71,7 @@ export function verifiedText(path: string, summary: SnapshotSummary, known: Know
     `root       ${hex(root)}`,
     `signed by  ${signedBy.map(signerText).join(`\n${INDENT}`)}`,
     ...(named ? [`${INDENT}the names come from the snapshot itself`] : []),
-    ...(liars === "" ? [] : [`not by     ${liars}: signed a different root, so it is faulty`]),
+    ...(differing === "" ? [] : [`not by     ${differing}: signed a different root`]),
     `sha256     ${hex(sha256)}`,
     `known      ${knowledgeLines(known).join(`\n${INDENT}`)}`,
     "",

@@ -5,7 +5,7 @@
  * Chunking is content-defined: a changed entry does not affect distant chunks, so most chunks of one checkpoint are reused in the next.
  */
 import { type Digest, latin1 } from "../base/bytes.ts";
-import { Malformed } from "../base/errors.ts";
+import { decoded, isRejection, Malformed } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import { CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, CHUNK_BYTES_TARGET, CHUNK_ENTRIES_MAX, CHUNKS_MAX } from "../base/limits.ts";
 import type { Position } from "../base/position.ts";
@@ -27,6 +27,10 @@ export interface ChunkSummary {
   readonly digest: Digest;
   readonly bytes: number;
 }
+
+/** Greater than every key of a state, because each key begins with the letter of its name space. */
+export const KEYS_END = "\u00ff";
+export const ALL_KEYS = { from: "", to: KEYS_END } as const;
 
 const ENTRY_HEADER_BYTES = 8;
 /** Once large enough, a chunk ends at a key whose hash has zeros in these bits (1 in 512). */
@@ -80,6 +84,8 @@ export function decodeChunk(chunk: Uint8Array): (readonly [key: string, value: U
   while (reader.left > 0) {
     const key = latin1(reader.bytes(CHUNK_BYTES_MAX));
     if (previous !== null && key <= previous) throw new Malformed("CHUNK_ORDER");
+    // No root would cover such an entry, so it could be installed unconfirmed.
+    if (key >= KEYS_END) throw new Malformed("CHUNK_KEY");
     if (entries.length >= CHUNK_ENTRIES_MAX) throw new Malformed("CHUNK_ENTRIES");
     entries.push([key, reader.bytes(CHUNK_BYTES_MAX)]);
     previous = key;
@@ -105,6 +111,18 @@ export function decodeManifest(bytes: Uint8Array): ChunkSummary[] {
     if (size === 0 || size > CHUNK_BYTES_MAX || chunks.length >= CHUNKS_MAX) throw new Malformed("MANIFEST");
     chunks.push({ digest, bytes: size });
   }
+  return chunks;
+}
+
+/** Decodes the manifest of this header. @throws Malformed, whose code says how the two contradict each other */
+export function checkManifest(crypto: Crypto, header: ImageHeader, manifest: Uint8Array): ChunkSummary[] {
+  if (crypto.sha256(manifest) !== header.manifest) throw new Malformed("MANIFEST_DIGEST");
+  const chunks = decoded(() => decodeManifest(manifest));
+  if (isRejection(chunks)) throw new Malformed("MANIFEST_MALFORMED");
+  const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes, 0);
+  if (chunks.length !== header.chunks || bytes !== header.bytes) throw new Malformed("MANIFEST_SIZE");
+  // No two chunks of a correct manifest are equal, because keys are strictly ascending.
+  if (new Set(chunks.map((chunk) => chunk.digest)).size !== chunks.length) throw new Malformed("MANIFEST_TWICE");
   return chunks;
 }
 

@@ -3,7 +3,7 @@ import type { GcTrigger } from "../../platform/gc-trigger.ts";
 import type { StateSnapshot } from "../../storage/base/contract.ts";
 
 /** Scales down a scan's byte count, because `GcTrigger.read` assumes several copies of each byte and a scan makes only one. */
-const WEIGHT = 1 / 2;
+export const SCAN_WEIGHT = 1 / 2;
 
 export type Collector = Pick<GcTrigger, "read">;
 
@@ -14,7 +14,7 @@ export function collected(snapshot: StateSnapshot, garbage: Collector | undefine
     async *chunks(range) {
       for await (const chunk of snapshot.chunks(range)) {
         yield chunk;
-        garbage.read(WEIGHT * chunk.reduce((sum, [, value]) => sum + value.length, 0));
+        garbage.read(SCAN_WEIGHT * chunk.reduce((sum, [, value]) => sum + value.length, 0));
       }
     },
     close: () => snapshot.close(),

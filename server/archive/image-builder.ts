@@ -6,6 +6,7 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
+  ALL_KEYS,
   ChunkBuilder,
   type ChunkSummary,
   encodeManifest,
@@ -23,9 +24,6 @@ const SLICE_BYTES = 256 * 1024;
 const ENTRIES_PER_LOOK = 16;
 /** Caps the pause, because a long slice may have been spent waiting for the disk or other work. */
 const PAUSE_US_MAX = 2 * SLICE_US;
-
-/** Greater than every key of a state, because each key begins with the letter of its name space. */
-export const KEYS_END = "\u00ff";
 
 export interface Image {
   readonly header: ImageHeader;
@@ -64,10 +62,6 @@ export class ImageBuilder {
     return built;
   }
 
-  async rootOfState(snapshot: StateSnapshot): Promise<Digest | null> {
-    return (await this.build(snapshot))?.root ?? null;
-  }
-
   stop(): void {
     this.#stopped = true;
   }
@@ -90,7 +84,7 @@ export class ImageBuilder {
     let sinceUs = clock.nowUs();
     let sliceBytes = 0;
     let looked = 0;
-    for await (const entries of snapshot.chunks({ from: "", to: KEYS_END })) {
+    for await (const entries of snapshot.chunks(ALL_KEYS)) {
       for (const [key, value] of entries) {
         if (builder.add(key, value)) take();
         sliceBytes += key.length + value.length;

@@ -6,12 +6,11 @@
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
 import { CHUNK_BYTES_MAX, CHUNKS_MAX } from "../../protocol/base/limits.ts";
-import { ChunkBuilder } from "../../protocol/ordering/image.ts";
+import { ChunkBuilder, KEYS_END } from "../../protocol/ordering/image.ts";
 import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { ImageRequest } from "../consensus/state/contract.ts";
 import type { HeldImage, HeldImages } from "./checkpoint-images.ts";
-import { KEYS_END } from "./image-builder.ts";
 import type { PaceClock } from "./pause.ts";
 
 const RATE_BYTES_PER_SECOND = 24 * 1024 * 1024;

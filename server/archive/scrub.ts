@@ -8,8 +8,8 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { batchDigestOf, historyDigest } from "../../protocol/ordering/batch.ts";
+import { KEYS_END } from "../../protocol/ordering/image.ts";
 import type { InstanceRecord, Journal, StateStore } from "../../storage/base/contract.ts";
-import { KEYS_END } from "./image-builder.ts";
 import type { PaceClock } from "./pause.ts";
 
 const HOUR_US = 3_600_000_000;

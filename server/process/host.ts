@@ -29,6 +29,7 @@ import { Invitations } from "../membership/invitations.ts";
 import { formerMembers } from "../membership/retirement.ts";
 import { Views } from "../membership/views.ts";
 import type { Driver } from "../replica/driver.ts";
+import { isUnsettled, settle, unsettledFailure } from "../replica/settled.ts";
 import type { Executor } from "../service/executor.ts";
 import type { HostParts, Kept, Peers, StageEnding } from "./host-contract.ts";
 import { Interruption } from "./interruption.ts";
@@ -237,6 +238,7 @@ export class Host implements HostView {
       try {
         storage = await this.#open();
         why = await this.#runStages(storage);
+        if (why.type === "settle") await settle(this.#parts, storage, why.decided);
       } catch (error) {
         why = { type: "failed", error };
       }
@@ -320,6 +322,8 @@ export class Host implements HostView {
         // A cleanup or a copy that drops the log files of a stopped replica then loses nothing.
         await storage?.flush();
         return storage?.close();
+      case "settle":
+        return storage?.close();
       case "installed":
         // `install` has already closed the directory.
         this.#parts.garbage?.collect();
@@ -338,6 +342,9 @@ export class Host implements HostView {
         if (why.found.instance > 0) return this.#repairs.setHistoryAside(storage, otherHistoryText(why.found));
         return this.#closeAfter(new QuorateError("CLUSTER_MISMATCH", otherHistoryText(why.found)), storage);
       case "failed":
+        // Failures of the disk or a port have a code. Any other may come from entries that are not confirmed yet.
+        if (storage && isUnsettled(storage.state) && !(why.error instanceof QuorateError))
+          return this.#closeAfter(unsettledFailure(why.error), storage);
         return this.#closeAfter(why.error, storage);
       default:
         return assertNever(why);

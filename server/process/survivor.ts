@@ -11,6 +11,7 @@ import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { reconfigures } from "../../protocol/ordering/administration.ts";
 import { decodeBatch } from "../../protocol/ordering/batch.ts";
 import { certificateChecksAt, isVerified } from "../../protocol/ordering/certificate.ts";
+import { ALL_KEYS } from "../../protocol/ordering/image.ts";
 import type { Certificate, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Repair, Storage } from "../../storage/base/contract.ts";
 import { copyStores } from "../../storage/directory/copy.ts";
@@ -18,10 +19,11 @@ import { openStorage } from "../../storage/directory/on-disk.ts";
 import { historySegment } from "../archive/log-server.ts";
 import type { ServerConfig } from "../config.ts";
 import { decidedInstance } from "../consensus/agreement/restart.ts";
+import type { EntryPages } from "../foreign/chunks.ts";
 import { Views } from "../membership/views.ts";
 import { loadExecutor } from "../replica/load.ts";
 import { replay } from "../replica/recover.ts";
-import { settledFrom } from "../replica/settled.ts";
+import { settle, settledFrom } from "../replica/settled.ts";
 import { kvService } from "../service/kv-service.ts";
 import { needsFounding } from "../snapshot/founding.ts";
 import { provenBatches, provenPrefix } from "../snapshot/history-proof.ts";
@@ -34,7 +36,7 @@ export interface NewestState {
   readonly undecided: boolean;
   /** True if the state was fetched from another replica, and others have not confirmed it yet. */
   readonly unsettled: boolean;
-  entries(): AsyncGenerator<readonly [key: string, value: Uint8Array]>;
+  entries(): EntryPages;
 }
 
 export class Survivor {
@@ -107,8 +109,10 @@ export class Survivor {
     const { cluster } = this.#config;
     const { state } = storage;
     if (needsFounding(cluster, state)) return null;
-    const executor = await loadExecutor({ crypto, cluster, storage, service: kvService });
     const { decided, last } = await this.#executable();
+    const options = { crypto, cluster, storage, service: kvService };
+    await settle(options, storage, last);
+    const executor = await loadExecutor(options);
     await replay(crypto, storage, executor, last);
     if (last === 0) return null;
     return {
@@ -116,9 +120,7 @@ export class Survivor {
       view: executor.view.id,
       undecided: last > decided,
       unsettled: last < settledFrom(state),
-      async *entries() {
-        for await (const chunk of state.chunks({ from: "", to: "\u00ff" })) yield* chunk;
-      },
+      entries: () => state.chunks(ALL_KEYS),
     };
   }
 

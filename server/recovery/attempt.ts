@@ -237,7 +237,7 @@ export class Attempt {
     const { fetch, donor } = this;
     if (fetch.complete) {
       this.#stage = "loading";
-      this.#options.emit({ type: "complete", place: this.#place });
+      this.#options.emit({ type: "complete", place: this.#place, donor });
       return null;
     }
     fetch.ask();
@@ -263,10 +263,8 @@ export class Attempt {
   }
 
   #believe(): void {
-    const { emit, port } = this.#options;
     this.#believed = true;
-    emit({ type: "believed", instance: this.#place.instance });
-    for (const member of this.#witnesses.contradicting) port.blame(member, "ROOT_CONTRADICTS", false);
+    this.#options.emit({ type: "believed", instance: this.#place.instance });
   }
 
   /** Executes the log up to the next instance for which another member has a root, and computes the root there. */

@@ -13,6 +13,7 @@
 
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
+import type { ChunkSummary } from "../../protocol/ordering/image.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
@@ -85,6 +86,11 @@ export class CheckpointFetch {
     this.#sources.set(options.donor.member, this.#donor);
     this.#startedUs = options.port.nowUs();
     this.#review = { sinceUs: this.#startedUs, bytes: 0 };
+  }
+
+  /** Null until it has arrived and is verified. */
+  get manifest(): readonly ChunkSummary[] | null {
+    return this.#donor.manifest;
   }
 
   get complete(): boolean {

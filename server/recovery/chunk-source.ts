@@ -10,12 +10,12 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { CHUNK_BYTES_MAX, MANIFEST_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { type ChunkSummary, decodeChunk, decodeManifest, type ImageHeader } from "../../protocol/ordering/image.ts";
+import { type ChunkSummary, checkManifest, decodeChunk, type ImageHeader } from "../../protocol/ordering/image.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { AnswerTimeout, OUTPACED_TIMES, SAMPLE_BYTES, TICK_US } from "./answer-timeout.ts";
-import type { TransferPort, VerifiedChunk } from "./transfer-contract.ts";
+import type { VerifiedChunk } from "./transfer-contract.ts";
 
 const ASKED_MIN = 2;
 const ASKED_MAX = 8;
@@ -30,10 +30,14 @@ export interface OfferedCheckpoint {
   readonly root: Digest;
 }
 
+export type ImageRequest = MessageOf<"FETCH_MANIFEST"> | MessageOf<"FETCH_CHUNK">;
+
 export interface SourceContext {
   readonly crypto: Crypto;
   readonly view: number;
-  readonly port: TransferPort;
+  readonly port: { nowUs(): number; send(to: ReplicaId, request: ImageRequest): void };
+  /** The most chunks that one member may be asked for at a time. */
+  readonly askedMax?: number;
   readonly silenceUs: (member: ReplicaId) => number;
 }
 
@@ -110,7 +114,7 @@ export class ChunkSource {
   ask(wanted: (digest: Digest) => boolean): void {
     const nowUs = this.#context.port.nowUs();
     this.#recentUs = this.#recentUs.filter((atUs) => nowUs - atUs < WINDOW_US);
-    while (this.#asked.size < Math.min(ASKED_MAX, ASKED_MIN + this.#recentUs.length)) {
+    while (this.#asked.size < Math.min(this.#context.askedMax ?? ASKED_MAX, ASKED_MIN + this.#recentUs.length)) {
       const chunk = this.manifest?.[this.#next];
       if (!chunk) return;
       const { digest, bytes } = chunk;
@@ -153,13 +157,8 @@ export class ChunkSource {
     const { crypto } = this.#context;
     const { header } = this.checkpoint;
     if (manifest.length === 0 && header.chunks > 0) return GONE;
-    if (crypto.sha256(manifest) !== header.manifest) return lie("MANIFEST_DIGEST");
-    const chunks = decoded(() => decodeManifest(manifest));
-    if (isRejection(chunks)) return lie("MANIFEST_MALFORMED");
-    const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes, 0);
-    if (chunks.length !== header.chunks || bytes !== header.bytes) return lie("MANIFEST_SIZE");
-    // No two chunks of a correct manifest are equal, because keys are strictly ascending.
-    if (new Set(chunks.map((chunk) => chunk.digest)).size !== chunks.length) return lie("MANIFEST_TWICE");
+    const chunks = decoded(() => checkManifest(crypto, header, manifest));
+    if (isRejection(chunks)) return lie(chunks.code);
     this.manifest = chunks;
     return null;
   }
@@ -182,7 +181,7 @@ export class ChunkSource {
     this.#receivedBytes += bytes;
     this.#busyUs += this.#timeout.waitedUs;
     this.#awaitChunk();
-    return { digest, bytes, entries };
+    return { digest, bytes, entries, encoded: chunk };
   }
 
   #awaitChunk(): void {

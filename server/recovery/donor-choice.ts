@@ -12,7 +12,7 @@ const STALE_BYTES = 2 * 1024 * 1024;
 /** A checkpoint's claimed size may be at most this multiple of the W-th largest claim, which f faulty members cannot inflate. */
 const SIZE_TOLERANCE = 1.25;
 /** This size is always allowed, because a small state can grow severalfold in one instance. */
-const SIZE_BYTES_ALWAYS = 8 * 1024 * 1024;
+export const SIZE_BYTES_ALWAYS = 8 * 1024 * 1024;
 
 export interface DonorOffer {
   readonly logFirst: number;
@@ -36,6 +36,8 @@ export interface DonorQuestion {
   readonly leader?: ReplicaId;
   /** Earlier donors. They are chosen again only after all others. */
   readonly tried: ReadonlySet<ReplicaId>;
+  /** Donors whose checkpoints may have ended an earlier process. They come after the others, in this order. */
+  readonly suspects?: readonly ReplicaId[];
 }
 
 export interface DonorChoice {
@@ -82,7 +84,8 @@ export function chooseDonor(question: DonorQuestion): DonorChoice | null {
       const witnessed = [reachable, reachable + 1].filter(
         (upTo) => witnesses(question, donor, header.instance, upTo) >= view.rootWitnesses,
       ).length;
-      const rank = [fresh, witnessed, header.instance, Number(donor !== question.leader), -donor];
+      const suspicion = question.suspects?.indexOf(donor) ?? -1;
+      const rank = [fresh, -suspicion, witnessed, header.instance, Number(donor !== question.leader), -donor];
       if (best === null || higher(rank, best.rank)) best = { donor, header, witnessed: witnessed > 0, rank };
     }
   }
@@ -107,7 +110,8 @@ function logReachable({ view, self, offers, target, servesLog }: DonorQuestion, 
   });
 }
 
-function higher(a: readonly number[], b: readonly number[]): boolean {
+/** Compares two ranks lexicographically. */
+export function higher(a: readonly number[], b: readonly number[]): boolean {
   const index = a.findIndex((value, at) => value !== b[at]);
   return index >= 0 && (a[index] as number) > (b[index] as number);
 }

@@ -38,6 +38,7 @@ export class DonorSearch {
   #startedUs = 0;
   #position = 0;
   #optional = false;
+  #suspects: readonly ReplicaId[] = [];
   /** The start of the transfer, or when the last donor was dropped. */
   #sinceUs = 0;
   /** While the offered checkpoints are stale, the instance from which new ones are requested. Otherwise 0. */
@@ -53,7 +54,16 @@ export class DonorSearch {
     this.#options = options;
   }
 
-  start({ position, optional }: { readonly position: number; readonly optional: boolean }): void {
+  start({
+    position,
+    optional,
+    suspects,
+  }: {
+    position: number;
+    optional: boolean;
+    suspects: readonly ReplicaId[];
+  }): void {
+    this.#suspects = suspects;
     this.#startedUs = this.#options.nowUs();
     this.#sinceUs = this.#startedUs;
     this.#position = position;
@@ -114,6 +124,7 @@ export class DonorSearch {
     if (!this.#offersAreIn()) return null;
     const choice = this.#choose();
     if (!choice || this.#awaitsYounger(choice)) return null;
+    if (this.#awaitsUnsuspected(choice)) return null;
     if (this.#tried.has(choice.donor)) this.#tried.clear();
     this.#youngerFrom = 0;
     return choice;
@@ -206,7 +217,17 @@ export class DonorSearch {
         (this.#gone.get(member)?.has(rootOf(crypto, genesis, header)) ?? false),
       leader: this.#leader,
       tried: this.#tried,
+      suspects: this.#suspects,
     });
+  }
+
+  /** A faulty member can offer a checkpoint at once, so the others get the time to compute theirs before a suspect is used. */
+  #awaitsUnsuspected({ donor }: DonorChoice): boolean {
+    if (!this.#suspects.includes(donor)) return false;
+    const { view, self } = this.#options;
+    const isBetter = (id: ReplicaId): boolean => id !== self && !this.#suspects.includes(id) && !this.#tried.has(id);
+    const waitUs = YOUNGER_WAIT_US + this.credibleBytes / IMAGE_BYTES_PER_US;
+    return this.#searchedUs < waitUs && view.members.some(({ id }) => isBetter(id));
   }
 
   /** If the chosen checkpoint is stale, waits a while and asks all members for a new one. */

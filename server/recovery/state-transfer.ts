@@ -67,8 +67,8 @@ export class StateTransfer {
   #discarding = false;
   #finished = false;
   readonly #sources = new Set<ReplicaId>();
-  /** Members whose data is at a level that this release does not support. */
-  readonly #beyond = new Set<ReplicaId>();
+  /** The members whose data this process could not handle, by error code. */
+  readonly #unsupported = new Map<string, Set<ReplicaId>>();
 
   constructor(options: StateTransferOptions) {
     this.#options = options;
@@ -131,7 +131,7 @@ export class StateTransfer {
     this.#effects = [];
     if (!this.#finished) {
       this.#take(input);
-      if (input.type !== "progress") this.#advance();
+      if (input.type !== "progress" && !this.#finished) this.#advance();
     }
     return this.#effects;
   }
@@ -140,7 +140,7 @@ export class StateTransfer {
     switch (input.type) {
       case "started":
         this.#nowUs = input.nowUs;
-        this.#donors.start({ position: input.instance, optional: input.optional });
+        this.#donors.start({ position: input.instance, optional: input.optional, suspects: input.suspects ?? [] });
         this.#held = new Map(input.held);
         this.#offers.forgetRootsBelow(input.instance);
         return;
@@ -190,29 +190,32 @@ export class StateTransfer {
       case "completed":
       case "replayed":
       case "root":
+        attempt.onReport(input);
+        return;
       case "tried":
+        // The witness supplied this batch, so the donor stays.
+        if (input.unsupported) this.#countUnsupported(attempt.trial.excuse(), input.unsupported);
         attempt.onReport(input);
         return;
       case "unusable":
         this.#lied("CHECKPOINT_UNUSABLE");
         return;
-      case "levelUnknown":
-        this.#onLevelUnknown(attempt, input.error);
+      case "unsupported":
+        this.#countUnsupported(attempt.donor, input.error);
+        if (!this.#finished) this.#drop(input.error.code);
         return;
       default:
         assertNever(input);
     }
   }
 
-  /** One member can lie about the level, so the transfer ends only after W have shown an unknown one. */
-  #onLevelUnknown(attempt: Attempt, error: QuorateError): void {
-    this.#beyond.add(attempt.trial.end() ?? attempt.donor);
-    if (this.#beyond.size < this.#options.view.weakQuorum) {
-      this.#drop("LEVEL_UNKNOWN");
-      return;
-    }
+  /** One member can make up a level or a state that fills the heap, so the transfer ends only after W have shown one. */
+  #countUnsupported(member: ReplicaId, error: QuorateError): void {
+    const members = this.#unsupported.get(error.code) ?? new Set<ReplicaId>();
+    this.#unsupported.set(error.code, members.add(member));
+    if (members.size < this.#options.view.weakQuorum) return;
     this.#finished = true;
-    this.#effects.push({ type: "levelUnknown", error });
+    this.#effects.push({ type: "unsupported", error });
   }
 
   #onMessage(from: ReplicaId, message: Message): void {

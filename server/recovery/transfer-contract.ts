@@ -21,6 +21,8 @@ export interface VerifiedChunk {
   readonly digest: Digest;
   readonly bytes: number;
   readonly entries: readonly (readonly [key: string, value: Uint8Array])[];
+  /** The chunk as it was received. The entries share its memory. */
+  readonly encoded: Uint8Array;
 }
 
 export type TransferInput =
@@ -34,6 +36,8 @@ export type TransferInput =
       readonly instance: number;
       readonly optional: boolean;
       readonly held: ReadonlyMap<Digest, number>;
+      /** Donors whose checkpoints may have ended an earlier process, oldest first. */
+      readonly suspects?: readonly ReplicaId[];
     }
   | { readonly type: "tick"; readonly nowUs: number }
   | { readonly type: "message"; readonly from: ReplicaId; readonly message: Message }
@@ -51,14 +55,20 @@ export type StagingReport =
   | { readonly type: "replayed" }
   | { readonly type: "root"; readonly instance: number; readonly root: Digest }
   /** The root that the state would have after this instance; null if its batch cannot be executed. */
-  | { readonly type: "tried"; readonly instance: number; readonly root: Digest | null }
+  | {
+      readonly type: "tried";
+      readonly instance: number;
+      readonly root: Digest | null;
+      /** Set if the batch has a level that this release does not know. */
+      readonly unsupported?: QuorateError | null;
+    }
   /**
    * The staged state cannot be loaded, a batch cannot be executed on it, or its chunks overlap (then `error` is null).
    * Never happens with an honest donor.
    */
   | { readonly type: "unusable"; readonly error: unknown }
-  /** The staged state, or the batch that was tried, has a level that this release does not know. */
-  | { readonly type: "levelUnknown"; readonly error: QuorateError }
+  /** The staged state may be true, but needs a later release or a larger heap. */
+  | { readonly type: "unsupported"; readonly error: QuorateError }
   | { readonly type: "discarded"; readonly held: ReadonlyMap<Digest, number> };
 
 export type TransferEffect =
@@ -73,8 +83,8 @@ export type TransferEffect =
   | { readonly type: "blame"; readonly replica: ReplicaId; readonly code: string; readonly final: boolean }
   /** The staged state is confirmed: enough other members have the same roots. `instance` is its last instance. */
   | { readonly type: "believed"; readonly instance: number }
-  /** Ends the transfer: the data of W members, and therefore of a correct one, has a level that this release does not know. */
-  | { readonly type: "levelUnknown"; readonly error: QuorateError }
+  /** Ends the transfer: the data of W members, and therefore of a correct one, needs a later release or a larger heap. */
+  | { readonly type: "unsupported"; readonly error: QuorateError }
   /** Ends the transfer: no member has anything newer, or there is no donor and the missing log may suffice. */
   | { readonly type: "needless" }
   | StagingEffect;
@@ -86,7 +96,7 @@ export type StagingEffect =
   /** Write these chunks to disk in one synced write. Answered by `staged`. */
   | { readonly type: "stage"; readonly chunks: readonly VerifiedChunk[] }
   /** All chunks are staged. Build a state from them. Answered by `completed` or `unusable`. */
-  | { readonly type: "complete"; readonly place: Position }
+  | { readonly type: "complete"; readonly place: Position; readonly donor: ReplicaId }
   /** Execute these batches in order. Answered by `replayed` or `unusable`. */
   | { readonly type: "replay"; readonly batches: readonly ProvenBatch[] }
   /** Execute one batch on the staged state, compute the root, and undo the batch. Answered by `tried`. */

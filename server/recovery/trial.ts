@@ -116,23 +116,26 @@ export class Trial {
       this.#trying = from;
       return batch;
     }
-    witnesses.contradicted(from);
+    witnesses.contradicted(from, message.from);
     return null;
   }
 
   /** `root` is null if the batch cannot be executed. */
   tried(instance: number, root: Digest | null): void {
     const { witnesses } = this.#options;
-    const member = this.end();
+    const member = this.#trying;
+    this.#trying = null;
     if (member === null) return;
-    if (root === null) witnesses.contradicted(member);
+    if (root === null) witnesses.contradicted(member, instance);
     else if (witnesses.tried(member, instance, root)) this.settledFrom = instance;
   }
 
-  /** Returns the member whose batch was being tried. */
-  end(): ReplicaId | null {
+  /** Ends the trial of a batch that this release cannot judge. Returns the member that supplied it. */
+  excuse(): ReplicaId {
     const member = this.#trying;
+    assert(member !== null, "only a running trial has a result");
     this.#trying = null;
+    this.#options.witnesses.excuse(member);
     return member;
   }
 }

@@ -1,25 +1,28 @@
 /**
- * Tracks which other members confirm the staged state with matching roots (protocol section 6). f of them prove it: with
- * the donor they are f+1, so one is correct. W members with different roots prove that the donor lied. In cft mode the
- * donor alone is enough.
+ * Compares the roots of a foreign state with those that members have signed (docs/internals/protocol/safety.md,
+ * "Foreign states"). W members with matching roots confirm it, because one of them is correct. W members with different
+ * roots prove that its supplier lied.
  *
  * Invariants
- * 1. Each member counts at most once: for the state or against it.
- * 2. A root is computed only where a member that was not compared yet has one, and the comparison judges that member
- *    even if it sends other roots meanwhile. So faulty members cannot cause more computations than there are members.
+ * 1. Each member counts at most once on each side.
+ * 2. A different root accuses its member only if that member has confirmed an earlier state. Otherwise the state may
+ *    have been false there, even if the log made it true later.
+ * 3. `next` names only roots of members that were not compared yet, and the comparison judges such a member even if
+ *    it sends other roots meanwhile. So faulty members cannot cause more computations than there are members.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { assert } from "../../protocol/base/errors.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { Roots } from "./offers.ts";
 
 export interface WitnessesOptions {
   readonly view: View;
-  readonly self: ReplicaId;
-  readonly donor: ReplicaId;
+  /** The fetching replica, whose earlier roots do not count. */
+  readonly self?: ReplicaId;
+  /** The member that sent the state over an authenticated link. It is one of the W without a root. */
+  readonly donor?: ReplicaId;
   readonly rootsOf: (member: ReplicaId) => Roots;
-  readonly contradictsItself: (member: ReplicaId) => void;
+  readonly contradictsItself?: (member: ReplicaId) => void;
 }
 
 export class Witnesses {
@@ -28,10 +31,10 @@ export class Witnesses {
   readonly #computed = new Map<number, Digest>();
   /** The members' roots as they were when the computation at their instance began. */
   readonly #compared: { readonly id: ReplicaId; readonly instance: number; readonly root: Digest }[] = [];
-  readonly #matched = new Set<ReplicaId>();
-  readonly #contradicting = new Set<ReplicaId>();
-  /** Members whose root matched at one instance and differed at another. They count for neither side. */
-  readonly #both = new Set<ReplicaId>();
+  readonly #matched = new Map<ReplicaId, number>();
+  readonly #differed = new Map<ReplicaId, number>();
+  readonly #excused = new Set<ReplicaId>();
+  readonly #reported = new Set<ReplicaId>();
 
   constructor(options: WitnessesOptions) {
     this.#options = options;
@@ -40,17 +43,26 @@ export class Witnesses {
   }
 
   get believed(): boolean {
-    assert(!this.#matched.has(this.#options.donor), "the donor is not its own witness");
-    assert(!this.contradicting.some((id) => this.#matched.has(id)), "a member counts for one side");
-    return this.#matched.size >= this.#options.view.rootWitnesses;
+    return this.#matched.size >= this.#needed;
+  }
+
+  get #needed(): number {
+    const { view, donor } = this.#options;
+    return donor === undefined ? view.weakQuorum : view.rootWitnesses;
   }
 
   get refuted(): boolean {
-    return this.#contradicting.size >= this.#options.view.weakQuorum;
+    return this.#differed.size >= this.#options.view.weakQuorum;
   }
 
-  get contradicting(): readonly ReplicaId[] {
-    return this.#members.filter((id) => this.#contradicting.has(id));
+  /** The members with a matching root, and the last instance at which they have one. */
+  get matched(): ReadonlyMap<ReplicaId, number> {
+    return this.#matched;
+  }
+
+  /** The members with a different root, and the last instance at which they have one. */
+  get differed(): ReadonlyMap<ReplicaId, number> {
+    return this.#differed;
   }
 
   /** Remembers the members' roots at this instance, because newer ones may evict them before the comparison. */
@@ -68,15 +80,9 @@ export class Witnesses {
 
   judge(): void {
     for (const id of this.#members) {
-      for (const [instance, root] of this.#options.rootsOf(id)) {
-        const mine = this.#computed.get(instance);
-        if (mine !== undefined) this.#judge(id, mine === root);
-      }
+      for (const [instance, root] of this.#options.rootsOf(id)) this.#compare(id, instance, root);
     }
-    for (const { id, instance, root } of this.#compared) {
-      const mine = this.#computed.get(instance);
-      if (mine !== undefined) this.#judge(id, mine === root);
-    }
+    for (const { id, instance, root } of this.#compared) this.#compare(id, instance, root);
   }
 
   /** The lowest instance from `executed` to `reachable` (the end of the provable log) for which a member not yet compared has a root. */
@@ -97,24 +103,31 @@ export class Witnesses {
   /** Records the root of a trial with `member`'s batch. Returns true if some member has the same root, which confirms the state. */
   tried(member: ReplicaId, instance: number, root: Digest): boolean {
     const matching = this.at(instance).filter((id) => this.#options.rootsOf(id).get(instance) === root);
-    for (const id of matching) this.#matched.add(id);
-    if (!matching.includes(member)) this.contradicted(member);
+    for (const id of matching) this.#matched.set(id, instance);
+    // A root that newer ones have evicted meanwhile has not been compared, and must not count against the donor.
+    if (!this.#options.rootsOf(member).has(instance)) this.excuse(member);
+    if (!matching.includes(member)) this.contradicted(member, instance);
     return matching.length > 0;
   }
 
   /** Records that this member's batch does not fit the staged state, so one of the two is false. */
-  contradicted(member: ReplicaId): void {
-    if (this.#unjudged().includes(member)) this.#contradicting.add(member);
+  contradicted(member: ReplicaId, instance: number): void {
+    if (this.#unjudged().includes(member)) this.#differed.set(member, instance);
   }
 
-  /** Whether f members can still confirm the state with the known roots. */
+  /** Spends no more work on this member, without counting it for either side. */
+  excuse(member: ReplicaId): void {
+    this.#excused.add(member);
+  }
+
+  /** Whether enough members can still confirm the state with the known roots. */
   enough(executed: number, reachable: number): boolean {
     const open = this.#unjudged().filter((id) => this.#firstRoot(id, executed, reachable) !== null);
-    return this.#matched.size + open.length >= this.#options.view.rootWitnesses;
+    return this.#matched.size + open.length >= this.#needed;
   }
 
   #unjudged(): ReplicaId[] {
-    return this.#members.filter((id) => !this.#matched.has(id) && !this.#contradicting.has(id) && !this.#both.has(id));
+    return this.#members.filter((id) => !this.#matched.has(id) && !this.#differed.has(id) && !this.#excused.has(id));
   }
 
   #firstRoot(id: ReplicaId, executed: number, reachable: number): number | null {
@@ -125,16 +138,15 @@ export class Witnesses {
     return first;
   }
 
-  #judge(id: ReplicaId, matches: boolean): void {
-    if (this.#both.has(id)) return;
-    const before = matches ? this.#contradicting : this.#matched;
-    if (!before.has(id)) {
-      (matches ? this.#matched : this.#contradicting).add(id);
-      return;
-    }
-    before.delete(id);
-    this.#both.add(id);
-    // A member that matched and now differs contradicts itself. The reverse is not blamed, because later writes can correct a wrong state.
-    if (!matches) this.#options.contradictsItself(id);
+  #compare(id: ReplicaId, instance: number, root: Digest): void {
+    const mine = this.#computed.get(instance);
+    if (mine === undefined) return;
+    const side = mine === root ? this.#matched : this.#differed;
+    side.set(id, Math.max(instance, side.get(id) ?? 0));
+    // The order of the instances decides, not that of the comparisons: a member's older root can arrive later.
+    const differsLater = (this.#differed.get(id) ?? 0) > (this.#matched.get(id) ?? Number.POSITIVE_INFINITY);
+    if (!differsLater || this.#reported.has(id)) return;
+    this.#reported.add(id);
+    this.#options.contradictsItself?.(id);
   }
 }

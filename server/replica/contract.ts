@@ -76,6 +76,8 @@ export type Ending =
   | { readonly type: "retired" }
   /** A fetched state has replaced the old one. */
   | { readonly type: "installed" }
+  /** The batch that makes a fetched state correct is decided, and in the journal (settled.ts). */
+  | { readonly type: "settle"; readonly decided: number }
   /** A disk that was full has space again. */
   | { readonly type: "space" }
   /** A store contradicts the other replicas. */

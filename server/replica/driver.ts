@@ -364,13 +364,17 @@ export class Driver {
   /** Executes the next durable batch, and replies. */
   #execute(): void {
     const executed = this.#execution.next();
-    if (!executed) return;
+    if (!executed) {
+      const decided = this.#execution.settling;
+      if (decided !== null) this.leave({ type: "settle", decided });
+      return;
+    }
     const { batch, outcome, tookUs, raised } = executed;
     const { replies, work, pausesMs, revoked, move } = outcome;
     const { instance, timestampMs, requests } = batch;
     this.steps.executed(instance);
     this.intake.replies.note(replies, this.#gateway);
-    if (instance > this.#parts.settledFrom) this.#reply(executed);
+    this.#reply(executed);
     this.#requireEncryption();
     if (!this.#execution.aheadOfLinks && !this.space.diskFull)
       this.archive.executed(instance, { requests: requests.length, raised });

@@ -6,7 +6,10 @@
  *    ahead of the journal. This delays no reply, because replies wait for the journal anyway.
  * 2. The state of a view does not reach the disk before the view link to it, or the next start could not prove the
  *    view.
+ * 3. An executor that has loaded an unsettled state neither executes nor saves its index (settled.ts).
  */
+
+import { reconfigures } from "../../protocol/ordering/administration.ts";
 import type { Batch } from "../../protocol/ordering/batch.ts";
 import type { StateSnapshot } from "../../storage/base/contract.ts";
 import type { Decision } from "../consensus/state/contract.ts";
@@ -53,7 +56,21 @@ export class Execution {
   /** True if the next batch is durable and the state store is not too far behind. */
   get due(): boolean {
     const next = this.#decided[0];
-    return next !== undefined && next.instance <= this.#durableUpTo && !this.#writeBehind.full;
+    return next !== undefined && next.instance <= this.#durableUpTo && !this.#writeBehind.full && !this.#unsettled;
+  }
+
+  get #unsettled(): boolean {
+    return this.#parts.executor.applied.instance < this.#parts.settledFrom;
+  }
+
+  /** The next instance, if the state is unsettled and the replica can now stop to have that instance executed. */
+  get settling(): number | null {
+    const next = this.#decided[0];
+    if (!this.#unsettled || !next || next.instance > this.#durableUpTo) return null;
+    const { views, cluster } = this.#parts;
+    // The others may need this replica's vote to complete the view link.
+    const awaitsLink = next.batch.requests.some(reconfigures) && !views.chain.linkFrom(cluster.view.id);
+    return awaitsLink ? null : next.instance;
   }
 
   next(): Executed | null {
@@ -86,7 +103,7 @@ export class Execution {
 
   write(): void {
     if (!this.aheadOfLinks) this.#writeBehind.write();
-    this.#indexWriter.look();
+    if (!this.#unsettled) this.#indexWriter.look();
   }
 
   cut(then: (snapshot: StateSnapshot) => void): boolean {

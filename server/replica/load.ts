@@ -6,9 +6,9 @@ import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.t
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
+import { KEYS_END } from "../../protocol/ordering/image.ts";
 import type { Storage } from "../../storage/base/contract.ts";
 import { type Collector, collected } from "../archive/collected.ts";
-import { KEYS_END } from "../archive/image-builder.ts";
 import type { ServiceFactory } from "../service/contract.ts";
 import { Executor } from "../service/executor.ts";
 import { type ExecutorOptions, foundingOf } from "../service/executor-options.ts";
@@ -115,13 +115,9 @@ async function load(
   const snapshot = collected(await state.snapshot(), garbage);
   try {
     for (const range of ranges) {
-      // A deleted entry can reappear on the disk (decision 050). Such a *stray* is not loaded, but deleted again.
-      for await (const chunk of snapshot.chunks(range)) {
-        for (const [key, value] of chunk) {
-          if (executor.loader.isStray(key)) strays.push(key);
-          else executor.loader.load(key, value);
-          heap?.passed(key.length + value.length);
-        }
+      for await (const page of snapshot.chunks(range)) {
+        strays.push(...executor.loader.loadPage(page));
+        heap?.passed(page.reduce((sum, [key, value]) => sum + key.length + value.length, 0));
         heap?.require();
       }
     }

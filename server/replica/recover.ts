@@ -16,7 +16,7 @@ import type { InstanceRecord, Journal, JournalSummary, Storage } from "../../sto
 import { decidedInstance, regenciesIn, type Start, startOf } from "../consensus/agreement/restart.ts";
 import type { Executor } from "../service/executor.ts";
 import { type IndexUse, type LoadOptions, loadWithSavedIndex } from "./load.ts";
-import { settledFrom } from "./settled.ts";
+import { isUnsettled, settle, settledFrom } from "./settled.ts";
 
 const CHUNK_BYTES = 8 * 1024 * 1024;
 
@@ -35,7 +35,6 @@ export async function recover(options: LoadOptions, chain?: ViewChain): Promise<
   const { journal, state } = storage;
   const summary = await journal.summarize();
   const { applied } = state;
-  const { executor, savedIndex } = await loadWithSavedIndex(options);
   const newest = summary.last > 0 ? await journal.read(summary.last) : null;
   // Without the view link, only the core leaves a view. The others may need its vote to complete that link.
   const endsView = newest !== null && newest.instance > applied.instance && holdsReconfiguration(crypto, newest.batch);
@@ -44,6 +43,10 @@ export async function recover(options: LoadOptions, chain?: ViewChain): Promise<
   const decided = endsView
     ? newest.instance - (isProven ? 0 : 1)
     : decidedInstance({ applied: applied.instance, newest });
+  await settle(options, storage, decided);
+  // The trees would be built from entries that may be false, and get no head before the next load anyway.
+  const listener = isUnsettled(state) ? undefined : options.listener;
+  const { executor, savedIndex } = await loadWithSavedIndex({ ...options, listener });
   await replay(crypto, storage, executor, decided);
   const lastDecided: Position = executor.applied;
   const { view } = executor;

@@ -31,5 +31,5 @@ export interface ExecutorOptions extends Founding {
   /** Only for tests. The limits must be the same on every replica. */
   readonly limits?: (Partial<Omit<ClientTableLimits, "maxClients">> & { readonly record?: RecordLimits }) | undefined;
   /** Only for tests: the newest level that can be executed. */
-  readonly levelNewest?: number;
+  readonly levelNewest?: number | undefined;
 }

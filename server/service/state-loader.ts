@@ -40,6 +40,19 @@ export class StateLoader {
     }
   }
 
+  /**
+   * Loads the next entries, except *strays*: deleted entries that have reappeared on a disk (decision 050). Returns
+   * their keys, which the caller must delete again. @throws like `load`
+   */
+  loadPage(entries: readonly (readonly [key: string, value: Uint8Array])[]): string[] {
+    const strays: string[] = [];
+    for (const [key, value] of entries) {
+      if (this.isStray(key)) strays.push(key);
+      else this.load(key, value);
+    }
+    return strays;
+  }
+
   #loadOwn(key: string, value: Uint8Array): void {
     const { clients, names, record, singles } = this.#parts;
     const level = this.#parts.level.inForce;

@@ -9,7 +9,7 @@ import { syncFile } from "../../platform/sync.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { type Digest, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { bytes, encode, list, record, u32, u53 } from "../../protocol/base/codec.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
+import { assert, QuorateError } from "../../protocol/base/errors.ts";
 import { Writer } from "../../protocol/base/layout.ts";
 import {
   CHUNK_BYTES_MAX,
@@ -20,6 +20,7 @@ import {
   ROOTS_KEPT,
 } from "../../protocol/base/limits.ts";
 import { COMPRESSION_HEAD_BYTES, compressionOf } from "../../protocol/config/compression.ts";
+import type { ChunkSummary } from "../../protocol/ordering/image.ts";
 import { digest } from "../../protocol/ordering/messages.ts";
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 import { type View, writeTag } from "../../protocol/ordering/view.ts";
@@ -84,6 +85,23 @@ function codeOf(kind: Kind): number {
   return RECORDS.find((known) => known.kind === kind)?.code ?? 0;
 }
 
+function recordHeader(kind: Kind, length: number): Uint8Array {
+  return new Writer(RECORD_HEADER_BYTES).u8(codeOf(kind)).u32(length).finish();
+}
+
+/** @throws QuorateError SNAPSHOT_INVALID if the file ends earlier */
+async function readAt(file: FileHandle, { position, length }: { position: number; length: number }): Promise<Buffer> {
+  const buffer = Buffer.allocUnsafe(length);
+  for (let at = 0; at < length; ) {
+    const { bytesRead } = await file.read(buffer, at, length - at, position + at);
+    if (bytesRead === 0) throw snapshotInvalid(`it is truncated at byte ${position + at}`);
+    at += bytesRead;
+  }
+  return buffer;
+}
+
+export type ChunkPlacer = (digest: Digest, chunk: Uint8Array) => Promise<void>;
+
 export class SnapshotWriter {
   readonly #file: FileHandle;
   readonly #hash = createHash("sha256");
@@ -95,7 +113,7 @@ export class SnapshotWriter {
 
   /** Replaces an existing file. */
   static async create(path: string): Promise<SnapshotWriter> {
-    const writer = new SnapshotWriter(await open(path, "w", 0o600));
+    const writer = new SnapshotWriter(await open(path, "w+", 0o600));
     await writer.#write(MAGIC);
     return writer;
   }
@@ -106,6 +124,32 @@ export class SnapshotWriter {
 
   async add(kind: SnapshotRecordKind, value: Uint8Array): Promise<void> {
     await this.#record(kind, value);
+  }
+
+  /** Lets these chunks be added in any order, one at a time. No other record may be added before the last of them. */
+  reserveChunks(manifest: readonly ChunkSummary[]): ChunkPlacer {
+    const positions = new Map<Digest, number>();
+    let end = this.#bytes;
+    for (const { digest, bytes } of manifest) {
+      positions.set(digest, end);
+      end += RECORD_HEADER_BYTES + bytes;
+    }
+    /** The lengths of the records after a gap, by position. They are hashed when the gap has closed. */
+    const early = new Map<number, number>();
+    return async (digest, chunk) => {
+      const position = positions.get(digest);
+      assert(position !== undefined, "only reserved chunks are placed");
+      if (position === this.#bytes) await this.#record("chunk", chunk);
+      else {
+        await this.#writeAt(position, recordHeader("chunk", chunk.length));
+        await this.#writeAt(position + RECORD_HEADER_BYTES, chunk);
+        early.set(position, RECORD_HEADER_BYTES + chunk.length);
+      }
+      for (let length = early.get(this.#bytes); length; length = early.get(this.#bytes)) {
+        this.#hash.update(await readAt(this.#file, { position: this.#bytes, length }));
+        this.#bytes += length;
+      }
+    };
   }
 
   async addRoots(roots: readonly RootOfMember[]): Promise<void> {
@@ -124,18 +168,19 @@ export class SnapshotWriter {
   }
 
   async #record(kind: Kind, value: Uint8Array): Promise<void> {
-    const header = Buffer.allocUnsafe(RECORD_HEADER_BYTES);
-    header[0] = codeOf(kind);
-    header.writeUInt32BE(value.length, 1);
-    await this.#write(header);
+    await this.#write(recordHeader(kind, value.length));
     await this.#write(value);
   }
 
   async #write(value: Uint8Array): Promise<void> {
     this.#hash.update(value);
-    let at = 0;
-    while (at < value.length) at += (await this.#file.write(value, at)).bytesWritten;
+    await this.#writeAt(this.#bytes, value);
     this.#bytes += value.length;
+  }
+
+  async #writeAt(position: number, value: Uint8Array): Promise<void> {
+    let at = 0;
+    while (at < value.length) at += (await this.#file.write(value, at, value.length - at, position + at)).bytesWritten;
   }
 }
 
@@ -225,13 +270,7 @@ export class SnapshotReader {
   }
 
   async #read(length: number): Promise<Buffer> {
-    const buffer = Buffer.allocUnsafe(length);
-    let at = 0;
-    while (at < length) {
-      const { bytesRead } = await this.#file.read(buffer, at, length - at, this.#position + at);
-      if (bytesRead === 0) throw snapshotInvalid(`it is truncated at byte ${this.#position + at}`);
-      at += bytesRead;
-    }
+    const buffer = await readAt(this.#file, { position: this.#position, length });
     this.#position += length;
     this.#hash.update(buffer);
     return buffer;

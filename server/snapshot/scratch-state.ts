@@ -7,8 +7,9 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type ImageHeader, imageHeader } from "../../protocol/ordering/image.ts";
+import { type EntryPages, manifestOf } from "../foreign/chunks.ts";
+import type { ForeignStore } from "../foreign/foreign-state.ts";
 import type { StoredState } from "../service/contract.ts";
-import { manifestOf } from "./chunks.ts";
 
 type Database = Level<Uint8Array, Uint8Array>;
 export type ScratchChange = readonly [key: string, value: Uint8Array | null];
@@ -63,12 +64,16 @@ export class ScratchState implements StoredState {
   }
 
   async *entries(): AsyncGenerator<readonly [key: string, value: Uint8Array]> {
+    for await (const page of this.#pages()) yield* page;
+  }
+
+  async *#pages(): EntryPages {
     const iterator = this.#level.iterator({ fillCache: false });
     try {
       for (;;) {
         const pairs = await iterator.nextv(ENTRIES_AT_ONCE);
         if (pairs.length === 0) return;
-        for (const [key, value] of pairs) yield [latin1(key), value];
+        yield pairs.map(([key, value]) => [latin1(key), value]);
       }
     } finally {
       await iterator.close();
@@ -76,7 +81,24 @@ export class ScratchState implements StoredState {
   }
 
   async header(crypto: Crypto, place: Position): Promise<ImageHeader> {
-    return imageHeader(crypto, place, await manifestOf(crypto, this.entries()));
+    return imageHeader(crypto, place, await manifestOf(crypto, this.#pages()));
+  }
+
+  /** These entries as a state after `place`. Its snapshots always yield all entries. */
+  asStoreAt(place: Position): ForeignStore {
+    let applied = place;
+    return {
+      get applied() {
+        return applied;
+      },
+      get: (key) => this.get(key),
+      write: (group) => {
+        applied = group.applied;
+        return this.write(group.changes);
+      },
+      remove: (keys) => this.write(keys.map((key) => [key, null])),
+      snapshot: async () => ({ applied, chunks: () => this.#pages(), close: async () => {} }),
+    };
   }
 
   async close(): Promise<void> {

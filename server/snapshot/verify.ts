@@ -8,65 +8,32 @@
  * A salvaged file passes without that proof, so every caller must look at the `standing`.
  */
 
-import { type Digest, hex, latin1, textOf } from "../../protocol/base/bytes.ts";
-import { decode } from "../../protocol/base/codec.ts";
-import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { isLevelUnknown } from "../../protocol/base/levels.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
-import {
-  type Cluster,
-  type ClusterFile,
-  type ClusterOrigin,
-  clusterOf,
-  parseClusterFile,
-  shortId,
-} from "../../protocol/membership/cluster.ts";
-import { editsOf } from "../../protocol/membership/cluster-edits.ts";
-import { decodeLink, followLinks, ViewChain } from "../../protocol/membership/view-chain.ts";
-import { decodeBatch } from "../../protocol/ordering/batch.ts";
-import {
-  type ChunkSummary,
-  decodeChunk,
-  decodeManifest,
-  type ImageHeader,
-  rootOf,
-  rootStatement,
-} from "../../protocol/ordering/image.ts";
-import { type Certificate, decodeMessage, imageHeaderSchema } from "../../protocol/ordering/messages.ts";
+import { type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import type { Position } from "../../protocol/base/position.ts";
+import type { ClusterFile, ClusterOrigin } from "../../protocol/membership/cluster.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { decodeChunk, type ImageHeader, rootOf } from "../../protocol/ordering/image.ts";
+import { type Certificate, decodeMessage } from "../../protocol/ordering/messages.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { Executor } from "../service/executor.ts";
-import { foundingOf } from "../service/executor-options.ts";
+import { ForeignState, UnusableState } from "../foreign/foreign-state.ts";
+import { Witnesses } from "../recovery/witnesses.ts";
+import type { Executor } from "../service/executor.ts";
 import { KvService } from "../service/kv-service.ts";
 import { SERVICE_SPACE } from "../service/state.ts";
 import type { SnapshotContents } from "./contents.ts";
-import {
-  type RootOfMember,
-  rootsSchema,
-  SnapshotReader,
-  salvageSchema,
-  salvageStatement,
-  snapshotInvalid,
-} from "./file.ts";
+import { SnapshotReader, snapshotInvalid } from "./file.ts";
+import { type Frame, type FrameOptions, orInvalid, readFrame } from "./frame.ts";
 import { provenBatches } from "./history-proof.ts";
 import { requirePossible } from "./possible.ts";
 import { ScratchState } from "./scratch-state.ts";
-import {
-  hasPresentKey,
-  isCurrent,
-  type RootHolder,
-  requireWithinView,
-  type Standing,
-  unitedChain,
-} from "./standing.ts";
+import { hasPresentKey, isCurrent, type RootHolder, requireWithinView, type Standing } from "./standing.ts";
 
-export interface SnapshotOptions {
+export interface SnapshotOptions extends FrameOptions {
   readonly file: string;
-  readonly crypto: Crypto;
-  /** The cluster that the snapshot must belong to. If null, its embedded cluster file is trusted unverified. */
-  readonly clusterFile: ClusterFile | null;
-  /** The verified views of `clusterFile`. Without them, the view links in the snapshot are all that is known. */
-  readonly known?: ViewChain | undefined;
   readonly scratchParent: string;
+  /** Throws MEMORY_FULL if the heap is too small for the entries loaded so far. */
+  readonly fits?: (() => void) | undefined;
   readonly onProgress?: (progress: { readonly bytes: number; readonly bytesTotal: number }) => void;
 }
 
@@ -104,7 +71,7 @@ export interface SnapshotSummary {
   readonly checkpoint: number;
   /** The members whose signed roots equal those computed from the file, or the member that salvaged it. */
   readonly signedBy: readonly SnapshotSigner[];
-  /** The members whose signed roots differ. */
+  /** The members whose signed roots differ. They may be correct, if the log made a false checkpoint true only later. */
   readonly contradictedBy: readonly RootHolder[];
   readonly sha256: Uint8Array;
 }
@@ -117,8 +84,9 @@ export interface VerifiedSnapshot {
 }
 
 /**
- * @throws QuorateError LEVEL_UNKNOWN; SNAPSHOT_INVALID, whose `detail.foreign` is true if the snapshot holds the
- * entries of another service than the key-value store
+ * @throws QuorateError LEVEL_UNKNOWN, MEMORY_FULL; SNAPSHOT_INVALID. Its `detail.foreign` is true if the snapshot holds
+ * the entries of another service than the key-value store. If too few roots match, `detail.differing` lists the members
+ * with other roots.
  */
 export async function verifySnapshot(options: SnapshotOptions): Promise<VerifiedSnapshot> {
   const reader = await SnapshotReader.open(options.file);
@@ -129,7 +97,7 @@ export async function verifySnapshot(options: SnapshotOptions): Promise<Verified
       return await new Replay(options, frame, state).run(reader);
     } catch (error) {
       await state.close();
-      throw error;
+      throw error instanceof UnusableState ? explainUnusable(error) : error;
     }
   } catch (cause) {
     if (cause instanceof QuorateError && cause.code === "SNAPSHOT_INVALID") {
@@ -141,111 +109,9 @@ export async function verifySnapshot(options: SnapshotOptions): Promise<Verified
   }
 }
 
-/** The snapshot's metadata: everything except the chunks and the log, checked as far as possible without them. */
-interface Frame {
-  readonly clusterFile: ClusterFile;
-  readonly cluster: Cluster;
-  /** The chain from the first view to the one whose members signed the roots. */
-  readonly chain: ViewChain;
-  /** `chain`, or the known one if that is longer. */
-  readonly united: ViewChain;
-  /** The member that signed an unproven file. */
-  readonly salvagedBy: ReplicaId | null;
-  readonly header: ImageHeader;
-  readonly root: Digest;
-  readonly manifest: readonly ChunkSummary[];
-  readonly roots: readonly RootOfMember[];
-  readonly sha256: Uint8Array;
-}
-
-function orInvalid<T>(what: string, decode: () => T): T {
-  const value = decoded(decode);
-  if (isRejection(value)) throw snapshotInvalid(`its ${what} is malformed (${value.code})`);
-  return value;
-}
-
-const BROKEN_CHAIN = "its view links do not form a chain";
-
-/** The first pass over the file, which checks its integrity. */
-async function readFrame(reader: SnapshotReader, options: SnapshotOptions): Promise<Frame> {
-  const { crypto } = options;
-  const found = new Map<string, Uint8Array>();
-  const links: Uint8Array[] = [];
-  const records = reader.records();
-  let next = await records.next();
-  for (; !next.done; next = await records.next()) {
-    const { kind, bytes } = next.value;
-    // Reject invalid links early, so that millions of empty records cannot exhaust memory.
-    if (kind === "link" && isRejection(decodeLink(bytes))) throw snapshotInvalid(BROKEN_CHAIN);
-    if (kind === "link") links.push(bytes);
-    else if (kind !== "chunk") found.set(kind, bytes);
-  }
-  const part = (kind: string): Uint8Array => found.get(kind) as Uint8Array;
-  const { clusterFile, cluster } = clusterIn(part("cluster"), options);
-  const chain = followLinks(crypto, ViewChain.of(cluster.view), links);
-  if (isRejection(chain)) throw snapshotInvalid(BROKEN_CHAIN);
-  const united = unitedChain(crypto, { inFile: chain, known: options.known ?? ViewChain.of(cluster.view) });
-  const header = orInvalid("header", () => decode(imageHeaderSchema, part("header")));
-  const manifest = orInvalid("manifest", () => decodeManifest(part("manifest")));
-  const bytes = manifest.reduce((sum, chunk) => sum + chunk.bytes, 0);
-  if (
-    crypto.sha256(part("manifest")) !== header.manifest ||
-    manifest.length !== header.chunks ||
-    bytes !== header.bytes
-  ) {
-    throw snapshotInvalid("its manifest does not match its header");
-  }
-  const roots = orInvalid("list of roots", () => decode(rootsSchema, part("roots")));
-  const view = chain.newest;
-  for (const { replica, instance, root, signature } of roots) {
-    const member = memberOf(view, replica);
-    if (!member)
-      throw snapshotInvalid(
-        `it contains a state root from replica ${replica}, which is not a member of view ${view.id}`,
-      );
-    const statement = rootStatement(cluster.id, { view: view.id, instance, root });
-    if (!crypto.verifyRelayed(member.signKey, statement, signature)) {
-      throw snapshotInvalid(`the signature of replica ${replica} on its state root at instance ${instance} is invalid`);
-    }
-  }
-  const root = rootOf(crypto, cluster.view, header);
-  const salvage = found.get("salvage");
-  if (salvage && (found.has("history") || roots.length > 0)) {
-    throw snapshotInvalid("it is marked as salvaged, but has a log or signed state roots");
-  }
-  const salvagedBy = salvage ? salvagerOf(crypto, salvage, { view, root }) : null;
-  return { clusterFile, cluster, chain, united, salvagedBy, header, root, manifest, roots, sha256: next.value };
-}
-
-function salvagerOf(crypto: Crypto, record: Uint8Array, { view, root }: { view: View; root: Digest }): ReplicaId {
-  const { replica, signature } = orInvalid("salvage record", () => decode(salvageSchema, record));
-  const member = memberOf(view, replica);
-  if (member && crypto.verify(member.signKey, salvageStatement(view, root), signature)) return replica;
-  throw snapshotInvalid(
-    `it names replica ${replica} of view ${view.id} as its source, but has no valid signature from that replica`,
-  );
-}
-
-function clusterIn(bytes: Uint8Array, options: SnapshotOptions): { clusterFile: ClusterFile; cluster: Cluster } {
-  const embedded = textOf(bytes);
-  if (embedded === null) throw snapshotInvalid("its cluster file is malformed");
-  try {
-    const clusterFile = parseClusterFile(embedded, "its cluster file");
-    const cluster = clusterOf(options.crypto, clusterFile);
-    if (!options.clusterFile) return { clusterFile, cluster };
-    const expected = clusterOf(options.crypto, options.clusterFile);
-    if (expected.genesis !== cluster.genesis) {
-      throw snapshotInvalid(
-        expected.id === cluster.id
-          ? `the specified cluster file differs from the one in the snapshot: ${editsOf(clusterFile, options.clusterFile)}`
-          : `it belongs to cluster id ${shortId(cluster.id)}, not to ${shortId(expected.id)} as originally founded`,
-      );
-    }
-    return { clusterFile: options.clusterFile, cluster: expected };
-  } catch (cause) {
-    if (cause instanceof QuorateError && cause.code === "CONFIG_INVALID") throw snapshotInvalid(cause.message, cause);
-    throw cause;
-  }
+interface Verdict {
+  readonly standing: Standing;
+  readonly holders: readonly RootHolder[];
 }
 
 /** The second pass over the file: stages the chunks, executes the log, and compares the roots. */
@@ -253,25 +119,35 @@ class Replay {
   readonly #options: SnapshotOptions;
   readonly #frame: Frame;
   readonly #state: ScratchState;
-  /** Null until all chunks are read, because decoding entries requires the level entry. */
-  #executor: Executor | null = null;
+  readonly #foreign: ForeignState;
+  readonly #witnesses: Witnesses;
+  /** The service of the newest executor. */
   #service: KvService | null = null;
-  readonly #rootInstances: ReadonlySet<number>;
-  readonly #signedBy = new Map<number, number>();
-  readonly #contradictedBy = new Map<number, number>();
+  /** The header of the last root that was compared. */
   #header: ImageHeader;
+  #executed: Pick<Position, "instance" | "digest">;
   #certificate: Certificate | null = null;
   #chunks = 0;
   #lastKey = "";
   #bytes = 0;
 
   constructor(options: SnapshotOptions, frame: Frame, state: ScratchState) {
-    const { header, roots } = frame;
+    const { crypto, fits } = options;
+    const { cluster, chain, header, roots } = frame;
     this.#options = options;
     this.#frame = frame;
     this.#state = state;
     this.#header = header;
-    this.#rootInstances = new Set(roots.map((root) => root.instance));
+    this.#executed = header;
+    const service = (...given: ConstructorParameters<typeof KvService>): KvService => {
+      this.#service = new KvService(...given);
+      return this.#service;
+    };
+    this.#foreign = new ForeignState(state.asStoreAt(header), { crypto, cluster, service, fits });
+    const rootsOf = (member: ReplicaId): Map<number, Digest> =>
+      new Map(roots.filter(({ replica }) => replica === member).map(({ instance, root }) => [instance, root]));
+    this.#witnesses = new Witnesses({ view: chain.newest, rootsOf });
+    this.#witnesses.add(header.instance, frame.root);
   }
 
   async run(reader: SnapshotReader): Promise<VerifiedSnapshot> {
@@ -281,11 +157,14 @@ class Replay {
       this.#bytes += bytes.length;
       this.#options.onProgress?.({ bytes: this.#bytes, bytesTotal: this.#frame.header.bytes });
     }
-    const executor = await this.#loaded();
-    this.#compare(this.#frame.header.instance, this.#frame.root);
-    if (this.#header.instance !== executor.applied.instance) await this.#flush(executor);
-    const contents = this.#contents(executor);
-    return { summary: this.#judged(executor, contents), contents, state: this.#state };
+    this.#requireAllChunks();
+    // A salvage with a base has log beyond its last signed root.
+    if (this.#header.instance !== this.#executed.instance) await this.#compare();
+    const verdict = this.#standing();
+    return await this.#foreign.inspect((executor) => {
+      const contents = this.#contents(executor);
+      return { summary: this.#judged(executor, contents, verdict), contents, state: this.#state };
+    });
   }
 
   async #chunk(bytes: Uint8Array): Promise<void> {
@@ -301,26 +180,6 @@ class Replay {
     await this.#state.write(entries);
   }
 
-  /** The first call loads the entries. @throws QuorateError LEVEL_UNKNOWN */
-  async #loaded(): Promise<Executor> {
-    if (this.#executor) return this.#executor;
-    this.#requireAllChunks();
-    const { instance, digest, timestampMs } = this.#frame.header;
-    const applied = { instance, digest, timestampMs };
-    const { crypto } = this.#options;
-    const founding = foundingOf(this.#frame.cluster);
-    const service = (...given: ConstructorParameters<typeof KvService>): KvService => {
-      this.#service = new KvService(...given);
-      return this.#service;
-    };
-    const executor = orUnwritten("", () => {
-      return new Executor({ crypto, ...founding, stored: this.#state, applied, service });
-    });
-    for await (const [key, value] of this.#state.entries()) orUnwritten(key, () => executor.loader.load(key, value));
-    this.#executor = executor;
-    return executor;
-  }
-
   #requireAllChunks(): void {
     const { manifest } = this.#frame;
     if (this.#chunks !== manifest.length) {
@@ -329,10 +188,10 @@ class Replay {
   }
 
   async #segment(bytes: Uint8Array): Promise<void> {
-    const executor = await this.#loaded();
+    this.#requireAllChunks();
     const { crypto } = this.#options;
     const message = decodeMessage(bytes);
-    const { applied } = executor;
+    const applied = this.#executed;
     const from = applied.instance + 1;
     if (
       isRejection(message) ||
@@ -347,37 +206,17 @@ class Replay {
       throw snapshotInvalid(`its log from instance ${from} on is not certified`);
     }
     this.#certificate = message.proof?.certificate ?? null;
-    for (const { instance, digest, bytes: batchBytes } of proven) {
-      const batch = orInvalid(`batch of instance ${instance}`, () => decodeBatch(crypto, batchBytes));
-      if (batch.instance !== instance || batch.timestampMs < executor.applied.timestampMs) {
-        throw snapshotInvalid(`the batch of instance ${instance} is not valid for execution`);
-      }
-      executor.execute(batch, digest);
-      if (!this.#rootInstances.has(instance)) continue;
-      await this.#flush(executor);
-      this.#compare(instance, rootOf(crypto, this.#frame.cluster.view, this.#header));
+    for (const batch of proven) {
+      await this.#foreign.execute(batch);
+      this.#executed = batch;
+      if (this.#frame.roots.some(({ instance }) => instance === batch.instance)) await this.#compare();
     }
-    await this.#write(executor);
   }
 
-  async #write(executor: Executor): Promise<void> {
-    const group = executor.takeGroup();
-    if (!group) return;
-    await this.#state.write(group.changes);
-    executor.groupDurable();
-  }
-
-  async #flush(executor: Executor): Promise<void> {
-    await this.#write(executor);
-    this.#header = await this.#state.header(this.#options.crypto, executor.applied);
-  }
-
-  #compare(instance: number, root: Digest): void {
-    for (const signed of this.#frame.roots) {
-      if (signed.instance !== instance) continue;
-      const matches = signed.root === root ? this.#signedBy : this.#contradictedBy;
-      matches.set(signed.replica, instance);
-    }
+  async #compare(): Promise<void> {
+    const { header, root } = await this.#foreign.computeImage();
+    this.#header = header;
+    this.#witnesses.add(header.instance, root);
   }
 
   #contents(executor: Executor): SnapshotContents {
@@ -390,28 +229,28 @@ class Replay {
     };
   }
 
-  #standing(): { standing: Standing; holders: RootHolder[] } {
+  #standing(): Verdict {
     const { chain, united, salvagedBy } = this.#frame;
     const { instance } = this.#header;
     const view = chain.newest;
     requireWithinView(this.#options.crypto, united, view, this.#header);
     if (salvagedBy !== null) return { standing: "unproven", holders: [{ replica: salvagedBy, instance }] };
-    const signedBy = holdersIn(this.#signedBy);
-    if (signedBy.length < view.weakQuorum) {
+    const signedBy = holdersIn(this.#witnesses.matched);
+    if (!this.#witnesses.believed) {
       const why = `its state is signed by ${signedBy.length} of the ${view.weakQuorum} members required`;
-      const other = holdersIn(this.#contradictedBy).map(
+      const other = holdersIn(this.#witnesses.differed).map(
         (by) => `replica ${by.replica} signed a different state at instance ${by.instance}`,
       );
-      throw snapshotInvalid([why, ...other].join("; "));
+      const differing = [...this.#witnesses.differed.keys()];
+      throw new QuorateError("SNAPSHOT_INVALID", [why, ...other].join("; "), { differing });
     }
     const current = isCurrent(united, { view, signedBy, instance, certificate: this.#certificate });
     return { standing: current ? "current" : "former", holders: signedBy };
   }
 
-  #judged(executor: Executor, contents: SnapshotContents): SnapshotSummary {
+  #judged(executor: Executor, contents: SnapshotContents, { standing, holders }: Verdict): SnapshotSummary {
     const { cluster, chain, united, clusterFile, header, sha256 } = this.#frame;
     const view = chain.newest;
-    const { standing, holders } = this.#standing();
     if (standing !== "current") requirePossible(this.#options.crypto, contents, executor.revision);
     // Names in an unproven file are ignored, because its signer could impersonate another party.
     const names = standing === "unproven" ? null : contents.names;
@@ -436,25 +275,19 @@ class Replay {
       bytes: this.#header.bytes,
       checkpoint: header.instance,
       signedBy,
-      contradictedBy: holdersIn(this.#contradictedBy),
+      contradictedBy: holdersIn(this.#witnesses.differed),
       sha256,
     };
   }
 }
 
-/**
- * Runs `read`, which decodes the entry `key` (any entry if empty), and reports a failure as an invalid snapshot.
- * @throws QuorateError SNAPSHOT_INVALID, LEVEL_UNKNOWN
- */
-function orUnwritten<T>(key: string, read: () => T): T {
-  try {
-    return read();
-  } catch (cause) {
-    if (isLevelUnknown(cause)) throw cause;
-    const foreign = key.startsWith(SERVICE_SPACE);
-    const what = foreign ? "that does not belong to a key-value store" : "that no replica writes";
-    throw new QuorateError("SNAPSHOT_INVALID", `it contains an entry ${what}`, { foreign }, cause);
-  }
+function explainUnusable({ unsupported, cause }: UnusableState): QuorateError {
+  if (unsupported) return unsupported;
+  if (cause instanceof QuorateError && cause.code === "SNAPSHOT_INVALID") return cause;
+  const key = cause instanceof QuorateError ? cause.detail.key : null;
+  const foreign = Array.isArray(key) && key[0] === SERVICE_SPACE.charCodeAt(0);
+  const what = foreign ? "that does not belong to a key-value store" : "that no replica writes";
+  return new QuorateError("SNAPSHOT_INVALID", `it contains an entry ${what}`, { foreign }, cause);
 }
 
 function holdersIn(instances: ReadonlyMap<number, number>): RootHolder[] {

@@ -1,7 +1,7 @@
 /**
  * The I/O of a state transfer (protocol section 6): feeds `StateTransfer`, which makes all decisions, and performs its
  * effects, those on the staged state through `Staging`. Meanwhile the replica neither votes nor answers reads, and its
- * journal and state do not change.
+ * journal and entries do not change.
  */
 
 import { assertNever } from "../../protocol/base/errors.ts";
@@ -17,6 +17,7 @@ import type { Views } from "../membership/views.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { Verifier } from "../ports/verifier.ts";
+import { reasonOf } from "../recovery/reasons.ts";
 import { StateTransfer } from "../recovery/state-transfer.ts";
 import type { StagingEffect, StagingReport, TransferEffect, TransferInput } from "../recovery/transfer-contract.ts";
 import type { ServiceFactory } from "../service/contract.ts";
@@ -95,7 +96,7 @@ export class Transfer {
 
   /**
    * Resolves when the staged state is confirmed and complete on disk; with null after `stop`, or if it is `needless`.
-   * @throws QuorateError STORAGE_FAILED, STORAGE_FULL, STORAGE_DAMAGED, LEVEL_UNKNOWN (rejections)
+   * @throws QuorateError STORAGE_FAILED, STORAGE_FULL, STORAGE_DAMAGED, LEVEL_UNKNOWN, MEMORY_FULL (rejections)
    */
   async start(): Promise<Transferred | null> {
     this.#running = true;
@@ -108,7 +109,8 @@ export class Transfer {
     const { journal, state } = this.#parts.storage;
     const { instance } = state.applied;
     const optional = instance >= journal.base.instance;
-    this.#input({ type: "started", nowUs: this.#parts.clock.nowUs(), instance, optional, held: this.#staging.held });
+    const { held, suspects } = this.#staging;
+    this.#input({ type: "started", nowUs: this.#parts.clock.nowUs(), instance, optional, held, suspects });
     this.#tick();
     return ended;
   }
@@ -198,7 +200,7 @@ export class Transfer {
         this.#staging.believe();
         logger.info({ instance: effect.instance }, "enough other replicas confirmed the fetched state");
         return;
-      case "levelUnknown":
+      case "unsupported":
         this.#end({ error: effect.error });
         return;
       case "needless":
@@ -245,7 +247,7 @@ export class Transfer {
       case "stage":
         return this.#stage(effect);
       case "complete":
-        return staging.complete(effect.place);
+        return staging.complete(effect.place, effect.donor);
       case "replay":
         return staging.replay(effect.batches);
       case "try":
@@ -296,34 +298,4 @@ export class Transfer {
     if ("error" in outcome) this.#settle?.reject(outcome.error);
     else this.#settle?.resolve(outcome.result);
   }
-}
-
-const REASONS: Readonly<Record<string, string>> = {
-  STALLED: "it stopped sending",
-  SLOW: "another replica was far faster, or the log after its checkpoint arrived too slowly",
-  LOG_MISSING: "no replica serves the log after its checkpoint",
-  ROOTS_MISSING: "no other replica has a state root to verify its checkpoint against",
-  CHECKPOINT_GONE: "it no longer offers that checkpoint",
-  CHECKPOINT_HISTORY: "its checkpoint does not belong to the proven history",
-  CHECKPOINT_TIME: "its checkpoint has a later timestamp than the batches after it",
-  CHECKPOINT_ROOT: "enough other replicas reported a different state",
-  LEVEL_UNKNOWN: "its state is at a level that this release does not know; asking other replicas to confirm",
-  CHECKPOINT_UNUSABLE: "its checkpoint contains invalid data",
-  CHUNK_DIGEST: "a chunk does not match its manifest",
-  CHUNK_MALFORMED: "a chunk cannot be read",
-  MANIFEST_DIGEST: "its manifest does not match its checkpoint",
-  MANIFEST_MALFORMED: "its manifest cannot be read",
-  MANIFEST_SIZE: "its manifest contradicts the sizes it offered",
-  MANIFEST_TWICE: "its manifest names a chunk twice",
-  OFFER_CERTIFICATE: "it offered an invalid certificate",
-  ROOT_SIGNATURE: "it offered a state root with an invalid signature",
-  ROOT_TWICE: "it signed two state roots for one instance",
-  ROOTS_CONTRADICT: "its state roots contradict each other",
-  ROOT_CONTRADICTS: "its state root contradicts the accepted state",
-  HISTORY_CHAIN: "its log segment contradicts the attached certificate",
-  HISTORY_CERTIFICATE: "its log segment has an invalid certificate",
-};
-
-function reasonOf(code: string): string {
-  return REASONS[code] ?? code;
 }

@@ -6,6 +6,7 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, Malformed } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
+import { SESSIONS_MAX } from "../../../protocol/base/limits.ts";
 import { newTree } from "../sorted-tree.ts";
 import { CLIENT_SPACE, META_SPACE, numberName, type ReplicatedState, SEQUENCE_SPACE } from "../state.ts";
 import {
@@ -334,6 +335,9 @@ export class ClientStore {
     }
     const client = this.#clients.get(id);
     if (!client) throw new Malformed("STORED_SESSION");
+    // Evicting surplus sessions takes quadratic time, so a false checkpoint could hang its receiver. The margin is for
+    // evicted sessions that have reappeared on the disk of an early release (decision 050).
+    if (client.sessions.size >= 2 * SESSIONS_MAX) throw new Malformed("STORED_SESSIONS");
     client.sessions.set(number, readSession(client, number, value));
   }
 

@@ -156,7 +156,7 @@ describe("building a checkpoint image in the background", () => {
   it("resolves to null when the builder is stopped", async () => {
     const clock = new FakeClock();
     const builder = new ImageBuilder({ crypto: nodeCrypto, view, clock, busy: () => false });
-    const root = builder.rootOfState(snapshotOf(someEntries(2_000, 500)));
+    const root = builder.build(snapshotOf(someEntries(2_000, 500)));
     builder.stop();
     await clock.run(1_000_000);
     expect(await root).toBeNull();

@@ -180,7 +180,7 @@ export class Run {
           const donor = this.donors.at(-1) ?? -1;
           this.input(
             this.#options.beyond?.has(donor)
-              ? { type: "levelUnknown", error: levelUnknown(2, 1) }
+              ? { type: "unsupported", error: levelUnknown(2, 1) }
               : { type: "completed" },
           );
         });

@@ -48,21 +48,32 @@ describe("checking a transferred state against peers' state hashes (f = 2)", () 
     expect(all.refuted).toBe(true);
   });
 
-  it("reports and ignores a member whose hash matches at first and differs later", () => {
-    const { all, named } = witnesses({ 1: { 10: "a", 20: "x" }, 2: { 20: "b" } });
+  it("reports a member whose hash matches at first and differs later, and counts it once", () => {
+    const { all, named } = witnesses({ 1: { 10: "a", 20: "x", 30: "c" } });
     all.add(10, "a");
     all.add(20, "b");
+    all.add(30, "c");
     expect(named).toEqual([1]);
     expect(all.believed).toBe(false);
-    expect(all.contradicting).toEqual([]);
   });
 
-  it("neither counts nor reports a member whose hash differs at first and matches later", () => {
+  it("counts a member whose hash differs at first and matches later, because the log can correct a state", () => {
     const { all, named } = witnesses({ 1: { 10: "x", 20: "b" }, 2: { 20: "b" } });
     all.add(10, "a");
     all.add(20, "b");
     expect(named).toEqual([]);
-    expect(all.believed).toBe(false);
+    expect(all.believed).toBe(true);
+  });
+
+  it("does not report a member whose older, different hash arrives after its matching one", () => {
+    const roots: Record<number, Record<number, string>> = { 1: { 20: "b" } };
+    const { all, named } = witnesses(roots);
+    all.add(10, "a");
+    all.add(20, "b");
+    roots[1] = { 10: "x", 20: "b" };
+    all.judge();
+    expect([...all.differed]).toEqual([[1, 10]]);
+    expect(named).toEqual([]);
   });
 
   it("still compares a hash that its member replaces while the local hash is being computed", () => {
@@ -72,7 +83,7 @@ describe("checking a transferred state against peers' state hashes (f = 2)", () 
     all.computing(10);
     roots[1] = { 11: "y" };
     all.add(10, "a");
-    expect(all.contradicting).toEqual([1]);
+    expect([...all.differed.keys()]).toEqual([1]);
     expect(all.next(10, 100)).toBe(null);
   });
 

@@ -29,6 +29,7 @@ const layers = [
   "consensus",
   "service",
   "recovery",
+  "foreign",
   "network",
   "snapshot",
   "requests",

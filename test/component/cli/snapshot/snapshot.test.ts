@@ -138,11 +138,11 @@ describe("kv snapshot verify", () => {
     expect(JSON.parse((await kv(["snapshot", "verify", path, "-o", "json"])).out)).toMatchObject({ instance: A });
   });
 
-  test("accepts a snapshot and names the faulty member if one signed a different state hash", async () => {
+  test("accepts a snapshot and names, without accusing it, a member that signed a different state hash", async () => {
     await write((parts) => parts.roots.push(truth.rootBy(3, 8, digestOf("a lie"))));
     const { code, out } = await verify();
     expect(code).toBe(0);
-    expect(out).toContain("not by     replica 3 at 8: signed a different root, so it is faulty");
+    expect(out).toContain("not by     replica 3 at 8: signed a different root\n");
   });
 
   test("rejects a snapshot that does not match the given cluster file", async () => {

@@ -27,10 +27,10 @@ import { encodeRequest } from "../../../../protocol/ordering/request.ts";
 import { type Member, memberOf, type View } from "../../../../protocol/ordering/view.ts";
 import { encodeCommand } from "../../../../protocol/store/commands.ts";
 import { readClusterFile, readKeyFile } from "../../../../server/config.ts";
+import { chunksOf, manifestOf } from "../../../../server/foreign/chunks.ts";
 import { Executor } from "../../../../server/service/executor.ts";
 import { foundingOf } from "../../../../server/service/executor-options.ts";
 import { kvService } from "../../../../server/service/kv-service.ts";
-import { chunksOf, manifestOf } from "../../../../server/snapshot/chunks.ts";
 import { SnapshotWriter } from "../../../../server/snapshot/file.ts";
 import type { InstanceRecord } from "../../../../storage/base/contract.ts";
 import { openStorage } from "../../../../storage/directory/on-disk.ts";
@@ -224,7 +224,7 @@ export class History {
   }
 
   async *#entries(instance: number) {
-    yield* sorted(this.entriesAt(instance));
+    yield sorted(this.entriesAt(instance));
   }
 
   async #image(instance: number) {

@@ -1,0 +1,32 @@
+/** What the downloads of a plan's checkpoint and log have in common. */
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import type { SnapshotWriter } from "../../server/snapshot/file.ts";
+import type { AdminClient } from "./admin-client.ts";
+import type { Failures } from "./failures.ts";
+import type { CheckedOffer, Plan } from "./plan.ts";
+import type { SaveClock } from "./waiting.ts";
+
+export interface SavePhase {
+  readonly phase: "asking" | "chunks" | "log" | "verifying";
+  /** From 0 to 1; null while unknown. */
+  readonly share: number | null;
+  readonly bytes: number;
+  readonly donor: number | null;
+}
+
+export interface Download {
+  readonly crypto: Crypto;
+  readonly chain: ViewChain;
+  readonly client: AdminClient;
+  readonly clock: SaveClock;
+  readonly plan: Plan;
+  readonly offers: readonly CheckedOffer[];
+  readonly failures: Failures;
+  /** The time that the donor has before its speed is judged. */
+  readonly periodMs: number;
+  readonly writer: SnapshotWriter;
+  readonly onPhase: (phase: SavePhase) => void;
+  /** Called when a replica sends no data or wrong data, when the download is slow, and if the file may lack writes. */
+  readonly onTrouble: (line: string) => void;
+}

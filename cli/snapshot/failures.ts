@@ -1,0 +1,72 @@
+/**
+ * What the failed plans of one save have shown about the members. Failures are kept by member and not by plan, because
+ * a faulty member can always offer a newer plan. So it can spoil at most W downloads as a witness, and one with false
+ * data; whenever it merely fails to deliver, it is left out for twice as long.
+ */
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+
+const FIRST_BACKOFF_MS = 2_000;
+
+/** Ends one plan, and names the members that supplied the failed input. */
+export class PlanFailed extends Error {
+  readonly kind: "lied" | "unavailable" | "slow";
+  readonly members: readonly ReplicaId[];
+
+  constructor(message: string, kind: PlanFailed["kind"], members: readonly ReplicaId[]) {
+    super(message);
+    this.kind = kind;
+    this.members = members;
+  }
+}
+
+export class Failures {
+  /** The time that the save has spent without a plan. Backoffs count only this time, so its limit also ends the retries. */
+  waitedMs = 0;
+  readonly #view: View;
+  readonly #excluded = new Set<ReplicaId>();
+  readonly #disputes = new Map<ReplicaId, Set<ReplicaId>>();
+  readonly #backoffs = new Map<ReplicaId, { readonly times: number; readonly untilMs: number }>();
+
+  constructor(view: View) {
+    this.#view = view;
+  }
+
+  exclude(member: ReplicaId): void {
+    this.#excluded.add(member);
+  }
+
+  backOff(member: ReplicaId): void {
+    const times = this.#backoffs.get(member)?.times ?? 0;
+    this.#backoffs.set(member, { times: times + 1, untilMs: this.waitedMs + FIRST_BACKOFF_MS * 2 ** times });
+  }
+
+  /** Records that the witness's root differs from the donor's state, so one of the two is faulty. */
+  addDispute({ donor, witness }: { donor: ReplicaId; witness: ReplicaId }): void {
+    this.#addOpponent(donor, witness);
+    this.#addOpponent(witness, donor);
+  }
+
+  #addOpponent(member: ReplicaId, opponent: ReplicaId): void {
+    const opponents = this.#disputes.get(member) ?? new Set<ReplicaId>();
+    this.#disputes.set(member, opponents.add(opponent));
+    // One of W opponents is correct.
+    if (opponents.size >= this.#view.weakQuorum) this.exclude(member);
+  }
+
+  isExcluded(member: ReplicaId): boolean {
+    return this.#excluded.has(member);
+  }
+
+  maySend(member: ReplicaId): boolean {
+    return !this.#excluded.has(member) && this.waitedMs >= (this.#backoffs.get(member)?.untilMs ?? 0);
+  }
+
+  mayWitness({ donor, witness }: { donor: ReplicaId; witness: ReplicaId }): boolean {
+    const opponents = this.#disputes.get(witness);
+    return !opponents || (!opponents.has(donor) && opponents.size < this.#view.weakQuorum);
+  }
+
+  countOf(member: ReplicaId): number {
+    return (this.#backoffs.get(member)?.times ?? 0) + (this.#disputes.get(member)?.size ?? 0);
+  }
+}

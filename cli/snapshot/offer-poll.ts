@@ -1,0 +1,65 @@
+/** Asks all members for their offers in rounds. A member that answers late or never cannot hold up a round. */
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import type { Member, ReplicaId } from "../../protocol/ordering/view.ts";
+import type { AdminClient } from "./admin-client.ts";
+import { type CheckedOffer, checkedOffer } from "./plan.ts";
+import { type SaveClock, waitFor } from "./waiting.ts";
+
+/** How long a round waits for the last members. */
+const ROUND_MS = 500;
+
+export interface Problem {
+  readonly text: string;
+  readonly status: number | undefined;
+}
+
+interface PollOptions {
+  readonly crypto: Crypto;
+  readonly chain: ViewChain;
+  readonly client: Pick<AdminClient, "offer">;
+  readonly clock: SaveClock;
+}
+
+export class OfferPoll {
+  readonly #options: PollOptions;
+  readonly #answers = new Map<ReplicaId, CheckedOffer | Problem>();
+  readonly #pending = new Map<ReplicaId, Promise<void>>();
+
+  constructor(options: PollOptions) {
+    this.#options = options;
+  }
+
+  /** Each member's last answer, if that was an offer. */
+  get offers(): CheckedOffer[] {
+    return this.#inOrder.filter((answer) => "replica" in answer);
+  }
+
+  get problems(): Problem[] {
+    return this.#inOrder.filter((answer) => "text" in answer);
+  }
+
+  get #inOrder(): (CheckedOffer | Problem)[] {
+    return this.#options.chain.newest.members.flatMap(({ id }) => this.#answers.get(id) ?? []);
+  }
+
+  async ask(rootsFrom: number): Promise<void> {
+    const { chain, clock } = this.#options;
+    const { members, n, quorum } = chain.newest;
+    for (const member of members) {
+      if (!this.#pending.has(member.id)) this.#pending.set(member.id, this.#askMember(member, rootsFrom));
+    }
+    // Only a quorum of offers shows how new the snapshot must be, so first answers get their whole timeout.
+    do await waitFor(clock, ROUND_MS, Promise.all(this.#pending.values()));
+    while (this.#answers.size < n && this.offers.length < quorum);
+  }
+
+  async #askMember(member: Member, rootsFrom: number): Promise<void> {
+    const { client, crypto, chain } = this.#options;
+    const { id } = member;
+    const told = await client.offer(member, rootsFrom);
+    this.#pending.delete(id);
+    if (told.value) this.#answers.set(id, checkedOffer(crypto, chain, id, told.value));
+    else this.#answers.set(id, { text: `replica ${id}: ${told.problem}`, status: told.status });
+  }
+}
