@@ -179,6 +179,8 @@ const statusSchema = z.object({
       newest: z.object({ instance: count, root: z.string().max(64), bytes: count, chunks: count }).nullable(),
       computing: z.boolean(),
       period: count,
+      /** The last state that a quorum was seen to share, and when this replica hashed it; null if none since its start. */
+      confirmed: z.object({ instance: count, timeMs: count }).nullable().optional(),
     })
     .optional(),
   log: z.object({ first: count, last: count, bytes: count }).optional(),
@@ -200,6 +202,7 @@ type Field<K extends keyof Parsed> = NonNullable<ReportedStatus[K]>;
 
 export type ReportedStatus = Immutable<Parsed>;
 export type CheckpointStatus = Field<"checkpoints">;
+export type StateConfirmation = NonNullable<CheckpointStatus["confirmed"]>;
 export type HistoryStatus = Field<"history">;
 export type InstanceSteps = Field<"steps">[number];
 export type PlainClientsStatus = Field<"plainClients">;

@@ -109,6 +109,7 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
     ...levelLines(cluster),
     ...turnLines(trusted),
     ...historyLines(trusted),
+    ...confirmationLines(trusted, nowMs),
     ...mirroredLines(cluster),
     ...diskLines(cluster),
     ...(wide ? roundTripTable(cluster) : roundTripLines(cluster)),
@@ -197,6 +198,21 @@ function wideCells({ checkpoints, log, disk, watches }: ReportedStatus): string[
     disk ? `${formatBytes(bytesOnDisk(disk))}${disk.low ? " low" : ""}` : "-",
     String(watches ?? "-"),
   ];
+}
+
+/** One line for each confirmed instance. Older releases report none, and are left out. */
+function confirmationLines({ replicas }: ClusterStatus, nowMs: number): string[] {
+  const reports = replicas.flatMap(({ replica, status }) => {
+    const confirmed = status?.checkpoints?.confirmed;
+    return confirmed === undefined ? [] : [{ replica, instance: 0, timeMs: 0, ...confirmed }];
+  });
+  return [...new Set(reports.map(({ instance }) => instance))].map((instance) => {
+    const group = reports.filter((report) => report.instance === instance);
+    const who = group.length === replicas.length ? "" : `: ${listed(group.map(({ replica }) => replica))}`;
+    if (instance === 0) return `state not confirmed by a quorum since the start${who}`;
+    const ageMs = Math.max(0, nowMs - Math.min(...group.map(({ timeMs }) => timeMs)));
+    return `state confirmed by a quorum at instance ${instance}, ${formatDurationMs(ageMs)} ago${who}`;
+  });
 }
 
 /** One line for each build; during an upgrade, each line lists its replicas. */

@@ -72,6 +72,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
           "Lines below the table show the replicas' versions and commits, alarms, recovery progress, how much history is retained\n" +
           "(level 2 and above), the shortest and longest round trip between replicas (all of them with -o table), and which replicas\n" +
           "keep the tree of each mirrored prefix. Without --watch, pending proposals are listed if your key can read them.\n" +
+          "One line says when a quorum last confirmed each replica's state, which happens every few minutes while there are writes.\n" +
           "Another line names the quickest leader, and the command to move the leader there if that saves at least 10% and 5 ms. The\n" +
           "estimate is the network time of one put for clients located at the replicas, ignoring the f slowest locations.",
         json:

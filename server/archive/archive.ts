@@ -23,6 +23,7 @@ import { LogServer, type LogServerPort } from "./log-server.ts";
 import { Reclaim } from "./reclaim.ts";
 import { Roots } from "./roots.ts";
 import { Scrub, type ScrubProgress } from "./scrub.ts";
+import { isTimedRootDue, type StateSize } from "./timed-roots.ts";
 
 /** How many recent state roots are resent to a peer when it connects, because it missed announcements while it was down. */
 const ROOTS_REPEATED = 4;
@@ -74,6 +75,8 @@ export class Archive {
   readonly #images: ImageServer;
   readonly #roots: Roots;
   readonly #scrub: Scrub;
+  /** The agreed time of the last executed batch. */
+  #executedMs: number;
   #busyUntilUs = 0;
   #closed = false;
 
@@ -81,6 +84,7 @@ export class Archive {
     this.#parts = parts;
     this.#replica = replica;
     const { crypto, self, signer, storage, executor, settledFrom, clock, verifier, observer } = parts;
+    this.#executedMs = executor.applied.timestampMs;
     const { view } = parts.cluster;
     const { bandwidthMbitMin } = parts.options;
     const { journal, state } = storage;
@@ -177,14 +181,27 @@ export class Archive {
   get status(): ArchiveStatus {
     const { base, last, logBytes } = this.#parts.storage.journal;
     const log = { first: base.instance + 1, last, bytes: logBytes };
-    return { checkpoints: this.#checkpoints.status, log, scrub: this.#scrub.progress };
+    return {
+      checkpoints: { ...this.#checkpoints.status, confirmed: this.#roots.confirmed },
+      log,
+      scrub: this.#scrub.progress,
+    };
   }
 
   /** Must run before the next instance executes. `raised` is true if this instance upgraded the cluster's level. */
   executed(instance: number, { requests, raised }: { requests: number; raised: boolean }): void {
     if (requests > 0) this.#busyUntilUs = this.#parts.clock.nowUs() + BUSY_US;
     this.#checkpoints.executed(instance, raised);
+    const { timestampMs } = this.#parts.executor.applied;
+    if (isTimedRootDue(this.#executedMs, timestampMs, this.#measureState)) this.#checkpoints.takeTimedRoot();
+    this.#executedMs = timestampMs;
   }
+
+  /** A service that does not report its size is measured by its last root. */
+  readonly #measureState = (): StateSize => {
+    const { space } = this.#parts.executor;
+    return space ? { bytes: space.storedBytes, entries: space.entries ?? 0 } : this.#checkpoints.lastSize;
+  };
 
   connected(peer: ReplicaId): void {
     for (const root of this.#checkpoints.roots().slice(0, ROOTS_REPEATED)) {
@@ -233,7 +250,7 @@ export class Archive {
     };
   }
 
-  /** Returns this replica's newest root. Begins a checkpoint if there is no root at the instance `from` or later. */
+  /** Returns this replica's newest root. Begins a checkpoint if there is none at the instance `from` or later. */
   requestRoot(from: number): SignedRoot | null {
     this.#checkpoints.requested(from);
     return this.#checkpoints.roots()[0] ?? null;
@@ -244,7 +261,7 @@ export class Archive {
   }
 
   #announce(root: SignedRoot): void {
-    this.#roots.ours(root);
+    this.#roots.computed(root);
     this.#replica.broadcast(this.#rootMessage(root));
   }
 

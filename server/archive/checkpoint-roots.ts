@@ -52,16 +52,18 @@ export function decodeRoots(bytes: Uint8Array): OwnRoot[] {
 
 /**
  * Adds a root, and keeps at most `ROOTS_KEPT`, newest first. The two newest checkpoint roots always stay, because they limit log truncation.
+ * So does the root of the checkpoint on offer, which a backup needs however many common roots have followed.
  */
 export function withRoot(roots: readonly OwnRoot[], added: OwnRoot): OwnRoot[] {
   const kept = roots.filter((root) => root.instance !== added.instance);
   const same = roots.find((root) => root.instance === added.instance);
-  kept.push(same?.kind === "checkpoint" ? same : added);
+  kept.push(same && (same.kind === "checkpoint" || added.kind === "common") ? same : added);
   kept.sort((a, b) => b.instance - a.instance);
   const bounding = kept.filter((root) => root.kind === "checkpoint").slice(0, 2);
+  const offered = kept.find((root) => root.kind !== "common");
   while (kept.length > ROOTS_KEPT) {
     kept.splice(
-      kept.findLastIndex((root) => !bounding.includes(root)),
+      kept.findLastIndex((root) => root !== offered && !bounding.includes(root)),
       1,
     );
   }

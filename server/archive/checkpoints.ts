@@ -2,7 +2,7 @@
  * Takes checkpoints, signs their roots, and truncates the log (protocol section 6).
  *
  * The members take turns, so that at most one computes a scheduled checkpoint at a time. Once in `COMMON_ROOT_PERIODS`
- * periods all compute a root at the same instance, to compare them.
+ * periods, and at intervals of agreed time (timed-roots.ts), all compute a root at the same instance, to compare them.
  *
  * A checkpoint begins with a snapshot of the state after exactly one instance. Its image is computed in the background,
  * one at a time. The log always has all instances after the second-newest completed checkpoint, unless `renew` has
@@ -19,8 +19,9 @@ import type { CheckpointStatus } from "../../protocol/status.ts";
 import type { Journal, StateSnapshot, StateStore } from "../../storage/base/contract.ts";
 import { HeldImage, HeldImages } from "./checkpoint-images.ts";
 import { decodeRoots, encodeRoots, logNeededFrom, type OwnRoot, type RootKind, withRoot } from "./checkpoint-roots.ts";
-import { type Image, ImageBuilder } from "./image-builder.ts";
+import { type Image, ImageBuilder, LIGHT_DUTY } from "./image-builder.ts";
 import type { PaceClock } from "./pause.ts";
+import type { StateSize } from "./timed-roots.ts";
 
 const NOTE = "roots";
 /**
@@ -73,8 +74,13 @@ export interface CheckpointsParts {
 
 export class Checkpoints {
   readonly images: HeldImages;
+  /** The size of the state at the last root that this process has computed. */
+  lastSize: StateSize = { bytes: 0, entries: 0 };
   readonly #parts: CheckpointsParts;
   readonly #builder: ImageBuilder;
+  /** Timed roots are slow on purpose, so no checkpoint may queue behind one. */
+  readonly #timedBuilder: ImageBuilder;
+  #timedUnderWay = false;
   readonly #position: number;
   #roots: OwnRoot[] = [];
   /** Snapshots that were requested and have no complete image yet. */
@@ -97,7 +103,9 @@ export class Checkpoints {
     this.#parts = parts;
     const { crypto, view, clock, port, state } = parts;
     this.#position = positionOf(view, parts.self);
-    this.#builder = new ImageBuilder({ crypto, view: parts.genesis, clock, busy: () => port.busy() });
+    const building = { crypto, view: parts.genesis, clock, busy: () => port.busy() };
+    this.#builder = new ImageBuilder(building);
+    this.#timedBuilder = new ImageBuilder({ ...building, duty: LIGHT_DUTY });
     this.images = new HeldImages(clock, () => this.#truncate(), parts.bandwidthMbitMin);
     const note = state.note(NOTE);
     const roots = note ? decoded(() => decodeRoots(note)) : [];
@@ -125,12 +133,22 @@ export class Checkpoints {
     else this.#takeForLog();
   }
 
-  /** Handles a FETCH_OFFER's request for a root at `rootsFrom` or later. Takes a checkpoint if there is none, subject to the rate limit. */
+  /** Computes a root at the instance just executed. It neither takes a checkpoint's place nor counts toward its limits. */
+  takeTimedRoot(): void {
+    const { port, settledFrom } = this.#parts;
+    if (this.#closed || this.#timedUnderWay || this.#renewing || port.executed() < settledFrom) return;
+    this.#timedUnderWay = port.cut((snapshot) => {
+      this.#computeTimed(snapshot).catch(this.#failed);
+    });
+  }
+
+  /** Handles a FETCH_OFFER's request for a checkpoint at `rootsFrom` or later. Takes one if there is none, subject to the rate limit. */
   requested(rootsFrom: number): void {
     const { clock, port } = this.#parts;
     if (rootsFrom === 0 || rootsFrom > port.executed()) return;
     const { newest } = this.images;
-    if (newest && this.#roots.some((root) => root.instance >= rootsFrom)) return;
+    // A common root does not do: it has no checkpoint, and in an idle cluster no log can prove its instance.
+    if (newest && newest.instance >= rootsFrom) return;
     const spacingUs = Math.max(REQUEST_SPACING_US, REQUEST_SPACING_FACTOR * this.#lastTookUs);
     if (newest && clock.nowUs() < this.#requestedUs + spacingUs) return;
     if (this.#take("requested")) this.#requestedUs = clock.nowUs();
@@ -142,6 +160,8 @@ export class Checkpoints {
    */
   async renew(keptFrom: number, meanwhile: () => Promise<void>): Promise<boolean> {
     this.#renewing = true;
+    // Its snapshot pins old files, too.
+    this.#timedBuilder.cancel();
     this.#unneededBelow = Math.min(keptFrom, this.#parts.state.applied.instance);
     this.images.close();
     this.#truncate();
@@ -156,6 +176,7 @@ export class Checkpoints {
   /** Drops all checkpoints, including unfinished ones, to free the obsolete files that they pin. */
   release(): void {
     this.#builder.cancel();
+    this.#timedBuilder.cancel();
     this.images.close();
   }
 
@@ -183,6 +204,7 @@ export class Checkpoints {
     this.#closed = true;
     this.#cancelStart?.();
     this.#builder.stop();
+    this.#timedBuilder.stop();
     this.images.close();
   }
 
@@ -226,7 +248,7 @@ export class Checkpoints {
   // ---- how a checkpoint is taken
 
   async #compute(kind: RootKind, snapshot: StateSnapshot): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock, port } = this.#parts;
     const sinceUs = clock.nowUs();
     let held = false;
     try {
@@ -238,21 +260,34 @@ export class Checkpoints {
         held = true;
       }
       await this.#record(kind, image);
+      const { instance, bytes, chunks } = image.header;
+      if (!this.#closed)
+        port.completed?.({ instance, root: image.root, bytes, chunks, seconds: this.#lastTookUs / 1_000_000 });
     } finally {
       this.#over(kind);
       if (!held) await snapshot.close();
     }
   }
 
+  async #computeTimed(snapshot: StateSnapshot): Promise<void> {
+    try {
+      const image = await this.#timedBuilder.build(snapshot);
+      if (image && !this.#closed) await this.#record("common", image);
+    } finally {
+      this.#timedUnderWay = false;
+      await snapshot.close();
+    }
+  }
+
   /** The root is stored before the log is truncated, so a crash cannot lose both. */
-  async #record(kind: RootKind, { header, root }: Image): Promise<void> {
+  async #record(kind: RootKind, { header, root, entries }: Image): Promise<void> {
     const { state, port } = this.#parts;
-    const { instance, bytes, chunks } = header;
+    const { instance, bytes } = header;
+    this.lastSize = { bytes, entries };
     const signature = this.#signatureOf({ instance, root });
     this.#roots = withRoot(this.#roots, { kind, instance, root, signature });
     await state.writeNote(NOTE, encodeRoots(this.#roots));
     if (this.#closed) return;
-    port.completed?.({ instance, root, bytes, chunks, seconds: this.#lastTookUs / 1_000_000 });
     port.announce({ instance, root, signature });
     this.#truncate();
   }

@@ -1,6 +1,6 @@
 /**
  * Computes the image of a snapshot (protocol/ordering/image.ts; protocol section 6), one at a time, in slices of a few
- * milliseconds. While clients are being served, each slice is followed by a pause of the same length.
+ * milliseconds. While clients are being served, each slice is followed by a pause.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
@@ -18,17 +18,25 @@ import type { View } from "../../protocol/ordering/view.ts";
 import type { StateSnapshot } from "../../storage/base/contract.ts";
 import { type PaceClock, pause } from "./pause.ts";
 
-/** A slice ends after this time or this many bytes. */
-const SLICE_US = 4_000;
+/** A slice ends after `sliceUs`. Its pause is `pauseTimes` as long. */
+export interface Duty {
+  readonly sliceUs: number;
+  readonly pauseTimes: number;
+}
+
+/** For a checkpoint, which somebody may be waiting for. */
+const HALF_DUTY: Duty = { sliceUs: 4_000, pauseTimes: 1 };
+/** For a root that all members compute at once, so that no quorum is free of the work. */
+export const LIGHT_DUTY: Duty = { sliceUs: 1_000, pauseTimes: 7 };
+/** A slice also ends after this many bytes. */
 const SLICE_BYTES = 256 * 1024;
 const ENTRIES_PER_LOOK = 16;
-/** Caps the pause, because a long slice may have been spent waiting for the disk or other work. */
-const PAUSE_US_MAX = 2 * SLICE_US;
 
 export interface Image {
   readonly header: ImageHeader;
   readonly root: Digest;
   readonly manifest: Uint8Array;
+  readonly entries: number;
   /** The first key of each chunk, from which the chunk can be read again. */
   readonly firstKeys: readonly string[];
 }
@@ -38,6 +46,7 @@ export interface ImageBuilderParts {
   readonly view: View;
   readonly clock: PaceClock;
   readonly busy: () => boolean;
+  readonly duty?: Duty;
 }
 
 export class ImageBuilder {
@@ -71,7 +80,7 @@ export class ImageBuilder {
   }
 
   async #build(snapshot: StateSnapshot, isOver: () => boolean): Promise<Image | null> {
-    const { crypto, view, clock } = this.#parts;
+    const { crypto, view, clock, duty = HALF_DUTY } = this.#parts;
     const builder = new ChunkBuilder();
     const chunks: ChunkSummary[] = [];
     const firstKeys: string[] = [];
@@ -88,9 +97,9 @@ export class ImageBuilder {
       for (const [key, value] of entries) {
         if (builder.add(key, value)) take();
         sliceBytes += key.length + value.length;
-        const late = ++looked % ENTRIES_PER_LOOK === 0 && clock.nowUs() - sinceUs >= SLICE_US;
+        const late = ++looked % ENTRIES_PER_LOOK === 0 && clock.nowUs() - sinceUs >= duty.sliceUs;
         if (!late && sliceBytes < SLICE_BYTES) continue;
-        await this.#breathe(clock.nowUs() - sinceUs);
+        await this.#breathe(clock.nowUs() - sinceUs, duty);
         if (isOver()) return null;
         sinceUs = clock.nowUs();
         sliceBytes = 0;
@@ -101,10 +110,12 @@ export class ImageBuilder {
     take();
     assert(firstKeys.length === chunks.length, "every chunk has a first key");
     const header = imageHeader(crypto, snapshot.applied, chunks);
-    return { header, root: rootOf(crypto, view, header), manifest: encodeManifest(chunks), firstKeys };
+    return { header, root: rootOf(crypto, view, header), manifest: encodeManifest(chunks), entries: looked, firstKeys };
   }
 
-  #breathe(workedUs: number): Promise<void> {
-    return pause(this.#parts.clock, this.#parts.busy() ? Math.min(Math.max(workedUs, 1), PAUSE_US_MAX) : 0);
+  #breathe(workedUs: number, { sliceUs, pauseTimes }: Duty): Promise<void> {
+    // Capped, because a long slice may have been spent waiting for the disk or other work.
+    const pauseUs = pauseTimes * Math.min(Math.max(workedUs, 1), 2 * sliceUs);
+    return pause(this.#parts.clock, this.#parts.busy() ? pauseUs : 0);
   }
 }

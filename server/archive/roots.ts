@@ -8,7 +8,7 @@ import { ROOTS_KEPT } from "../../protocol/base/limits.ts";
 import { rootStatement } from "../../protocol/ordering/image.ts";
 import type { SignedRoot } from "../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import type { Alarm } from "../../protocol/status.ts";
+import type { Alarm, StateConfirmation } from "../../protocol/status.ts";
 import type { Verifier } from "../ports/verifier.ts";
 
 /** The maximum number of concurrent signature checks per member. */
@@ -36,7 +36,11 @@ export class Roots {
   readonly #checking = new Map<ReplicaId, Set<string>>();
   /** By instance: when a difference was noticed, and which members differ. */
   readonly #mismatched = new Map<number, { readonly sinceMs: number; readonly replicas: Set<ReplicaId> }>();
+  /** When this process computed each of `#ours`. A stored root says nothing about the state that is on disk now. */
+  readonly #computedMs = new Map<number, number>();
   #repairing = false;
+  /** The newest root of this process that a quorum, including this replica, has in common. */
+  confirmed: StateConfirmation | null = null;
   /** Mismatches since startup; each member counts once per instance. */
   mismatches = 0;
 
@@ -49,6 +53,14 @@ export class Roots {
 
   ours({ instance, root }: { readonly instance: number; readonly root: Digest }): void {
     if (keep(this.#ours, instance, root)) this.#compare(instance);
+  }
+
+  /** Like `ours`, for a root that was just computed. It replaces a stored one, because the disk may have changed since. */
+  computed(root: { readonly instance: number; readonly root: Digest }): void {
+    this.#ours.delete(root.instance);
+    this.#computedMs.set(root.instance, this.#port.wallMs());
+    this.ours(root);
+    for (const instance of this.#computedMs.keys()) if (!this.#ours.has(instance)) this.#computedMs.delete(instance);
   }
 
   /** A root counts only after its signature is verified. `view` is the view in which the member signed. */
@@ -76,16 +88,17 @@ export class Roots {
   }
 
   alarms(): Alarm[] {
-    const alarms: Alarm[] = [];
+    const alarms = new Map<string, Alarm>();
     for (const [instance, { sinceMs }] of this.#mismatched) {
       const replicas = this.#against(instance).map(([replica]) => replica);
       if (replicas.length === 0) continue;
       const who = `replica${replicas.length > 1 ? "s" : ""} ${replicas.join(", ")}`;
       const verb = replicas.length > 1 ? "have" : "has";
       const detail = `${who} ${verb} a different state than this replica after instance ${instance}`;
-      alarms.push({ code: "ROOT_MISMATCH", detail, sinceMs });
+      // A member that stays diverged differs again at each timed root.
+      if (!alarms.has(who)) alarms.set(who, { code: "ROOT_MISMATCH", detail, sinceMs });
     }
-    return alarms;
+    return [...alarms.values()];
   }
 
   #against(instance: number): [ReplicaId, Digest][] {
@@ -99,7 +112,17 @@ export class Roots {
     return against;
   }
 
+  #confirm(instance: number): void {
+    const timeMs = this.#computedMs.get(instance);
+    if (timeMs === undefined || instance < (this.confirmed?.instance ?? 0)) return;
+    const ours = this.#ours.get(instance);
+    const equal = this.#view.members.filter(({ id }) => id === this.#self || this.rootOf(id, instance) === ours);
+    // W would not do, because f faulty members could echo the root of a diverged replica.
+    if (equal.length >= this.#view.quorum) this.confirmed = { instance, timeMs: Math.floor(timeMs) };
+  }
+
   #compare(instance: number): void {
+    this.#confirm(instance);
     const against = this.#against(instance);
     if (against.length === 0) return;
     for (const known of this.#mismatched.keys()) {

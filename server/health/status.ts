@@ -186,6 +186,7 @@ export class Health implements AdminRoutes {
     metrics.refusesPuts = running?.replica.space.refusesSome ?? host.diskLow;
     metrics.quorum = this.#view.quorum;
     metrics.weakQuorum = this.#view.weakQuorum;
+    metrics.stateConfirmedSeconds = (running?.replica.archive.status.checkpoints.confirmed?.timeMs ?? 0) / 1_000;
     metrics.isLeader = false;
     metrics.trees = running?.replica.trees.status ?? [];
     metrics.usage = (running && usageOf(running.executor)) ?? [];

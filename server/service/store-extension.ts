@@ -6,6 +6,8 @@ import type { ChangeListener, ServiceIndex, StoreHistory } from "./store/contrac
 /** An estimate of the disk space that a service's state needs. No result depends on it. */
 export interface ServiceSpaceUse {
   readonly storedBytes: number;
+  /** The number of stored entries, including the history. */
+  readonly entries?: number;
   /** The part that remains when all history is deleted. */
   readonly currentBytes: number;
   /** Incremented by each compaction that a client requested. */

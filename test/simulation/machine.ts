@@ -27,6 +27,7 @@ import { Host } from "../../server/process/host.ts";
 import type { HostParts, LinkListener, Peers } from "../../server/process/host-contract.ts";
 import type { Driver } from "../../server/replica/driver.ts";
 import { RequestHooks, type RequestToVerify } from "../../server/requests/request-hooks.ts";
+import type { ServiceFactory } from "../../server/service/contract.ts";
 import type { Executor } from "../../server/service/executor.ts";
 import type { StoreHistory } from "../../server/service/store/contract.ts";
 import type { StoreName } from "../../storage/base/byte-store.ts";
@@ -124,6 +125,8 @@ export class Machine {
   foundingUpgrades: readonly Request[] = [];
   /** Founds its state from a snapshot. */
   found: HostParts["found"];
+  /** Replaces or observes each service that its processes create. The roots after each batch need the given one. */
+  wrapService: (given: ServiceFactory) => ServiceFactory = (given) => given;
   /** So long after each batch its service wants the next one. Null: it wants none. */
   wakeAfterMs: number | null = null;
   /** The memory for pending requests, from the next start on. */
@@ -231,13 +234,13 @@ export class Machine {
       openStorage: (founding) => this.#open(founding),
       openLinks: async (listener, peers) => this.#links(process, listener, peers),
       openGateway: async (replica, view) => this.#openGateway(process, replica, view),
-      service: (state, level) => {
+      service: this.wrapService((state, level) => {
         const wakeMs = (): number | null => this.#wakeMs;
         const lied = (kind: string): void => trace.count(`lies about changes: ${kind}`);
         const shown = (history: StoreHistory): StoreHistory => this.attacker?.shown?.(history, lied) ?? history;
         this.#service = new RootedService(state, level, { wakeMs, shown, names: this.parts.entryNames });
         return this.#service;
-      },
+      }),
       options,
       checkpointPeriod,
       clientLimits: this.parts.clientLimits,

@@ -5,6 +5,7 @@
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { runCoreSchedules } from "./core-schedules-main.ts";
+import { runDonors } from "./donors/command.ts";
 import { runGuided } from "./guided.ts";
 import { runLateReplicas } from "./late-replica/command.ts";
 import { runMembers } from "./members/command.ts";
@@ -34,8 +35,9 @@ const USAGE = `npm run sim -- [options]
   --progress ... the search for calls that wait too long, and for needless leader changes
   --overload ... the grid of slow disks, thin links and bursts, compared with its records
   --members ...  the search for accepted changes of members that stop the cluster
+  --donors ...   the search for plausible lies that falsify or prevent a recovery or a backup
   --late-replica ... the search for an order of messages that a slow replica gets wrong
-Each of the last seven has options of its own: add --help.`;
+Each of the last eight has options of its own: add --help.`;
 
 /** Ways of running that have a command line of their own. */
 const WAYS: Readonly<Record<string, (args: readonly string[]) => Promise<number>>> = {
@@ -44,6 +46,7 @@ const WAYS: Readonly<Record<string, (args: readonly string[]) => Promise<number>
   "--guided": runGuided,
   "--progress": runProgress,
   "--overload": runOverload,
+  "--donors": runDonors,
   "--members": runMembers,
   "--late-replica": runLateReplicas,
 };

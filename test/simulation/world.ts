@@ -127,6 +127,8 @@ export class World {
   onStarted: (machine: Machine) => void = () => undefined;
   onRetired: (machine: Machine) => void = () => undefined;
   onEffects: (machine: Machine, effects: readonly Effect[]) => void = () => undefined;
+  /** A correct replica has rejected something from another correct one. */
+  onBlamed: (member: ReplicaId, code: string) => void = () => undefined;
   readonly effectWatchers: ((machine: Machine, effect: Effect) => void)[] = [];
   onWrote: (machine: Machine, store: StoreName) => void = () => undefined;
   /** A client sends this request for the first time. */
@@ -439,7 +441,9 @@ export class World {
   #watcher(): MachineWatcher {
     return {
       rejected: ({ trusted }, from, code) => {
-        if (trusted && isCorrect(this, from)) this.trace.count(`earned by a correct replica: ${code}`);
+        if (!trusted || !isCorrect(this, from)) return;
+        this.trace.count(`earned by a correct replica: ${code}`);
+        this.onBlamed(from, code);
       },
       observed: (machine, observation) => {
         if (machine.trusted) this.trace.count(`observed: ${observation.kind}`);

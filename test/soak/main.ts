@@ -18,6 +18,7 @@ const STAGES: Readonly<Record<string, string>> = {
   distant: `npm run sim -- --from ${seed} --seeds 50 --distant`,
   recovery: `npm run sim -- --recovery --from ${seed} --seeds 1000`,
   members: `npm run sim -- --members --from ${seed} --seeds 1000`,
+  donors: `npm run sim -- --donors --from ${seed} --seeds 1000`,
   cores: `npm run sim -- --core --from ${seed} --seeds 300`,
   policy: `npm run sim -- --core --random-policy --from ${seed} --seeds 1000`,
   late: `npm run sim -- --late-replica --from ${seed} --seeds 1000`,

@@ -79,6 +79,7 @@ export class Metrics {
   leaderMoves = 0;
   repairs = 0;
   rootMismatches = 0;
+  stateConfirmedSeconds = 0;
   alarms = 0;
   /** The members against which this replica has evidence. */
   accused: readonly number[] = [];
@@ -266,6 +267,11 @@ export class Metrics {
         "quorate_transfer_seconds_left",
         "Estimated time left to fetch the checkpoint",
         () => this.transfer?.secondsLeft ?? 0,
+      ],
+      [
+        "quorate_state_confirmed_timestamp_seconds",
+        "Unix time of the last state that a quorum was seen to share; 0 if none",
+        () => this.stateConfirmedSeconds,
       ],
       ["quorate_checkpoint_instance", "Instance of the newest checkpoint", () => this.#checkpoint.instance],
       ["quorate_checkpoint_bytes", "Bytes of the newest checkpoint", () => this.#checkpoint.bytes],

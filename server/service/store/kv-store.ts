@@ -163,6 +163,7 @@ export class KvStore implements Store, StoreHistory {
     const entries = Math.max(this.#entries.count, this.#index.size);
     return {
       storedBytes: this.#index.baseBytes + this.#log.bytes + entries * ENTRY_DISK_BYTES,
+      entries,
       currentBytes: this.#index.currentBytes + this.#index.size * ENTRY_DISK_BYTES,
       compactions: this.#compactions,
     };

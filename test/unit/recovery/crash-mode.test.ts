@@ -1,6 +1,7 @@
 /** State transfer and snapshots in crash mode (protocol sections 4 and 6): members are trusted, files are not. */
 import { describe, expect, it } from "vitest";
-import { plansOf } from "../../../cli/snapshot/plan.ts";
+import { Failures } from "../../../cli/snapshot/failures.ts";
+import { choosePlan } from "../../../cli/snapshot/plan.ts";
 import { ViewChain } from "../../../protocol/membership/view-chain.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { provenBatches } from "../../../server/snapshot/history-proof.ts";
@@ -81,12 +82,11 @@ describe("backup snapshots in crash mode", () => {
     const offers = [0, 1].map((replica) => {
       const { header, root } = history.image(20 + replica);
       const roots = [{ replica, ...signedRoot(replica, 20 + replica, root) }];
-      return { replica, decided: 40, logFirst: 1, checkpoints: [header], roots, proven: 39 };
+      return { replica, decided: 40, accepted: 40, logFirst: 1, checkpoints: [header], roots, proven: 39 };
     });
-    const plans = plansOf(crypto, ViewChain.of(VIEW), offers);
-    expect(plans.map(({ donor, end }) => [donor, end])).toEqual([
-      [1, 21],
-      [0, 20],
-    ]);
+    const question = { crypto, chain: ViewChain.of(VIEW), offers, failures: new Failures(VIEW), least: 0, proven: 39 };
+    expect(choosePlan(question)).toMatchObject({ donor: 1, end: 21 });
+    question.failures.exclude(1);
+    expect(choosePlan(question)).toMatchObject({ donor: 0, end: 20 });
   });
 });

@@ -308,12 +308,12 @@ describe("state transfer with Byzantine peers", () => {
     expect(run.blamed).toContain("0 CHECKPOINT_ROOT");
   });
 
-  it("reports a peer whose state hash contradicts a correct checkpoint, and keeps the checkpoint", () => {
+  it("keeps a checkpoint although a state hash below the confirmed instance differs, and blames nobody", () => {
     const { run } = cluster(1, [{}, { roots: [300], rootExtra: { evil: "1" } }, { roots: [350] }]);
     run.until(20);
     expect(run.right).toBe(true);
     expect(run.donors).toEqual([0]);
-    expect(run.blamed).toEqual(["1 ROOT_CONTRADICTS"]);
+    expect(run.blamed).toEqual([]);
   });
 
   it("ignores state hashes with bad signatures and reports their sender", () => {

@@ -1,0 +1,61 @@
+/** `npm run sim -- --donors`: searches for plausible lies that falsify or prevent a recovery or a backup. */
+import { availableParallelism } from "node:os";
+import { parseArgs } from "node:util";
+import { runPool } from "../pool.ts";
+import { DonorsRun, type Outcome } from "./run.ts";
+
+const USAGE = `npm run sim -- --donors [options]
+  --seeds N     how many seeds (default 1000)
+  --from S      the first of them (default: a fresh one, printed)
+  --workers W   processes (default: one per core)
+  --keep-going  do not stop at a failure
+  --trace       what happens, line by line`;
+
+const OPTIONS = {
+  seeds: { type: "string", default: "1000" },
+  from: { type: "string", default: `${Math.floor(Math.random() * 1e9)}` },
+  workers: { type: "string", default: `${availableParallelism()}` },
+  "keep-going": { type: "boolean", default: false },
+  trace: { type: "boolean", default: false },
+  help: { type: "boolean", default: false },
+} as const;
+
+export async function runDonors(args: readonly string[]): Promise<number> {
+  const { values } = parseArgs({ args: [...args], options: OPTIONS });
+  const [count, from, processes] = [Number(values.seeds), Number(values.from), Number(values.workers)];
+  if (values.help || ![count, from, processes].every(Number.isSafeInteger)) {
+    console.log(USAGE);
+    return values.help ? 0 : 2;
+  }
+  const seeds = Array.from({ length: count }, (_, at) => from + at);
+  const reached = new Map<string, number>();
+  const totals = { runs: 0, failed: 0, exit: 0 };
+  const done = (seed: number, { failure, story }: Outcome): void => {
+    totals.runs++;
+    for (const event of story) reached.set(event, (reached.get(event) ?? 0) + 1);
+    if (!failure) return;
+    totals.failed++;
+    totals.exit = Math.max(totals.exit, failure.exit);
+    console.log(
+      `FAILED ${failure.text}\n  ${story.join("; ")}\n  replay: npm run sim -- --donors --from ${seed} --seeds 1`,
+    );
+  };
+  console.log(`seeds ${from} to ${from + count - 1}`);
+  if (values.trace) for (const seed of seeds) done(seed, await new DonorsRun(seed, {}, console.log).judge());
+  else {
+    const { bundled, NODE_OPTIONS } = await import("../bundled.ts");
+    const worker = await bundled(new URL("./worker.ts", import.meta.url));
+    await runPool<number, Outcome>({
+      script: worker.script,
+      execArgv: NODE_OPTIONS,
+      processes,
+      take: () => (totals.failed > 0 && !values["keep-going"] ? null : (seeds.shift() ?? null)),
+      done,
+      // This is also how entries that make an executor hang are found.
+      died: (seed, text) => done(seed, { failure: { exit: 127, text }, story: [] }),
+    }).finally(worker.remove);
+  }
+  for (const [event, runs] of [...reached].sort()) console.log(`${String(runs).padStart(6)}  ${event}`);
+  console.log(`${totals.runs} runs, ${totals.failed} failed`);
+  return totals.exit;
+}
