@@ -25,7 +25,7 @@ import { FORGERIES, Forger } from "./forger.ts";
 import { Liars, type Lies, TRIAL_LIES } from "./liars.ts";
 import { slotService, storeProgram } from "./programs.ts";
 
-const PERIOD = 32;
+const PERIOD = 20;
 const RECOVERY_SECONDS = 300;
 const SESSIONS = 24;
 

@@ -79,6 +79,8 @@ const allowed: Record<string, readonly string[]> = {
     "server",
     "server/config.ts",
     "cli",
+    // A backup fetches a checkpoint as a replica does.
+    "server/recovery",
     ...layers.filter((layer) => !pure.includes(layer)),
   ],
 };
