@@ -1,31 +1,60 @@
 /**
- * Keeps a copy of the cluster file in the data directory, only to show what was edited when the file no longer matches the journal's digest.
+ * Keeps a copy of the cluster file in the data directory. It shows what was edited when the file no longer matches the
+ * journal's digest, and reveals the one edit that keeps the digest. A missing or unreadable copy never prevents a start.
  */
-import { readFile, writeFile } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { clusterFileFrom } from "../../protocol/config/file-text.ts";
-import { clusterFileText } from "../../protocol/membership/cluster.ts";
-import { editsOf } from "../../protocol/membership/cluster-edits.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { clusterFileText, clusterOf } from "../../protocol/membership/cluster.ts";
+import { editsOf, findUnhashedEdit } from "../../protocol/membership/cluster-edits.ts";
 import type { ServerConfig } from "../config.ts";
 
 const COPY = "founded-with.json";
 
-type Config = Pick<ServerConfig, "dataDir" | "clusterFile" | "clusterPath" | "replica">;
+type Config = Pick<ServerConfig, "dataDir" | "cluster" | "clusterFile" | "clusterPath" | "replica">;
 
-/** Waits for the stores to open. @throws what `opening` throws; if the cluster file was edited, the message lists the edits */
-export async function explainingEdits<T>(config: Config, opening: Promise<T>): Promise<T> {
+/** Opens the stores. @throws what `open` throws; QuorateError CLUSTER_MISMATCH with the edits of the cluster file */
+export async function openUnlessEdited<T>(config: Config, open: () => Promise<T>): Promise<T> {
   const copy = join(config.dataDir, COPY);
-  const opened = await opening.catch(async (error: unknown) => {
+  await refuseUnhashedEdit(config, copy);
+  const opened = await open().catch(async (error: unknown) => {
     const isEdit =
       error instanceof QuorateError && error.code === "CLUSTER_MISMATCH" && error.detail.field === "genesis";
     throw isEdit ? new QuorateError(error.code, await editedText(config, copy), error.detail, error) : error;
   });
   const text = clusterFileText(config.clusterFile);
   const kept = await readFile(copy, "utf8").catch(() => null);
+  if (kept === text) return opened;
+  // An outdated copy that cannot be overwritten would prevent the next start.
+  await rm(copy).catch(() => undefined);
   // A full disk must not keep the replica from starting.
-  if (kept !== text) await writeFile(copy, text, { mode: 0o600 }).catch(() => undefined);
+  await writeFile(copy, text, { mode: 0o600 }).catch(() => undefined);
   return opened;
+}
+
+async function refuseUnhashedEdit(config: Config, copy: string): Promise<void> {
+  const { dataDir, cluster, clusterFile, clusterPath, replica } = config;
+  // After kv recover, nothing is left that was executed with the copy.
+  if (!["journal", "state"].some((store) => existsSync(join(dataDir, store)))) return;
+  const edit = await readFile(copy)
+    .then((bytes) => {
+      const kept = clusterFileFrom(bytes, copy);
+      // If the digests differ, the copy may be the damaged one. The journal decides.
+      return clusterOf(nodeCrypto, kept).genesis === cluster.genesis ? findUnhashedEdit(kept, clusterFile) : null;
+    })
+    .catch(() => null);
+  if (edit === null) return;
+  // Earlier releases accepted this edit and saved it, so the copy is not necessarily the original.
+  const sentences = [
+    `${clusterPath} was edited since this replica last started: ${edit}, so it would execute requests differently`,
+    `Restore the file (${copy} is a copy); opening or closing a cluster requires kv snapshot save, then kv init --from-snapshot`,
+    `If you are undoing an earlier edit, this replica's state may be wrong: keep the original file, and run kv recover --replica ${replica}`,
+    `If all replicas ran with that edit, stop them all and delete ${COPY} on each instead`,
+  ];
+  throw new QuorateError("CLUSTER_MISMATCH", sentences.join(". "), { field: "clients" });
 }
 
 async function editedText({ clusterFile, clusterPath, replica }: Config, copy: string): Promise<string> {

@@ -17,7 +17,7 @@ import type { readCharter } from "../snapshot/charter-state.ts";
 import { foundOrigin } from "../snapshot/founding.ts";
 import { gatewayOptions, unreadBytesMax } from "./client-port.ts";
 import { consensusOptions } from "./consensus-options.ts";
-import { explainingEdits } from "./founded-with.ts";
+import { openUnlessEdited } from "./founded-with.ts";
 import { readFoundingUpgrades } from "./founding-upgrades.ts";
 import { Host } from "./host.ts";
 import type { HostParts } from "./host-contract.ts";
@@ -56,8 +56,7 @@ export function createHost(config: ServerConfig, parts: ProcessParts, wiring: Wi
     identityOf: (view) => keys.of(view),
     crypto: serverCrypto,
     openStorage: (founding) =>
-      explainingEdits(
-        config,
+      openUnlessEdited(config, () =>
         openStorage({ directory: dataDir, founding, observer: disk, reserveBytes: config.diskReserveBytes }),
       ),
     openLinks: async (listener, peers) => {
