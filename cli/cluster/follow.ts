@@ -13,17 +13,45 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import type { Address } from "../../protocol/membership/reconfiguration.ts";
+import type { View } from "../../protocol/ordering/view.ts";
 import { DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
 import { networkOf } from "./session.ts";
 
 const FOLLOW_MS = 2_000;
+const POLL_MS = 10;
 /** A dummy request id. Resolving it is an ordered no-op that needs no rights and never reaches the service. */
 const NEVER_SENT = { session: 1, sequence: Number.MAX_SAFE_INTEGER, index: 0 };
 
 /** Saves newer views next to the cluster file. If no replica answers, the next request reports the problem. */
 export async function followViews(globals: Globals, io: Io, cluster: ClusterChoice, views?: ViewStore): Promise<void> {
-  await visit(globals, io, cluster, { views, timeoutMs: FOLLOW_MS }, async () => undefined);
+  const store = views ?? viewStoreOf(cluster);
+  let known = await loadNewestView(cluster, store);
+  for (;;) {
+    await visit(globals, io, cluster, { views: store, timeoutMs: FOLLOW_MS }, hearQuorum);
+    const newest = await loadNewestView(cluster, store);
+    if (newest.id <= known.id) return;
+    // The fastest member may have sent only some of its links, so ask the members of that view too.
+    known = newest;
+  }
+}
+
+/**
+ * Waits until a quorum is connected, or no further member is expected. A correct member sends its view links before it
+ * accepts the connection, but the first one to accept may be faulty or behind.
+ */
+async function hearQuorum(service: ServiceProxy): Promise<void> {
+  for (let waitedMs = 0; waitedMs < FOLLOW_MS; waitedMs += POLL_MS) {
+    const replicas = service.replicas();
+    if (replicas.filter(({ connected }) => connected).length >= service.view.quorum) return;
+    if (replicas.every(({ connected, fault }) => connected || fault !== null)) return;
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  }
+}
+
+async function loadNewestView({ file }: ClusterChoice, views: ViewStore): Promise<View> {
+  const { storedViews } = await import("../../client/connections/view-follower.ts");
+  return (await storedViews(nodeCrypto, clusterOf(nodeCrypto, file).view, views)).chain.newest;
 }
 
 /** An interrupted command may have moved or replaced the only member already. Its view link is then at the new address alone. */
@@ -59,9 +87,8 @@ export async function visit(
 ): Promise<boolean> {
   const { ordering, timeoutMs, views = viewStoreOf(cluster) } = options;
   const { connectService, newIdentity } = await import("../../client/index.ts");
-  const { storedViews } = await import("../../client/connections/view-follower.ts");
   const key = globals.identity ?? join(dirname(cluster.path), "client.key");
-  const { n, blocking } = (await storedViews(nodeCrypto, clusterOf(nodeCrypto, cluster.file).view, views)).chain.newest;
+  const { n, blocking } = await loadNewestView(cluster, views);
   const hopeless = new AbortController();
   const { signal } = hopeless;
   const { transport } = await networkOf(io);

@@ -3,6 +3,33 @@ import type { Mutation } from "../mutation.ts";
 
 export const BUGS: readonly Mutation[] = [
   {
+    name: "cluster-closed-by-hand",
+    breaks: "safety",
+    rule: "1: all replicas execute with the same cluster file",
+    foundBy: "test/unit/process/founded-with.test.ts",
+    file: "server/process/founded-with.ts",
+    find: "await refuseUnhashedEdit(config, copy);",
+    replace: "",
+  },
+  {
+    name: "first-member-hides-a-view",
+    breaks: "verification",
+    rule: "7: kv asks a quorum for newer views",
+    foundBy: "test/unit/cli/cluster/follow.test.ts",
+    file: "cli/cluster/follow.ts",
+    find: ">= service.view.quorum",
+    replace: ">= 1",
+  },
+  {
+    name: "first-member-hides-later-views",
+    breaks: "verification",
+    rule: "7: kv asks again in each view that it learns",
+    foundBy: "test/unit/cli/cluster/follow.test.ts",
+    file: "cli/cluster/follow.ts",
+    find: "newest.id <= known.id",
+    replace: "true",
+  },
+  {
     name: "small-order-taken",
     breaks: "verification",
     rule: "2: a signature with a point of small order is not taken from its signer",
