@@ -32,6 +32,7 @@ export async function logNumbers(directory: string): Promise<number[]> {
 /** Describes the end of the archive: its newest file with a readable header. */
 export interface Tail {
   readonly number: number;
+  /** The expected cluster file if there is one, and otherwise the archive's copy, which nobody has signed. */
   readonly clusterFile: ClusterFile;
   readonly chain: ViewChain;
   readonly last: HistoryPoint;
@@ -50,8 +51,9 @@ export async function tailOf(
   for (const number of numbers.toReversed()) {
     const { head, links, histories, bytes, ended, flaw } = await readLogFile(join(directory, logName(number)));
     if (head?.start.number !== number) continue;
-    const { clusterFile, start } = head;
-    if (expected) requireCluster(crypto, directory, { found: clusterFile, expected });
+    const { start } = head;
+    const clusterFile = expected ?? head.clusterFile;
+    if (expected) requireCluster(crypto, directory, { found: head.clusterFile, expected });
     const chain = followLinks(crypto, ViewChain.of(clusterOf(crypto, clusterFile).view), links);
     if (isRejection(chain)) continue;
     const newest = histories.at(-1);

@@ -1,9 +1,8 @@
 /**
- * Executes batches as a replica does, and reports who changed what (protocol section 12, "Audit"). Writers and times come from the batches,
- * so they are known even at levels where the store does not record them.
+ * Executes batches as a replica does, and reports who changed what (protocol section 12, "Audit"). Writers come from the store's
+ * stamps, as in receipts. At levels without stamps, they come from the batches.
  */
 import { type Digest, latin1, ownCopyOf, sameBytes } from "../../protocol/base/bytes.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
@@ -127,7 +126,6 @@ export class Replay {
     const { executor } = this;
     const { instance, timestampMs: timeMs, requests } = batch;
     const statements = this.#newStatements(requests);
-    const stamped = executor.level >= SINCE.stamps;
     const placed = (): Placed => ({ instance, timeMs, index: executor.place?.index ?? 0 });
     const audited: Audited[] = [];
     (this.#service as ObservedService).onClientChange = (command, sender) => {
@@ -136,8 +134,12 @@ export class Replay {
       if (command.type !== "addClient") return;
       push("add-client", clientIdOf(this.#options.crypto, publicKeysFrom(decodeGrant(command.grant).keys)));
     };
-    this.#onChange = ({ key, revision, version }) => {
-      const writer = this.#service?.running ?? null;
+    this.#onChange = (change) => {
+      const { key, revision, version } = change;
+      const stamp = change.stamp?.() ?? null;
+      const stamped = stamp !== null;
+      // The writer is not always the running client: a key that outlives its lease is rewritten in its writer's name.
+      const writer = stamp ? stamp.writer : (this.#service?.running ?? null);
       const name = writer === null ? null : executor.governed.names.get(writer);
       const put = version && putOf(version);
       audited.push({ type: "change", key, revision, writer, name, stamped, put, ...placed() });

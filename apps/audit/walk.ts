@@ -6,6 +6,7 @@
  * 1. A batch is executed only if a certificate of its view proves it, and only on the state after the batch before it.
  * 2. Without findings, every instance from the beginning of the archive to its end was executed.
  * 3. A finding does not end the walk: it continues with the next file, and executes again from the next snapshot.
+ * 4. With a trusted cluster file, only signatures show a contradiction. Whatever else does not fit is damage.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -14,7 +15,8 @@ import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.t
 import type { HistoryPoint, Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type Cluster, clusterOf } from "../../protocol/membership/cluster.ts";
-import { decidedBy, type ViewChain } from "../../protocol/membership/view-chain.ts";
+import { findUnhashedEdit } from "../../protocol/membership/cluster-edits.ts";
+import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { decodeBatch } from "../../protocol/ordering/batch.ts";
 import type { Certificate } from "../../protocol/ordering/messages.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -26,6 +28,7 @@ import { verifySnapshot } from "../../server/snapshot/verify.ts";
 import { firstState, lackingFile } from "./first-state.ts";
 import { logName, OTHER_HISTORY_FILE, rivalLink, snapshotName, type Tail } from "./folder.ts";
 import { historyIn, readLogFile, type Start } from "./log-file.ts";
+import { collectLinkedDigests, OtherHistoryCheck } from "./other-history.ts";
 import { type Audited, Replay } from "./replay.ts";
 
 /** State changes are flushed after this many bytes of batches. */
@@ -49,7 +52,7 @@ export interface Moment {
 export interface Stretch {
   readonly after: Moment;
   readonly last: Moment;
-  /** True if the range starts from a snapshot whose proof needs retired keys, so it could be forged. */
+  /** True if the proof of its snapshot or of its last batch needs retired keys, so the range could be forged. */
   readonly restsOnOldKeys: boolean;
 }
 
@@ -69,7 +72,7 @@ export interface Archive {
   /** File numbers in ascending order, without files that `kv audit follow` adds later. */
   readonly numbers: readonly number[];
   readonly tail: Tail;
-  /** The views that are known without the archive. */
+  /** The views that are known without the archive. Null if no cluster file was given: then the archive is trusted. */
   readonly known: ViewChain | null;
 }
 
@@ -97,17 +100,25 @@ function instancesText(from: number, to: number): string {
   return from === to ? `instance ${from}` : `instances ${from} to ${to}`;
 }
 
+interface Running {
+  readonly replay: Replay;
+  readonly state: ScratchState;
+  readonly start: Omit<Stretch, "last">;
+  endsWithOldKeys: boolean;
+}
+
 class Walk {
   readonly #archive: Archive;
   readonly #scratchParent: string;
   readonly #visitor: Visitor;
   readonly #cluster: Cluster;
   readonly #chain: ViewChain;
-  /** The history digests that view links prove, by instance. */
-  readonly #linked = new Map<number, Digest>();
+  readonly #linked: ReadonlyMap<number, Digest>;
+  #other: OtherHistoryCheck | null = null;
   #at: HistoryPoint | null = null;
-  #running: { readonly replay: Replay; readonly state: ScratchState; readonly start: Omit<Stretch, "last"> } | null =
-    null;
+  /** False while `#at` is only the claim of a file's header. */
+  #isProven = false;
+  #running: Running | null = null;
   #executed: Moment | null = null;
   #unexecutedFrom: number | null = null;
   #unwrittenBytes = 0;
@@ -123,14 +134,20 @@ class Walk {
     this.#visitor = visitor;
     this.#cluster = clusterOf(crypto, tail.clusterFile);
     this.#chain = viewsOf(archive);
-    for (const link of this.#chain.linksFrom(0)) {
-      this.#linked.set(link.instance - 1, link.previous).set(link.instance, decidedBy(crypto, this.#cluster.id, link));
-    }
+    this.#linked = collectLinkedDigests(crypto, this.#chain);
   }
 
   async run(): Promise<void> {
+    await this.#readOtherHistory();
+    await this.#readFiles();
+    if (!this.#other) return;
+    const { conflict } = this.#other;
+    if (conflict !== null) this.#reportOtherHistory(conflict);
+    else this.#find("damage", `${OTHER_HISTORY_FILE} proves no conflict with the part of the log that was verified`);
+  }
+
+  async #readFiles(): Promise<void> {
     const { crypto, directory, numbers, tail } = this.#archive;
-    await this.#otherHistory();
     const rival = rivalLink(crypto, this.#chain, tail.chain);
     if (rival)
       this.#find("contradiction", `its reconfiguration at instance ${rival.instance} conflicts with the known one`);
@@ -170,16 +187,27 @@ class Walk {
     this.#visitor.finding({ type, text, ...range });
   }
 
-  async #otherHistory(): Promise<void> {
-    const path = join(this.#archive.directory, OTHER_HISTORY_FILE);
+  /** Reports two parts that do not fit together. Unless both are signed, the archive's holder may have caused that. */
+  #reportMismatch(text: string, areSigned: boolean): void {
+    this.#find(areSigned || !this.#archive.known ? "contradiction" : "damage", text);
+  }
+
+  async #readOtherHistory(): Promise<void> {
+    const { crypto, directory, known } = this.#archive;
+    const path = join(directory, OTHER_HISTORY_FILE);
     if (!existsSync(path)) return;
-    const { head } = await readLogFile(path);
-    const where = head ? ` up to instance ${head.start.instance}` : "";
+    const file = await readLogFile(path);
+    if (known) this.#other = new OtherHistoryCheck(crypto, this.#chain, file);
+    else this.#reportOtherHistory(file.head?.start.instance ?? null);
+  }
+
+  #reportOtherHistory(instance: number | null): void {
+    const where = instance === null ? "" : ` up to instance ${instance}`;
     this.#find("contradiction", `kv audit follow received a conflicting history${where}; see ${OTHER_HISTORY_FILE}`);
   }
 
   async #file(number: number): Promise<void> {
-    const { crypto, directory, tail } = this.#archive;
+    const { crypto, directory, tail, known } = this.#archive;
     const name = logName(number);
     const isTail = number === tail.number;
     const file = await readLogFile(join(directory, name), isTail ? tail.file.bytes : undefined);
@@ -189,7 +217,9 @@ class Walk {
     if (head.start.number !== number || head.clusterFile.clusterId !== tail.clusterFile.clusterId) {
       return this.#find("damage", `${name} has the wrong file number or cluster id in its header`);
     }
-    await this.#start(head.start);
+    const edit = known && findUnhashedEdit(tail.clusterFile, head.clusterFile);
+    if (edit) this.#find("damage", `${name} has another cluster file than the specified one: ${edit}`);
+    await this.#start(head.start, file.histories[0]);
     let previous: HistoryPoint = head.start;
     for (const content of file.histories) {
       const history = historyIn(content);
@@ -199,15 +229,18 @@ class Walk {
         return this.#find("unproven", `${name}: no valid certificate proves ${from}`);
       }
       if (history.from !== previous.instance + 1 || history.previous !== previous.digest) {
-        return this.#find("contradiction", `${name}: ${from} does not continue the preceding history`);
+        const areSigned = history.from === previous.instance + 1 && previous !== head.start;
+        return this.#reportMismatch(`${name}: ${from} does not continue the preceding history`, areSigned);
       }
+      const isCurrent = this.#hasPresentKeys(history.proof.certificate);
       for (const batch of proven) {
-        await this.#batch(batch);
+        this.#other?.compare(batch, history.proof.certificate.view);
+        await this.#batch(batch, isCurrent);
         if (this.#stopped) return;
         previous = batch;
       }
       // A repeated instance may belong to another history, so only a certificate for the end of the log counts.
-      if (previous.instance === this.#at?.instance) this.#isCurrent = this.#hasPresentKeys(history.proof.certificate);
+      if (previous.instance === this.#at?.instance) this.#isCurrent = isCurrent;
     }
     if (flaw?.type === "cut")
       this.#visitor.remark(`${name}: ${flaw.text}, which is normal during a write or after a crash`);
@@ -215,18 +248,23 @@ class Walk {
   }
 
   /** A file repeats instances if the previous file was damaged when this one was created. */
-  async #start(start: Start): Promise<void> {
+  async #start(start: Start, firstRecord: Uint8Array | undefined): Promise<void> {
     const { number, instance, digest, snapshot } = start;
     const at = this.#at;
     if (at && instance < at.instance) return;
-    if (at && instance === at.instance && digest !== at.digest) await this.#contradiction(instance);
+    if (at && instance === at.instance && digest !== at.digest) {
+      await this.#reportFork(instance, this.#isProven && this.#proves(firstRecord, start));
+    }
     if (at && instance === at.instance && (this.#running || snapshot === null)) return;
     await this.#interrupt();
     const from = (at?.instance ?? 0) + 1;
-    if (instance >= from && (number > 1 || snapshot === null)) {
+    // File numbers are not signed, so file 1 may have been given a predecessor.
+    const isFirst = number <= 1 && at === null;
+    if (instance >= from && (!isFirst || snapshot === null)) {
       this.#find("gap", `the archive is missing ${instancesText(from, instance)}`, { from, to: instance });
     }
     this.#at = { instance, digest };
+    this.#isProven = false;
     try {
       if (snapshot !== null) await this.#fromSnapshot(start);
       else if (instance === 0) await this.#fromFirstState(digest);
@@ -234,6 +272,13 @@ class Walk {
       if (!(error instanceof QuorateError) || !["SNAPSHOT_INVALID", "CONFIG_INVALID"].includes(error.code)) throw error;
       this.#find("damage", error.message);
     }
+  }
+
+  /** Whether the record has certified batches that directly follow this point. */
+  #proves(record: Uint8Array | undefined, { instance, digest }: HistoryPoint): boolean {
+    const history = record && historyIn(record);
+    if (history?.from !== instance + 1 || history.previous !== digest) return false;
+    return provenBatches(this.#archive.crypto, this.#chain, history).length > 0;
   }
 
   async #fromFirstState(digest: Digest): Promise<void> {
@@ -259,6 +304,7 @@ class Walk {
       await state.close();
       return this.#find("damage", `${name} is not the proven snapshot with which ${logName(start.number)} begins`);
     }
+    this.#other?.compare(summary, summary.view.id);
     const earlier = this.#executed;
     if (earlier && (revision < earlier.revision || timestampMs < earlier.timeMs)) {
       this.#find("contradiction", `${name} has a lower revision or an earlier time than the log before it`);
@@ -272,11 +318,14 @@ class Walk {
     await this.#begin(state, { instance, digest, timestampMs }, !this.#isCurrent);
   }
 
+  /** A root confirms entries, but not the memory of the executor that wrote them. So this loads a new one. */
   async #begin(state: ScratchState, applied: Position, restsOnOldKeys: boolean): Promise<void> {
     try {
       const replay = new Replay({ crypto: this.#archive.crypto, cluster: this.#cluster, stored: state, applied });
-      for await (const [key, value] of state.entries()) replay.executor.loader.load(key, value);
-      this.#running = { replay, state, start: { after: momentOf(replay), restsOnOldKeys } };
+      const { loader } = replay.executor;
+      for await (const [key, value] of state.entries()) if (!loader.isStray(key)) loader.load(key, value);
+      this.#running = { replay, state, start: { after: momentOf(replay), restsOnOldKeys }, endsWithOldKeys: false };
+      this.#isProven = true;
       this.#visitor.begin?.(replay);
     } catch (error) {
       await state.close();
@@ -284,19 +333,22 @@ class Walk {
     }
   }
 
-  async #batch(proven: ProvenBatch): Promise<void> {
+  async #batch(proven: ProvenBatch, isCurrent: boolean): Promise<void> {
     const { instance, digest } = proven;
     const at = this.#at as HistoryPoint;
     if (instance < at.instance) return;
     const known = instance === at.instance ? at.digest : (this.#linked.get(instance) ?? digest);
-    if (known !== digest) await this.#contradiction(instance);
+    if (known !== digest) await this.#reportFork(instance, this.#isProven || instance > at.instance);
     if (instance === at.instance) return;
     if (!(await this.#execute(proven))) this.#unexecutedFrom ??= instance;
+    if (this.#running) this.#running.endsWithOldKeys = !isCurrent;
     this.#at = { instance, digest };
+    this.#isProven = true;
   }
 
-  async #contradiction(instance: number): Promise<void> {
-    this.#find("contradiction", `quorums have signed two conflicting histories up to instance ${instance}`);
+  async #reportFork(instance: number, areSigned: boolean): Promise<void> {
+    const what = areSigned ? "quorums have signed two conflicting histories" : "a file's header names another history";
+    this.#reportMismatch(`${what} up to instance ${instance}`, areSigned);
     await this.#interrupt();
   }
 
@@ -329,8 +381,10 @@ class Walk {
     if (from !== null)
       this.#find("unexecuted", `the archive has no base state to replay ${instancesText(from, to)}`, { from, to });
     if (!this.#running) return;
-    this.#executed = momentOf(this.#running.replay);
-    this.#visitor.end?.({ ...this.#running.start, last: this.#executed });
+    const { replay, start, endsWithOldKeys } = this.#running;
+    this.#executed = momentOf(replay);
+    const restsOnOldKeys = start.restsOnOldKeys || endsWithOldKeys;
+    this.#visitor.end?.({ after: start.after, last: this.#executed, restsOnOldKeys });
     await this.close();
   }
 

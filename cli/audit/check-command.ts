@@ -31,7 +31,7 @@ const WEIGHTS = { outside: 0, true: 1, false: 2, invalid: 3 } as const;
 
 const BOTH_OF_OLD_KEYS: Judgement = {
   verdict: "outside",
-  why: "the receipt matches the archive, but anyone holding replaced keys could have forged both the receipt and the snapshot",
+  why: "the receipt matches the archive, but anyone holding replaced keys could have forged both the receipt and that part of the archive",
 };
 
 interface Judged {
@@ -112,8 +112,7 @@ async function reportOn(archive: Archive, receipts: Judged[], onProgress: (insta
       report.stretches.push(stretch);
       for (const [at, found] of (judge?.verdicts(stretch.last) ?? []).entries()) {
         const receipt = valid[at] as Judged;
-        const isCircular = found.verdict === "true" && stretch.restsOnOldKeys && !receipt.current;
-        const judgement = isCircular ? BOTH_OF_OLD_KEYS : found;
+        const judgement = stretch.restsOnOldKeys ? discountOldKeys(found, receipt) : found;
         if (WEIGHTS[judgement.verdict] >= WEIGHTS[receipt.verdict]) Object.assign(receipt, judgement);
       }
     },
@@ -121,6 +120,13 @@ async function reportOn(archive: Archive, receipts: Judged[], onProgress: (insta
     remark: (text) => report.remarks.push(text),
   });
   return report;
+}
+
+/** A part of the archive that retired keys could have forged refutes no receipt, and confirms none of retired keys. */
+function discountOldKeys(found: Judgement, { current }: Judged): Judgement {
+  if (found.verdict !== "false") return found.verdict === "true" && !current ? BOTH_OF_OLD_KEYS : found;
+  const doubt = "anyone holding replaced keys could have forged that part of the archive";
+  return { verdict: "outside", why: `${found.why}, but ${doubt}` };
 }
 
 function jsonOf(archive: Archive, report: Report): string {

@@ -154,6 +154,8 @@ async function followedCluster(parts: {
   const { file: clusterFile } = choice;
   const asking = { ...askerOf(clusterFile.clusterId, identity), timeoutMs: 2 * DEFAULT_TIMEOUT_MS };
   const client = new AdminClient(asking);
+  // On a slow link, a short timeout would cut off each member's log in turn. A slow member delays only its own answer.
+  const logClient = new AdminClient({ ...asking, timeoutMs: Math.max(asking.timeoutMs, waitMs) });
   const load = async () => {
     const stored = await storedViews(crypto, clusterOf(crypto, clusterFile).view, views);
     return { chain: stored.chain, members: reachedMembers(stored) };
@@ -170,7 +172,7 @@ async function followedCluster(parts: {
     known: () => known,
     order,
     offer: (member, rootsFrom) => client.offer(member, rootsFrom),
-    history: (member, range) => client.history(member, range),
+    history: (member, range) => logClient.history(member, range),
     saveSnapshot: (path) =>
       saveSnapshot({
         ...{ crypto, clusterFile, chain: known.chain, path, fresh: true, waitMs },

@@ -4,7 +4,7 @@
  * Invariants:
  * 1. A batch is kept only if a certificate proves it and it continues the archive's history digest.
  * 2. Each member has at most one request in flight, and can delay the others only briefly.
- * 3. A gap is recorded only if n-f members report the log truncated, and none sends much of it.
+ * 3. A gap is recorded only if n-f members report the log truncated, and the others send too little to catch up.
  * 4. Nothing is added after a proven contradiction.
  */
 import { setTimeout as pause } from "node:timers/promises";
@@ -20,6 +20,7 @@ import { provenBatches, provenPrefix } from "../../server/snapshot/history-proof
 import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
 import type { AdminClient } from "../snapshot/admin-client.ts";
 import { CommandExit, EXIT } from "../terminal/exit.ts";
+import { Pace, type Progress } from "./pace.ts";
 
 /** Minimum wait for a member before the next one is asked. A late response still counts. */
 const MEMBER_WAIT_MS_MIN = 250;
@@ -80,10 +81,12 @@ export class Follower {
   readonly #arrivals: Arrival[] = [];
   readonly #answers = new Map<number, Answer>();
   readonly #saidMs = new Map<string, number>();
+  readonly #pace: Pace;
   #goneSinceMs: number | null = null;
 
   constructor(options: FollowerOptions) {
     this.#options = options;
+    this.#pace = new Pace(options.graceMs);
   }
 
   /**
@@ -114,16 +117,22 @@ export class Follower {
     const { archive, cluster } = this.#options;
     await cluster.order();
     let activeMs = performance.now();
+    let orderedMs = activeMs;
     while (!signal.aborted) {
       const before = archive.last.instance;
       try {
         const more = await this.#round();
         if (archive.last.instance > before) activeMs = performance.now();
-        if (more) continue;
-        if (performance.now() - activeMs >= (this.#seemsWrong() ? ORDER_SPACING_MS : QUIET_MS)) {
+        const seemsWrong = this.#seemsWrong();
+        const isIdle = !more && performance.now() - activeMs >= (seemsWrong ? ORDER_SPACING_MS : QUIET_MS);
+        // Otherwise a former member could keep the follower from learning the new view, by trickling its old log.
+        const isOverdue = seemsWrong && performance.now() - orderedMs >= QUIET_MS;
+        if (isIdle || isOverdue) {
           if (!(await cluster.order())) this.#say("order", this.#stuck(false).message);
           activeMs = performance.now();
+          orderedMs = activeMs;
         }
+        if (more) continue;
       } catch (error) {
         const passes = error instanceof QuorateError && ["STORAGE_FAILED", "QUORUM_UNAVAILABLE"].includes(error.code);
         if (!passes) throw error;
@@ -146,7 +155,24 @@ export class Follower {
       }
     }
     if (this.#current().filter(({ denied }) => denied).length >= archive.chain.newest.reachable) throw notPermitted();
-    return this.#isGone() ? await this.#beginAnew() : more;
+    const progress = this.#measureProgress();
+    if (this.#pace.isLagging(progress)) {
+      const lag = `the archive is ${progress.provable - progress.archived} instances behind the cluster`;
+      this.#say("lag", `${lag}; if that grows, check this machine's network and disk, and kv status`);
+    }
+    const supply = this.#judgeSupply(progress);
+    if (supply === "available") return more;
+    await this.#beginAnew();
+    if (supply === "trickling") this.#pace.backOff();
+    return true;
+  }
+
+  /** Uses the W-th highest claim, which a correct member has reached. */
+  #measureProgress(): Progress {
+    const { last, chain } = this.#options.archive;
+    const claims = this.#offers().map(({ decided }) => decided);
+    const decided = claims.sort((a, b) => b - a)[chain.newest.weakQuorum - 1] ?? 0;
+    return { nowMs: performance.now(), archived: last.instance, provable: decided - 1 };
   }
 
   /** Waits up to twice the typical response time, so that a slow link does not cause duplicate fetches. */
@@ -257,6 +283,7 @@ export class Follower {
       throw new QuorateError("QUORUM_UNAVAILABLE", "the replicas offer no snapshot that is newer than the archive");
     });
     this.#goneSinceMs = null;
+    this.#pace.endChase();
     onEvent({ type: "snapshot", instance, lostFrom });
     return true;
   }
@@ -269,16 +296,23 @@ export class Follower {
     return this.#current().flatMap(({ offer }) => offer ?? []);
   }
 
-  /** Whether n-f members have truncated the log that the archive needs next. The others get `graceMs` to supply it. */
-  #isGone(): boolean {
+  /**
+   * Judges the supply of the log that the archive needs next. Once n-f members have truncated it, the others must send
+   * much of it in each `graceMs`, and enough in total to catch up.
+   */
+  #judgeSupply(progress: Progress): "available" | "trickling" | "gone" {
     const { archive, graceMs } = this.#options;
-    const { n, reachable } = archive.chain.newest;
+    const { n, reachable, weakQuorum } = archive.chain.newest;
     const next = archive.last.instance + 1;
     const lacking = this.#offers().filter(
       ({ logFirst, decided }) => logFirst > next || (logFirst === 0 && decided >= next),
     );
     this.#goneSinceMs = lacking.length >= reachable ? (this.#goneSinceMs ?? performance.now()) : null;
-    return this.#goneSinceMs !== null && (lacking.length === n || performance.now() - this.#goneSinceMs >= graceMs);
+    // A single lost answer must not give a trickling member a new start.
+    if (lacking.length < weakQuorum) this.#pace.endChase();
+    if (this.#goneSinceMs === null) return "available";
+    if (lacking.length === n || performance.now() - this.#goneSinceMs >= graceMs) return "gone";
+    return this.#pace.chase(progress) ? "available" : "trickling";
   }
 
   /**

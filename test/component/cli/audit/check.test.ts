@@ -5,6 +5,7 @@ import { describe, expect, it } from "vitest";
 import { headBytes, readLogFile, recordBytes } from "../../../../apps/audit/log-file.ts";
 import { type Digest, utf8 } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
+import { encodeUpgrade } from "../../../../protocol/ordering/administration.ts";
 import { type Certificate, encodeMessage } from "../../../../protocol/ordering/messages.ts";
 import { type Note, type NotedPut, type NoteEntry, noteText } from "../../../../protocol/proofs/note.ts";
 import { noteKey, receiptText } from "../../../../protocol/proofs/receipt.ts";
@@ -13,7 +14,8 @@ import { leafHash } from "../../../../protocol/proofs/tree-hashes.ts";
 import { Audited, atLevel6, ordered, puts, segment } from "../../../unit/cli/audit/audited.ts";
 import { History, START_MS } from "../../../unit/cli/snapshot/histories.ts";
 import { kv } from "../../../unit/cli/streams.ts";
-import { put, remove, txn } from "../../../unit/service/store/fixture.ts";
+import { jointWrite, rule } from "../../../unit/service/rules/fixture.ts";
+import { lease, put, remove, set, txn } from "../../../unit/service/store/fixture.ts";
 
 /** Three files with three instances each. */
 async function threeFiles(): Promise<{ audited: Audited; file: (number: number) => string }> {
@@ -304,6 +306,40 @@ describe("kv audit check with receipts", () => {
     rotated.publishViews();
     const checked = await audited.check(signed(keys(2, at(3), one, old)), "--cluster", audited.keys.clusterPath);
     expect(checked).toMatchObject({ code, whole: true, receipts: [{ verdict }] });
+  });
+
+  it.each([
+    ["snapshot", 9],
+    ["log", null],
+  ])("does not call a receipt false on the word of a %s that retired keys could have forged", async (_, snapshot) => {
+    const { audited, old, keys, signed } = await setUp(snapshot);
+    const rotated = audited.history.rotate(0, 1, 2);
+    if (snapshot !== null) await audited.once(rotated.decide([]));
+    rotated.publishViews();
+    const { receipts } = await audited.check(signed(keys(2, at(3), old)), "--cluster", audited.keys.clusterPath);
+    expect(receipts).toMatchObject([
+      { verdict: "outside", why: expect.stringMatching(/omits the key.*replaced keys/) },
+    ]);
+  });
+
+  it("confirms a receipt for a key that a rule has made outlive its lease", async () => {
+    const { audited, one, keys, verdicts } = await setUp();
+    let history = [7, 8, 9, 10].reduce(
+      (each, level) => each.administer("upgrade", encodeUpgrade(level)),
+      audited.history,
+    );
+    history = ordered(
+      history,
+      { type: "grantLease", id: lease("l"), seconds: 5 },
+      set("n/x", "1", { lease: lease("l") }),
+    );
+    history = history.administer("apply", jointWrite(rule("n/", "append")));
+    while (history.last < 40) history = history.decide([]);
+    await audited.once(history);
+    const { out } = await kv(["audit", "log", audited.directory, "--from-revision", "7", "-o", "json"]);
+    const { timeMs } = JSON.parse(out) as { timeMs: number };
+    const rewritten = { ...one, key: "n/x", createRevision: 5, modRevision: 7, version: 2, timeMs };
+    expect(await verdicts({ ...keys(7, timeMs, rewritten), ranges: [{ from: "n/", to: "n0" }] })).toEqual([0, "true"]);
   });
 
   it("accepts a receipt with CRLF line endings, and rejects one without a quorum of signatures", async () => {

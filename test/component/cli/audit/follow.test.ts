@@ -1,7 +1,7 @@
 // Tier: component
 import { appendFileSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { historyIn, readLogFile } from "../../../../apps/audit/log-file.ts";
 import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
 import type { Certificate } from "../../../../protocol/ordering/messages.ts";
@@ -97,6 +97,48 @@ describe("kv audit follow", () => {
     for (const id of [0, 1, 2]) audited.members.set(id, { offer: { logFirst: 15 } });
     await audited.once(puts(audited.history, 14), { graceMs: 50 });
     expect(audited.events).toMatchObject([{ type: "snapshot" }]);
+  });
+
+  /** Only member 3 sends log. Each of its answers takes `stepMs` on a clock that otherwise stands still. */
+  function trickle(audited: Audited, stepMs: number, onSent: (count: number) => void): void {
+    let sent = 0;
+    const now = vi.spyOn(performance, "now").mockImplementation(() => sent * stepMs);
+    onTestFinished(() => now.mockRestore());
+    audited.members.set(3, {
+      send(from) {
+        onSent(++sent);
+        return segment(audited.history, from);
+      },
+    });
+  }
+
+  it.each([
+    ["leaves the only member with the log if its large answers never reduce the lag", 100, [{ type: "snapshot" }]],
+    ["stays with the only member that has the log while the lag shrinks", 0, []],
+  ])("reports its lag, and %s", async (_, growth, events) => {
+    const audited = await Audited.create();
+    while (audited.history.last < 40) audited.history = audited.history.put("large", new Uint8Array(360_000));
+    const offer = { logFirst: 39, decided: 41 };
+    for (const id of [0, 1, 2]) audited.members.set(id, { offer });
+    trickle(audited, 900, () => {
+      offer.decided += growth;
+    });
+    await audited.once(audited.history, { graceMs: 1_000 });
+    expect(audited.events).toMatchObject(events);
+    expect(audited.said).toEqual([expect.stringMatching(/^the archive is \d+ instances behind the cluster/)]);
+  });
+
+  it("looks for a new view while the only member that it reaches trickles the old log", async () => {
+    const audited = await Audited.create();
+    const stop = new AbortController();
+    audited.history = puts(audited.history, 20);
+    for (const id of [0, 1, 2]) audited.members.set(id, { status: 404 });
+    trickle(audited, 30_000, (count) => {
+      if (count === 1) audited.history = audited.history.rotate(0);
+      if (count === 4) stop.abort();
+    });
+    await audited.following((follower) => follower.follow(0, stop.signal));
+    expect(audited.events).toEqual([{ type: "view", view: 1 }]);
   });
 
   it("does not fetch the log from a member that claims to be behind while the cluster progresses", async () => {
@@ -253,6 +295,7 @@ describe("kv audit when all replicas are rolled back to older disks", () => {
       const last = other && provenBatches(crypto, older.chain, other).at(-1);
       expect(last?.digest).toBe(audited.history.record(last?.instance ?? 0).digest);
       expect(await audited.check()).toMatchObject({ code: 4, changes: 6, findings: [{ type: "contradiction" }] });
+      expect(await audited.findings("--cluster", audited.keys.clusterPath)).toEqual(["contradiction"]);
       const again = await kv(["audit", "follow", audited.directory, "--cluster", audited.keys.clusterPath]);
       expect(again).toMatchObject({ code: 4, err: OTHER_HISTORY.message });
     },
@@ -300,6 +343,7 @@ describe("kv audit facing batches forged with a quorum of retired replica keys",
     await audited.once(rotates ? forged.rotate(3) : forged);
     await expect(audited.once(puts(common, 3).rotate(0, 1))).rejects.toMatchObject(OTHER_HISTORY);
     expect(audited.files).toEqual(["00000001.qlog", "other-history.qlog"]);
+    expect(await audited.findings("--cluster", audited.keys.clusterPath)).toContain("contradiction");
   });
 
   it("detects those past the keys' retirement from the signed membership change alone, without the log", async () => {
@@ -308,6 +352,7 @@ describe("kv audit facing batches forged with a quorum of retired replica keys",
     await audited.once(puts(common, 4, "forged"));
     audited.logFirst = 9;
     await expect(audited.once(puts(common.rotate(0), 9))).rejects.toMatchObject(OTHER_HISTORY);
+    expect(await audited.findings("--cluster", audited.keys.clusterPath)).toEqual(["contradiction"]);
   });
 
   it.each([
