@@ -8,6 +8,13 @@ const SUITES: Readonly<Record<SeedSearch["suite"], () => Promise<(seed: number) 
   targeted: async () => (await import("../simulation/targeted/all.ts")).runTargeted,
   world: () => worlds({}),
   recovery: () => worlds({ recovery: true }),
+  donors: async () => {
+    const { DonorsRun } = await import("../simulation/donors/run.ts");
+    return async (seed) => {
+      const { failure } = await new DonorsRun(seed).judge();
+      if (failure) throw new Error(failure.text);
+    };
+  },
   members: async () => {
     const { MembersRun } = await import("../simulation/members/run.ts");
     return async (seed) => {

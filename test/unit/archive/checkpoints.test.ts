@@ -475,3 +475,28 @@ describe("renewing the checkpoint to reclaim disk space", () => {
     expect(world.open).toEqual([30]);
   });
 });
+
+describe("a timed root", () => {
+  it("keeps no snapshot, and does not suppress a requested checkpoint at its instance", async () => {
+    const world = new World();
+    await world.to(25);
+    world.checkpoints.takeTimedRoot();
+    await world.clock.run();
+    expect([world.instances, world.open]).toEqual([[19, 25], [19]]);
+    world.checkpoints.requested(25);
+    await world.clock.run();
+    expect(world.open).toEqual([25]);
+  });
+
+  it("never evicts the root of the checkpoint on offer, or shortens the log", async () => {
+    const world = new World();
+    await world.to(20);
+    world.checkpoints.requested(20);
+    for (let instance = 21; instance <= 22 + ROOTS_KEPT; instance++) {
+      await world.to(instance);
+      world.checkpoints.takeTimedRoot();
+    }
+    expect(world.checkpoints.roots().slice(-2)).toMatchObject([{ instance: 20 }, { instance: 19 }]);
+    expect(world.journal.base.instance).toBe(0);
+  });
+});

@@ -147,7 +147,7 @@ describe("self-repair of a replica with a diverged state", () => {
       }
       expect(world.repairs).toEqual([]);
       expect(world.roots.mismatches).toBe(10 * f);
-      expect(world.roots.alarms()).toHaveLength(10);
+      expect(world.roots.alarms()).toHaveLength(1);
     });
   }
 
@@ -167,5 +167,25 @@ describe("self-repair of a replica with a diverged state", () => {
     expect(world.repairs).toEqual([]);
     world.ours(16, "mine");
     expect(world.repairs).toEqual([{ instance: 16, replicas: [1, 2, 3] }]);
+  });
+});
+
+describe("a replica's state", () => {
+  it("is confirmed by a quorum of equal roots, and not by f+1", () => {
+    const world = new World(4);
+    world.roots.computed(signed(0, 16, "a"));
+    world.say(1, 16, "a");
+    world.say(2, 16, "b");
+    expect(world.roots.confirmed).toBeNull();
+    world.say(3, 16, "a");
+    expect(world.roots.confirmed).toEqual({ instance: 16, timeMs: 1_000 });
+  });
+
+  it("is not confirmed by a root from before its start, and is compared again when that is recomputed", () => {
+    const world = new World(4);
+    world.ours(16, "a");
+    for (const replica of [1, 2, 3]) world.say(replica, 16, "a");
+    world.roots.computed(signed(0, 16, "changed while it was down"));
+    expect([world.roots.confirmed, world.repairs.length]).toEqual([null, 1]);
   });
 });

@@ -14,7 +14,7 @@ function sorted(entries: ReadonlyMap<string, Uint8Array>): Entry[] {
   return [...entries].sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-class FakeState implements StateStore {
+export class FakeState implements StateStore {
   readonly entriesByKey: Map<string, Uint8Array>;
   applied: Position;
   closed = false;

@@ -1,0 +1,99 @@
+// Tier: simulation
+/** No member holds a backup back, or makes it stale unnoticed (snapshot-format.md, "Saving"). All times are virtual. */
+import { expect, it } from "vitest";
+import type { Message } from "../../../protocol/ordering/messages.ts";
+import { provenPrefix } from "../../../server/snapshot/history-proof.ts";
+import { folderPerTest } from "../../unit/cli/streams.ts";
+import { type SimulatedSave, simulateSave } from "../donors/backup.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+
+const folder = folderPerTest();
+
+/** Each member has a checkpoint from before the writes. */
+async function written({ count = 10, bytes = 1, lagging = -1 }) {
+  const world = new FaultFreeWorld({});
+  const kv = await world.play(600, async () => {
+    const kv = await world.connect("writer", 0);
+    await world.scheduler.sleep(9 * SECOND_US);
+    world.machines[lagging]?.pause();
+    for (let key = 0; key < count; key++) await kv.put(`${key}`, "v".repeat(bytes));
+    return kv;
+  });
+  const orderBatch = () => kv.delete("none", { timeoutMs: 5_000 }).catch(() => false);
+  const save = (options: Partial<SimulatedSave>) =>
+    simulateSave(world, { path: folder.in("file"), orderBatch, troublesMax: 4, ...options });
+  return { world, save };
+}
+
+const understated = (message: Message): Message =>
+  message.type === "OFFER" ? { ...message, decided: 0, newest: null, checkpoints: [], roots: [] } : message;
+
+it("a backup has every acknowledged write although one member understates, one lags and one does not answer", async () => {
+  const { save } = await written({ lagging: 3 });
+  const { summary, troubles } = await save({
+    rewrite: (member, message) => (member === 0 ? null : member === 1 ? understated(message) : message),
+  });
+  expect([summary.entries, troubles]).toEqual([10, []]);
+});
+
+it("a member that overstates its instance causes no warning", async () => {
+  const { save } = await written({});
+  const { summary, troubles } = await save({
+    rewrite: (member, message) =>
+      member === 0 ? null : member === 1 && message.type === "OFFER" ? { ...message, decided: 1e9 } : message,
+  });
+  expect([summary.entries, troubles]).toEqual([10, []]);
+});
+
+it("f+1 survivors can save a backup, with a warning that writes may be missing", async () => {
+  const { world, save } = await written({});
+  await world.run({ untilUs: world.nowUs + SECOND_US });
+  for (const machine of world.machines.slice(2)) machine.crash({ keep: "all", linger: false });
+  const { summary, troubles } = await save({});
+  expect(summary).toMatchObject({ entries: 10, standing: "current" });
+  expect(troubles).toEqual([expect.stringMatching(/^warning: .* writes may be missing/)]);
+});
+
+it.each(["OFFER", "MANIFEST", "CHUNK"])(
+  "a backup does not wait for a member whose every %s takes ten minutes",
+  async (type) => {
+    const { world, save } = await written({ bytes: 400_000 });
+    const arrivesUs = world.nowUs + 600 * SECOND_US;
+    const { summary } = await save({
+      delayUs: (member, message) => (member === 0 && message.type === type ? 600 * SECOND_US : 20_000),
+    });
+    expect(summary.entries).toBe(10);
+    expect(world.nowUs).toBeLessThan(arrivesUs);
+  },
+);
+
+it("a backup on a slow line of its own keeps its donor, and reports its lag", async () => {
+  const { world, save } = await written({ count: 20, bytes: 400_000 });
+  let freeUs = 0;
+  const delayUs = (_: number, message: Message): number => {
+    freeUs = Math.max(freeUs, world.nowUs) + (message.type === "CHUNK" ? 10 * message.chunk.length : 1_000);
+    return freeUs - world.nowUs;
+  };
+  const { summary, troubles } = await save({ delayUs });
+  expect(summary.entries).toBe(20);
+  expect(troubles).toEqual([
+    expect.stringMatching(/^still downloading from replica \d: \d+% of the chunks after 60 s$/),
+  ]);
+});
+
+it("a member that trickles the log is asked only once", async () => {
+  const { world, save } = await written({ lagging: 3 });
+  const asked: number[] = [];
+  const { summary } = await save({
+    rewrite(member, message) {
+      if (message.type === "OFFER" && member !== 3) return { ...message, checkpoints: [] };
+      if (message.type !== "HISTORY") return message;
+      asked.push(member);
+      return provenPrefix(world.crypto, message, 1);
+    },
+    delayUs: (member, { type }) => (member === 0 && type === "HISTORY" ? 9 * SECOND_US : 20_000),
+  });
+  expect(summary.entries).toBe(10);
+  expect(asked.length).toBeGreaterThanOrEqual(10);
+  expect(asked.filter((member) => member === 0)).toHaveLength(1);
+});
