@@ -46,7 +46,7 @@ export class MirrorOrder {
     this.#prefer(url);
     this.#tookMs += read.tookMs;
     this.#pages += read.pages;
-    const lagMs = this.#tookMs - this.#pages * this.#pageMs;
+    const lagMs = this.#lagMs;
     // Quick answers earn no credit for trickling later.
     if (lagMs <= 0) this.#restart();
     if (lagMs < BEHIND_PAGES * this.#pageMs) return 0;
@@ -55,6 +55,24 @@ export class MirrorOrder {
     this.#prefer(next);
     this.#restart();
     return Math.ceil(lagMs);
+  }
+
+  /**
+   * Records a read that its caller gave up. If the caller's deadline is shorter than the timeout, no read ever gets past
+   * a mirror that hangs, so that one goes to the end of the order.
+   */
+  recordAbort(read: { order: readonly string[]; tookMs: number }): void {
+    const [first, next, ...rest] = this.#urls;
+    if (read.order !== this.#urls || first === undefined || next === undefined) return;
+    this.#tookMs += read.tookMs;
+    if (this.#trial === null && this.#lagMs < BEHIND_PAGES * this.#pageMs) return;
+    this.#urls = [next, ...rest, first];
+    this.#trial = next;
+    this.#restart();
+  }
+
+  get #lagMs(): number {
+    return this.#tookMs - this.#pages * this.#pageMs;
   }
 
   #prefer(url: string): void {

@@ -116,7 +116,12 @@ export class Mirror<T = string> {
     const { minRevision = 0n, signal, onInvalid, ...keys } = options;
     needsStamps({ onInvalid });
     const request = requestOf(keys);
-    const { url, head, parts, entries, next } = await this.#askAll(request, numberOf(minRevision), signal);
+    const [order, since] = [this.#order.urls, this.#clock.monotonicMs()];
+    const answer = this.#askAll(request, numberOf(minRevision), signal);
+    const { url, head, parts, entries, next } = await answer.catch((error: unknown) => {
+      if (signal?.aborted) this.#order.recordAbort({ order, tookMs: this.#clock.monotonicMs() - since });
+      throw error;
+    });
     const following = entries[request.limit]?.key ?? next;
     return withOptionalJson({
       entries: entries.slice(0, request.limit).flatMap((entry) => this.#validEntryOf(entry, { onInvalid }) ?? []),

@@ -30,11 +30,12 @@ export class Backlog {
     return this.#lookedMs - (this.#marks[0]?.atMs ?? this.#lookedMs);
   }
 
-  /** `pending` is that of the stream's `Proof`. */
-  look({ stepMs, pending, now }: { stepMs: number; pending: number; now: number }): void {
+  /** `pending` and `missing` are those of the stream's `Proof`. */
+  look({ stepMs, pending, missing, now }: { stepMs: number; pending: number; missing: number; now: number }): void {
     this.#lookedMs += stepMs;
-    // Time in which there was nothing to send says nothing about the sender.
-    if (this.#marks.length === 0) this.measureFrom(now);
+    // Time in which there was nothing to send says nothing about the sender. Otherwise a wait for a quorum would
+    // replace it, and prolong the next sender's timeout.
+    if (this.#marks.length === 0 || missing === 0) this.measureFrom(now);
     if (this.#marks.length === 0 && pending === 0) this.#measuredMs = 0;
     if (pending > (this.#marks.at(-1)?.revision ?? 0)) this.#marks.push({ revision: pending, atMs: this.#lookedMs });
     if (this.#marks.length > MARKS_MAX) this.#marks = this.#marks.filter((_, at) => at % 2 === 0);

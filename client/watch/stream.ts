@@ -87,6 +87,10 @@ interface Asked {
   end: StoreResult | null;
 }
 
+function isServing({ request, attempts }: Asked): boolean {
+  return request !== null && attempts === 0;
+}
+
 export class Stream {
   readonly #options: StreamOptions;
   #after: number;
@@ -131,7 +135,7 @@ export class Stream {
   whyUnserved(revision: number): string | null {
     const { quorum, weakQuorum } = this.#options.replicas.view;
     if (this.#after > revision && this.#heard.size < weakQuorum) return null;
-    const have = this.#asked.filter(({ request, attempts }) => request !== null && attempts === 0).length;
+    const have = this.#asked.filter(isServing).length;
     if (have >= quorum) return null;
     return `${have} of the ${quorum} required replicas serve the watch; the others may have too many watches`;
   }
@@ -142,7 +146,8 @@ export class Stream {
 
   /** Must run every `stepMs`. */
   measureLag(stepMs: number): void {
-    this.#backlog.look({ stepMs, pending: this.#proof?.pending ?? 0, now: this.#now });
+    const { pending = 0, missing = 0 } = this.#proof ?? {};
+    this.#backlog.look({ stepMs, pending, missing, now: this.#now });
   }
 
   /** Starts the stream, or restarts it after a membership change. */
@@ -260,8 +265,9 @@ export class Stream {
     const now = this.#deliveredAt;
     const rate = this.#backlog.deliver(delivered, now);
     if (rate === null) return this.#sender;
-    const ready = this.#options.replicas.connections.flatMap(({ ready }, position) => (ready ? [position] : []));
-    return this.#rates.choose(ready, { current: this.#sender, rate, now });
+    // Trying a member that does not even report would stop the stream for a whole timeout.
+    const serving = this.#asked.flatMap((asked, position) => (isServing(asked) ? [position] : []));
+    return this.#rates.choose(serving, { current: this.#sender, rate, now });
   }
 
   #judgeSender({ sent, missing }: Proof): void {

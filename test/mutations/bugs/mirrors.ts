@@ -282,6 +282,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "if (limit > 0) return 1;",
   },
   {
+    name: "hung-mirror-holds-an-impatient-reader",
+    breaks: "availability",
+    rule: "3: an aborted read counts against the first mirror",
+    foundBy: "test/unit/client/proofs/slow-mirrors.test.ts",
+    file: "client/proofs/mirror.ts",
+    find: "if (signal?.aborted)",
+    replace: "if (false)",
+  },
+  {
     name: "newest-head-holds-a-reader",
     breaks: "availability",
     rule: "3: a reader waits for the mirror that it tries",

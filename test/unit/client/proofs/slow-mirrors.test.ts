@@ -73,6 +73,28 @@ test.each([
   expect((await list(store, { a: trickle(fresh, 600), b })).asked).toMatch(expected);
 });
 
+test.each([
+  ["that it tries after one slow answer", ["a", "b"], 3_000, "abaaaa"],
+  ["that comes first", ["b", "a"], 0, "bbbbaa"],
+])("a reader whose caller gives up early leaves a hung mirror %s", async (_, hosts, firstMs, expected) => {
+  const store = makeStore();
+  let [asked, caller] = ["", new AbortController()];
+  vi.stubGlobal("fetch", async (url: string) => {
+    asked += new URL(url).host;
+    if (asked === "a") vi.advanceTimersByTime(firstMs);
+    if (asked.endsWith("a")) return new Response(new Uint8Array(store.mirror()(url).body));
+    vi.advanceTimersByTime(500);
+    caller.abort();
+    throw caller.signal.reason;
+  });
+  const reader = new Mirror(store.notary.trust(), { urls: hosts.map((host) => `http://${host}/`) });
+  while (asked.length < expected.length) {
+    caller = new AbortController();
+    await reader.get("pub/100", { signal: caller.signal }).catch(({ code }) => expect(code).toBe("ABORTED"));
+  }
+  expect(asked).toBe(expected);
+});
+
 test("a late answer to a concurrent read does not bring back a slow mirror", () => {
   const order = new MirrorOrder(["a", "b"], 10_000);
   const read = { order: order.urls, pages: 1, now: 0 };

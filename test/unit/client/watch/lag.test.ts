@@ -57,6 +57,29 @@ test("a watch whose senders are all slow settles on one, and reports its lag unt
   expect(lags.at(-2)).toBeGreaterThan(390_000);
 });
 
+test("a watch keeps its sender after waiting for a quorum, and delivers at once", async () => {
+  const { clock, store, seen, senders } = await catchUp({ count: 1, slow: 0 });
+  const [hung, paused] = [1, 2].map((step) => ((senders[0] ?? 0) + step) % 4) as [number, number];
+  store.mute.add(hung).add(paused);
+  store.write({ a: "during" });
+  await clock.advance(20_000);
+  store.mute.delete(paused);
+  store.tell();
+  await clock.advance(10);
+  store.write({ a: "after" });
+  await clock.advance(10);
+  expect([seen, senders.length]).toEqual([upTo(3), 1]);
+});
+
+test("a watch that is behind does not try a member that has not answered", async () => {
+  const { store, seen, senders, trickle } = await catchUp({ count: 100, slow: 2 });
+  const hung = ((senders[0] ?? 0) + 2) % 4;
+  store.mute.add(hung);
+  await trickle(50, 190);
+  expect(senders).not.toContain(hung);
+  expect(seen).toEqual(upTo(100));
+});
+
 test("a watch ends with the error that its onLag throws", async () => {
   const error = new Error("too late");
   const onLag = (): void => {
