@@ -37,6 +37,11 @@ export class SourceRates<Source> {
     return best;
   }
 
+  /** For a source that has kept up, and so was not measured: it is tried again when another one is slow. */
+  forget(source: Source): void {
+    this.#rates.delete(source);
+  }
+
   #expire(now: number): void {
     const hasRecovered = now - this.#measuredAt >= RECOVERED_MS;
     this.#measuredAt = now;

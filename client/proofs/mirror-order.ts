@@ -11,6 +11,8 @@ const PAGE_TIMEOUT_SHARE = 1 / 10;
 const PAGE_MS_MAX = 1_000;
 /** A mirror is measured when it lags by the time of this many pages. */
 const BEHIND_PAGES = 2;
+/** A mirror has passed its trial after this many timely pages, which outweigh the timeout that a new trial may cost. */
+const PASSED_PAGES = 1 / PAGE_TIMEOUT_SHARE;
 
 export class MirrorOrder {
   readonly #given: readonly string[];
@@ -21,6 +23,8 @@ export class MirrorOrder {
   /** What the first mirror has taken and delivered since it was last on time or measured. */
   #tookMs = 0;
   #pages = 0;
+  /** What it has delivered on time since it came first. */
+  #timelyPages = 0;
 
   constructor(urls: readonly string[], timeoutMs: number) {
     this.#given = urls;
@@ -47,6 +51,9 @@ export class MirrorOrder {
     this.#tookMs += read.tookMs;
     this.#pages += read.pages;
     const lagMs = this.#lagMs;
+    if (lagMs <= 0) this.#timelyPages += this.#pages;
+    // Otherwise one failure of a fast mirror would hand the reader back to a slow one, for ever longer.
+    if (this.#timelyPages >= PASSED_PAGES) this.#rates.forget(url);
     // Quick answers earn no credit for trickling later.
     if (lagMs <= 0) this.#restart();
     if (lagMs < BEHIND_PAGES * this.#pageMs) return 0;
@@ -66,9 +73,8 @@ export class MirrorOrder {
     if (read.order !== this.#urls || first === undefined || next === undefined) return;
     this.#tookMs += read.tookMs;
     if (this.#trial === null && this.#lagMs < BEHIND_PAGES * this.#pageMs) return;
-    this.#urls = [next, ...rest, first];
+    this.#reorder([next, ...rest, first]);
     this.#trial = next;
-    this.#restart();
   }
 
   get #lagMs(): number {
@@ -76,8 +82,12 @@ export class MirrorOrder {
   }
 
   #prefer(url: string): void {
-    if (url === this.#urls[0]) return;
-    this.#urls = [url, ...this.#urls.filter((other) => other !== url)];
+    if (url !== this.#urls[0]) this.#reorder([url, ...this.#urls.filter((other) => other !== url)]);
+  }
+
+  #reorder(urls: readonly string[]): void {
+    this.#urls = urls;
+    this.#timelyPages = 0;
     this.#restart();
   }
 

@@ -95,6 +95,18 @@ test.each([
   expect(asked).toBe(expected);
 });
 
+test.each([
+  [10, "b"],
+  [9, "a"],
+])("after mirror b fails with %d timely pages, and a is still slow, a reader asks %s", (count, first) => {
+  const order = new MirrorOrder(["a", "b"], 10_000);
+  const answer = (url: string, tookMs: number) => order.record(url, { order: order.urls, pages: 1, tookMs, now: 0 });
+  answer("a", 9_000);
+  for (let left = count; left > 0; left--) answer("b", 10);
+  answer("a", 9_000);
+  expect(order.urls[0]).toBe(first);
+});
+
 test("a late answer to a concurrent read does not bring back a slow mirror", () => {
   const order = new MirrorOrder(["a", "b"], 10_000);
   const read = { order: order.urls, pages: 1, now: 0 };
