@@ -6,6 +6,7 @@ import { DENIED } from "../../client/admin/admin-port.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import { Rendezvous } from "../../server/recovery/rendezvous.ts";
 import type { AdminClient } from "./admin-client.ts";
 import type { Failures } from "./failures.ts";
 import { OfferPoll, type Problem } from "./offer-poll.ts";
@@ -20,7 +21,10 @@ import {
 } from "./plan.ts";
 import { type SaveClock, waitFor } from "./waiting.ts";
 
-const ASK_AGAIN_MS = 500;
+/** The pause between two rounds of offers is this share of the time waited so far, within these bounds. */
+const PAUSE = { share: 0.1, msMin: 100, msMax: 500 };
+/** A plan with a log is put off for at most this long if the members take no new checkpoints. */
+const RENDEZVOUS_MS_MAX = 5_000;
 /** A cluster that has decided nothing for this long will not prove its last batch by itself. */
 const IDLE_MS = 2_000;
 
@@ -66,22 +70,34 @@ export class PlanSearch {
   async next(): Promise<Plan> {
     const { chain, clock, waitMs, orderBatch } = this.#options;
     const originMs = clock.monotonicMs() - this.#failures.waitedMs;
+    const sinceMs = clock.monotonicMs();
+    const rendezvous = new Rendezvous(chain.newest, 1_000 * PAUSE.msMin);
     let rootsFrom = 0;
-    let last = { decided: -1, sinceMs: 0 };
+    let last = { decided: -1, sinceMs };
+    let planSinceMs: number | null = null;
     for (;;) {
       await this.#ask(rootsFrom);
-      const plan = this.#choose();
-      if (plan) return plan;
-      this.#requireAccess();
       const nowMs = clock.monotonicMs();
+      const isOver = rendezvous.isOver(1_000 * nowMs, this.offers);
+      const plan = this.#choose();
+      if (plan) planSinceMs ??= nowMs;
+      // The first new root already allows a plan with an old checkpoint and a log, which costs two more scans and a load.
+      const waitsForCommon = this.#options.fresh && !isOver && nowMs - (planSinceMs ?? nowMs) < RENDEZVOUS_MS_MAX;
+      if (plan && (plan.end === plan.header.instance || !waitsForCommon)) return plan;
+      this.#requireAccess();
       if (nowMs - originMs >= waitMs) return this.#chooseLastResort();
       const decided = knownDecided(chain, this.offers);
-      // Roots are comparable without a log only at one instance, so an idle cluster is asked for its last.
-      if (rootsFrom === 0 || decided === last.decided)
-        rootsFrom = Math.max(credibleDecided(chain.newest, this.offers), this.#least);
+      const reached = Math.max(credibleDecided(chain.newest, this.offers), this.#least);
+      rendezvous.observe({ nowUs: 1_000 * nowMs, decided: reached });
+      // Roots are comparable without a log only at one instance, so a cluster that has come to rest is asked for its last.
+      const isAtRest = decided === last.decided && (isOver || nowMs - last.sinceMs >= IDLE_MS);
+      const isFirstRequest = rootsFrom === 0 && rendezvous.instance > 0;
+      rootsFrom = isAtRest ? reached : rendezvous.instance && Math.max(rendezvous.instance, this.#least);
       if (decided !== last.decided) last = { decided, sinceMs: nowMs };
       if (this.#needsBatch({ decided, idleMs: nowMs - last.sinceMs })) this.#canOrder = (await orderBatch()) !== false;
-      await waitFor(clock, ASK_AGAIN_MS);
+      // A new instance must reach the members before the cluster has passed it.
+      const pauseMs = Math.min(PAUSE.msMax, Math.max(PAUSE.msMin, PAUSE.share * (nowMs - sinceMs)));
+      await waitFor(clock, isFirstRequest ? 0 : pauseMs);
       this.#failures.waitedMs = clock.monotonicMs() - originMs;
     }
   }

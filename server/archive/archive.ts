@@ -211,8 +211,8 @@ export class Archive {
 
   // ---- requests and roots of other replicas
 
-  offer(facts: OfferFacts, rootsFrom: number): MessageOf<"OFFER"> {
-    this.#checkpoints.requested(rootsFrom);
+  offer(facts: OfferFacts, rootsFrom: number, asker: ReplicaId | null = null): MessageOf<"OFFER"> {
+    this.#checkpoints.requested(rootsFrom, asker);
     const { base, last, logBytes } = this.#parts.storage.journal;
     const logFirst = last > base.instance ? base.instance + 1 : 0;
     const checkpoints = this.#checkpoints.offers();
@@ -252,7 +252,7 @@ export class Archive {
 
   /** Returns this replica's newest root. Begins a checkpoint if there is none at the instance `from` or later. */
   requestRoot(from: number): SignedRoot | null {
-    this.#checkpoints.requested(from);
+    this.#checkpoints.requested(from, this.#parts.self);
     return this.#checkpoints.roots()[0] ?? null;
   }
 

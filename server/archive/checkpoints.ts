@@ -86,6 +86,8 @@ export class Checkpoints {
   /** Snapshots that were requested and have no complete image yet. */
   #underWay = 0;
   #checkpointUnderWay = false;
+  /** The future instance at which each member, or null for any client, has last requested a checkpoint. */
+  readonly #appointments = new Map<ReplicaId | null, number>();
   #startDue = false;
   #cancelStart: (() => void) | null = null;
   #requestedUs = Number.NEGATIVE_INFINITY;
@@ -131,6 +133,14 @@ export class Checkpoints {
     else if (raisedLevel || commonRootDue(at)) this.#take("common");
     else if (this.#startDue) this.#takeFirst();
     else this.#takeForLog();
+    if (this.#appointments.size > 0) this.#keepAppointments(instance);
+  }
+
+  /** An appointment is only a request that arrives at the right moment, so all limits on requests apply to it. */
+  #keepAppointments(instance: number): void {
+    for (const [asker, at] of this.#appointments) {
+      if (at <= instance) this.requested(at, asker);
+    }
   }
 
   /** Computes a root at the instance just executed. It neither takes a checkpoint's place nor counts toward its limits. */
@@ -143,9 +153,15 @@ export class Checkpoints {
   }
 
   /** Handles a FETCH_OFFER's request for a checkpoint at `rootsFrom` or later. Takes one if there is none, subject to the rate limit. */
-  requested(rootsFrom: number): void {
+  requested(rootsFrom: number, asker: ReplicaId | null = null): void {
     const { clock, port } = this.#parts;
-    if (rootsFrom === 0 || rootsFrom > port.executed()) return;
+    if (rootsFrom === 0) return;
+    if (rootsFrom > port.executed()) {
+      this.#appointments.set(asker, rootsFrom);
+      return;
+    }
+    // The asker's appointment is either due, or replaced because the cluster has stopped short of it.
+    this.#appointments.delete(asker);
     const { newest } = this.images;
     // A common root does not do: it has no checkpoint, and in an idle cluster no log can prove its instance.
     if (newest && newest.instance >= rootsFrom) return;

@@ -26,6 +26,7 @@ import type { RequestHooks } from "../requests/request-hooks.ts";
 import type { ServiceFactory } from "../service/contract.ts";
 import type { Executor } from "../service/executor.ts";
 import type { ExecutorOptions } from "../service/executor-options.ts";
+import type { LogTail } from "../transfer/log-tail.ts";
 
 /** The replicas to link to. `others` are former members that may lag, and invited replicas. */
 export interface Peers {
@@ -47,7 +48,11 @@ export interface Kept {
   readonly cautiousUntilUs: number;
 }
 
-export type StageEnding = Exclude<Ending, { readonly type: "view" }> | { readonly type: "view"; readonly kept: Kept };
+export type StageEnding =
+  | Exclude<Ending, { readonly type: "view" }>
+  | { readonly type: "view"; readonly kept: Kept }
+  /** A fetched or initial state has replaced the old one. */
+  | { readonly type: "installed"; readonly tail?: LogTail };
 
 export interface HostParts {
   readonly cluster: Cluster;
@@ -68,6 +73,8 @@ export interface HostParts {
   readonly levelNewest?: number;
   /** Smaller limits for the client table and the record, used by the simulator. They must be the same on all replicas. */
   readonly clientLimits?: ExecutorOptions["limits"];
+  /** Lets the simulator treat its small states like large ones (recovery/donor-search.ts). */
+  readonly rendezvousBytesMin?: number | undefined;
   /** The UPGRADEs that a new cluster starts with (founding-upgrades.ts). */
   readonly foundingUpgrades: readonly Request[];
   readonly clock: Clock;

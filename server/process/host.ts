@@ -31,6 +31,7 @@ import { Views } from "../membership/views.ts";
 import type { Driver } from "../replica/driver.ts";
 import { isUnsettled, settle, unsettledFailure } from "../replica/settled.ts";
 import type { Executor } from "../service/executor.ts";
+import { journalTail, type LogTail } from "../transfer/log-tail.ts";
 import type { HostParts, Kept, Peers, StageEnding } from "./host-contract.ts";
 import { Interruption } from "./interruption.ts";
 import { requireOtherMembers } from "./only-member.ts";
@@ -62,6 +63,8 @@ export class Host implements HostView {
   #transfersWithoutCheckpoint = 0;
   /** True if the cluster's initial state is not available locally and must be fetched from other replicas. */
   #unfounded = false;
+  /** The log after a state that was just installed, until the directory is open again. */
+  #tail: LogTail | null = null;
   readonly #disk: DiskWatch;
   #diskUse: DiskUse = { journalBytes: 0, stateBytes: 0, asideBytes: 0, stagingBytes: 0 };
   readonly #views: Views;
@@ -279,6 +282,8 @@ export class Host implements HostView {
     this.#repairs.opened(storage.repairs);
     this.#lasting.keptHistory = await storage.keptHistory();
     await this.#views.load(storage);
+    if (this.#tail) await journalTail(this.#parts.crypto, journal, this.#tail);
+    this.#tail = null;
     const founded = await found?.(storage);
     if (founded === "installed") return { type: "close", why: { type: "installed" } };
     this.#unfounded = founded === "gone";
@@ -325,6 +330,7 @@ export class Host implements HostView {
       case "settle":
         return storage?.close();
       case "installed":
+        this.#tail = why.tail ?? null;
         // `install` has already closed the directory.
         this.#parts.garbage?.collect();
         return;

@@ -88,6 +88,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     levelNewest,
     clientLimits,
     bandwidthMbitMin: parts.options.bandwidthMbitMin,
+    rendezvousBytesMin: parts.rendezvousBytesMin,
     garbage,
     fits: heap?.require,
     clock,
@@ -134,7 +135,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     // A successful `install` closes the staged state, so `transfer.stop` must be skipped.
     await storage.install(accepted.certificate);
     installed = true;
-    return { type: "installed" };
+    return { type: "installed", tail: accepted.tail };
   } finally {
     if (!installed) await transfer.stop();
     await links.close();

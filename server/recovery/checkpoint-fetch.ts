@@ -1,6 +1,6 @@
 /**
- * Fetches the chunks that the donor's manifest lists (protocol section 6). If they arrive slowly, *secondary* sources
- * send the chunks that their own checkpoints share, so the donor's link does not set the pace.
+ * Fetches the chunks that the donor's manifest lists (protocol section 6). *Secondary* sources send the chunks that
+ * their own checkpoints share: from the start if they have the same checkpoint, and otherwise if the donor is slow.
  *
  * Invariants
  * 1. Only verified chunks of the donor's manifest are staged.
@@ -65,6 +65,7 @@ export class CheckpointFetch {
   readonly #donor: ChunkSource;
   readonly #sources = new Map<ReplicaId, ChunkSource>();
   readonly #addedUs = new Map<ReplicaId, number>();
+  readonly #equal = new Set<ReplicaId>();
   /** The sizes of the chunks that have not arrived. */
   readonly #missing = new Map<Digest, number>();
   #arrived: VerifiedChunk[] = [];
@@ -142,6 +143,7 @@ export class CheckpointFetch {
     this.#waitedUs += nowUs - (this.#waitingSinceUs ?? nowUs);
     this.#waitingSinceUs = hasRoom ? nowUs : null;
     for (const [member, { untilUs }] of this.#measured) if (nowUs >= untilUs) this.#measured.delete(member);
+    this.#addEqualSources(nowUs);
     for (const source of this.#sources.values()) {
       if (source !== this.#donor && source.stalled) this.#remove(source);
       else {
@@ -150,6 +152,23 @@ export class CheckpointFetch {
       }
     }
     if (hasRoom) this.#reviewSources();
+  }
+
+  /** Adds each member that offers the donor's checkpoint, once. One that fails is then treated like any other member. */
+  #addEqualSources(nowUs: number): void {
+    const { manifest, checkpoint } = this.#donor;
+    if (!manifest || this.#fetched) return;
+    for (const other of this.#options.others()) {
+      if (other.root !== checkpoint.root || other.member === checkpoint.member || this.#equal.has(other.member))
+        continue;
+      const source = new ChunkSource(this.#options, other);
+      source.adoptManifest(manifest);
+      this.#equal.add(other.member);
+      this.#addedUs.set(other.member, nowUs);
+      this.#sources.set(other.member, source);
+      // The member may have owed chunks of an older checkpoint.
+      for (const each of this.#sources.values()) each.rewind();
+    }
   }
 
   get #lacksComparison(): boolean {
@@ -200,7 +219,7 @@ export class CheckpointFetch {
     const rested = others()
       .filter((other) => !this.#sources.has(other.member) && nowUs - addedUs(other) >= restUs)
       .sort((a, b) => addedUs(a) - addedUs(b));
-    for (const other of rested.slice(0, secondariesMax + 1 - this.#sources.size)) {
+    for (const other of rested.slice(0, Math.max(0, secondariesMax + 1 - this.#sources.size))) {
       this.#addedUs.set(other.member, nowUs);
       this.#sources.set(other.member, new ChunkSource(this.#options, other));
     }

@@ -101,6 +101,11 @@ export class ChunkSource {
     return (this.#busyUs + TICK_US) / Math.max(1, this.#receivedBytes);
   }
 
+  /** Takes the verified manifest of another source with the same root. */
+  adoptManifest(manifest: readonly ChunkSummary[]): void {
+    this.manifest = manifest;
+  }
+
   owes(digest: Digest): boolean {
     return this.#asked.has(digest);
   }
@@ -128,7 +133,9 @@ export class ChunkSource {
 
   /** The chunks for which this source is so late that `other` should send them too. */
   outpacedBy(other: ChunkSource): Digest[] {
-    const beforeUs = this.#context.port.nowUs() - Math.max(REPEAT_US, OUTPACED_TIMES * other.#tookUs);
+    // Members with the same checkpoint join even a fast fetch, whose end a silent one must not delay by seconds.
+    const lateUsMin = other.checkpoint.root === this.checkpoint.root ? 2 * TICK_US : REPEAT_US;
+    const beforeUs = this.#context.port.nowUs() - Math.max(lateUsMin, OUTPACED_TIMES * other.#tookUs);
     return [...this.#asked].flatMap(([digest, { atUs }]) => (atUs <= beforeUs ? [digest] : []));
   }
 

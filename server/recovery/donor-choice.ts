@@ -25,6 +25,8 @@ export interface DonorQuestion {
   readonly offers: ReadonlyMap<ReplicaId, DonorOffer>;
   /** The member's signed state roots that have been verified, by instance. */
   rootsOf(member: ReplicaId): ReadonlyMap<number, Digest>;
+  /** True if W members, with this one, vouch for exactly this checkpoint, and it is recent. */
+  readonly isCommon?: (member: ReplicaId, header: ImageHeader) => boolean;
   /** The last instance of the current state. Only a checkpoint above it helps. */
   readonly position: number;
   readonly target: number;
@@ -85,7 +87,8 @@ export function chooseDonor(question: DonorQuestion): DonorChoice | null {
         (upTo) => witnesses(question, donor, header.instance, upTo) >= view.rootWitnesses,
       ).length;
       const suspicion = question.suspects?.indexOf(donor) ?? -1;
-      const rank = [fresh, -suspicion, witnessed, header.instance, Number(donor !== question.leader), -donor];
+      const common = Number(question.isCommon?.(donor, header) ?? false);
+      const rank = [fresh, common, -suspicion, witnessed, header.instance, Number(donor !== question.leader), -donor];
       if (best === null || higher(rank, best.rank)) best = { donor, header, witnessed: witnessed > 0, rank };
     }
   }

@@ -10,6 +10,7 @@ import { SAMPLE_BYTES, SILENCE_US } from "./answer-timeout.ts";
 import type { OfferedCheckpoint } from "./chunk-source.ts";
 import { chooseDonor, type DonorChoice, isStale } from "./donor-choice.ts";
 import type { Offer, Offers } from "./offers.ts";
+import { Rendezvous } from "./rendezvous.ts";
 
 /** How long to wait for the OFFERs of all members before choosing among those received. */
 const OFFERS_WAIT_US = 1_000_000;
@@ -20,6 +21,10 @@ const OPTIONAL_US = 20_000_000;
 /** How long to wait for a newer checkpoint before using a stale one. The time to compute it at `IMAGE_BYTES_PER_US` is added. */
 const YOUNGER_WAIT_US = 10_000_000;
 const IMAGE_BYTES_PER_US = 20;
+/** A smaller state is loaded twice sooner than the members could meet at one instance. */
+const RENDEZVOUS_BYTES_MIN = 8 * 1024 * 1024;
+/** Longer than the interval of offers during a rendezvous. */
+const SAMPLE_US = 300_000;
 
 export interface DonorSearchOptions {
   readonly view: View;
@@ -29,6 +34,8 @@ export interface DonorSearchOptions {
   readonly crypto: Crypto;
   readonly offers: Offers;
   readonly nowUs: () => number;
+  readonly rendezvousBytesMin?: number | undefined;
+  readonly holdsChunks: () => boolean;
   /** False if the member is known not to serve the log from `from` on. */
   readonly servesLog: (member: ReplicaId, from: number) => boolean;
 }
@@ -41,8 +48,8 @@ export class DonorSearch {
   #suspects: readonly ReplicaId[] = [];
   /** The start of the transfer, or when the last donor was dropped. */
   #sinceUs = 0;
-  /** While the offered checkpoints are stale, the instance from which new ones are requested. Otherwise 0. */
-  #youngerFrom = 0;
+  /** Set while the members are asked for new checkpoints. */
+  #rendezvous: Rendezvous | null = null;
   #periodUs = SILENCE_US;
   readonly #silenceUs = new Map<ReplicaId, number>();
   readonly #liars = new Set<ReplicaId>();
@@ -76,15 +83,16 @@ export class DonorSearch {
 
   /** While there is no donor, the instance from which members are asked for roots; 0 for none. */
   get rootsFrom(): number {
-    if (this.#youngerFrom > 0) return this.#youngerFrom;
-    if (this.#searchedUs < OFFERS_WAIT_US && !(this.beginning && this.#offersAreIn())) return 0;
-    const above = this.#position + 1;
-    return this.#searchedUs < NO_DONOR_US ? above : Math.max(above, this.#options.offers.target);
+    const instance = this.#rendezvous?.instance ?? 0;
+    if (instance === 0) return 0;
+    // The checkpoints of the rendezvous may have become useless, for example because the log after them is gone.
+    const asksAgain = this.#searchedUs >= NO_DONOR_US && !this.#choose();
+    return Math.max(this.#position + 1, instance, asksAgain ? this.#options.offers.target : 0);
   }
 
-  /** True if no donor has been dropped yet, and one can be expected soon. */
-  get beginning(): boolean {
-    return this.#tried.size === 0 && this.#options.nowUs() - this.#startedUs < YOUNGER_WAIT_US;
+  /** True if a donor can be expected soon, so that offers should be requested more often. */
+  get isUrgent(): boolean {
+    return (this.#tried.size === 0 || this.#rendezvous !== null) && this.#searchedUs < YOUNGER_WAIT_US;
   }
 
   /** The W-th highest claim, which f faulty members cannot raise. */
@@ -123,10 +131,14 @@ export class DonorSearch {
   next(): DonorChoice | null {
     if (!this.#offersAreIn()) return null;
     const choice = this.#choose();
-    if (!choice || this.#awaitsYounger(choice)) return null;
-    if (this.#awaitsUnsuspected(choice)) return null;
+    if (!choice || this.#awaitsCommon(choice) || this.#awaitsUnsuspected(choice)) {
+      const { view, offers, nowUs } = this.#options;
+      this.#rendezvous ??= new Rendezvous(view, SAMPLE_US);
+      this.#rendezvous.observe({ nowUs: nowUs(), decided: offers.target });
+      return null;
+    }
     if (this.#tried.has(choice.donor)) this.#tried.clear();
-    this.#youngerFrom = 0;
+    this.#rendezvous = null;
     return choice;
   }
 
@@ -208,6 +220,7 @@ export class DonorSearch {
       self,
       offers: offers.all,
       rootsOf: (member) => offers.rootsOf(member),
+      isCommon: (member, header) => this.#isCommon(member, header),
       position: this.#position,
       target: offers.target,
       servesLog,
@@ -222,24 +235,41 @@ export class DonorSearch {
   }
 
   /** A faulty member can offer a checkpoint at once, so the others get the time to compute theirs before a suspect is used. */
-  #awaitsUnsuspected({ donor }: DonorChoice): boolean {
-    if (!this.#suspects.includes(donor)) return false;
+  #awaitsUnsuspected({ donor, header }: DonorChoice): boolean {
+    if (!this.#suspects.includes(donor) || this.#isCommon(donor, header)) return false;
     const { view, self } = this.#options;
     const isBetter = (id: ReplicaId): boolean => id !== self && !this.#suspects.includes(id) && !this.#tried.has(id);
     const waitUs = YOUNGER_WAIT_US + this.credibleBytes / IMAGE_BYTES_PER_US;
     return this.#searchedUs < waitUs && view.members.some(({ id }) => isBetter(id));
   }
 
-  /** If the chosen checkpoint is stale, waits a while and asks all members for a new one. */
-  #awaitsYounger({ donor, header }: DonorChoice): boolean {
-    if (this.#youngerFrom > 0 && header.instance >= this.#youngerFrom) return false;
-    const logBytes = this.#credible((offer) => offer.logBytes);
-    if (this.#searchedUs >= YOUNGER_WAIT_US + logBytes / IMAGE_BYTES_PER_US) return false;
-    const { target } = this.#options.offers;
-    const offer = this.#options.offers.of(donor);
-    if (!offer || !isStale(header, offer, target)) return false;
-    if (this.#youngerFrom === 0) this.#youngerFrom = target;
-    return true;
+  #isCommon(donor: ReplicaId, header: ImageHeader): boolean {
+    const { view, genesis, crypto, offers } = this.#options;
+    // A faulty member could otherwise win with a true but ancient checkpoint, and make this replica execute a long log.
+    if (
+      header.instance < this.#credible(({ checkpoints }) => Math.max(0, ...checkpoints.map(({ instance }) => instance)))
+    )
+      return false;
+    const root = rootOf(crypto, genesis, header);
+    const signers = view.members.filter(({ id }) => id !== donor && offers.rootsOf(id).get(header.instance) === root);
+    return signers.length >= view.rootWitnesses;
+  }
+
+  /** Whether to wait for a common checkpoint instead: if this one is stale, or large and unconfirmed. */
+  #awaitsCommon({ donor, header }: DonorChoice): boolean {
+    const { offers, nowUs, holdsChunks, rendezvousBytesMin = RENDEZVOUS_BYTES_MIN } = this.#options;
+    const bytes = Math.max(
+      this.credibleBytes,
+      this.#credible((offer) => offer.logBytes),
+    );
+    if (this.#searchedUs >= YOUNGER_WAIT_US + bytes / IMAGE_BYTES_PER_US) return false;
+    // The roots that make a checkpoint common are verified a moment after their offer.
+    if (this.#rendezvous?.isOver(nowUs(), [...offers.all.values()]) && !offers.checking) return false;
+    const offer = offers.of(donor);
+    const isRequested = header.instance >= (this.#rendezvous?.instance || Number.POSITIVE_INFINITY);
+    if (!isRequested && offer && isStale(header, offer, offers.target)) return true;
+    // Once keys are overwritten, a new checkpoint has few of the chunks that are already here.
+    return this.credibleBytes >= rendezvousBytesMin && !this.#isCommon(donor, header) && !holdsChunks();
   }
 
   /** True if all other members have sent an OFFER, or have had time to. */

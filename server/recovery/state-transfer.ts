@@ -47,6 +47,7 @@ export interface StateTransferOptions {
   readonly self: ReplicaId;
   readonly crypto: Crypto;
   readonly bandwidthMbitMin: number;
+  readonly rendezvousBytesMin?: number | undefined;
   readonly logBufferBytesMax?: number;
 }
 
@@ -89,6 +90,8 @@ export class StateTransfer {
       crypto,
       offers: this.#offers,
       nowUs: () => this.#nowUs,
+      rendezvousBytesMin: options.rendezvousBytesMin,
+      holdsChunks: () => this.#held.size > 0,
       servesLog: (member, from) => this.#logFetch.serves(member, from),
     });
     this.#logFetch = new LogFetch({
@@ -294,7 +297,7 @@ export class StateTransfer {
   // ---- advancing the transfer
 
   #advance(): void {
-    const intervalUs = !this.#attempt && this.#donors.beginning ? FIRST_OFFER_INTERVAL_US : OFFER_INTERVAL_US;
+    const intervalUs = !this.#attempt && this.#donors.isUrgent ? FIRST_OFFER_INTERVAL_US : OFFER_INTERVAL_US;
     if (this.#nowUs - this.#offersAskedUs >= intervalUs) {
       this.#offersAskedUs = this.#nowUs;
       for (const member of this.#options.view.members) this.#askOffer(member.id);

@@ -74,8 +74,6 @@ export type Ending =
   | { readonly type: "view" }
   /** The replica was removed from the view, and the remaining members no longer need it. */
   | { readonly type: "retired" }
-  /** A fetched state has replaced the old one. */
-  | { readonly type: "installed" }
   /** The batch that makes a fetched state correct is decided, and in the journal (settled.ts). */
   | { readonly type: "settle"; readonly decided: number }
   /** A disk that was full has space again. */

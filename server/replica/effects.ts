@@ -90,7 +90,7 @@ export class Effects {
         return;
       case "offer":
         this.#to.archive.stillFetches(effect.to);
-        this.#to.audience.send(effect.to, this.#to.archive.offer(effect.facts, effect.rootsFrom));
+        this.#to.audience.send(effect.to, this.#to.archive.offer(effect.facts, effect.rootsFrom, effect.to));
         return;
       case "serveImage":
         this.#to.archive.serve(effect.to, effect.message);

@@ -20,6 +20,7 @@ import type { Views } from "../membership/views.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { ProvenBatch, StagingReport } from "../recovery/transfer-contract.ts";
 import { noteSettled } from "../replica/settled.ts";
+import type { LogTail } from "./log-tail.ts";
 import { readSuspects, writeSuspects } from "./suspects.ts";
 
 export interface StagingOptions extends Omit<ForeignOptions, "pace"> {
@@ -41,6 +42,8 @@ export class Staging {
   #staged: StagedState | null = null;
   #state: StateStore | null = null;
   #foreign: ForeignState | null = null;
+  #tail: ProvenBatch[] = [];
+  #triedInstance = 0;
   #abandoned = false;
   #believed = false;
 
@@ -107,9 +110,26 @@ export class Staging {
 
   replay(batches: readonly ProvenBatch[]): Promise<StagingReport | null> {
     return this.#step(async (foreign) => {
-      for (const batch of batches) await foreign.execute(batch);
+      for (const batch of batches) {
+        if (this.#beginsTail(batch) || this.#tail.length > 0) this.#tail.push(batch);
+        else await foreign.execute(batch);
+      }
       return { type: "replayed" };
     });
+  }
+
+  /** The state itself must get past a trial, into the newest view, and up to the journal's first record. */
+  #beginsTail({ instance }: ProvenBatch): boolean {
+    const {
+      views: { chain },
+      storage,
+    } = this.#options;
+    const needed = Math.max(
+      this.#triedInstance,
+      chain.firstInstanceOf(chain.newest.id) - 1,
+      storage.journal.base.instance,
+    );
+    return this.#believed && instance > needed;
   }
 
   root(instance: number): Promise<StagingReport | null> {
@@ -123,6 +143,7 @@ export class Staging {
 
   tryOut(batch: ProvenBatch): Promise<StagingReport | null> {
     const { instance } = batch;
+    this.#triedInstance = instance;
     const view = this.#options.views.chain.at(instance);
     return this.#step(async (foreign) => ({ type: "tried", instance, ...(await foreign.tryBatch(batch, view)) }));
   }
@@ -150,17 +171,19 @@ export class Staging {
    * Makes the state ready to be installed. With `settledFrom` above 0, some entries may be wrong until the batch of
    * that instance overwrites them (decision 021).
    */
-  async accept(settledFrom: number): Promise<void> {
+  async accept(settledFrom: number): Promise<LogTail> {
     await this.#foreign?.finish();
     assert(this.#state, "only a completed state is accepted");
     await this.#options.views.store(this.#state);
     if (settledFrom > 0) await noteSettled(this.#state, settledFrom);
+    return { view: this.#options.cluster.view.id, batches: this.#tail };
   }
 
   /** Resets for another donor. Keeps the staged chunks, unless a state was built from them and may have changed them. */
   async discard(): Promise<StagingReport> {
     this.#abandoned = false;
     this.#believed = false;
+    this.#tail = [];
     if (this.#state) {
       await this.close();
       await writeSuspects(this.#options.storage.state, this.suspects);

@@ -21,6 +21,7 @@ import { reasonOf } from "../recovery/reasons.ts";
 import { StateTransfer } from "../recovery/state-transfer.ts";
 import type { StagingEffect, StagingReport, TransferEffect, TransferInput } from "../recovery/transfer-contract.ts";
 import type { ServiceFactory } from "../service/contract.ts";
+import type { LogTail } from "./log-tail.ts";
 import { Pace } from "./pace.ts";
 import { Staging, type StagingOptions } from "./staging.ts";
 
@@ -40,6 +41,7 @@ export interface TransferParts {
   /** Throws if the heap is too small for the keys loaded so far. */
   readonly fits?: (() => void) | undefined;
   readonly bandwidthMbitMin: number;
+  readonly rendezvousBytesMin?: number | undefined;
   readonly garbage?: StagingOptions["garbage"];
   readonly clock: Clock;
   readonly verifier: Verifier;
@@ -49,10 +51,11 @@ export interface TransferParts {
   readonly fault: (from: ReplicaId, code: string) => void;
 }
 
-/** The staged state is at `place`, ready for `Storage.install`. */
+/** The staged state is ready for `Storage.install`. With its tail, it reaches `place`. */
 export interface Transferred {
   readonly certificate: Certificate | null;
   readonly place: Position;
+  readonly tail: LogTail;
 }
 
 export class Transfer {
@@ -74,10 +77,18 @@ export class Transfer {
 
   constructor(parts: TransferParts) {
     this.#parts = parts;
-    const { cluster, views, self, crypto, clock, bandwidthMbitMin } = parts;
+    const { cluster, views, self, crypto, clock, bandwidthMbitMin, rendezvousBytesMin } = parts;
     const { genesis } = views.chain;
     const viewAt = (instance: number): View => views.chain.at(instance);
-    this.#pure = new StateTransfer({ view: cluster.view, viewAt, genesis, self, crypto, bandwidthMbitMin });
+    this.#pure = new StateTransfer({
+      view: cluster.view,
+      viewAt,
+      genesis,
+      self,
+      crypto,
+      bandwidthMbitMin,
+      rendezvousBytesMin,
+    });
     this.#staging = new Staging(parts);
     this.#startedMs = clock.wallMs();
   }
@@ -272,9 +283,9 @@ export class Transfer {
   }
 
   async #accept({ certificate, place, settledFrom }: Extract<StagingEffect, { type: "accepted" }>): Promise<null> {
-    await this.#staging.accept(settledFrom);
+    const tail = await this.#staging.accept(settledFrom);
     this.#parts.logger.info({ instance: place.instance, settledFrom }, "state transfer complete");
-    this.#end({ result: { certificate, place } });
+    this.#end({ result: { certificate, place, tail } });
     return null;
   }
 

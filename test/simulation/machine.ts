@@ -127,6 +127,8 @@ export class Machine {
   found: HostParts["found"];
   /** Replaces or observes each service that its processes create. The roots after each batch need the given one. */
   wrapService: (given: ServiceFactory) => ServiceFactory = (given) => given;
+  /** From this size on, its transfers ask for a common checkpoint. */
+  rendezvousBytesMin: number | undefined;
   /** So long after each batch its service wants the next one. Null: it wants none. */
   wakeAfterMs: number | null = null;
   /** The memory for pending requests, from the next start on. */
@@ -246,6 +248,7 @@ export class Machine {
       clientLimits: this.parts.clientLimits,
       mirrored: this.parts.mirrored,
       levelNewest: this.levelNewest,
+      rendezvousBytesMin: this.rendezvousBytesMin,
       foundingUpgrades: this.foundingUpgrades,
       ...(this.found ? { found: this.found } : {}),
       clock: this.#clock(process),

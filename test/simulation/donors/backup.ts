@@ -18,6 +18,8 @@ export interface SimulatedSave extends Pick<SaveOptions, "path" | "orderBatch"> 
   /** What the save gets instead of a member's answer; null if the request fails. */
   readonly rewrite?: (member: number, message: Message) => Message | null;
   readonly delayUs?: (member: number, message: Message) => number;
+  /** While the cluster moves, the members take the requested checkpoint at different instances, as older releases do. */
+  readonly staggered?: boolean;
   /** The save fails after more troubles, each of which may have cost a download. */
   readonly troublesMax: number;
 }
@@ -40,9 +42,13 @@ export async function simulateSave(
     if (value) await world.scheduler.sleep(delayUs(id, value));
     return { value, problem: value ? null : "is not responding" };
   };
+  const decidedBefore = world.decided;
   const place = { view: 0, regency: 0 };
   const client = {
-    offer: ({ id }, from) => ask(id, (source) => source.offer(from)),
+    offer: ({ id }, from) =>
+      ask(id, (source) =>
+        source.offer(from > 0 && options.staggered && world.decided > decidedBefore ? from + id : from),
+      ),
     manifest: ({ id }, at) =>
       ask(
         id,

@@ -34,6 +34,8 @@ export interface Plan extends Lies {
   readonly snapshotted: boolean;
   /** Whether programs go on writing during the recovery and the backup. */
   readonly writes: boolean;
+  /** Whether recovery and backup can get a common checkpoint. Otherwise they mostly confirm by executing the log. */
+  readonly common: boolean;
 }
 
 export interface Outcome {
@@ -54,8 +56,9 @@ function drawPlan(random: Random): Plan {
     liars: n === 4 ? [first] : [first, 3 + random.below(3)],
     snapshotted: random.chance(0.2),
     writes: random.chance(0.5),
+    common: random.chance(0.3),
     forgery: forges ? forgery : null,
- trial,
+    trial,
   };
 }
 
@@ -93,6 +96,7 @@ export class DonorsRun {
     this.#plan = plan;
     this.#world = world;
     this.#victim = world.machines[n - 1] as Machine;
+    if (plan.common) this.#victim.rendezvousBytesMin = 0;
     this.#correct = world.machines.filter(({ self }) => !liars.includes(self));
     this.#forger = new Forger(world, snapshotted ? slotService : kvService, random);
     this.#liars = new Liars({
@@ -196,11 +200,14 @@ export class DonorsRun {
     }
     const finishWrites = this.#plan.trial ? await this.#forceTrial() : this.#keepWriting();
     const target = world.decided;
+    const executorsBefore = this.#executors;
     victim.start();
     for (let left = 5 * RECOVERY_SECONDS; (victim.replica?.executedInstance ?? 0) < target; left--) {
       if (left === 0) throw new Stall(`no recovery: ${world.standing(victim)}`);
       await this.#sleep(0.2);
     }
+    // One for the old state, one that reads only the level, and one for the new state.
+    if (this.#executors - executorsBefore === 3) this.#story.add("confirmed before it was loaded");
     if (victim.storage?.state.note("settled")) this.#story.add("confirmed by a trial");
     if (victim.storage?.state.get("\u00ffhidden")) this.#fail("state", "an entry that no root covers was installed");
     liars.withheld = null;
@@ -272,6 +279,7 @@ export class DonorsRun {
       orderBatch: () => this.#put(),
       rewrite: (member, message) => (liars.includes(member) ? this.#liars.rewrite(member, null, message) : message),
       delayUs: (member) => 20_000 + 100_000 * member,
+      staggered: !this.#plan.common,
       troublesMax: liars.length * (liars.length + 2),
     });
     this.#requireTrue(summary);

@@ -4,7 +4,7 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { Execution } from "../../../server/replica/execution.ts";
 import { DonorsRun, type Plan } from "../donors/run.ts";
 
-const PLAIN: Plan = { n: 4, liars: [1], snapshotted: false, writes: false, forgery: null, trial: null };
+const PLAIN: Plan = { n: 4, liars: [1], snapshotted: false, writes: false, common: false, forgery: null, trial: null };
 
 /** Runs seeds until one reaches the situation, so that a change of timing cannot empty the test. None may fail. */
 async function reach(situation: string, plan: Partial<Plan>): Promise<void> {
@@ -22,6 +22,7 @@ it.each<[string, Partial<Plan>]>([
   ["fetched: level", { forgery: "level" }],
   ["an exhausted heap", { forgery: "bloated" }],
   ["trial batch: level", { trial: "level" }],
+  ["confirmed before it was loaded", { forgery: "any", common: true, writes: true }],
   ["after a failed plan", { writes: true }],
 ])('a recovery and a backup survive liars, in a run with "%s"', reach);
 

@@ -140,12 +140,18 @@ function setUp(setups: readonly Partial<PeerOptions>[], storage = new FakeStorag
   return { clock, transfer, peers, storage, said, faults };
 }
 
-async function outcome({ clock, transfer }: ReturnType<typeof setUp>, seconds = 60): Promise<Transferred | null> {
+const tails = new Map<FakeStorage, Transferred["tail"] | undefined>();
+
+async function outcome(
+  { clock, transfer, storage }: ReturnType<typeof setUp>,
+  seconds = 60,
+): Promise<Transferred | null> {
   let ended: Transferred | null = null;
   let error: unknown = null;
   transfer.start().then(
     (result) => {
       ended = result;
+      tails.set(storage, result?.tail);
     },
     (reason: unknown) => {
       error = reason;
@@ -156,8 +162,13 @@ async function outcome({ clock, transfer }: ReturnType<typeof setUp>, seconds = 
   return ended;
 }
 
-/** The staged state is, byte for byte, what executing the whole history gives. */
-function expectRight(storage: FakeStorage, instance: number): void {
+/** The staged state is, byte for byte, what executing the history gives, and the true log leads from there to `end`. */
+function expectRight(storage: FakeStorage, end: number): void {
+  const tail = tails.get(storage)?.batches ?? [];
+  const instance = end - tail.length;
+  expect(tail.map(({ bytes }) => crypto.sha256(bytes))).toEqual(
+    tail.map((_, at) => crypto.sha256(history.batch(instance + 1 + at))),
+  );
   const place = { instance, digest: history.digest(instance), timestampMs: 1000 + instance };
   const { completed } = storage;
   expect(completed?.applied).toEqual(place);
