@@ -9,6 +9,7 @@ import { type Member, memberOf, type ReplicaId } from "../../protocol/ordering/v
 import { TICK_US } from "../../server/recovery/answer-timeout.ts";
 import { CheckpointFetch } from "../../server/recovery/checkpoint-fetch.ts";
 import type { ImageRequest, OfferedCheckpoint } from "../../server/recovery/chunk-source.ts";
+import { closestCheckpoint } from "../../server/recovery/donor-choice.ts";
 import { reasonOf } from "../../server/recovery/reasons.ts";
 import type { VerifiedChunk } from "../../server/recovery/transfer-contract.ts";
 import { ANSWERS_AT_ONCE } from "../../server/snapshot/access.ts";
@@ -18,6 +19,8 @@ import type { Download } from "./download-contract.ts";
 import { PlanFailed } from "./failures.ts";
 import { sizesOffered } from "./plan.ts";
 import { waitFor } from "./waiting.ts";
+
+const RENEW_OFFERS_MS = 1_000;
 
 interface Answer {
   readonly from: ReplicaId;
@@ -29,16 +32,18 @@ interface Answer {
 export class CheckpointDownload {
   readonly #download: Download;
   readonly #fetch: CheckpointFetch;
-  readonly #pending = new Set<string>();
+  readonly #pending = new Map<string, ReplicaId>();
   readonly #answers: Answer[] = [];
   readonly #unwritten: VerifiedChunk[] = [];
+  #renewedMs: number;
   #place: ChunkPlacer | null = null;
   #waiter: { resolve(value?: unknown): void; reject(error: unknown): void } | null = null;
 
   constructor(download: Download) {
     this.#download = download;
-    const { crypto, chain, clock, plan, offers, failures, periodMs, onTrouble } = download;
+    const { crypto, chain, clock, plan, failures, periodMs, onTrouble } = download;
     const { id: view, weakQuorum } = chain.newest;
+    this.#renewedMs = clock.monotonicMs();
     this.#fetch = new CheckpointFetch({
       crypto,
       view,
@@ -52,7 +57,7 @@ export class CheckpointDownload {
       askedMax: ANSWERS_AT_ONCE,
       held: new Map(),
       periodUs: 1_000 * periodMs,
-      credibleBytes: () => sizesOffered(offers)[weakQuorum - 1] ?? plan.header.bytes,
+      credibleBytes: () => this.#credibleBytes,
       // Each request has its own timeout.
       silenceUs: () => Number.POSITIVE_INFINITY,
       lied: (member, code) => {
@@ -72,6 +77,7 @@ export class CheckpointDownload {
     for (;;) {
       for (const answer of this.#answers.splice(0)) this.#take(answer);
       fetch.ask();
+      this.#renewOffers();
       await this.#write();
       onPhase({ phase: "chunks", share: fetch.bytes / Math.max(1, header.bytes), bytes: fetch.bytes, donor });
       if (fetch.complete) return;
@@ -87,11 +93,32 @@ export class CheckpointDownload {
     }
   }
 
-  /** Each member's copy of the plan's checkpoint, or else its newest. */
+  get #credibleBytes(): number {
+    const { poll, chain, plan } = this.#download;
+    return sizesOffered(poll.offers)[chain.newest.weakQuorum - 1] ?? plan.header.bytes;
+  }
+
+  /** The members replace their checkpoints, and without one that still exists, none could be compared with the donor. */
+  #renewOffers(): void {
+    const { clock, chain, poll } = this.#download;
+    if (clock.monotonicMs() - this.#renewedMs < RENEW_OFFERS_MS) return;
+    this.#renewedMs = clock.monotonicMs();
+    for (const member of chain.newest.members) {
+      // Behind a chunk on a slow line, the request would time out and close that connection.
+      if ([...this.#pending.values()].includes(member.id)) continue;
+      poll.renew(member).catch((error: unknown) => this.#waiter?.reject(error));
+    }
+  }
+
   #listCheckpoints(): OfferedCheckpoint[] {
-    const { crypto, chain, plan, offers, failures } = this.#download;
-    return offers.flatMap(({ replica: member, checkpoints }) => {
-      const header = checkpoints.find(({ instance }) => instance === plan.header.instance) ?? checkpoints[0];
+    const { crypto, chain, plan, poll, failures } = this.#download;
+    const near = { instance: plan.header.instance, credibleBytes: this.#credibleBytes };
+    return poll.offers.flatMap(({ replica: member, checkpoints }) => {
+      // An older checkpoint may be dropped at any moment, and is worth that risk only if it is the plan's.
+      const header = closestCheckpoint(
+        checkpoints.filter(({ instance }, at) => at === 0 || instance === near.instance),
+        near,
+      );
       return header && !failures.isExcluded(member)
         ? [{ member, header, root: rootOf(crypto, chain.genesis, header) }]
         : [];
@@ -104,7 +131,7 @@ export class CheckpointDownload {
     const name = `${from} ${request.type === "FETCH_CHUNK" ? request.index : "manifest"}`;
     // The fetch repeats requests, because links between replicas may lose them. Here each one ends with an answer.
     if (this.#pending.has(name)) return;
-    this.#pending.add(name);
+    this.#pending.set(name, from);
     if (request.type === "FETCH_CHUNK") {
       const { value, problem } = await client.chunk(member, request, request.index);
       this.#answers.push({ from, problem, message: { ...request, type: "CHUNK", chunk: value?.chunk ?? EMPTY } });

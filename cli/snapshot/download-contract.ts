@@ -4,7 +4,8 @@ import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { SnapshotWriter } from "../../server/snapshot/file.ts";
 import type { AdminClient } from "./admin-client.ts";
 import type { Failures } from "./failures.ts";
-import type { CheckedOffer, Plan } from "./plan.ts";
+import type { OfferPoll } from "./offer-poll.ts";
+import type { Plan } from "./plan.ts";
 import type { SaveClock } from "./waiting.ts";
 
 export interface SavePhase {
@@ -21,7 +22,7 @@ export interface Download {
   readonly client: AdminClient;
   readonly clock: SaveClock;
   readonly plan: Plan;
-  readonly offers: readonly CheckedOffer[];
+  readonly poll: OfferPoll;
   readonly failures: Failures;
   /** The time that the donor has before its speed is judged. */
   readonly periodMs: number;

@@ -1,6 +1,7 @@
 /**
  * Downloads the proven log of a plan into the file. Each request goes to the member that has taken the least time so
  * far. So one that trickles gets no more time than the fastest needs, plus one timeout, whatever the bandwidth is.
+ * Log that fewer than W members have may come from faulty ones alone, so the time for it is limited.
  */
 import { isRejection } from "../../protocol/base/errors.ts";
 import type { Position } from "../../protocol/base/position.ts";
@@ -12,6 +13,8 @@ import type { Download } from "./download-contract.ts";
 import { PlanFailed } from "./failures.ts";
 import { holdsLog } from "./plan.ts";
 
+const SCARCE_PERIODS_MAX = 12;
+
 type Place = Pick<Position, "instance" | "digest">;
 
 interface Segment {
@@ -21,11 +24,16 @@ interface Segment {
 
 /** @throws PlanFailed */
 export async function downloadLog(download: Download): Promise<void> {
-  const { plan, writer, onPhase } = download;
+  const { plan, chain, clock, periodMs, writer, onPhase } = download;
   const { header, end } = plan;
   const spentMs = new Map<ReplicaId, number>();
+  let scarceMs = 0;
   for (let at: Place = header; at.instance < end; ) {
-    const { record, last, source } = await fetchSegment(download, at, spentMs);
+    const sinceMs = clock.monotonicMs();
+    const { record, last, source, holders } = await fetchSegment(download, at, spentMs);
+    if (holders.length < chain.newest.weakQuorum) scarceMs += clock.monotonicMs() - sinceMs;
+    if (scarceMs > SCARCE_PERIODS_MAX * periodMs && last.instance < end)
+      throw new PlanFailed(`the log after its checkpoint arrives too slowly from replica ${source}`, "slow", holders);
     await writer.add("history", record);
     at = last;
     const share = (at.instance - header.instance) / (end - header.instance);
@@ -37,10 +45,10 @@ async function fetchSegment(
   download: Download,
   after: Place,
   spentMs: Map<ReplicaId, number>,
-): Promise<Segment & { source: ReplicaId }> {
-  const { chain, client, clock, plan, offers } = download;
+): Promise<Segment & { source: ReplicaId; holders: ReplicaId[] }> {
+  const { chain, client, clock, plan, poll } = download;
   const from = after.instance + 1;
-  const sources = offers.filter((offer) => holdsLog(offer, from)).map(({ replica }) => replica);
+  const sources = poll.offers.filter((offer) => holdsLog(offer, from)).map(({ replica }) => replica);
   const spentBy = (member: ReplicaId): number => spentMs.get(member) ?? 0;
   let trouble = "no replica has it";
   for (const source of sources.sort((a, b) => spentBy(a) - spentBy(b))) {
@@ -52,7 +60,7 @@ async function fetchSegment(
     if (!segment) continue;
     // The certificate covers the digest before the segment, too.
     if (value?.previous !== after.digest) throw new PlanFailed(reasonOf("CHECKPOINT_HISTORY"), "lied", [plan.donor]);
-    return { source, ...segment };
+    return { source, holders: sources.slice(sources.indexOf(source)), ...segment };
   }
   throw new PlanFailed(`the log from instance ${from} onward: ${trouble}`, "unavailable", sources);
 }

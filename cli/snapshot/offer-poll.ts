@@ -45,21 +45,35 @@ export class OfferPoll {
 
   async ask(rootsFrom: number): Promise<void> {
     const { chain, clock } = this.#options;
-    const { members, n, quorum } = chain.newest;
+    const { members, n, quorum, mode } = chain.newest;
     for (const member of members) {
       if (!this.#pending.has(member.id)) this.#pending.set(member.id, this.#askMember(member, rootsFrom));
     }
     // Only a quorum of offers shows how new the snapshot must be, so first answers get their whole timeout.
+    // In crash mode two quorums may share only a member that has lost its disk, and nobody is late on purpose.
+    const enough = mode === "cft" ? n : quorum;
     do await waitFor(clock, ROUND_MS, Promise.all(this.#pending.values()));
-    while (this.#answers.size < n && this.offers.length < quorum);
+    while (this.#answers.size < n && this.offers.length < enough);
   }
 
-  async #askMember(member: Member, rootsFrom: number): Promise<void> {
+  /** Renews one member's offer during a download. If that fails, as on a full line, the old one stays. */
+  async renew(member: Member): Promise<void> {
+    if (this.#pending.has(member.id)) return;
+    const asking = this.#askMember(member, 0, { keepsOffer: true });
+    this.#pending.set(member.id, asking);
+    await asking;
+  }
+
+  async #askMember(
+    member: Member,
+    rootsFrom: number,
+    { keepsOffer = false }: { keepsOffer?: boolean } = {},
+  ): Promise<void> {
     const { client, crypto, chain } = this.#options;
     const { id } = member;
     const told = await client.offer(member, rootsFrom);
     this.#pending.delete(id);
     if (told.value) this.#answers.set(id, checkedOffer(crypto, chain, id, told.value));
-    else this.#answers.set(id, { text: `replica ${id}: ${told.problem}`, status: told.status });
+    else if (!keepsOffer) this.#answers.set(id, { text: `replica ${id}: ${told.problem}`, status: told.status });
   }
 }

@@ -9,16 +9,8 @@ import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { Rendezvous } from "../../server/recovery/rendezvous.ts";
 import type { AdminClient } from "./admin-client.ts";
 import type { Failures } from "./failures.ts";
-import { OfferPoll, type Problem } from "./offer-poll.ts";
-import {
-  acknowledgedBound,
-  type CheckedOffer,
-  choosePlan,
-  credibleDecided,
-  knownDecided,
-  type Plan,
-  type PlanQuestion,
-} from "./plan.ts";
+import type { OfferPoll, Problem } from "./offer-poll.ts";
+import { acknowledgedBound, choosePlan, credibleDecided, knownDecided, type Plan, type PlanQuestion } from "./plan.ts";
 import { type SaveClock, waitFor } from "./waiting.ts";
 
 /** The pause between two rounds of offers is this share of the time waited so far, within these bounds. */
@@ -51,14 +43,10 @@ export class PlanSearch {
   #bound = Number.POSITIVE_INFINITY;
   #canOrder = true;
 
-  constructor(options: PlanSearchOptions, failures: Failures) {
+  constructor(options: PlanSearchOptions, failures: Failures, poll: OfferPoll) {
     this.#options = options;
     this.#failures = failures;
-    this.#poll = new OfferPoll(options);
-  }
-
-  get offers(): readonly CheckedOffer[] {
-    return this.#poll.offers;
+    this.#poll = poll;
   }
 
   /** Whether the state after this instance is known to have every write that was acknowledged before the start. */
@@ -78,7 +66,7 @@ export class PlanSearch {
     for (;;) {
       await this.#ask(rootsFrom);
       const nowMs = clock.monotonicMs();
-      const isOver = rendezvous.isOver(1_000 * nowMs, this.offers);
+      const isOver = rendezvous.isOver(1_000 * nowMs, this.#poll.offers);
       const plan = this.#choose();
       if (plan) planSinceMs ??= nowMs;
       // The first new root already allows a plan with an old checkpoint and a log, which costs two more scans and a load.
@@ -86,8 +74,8 @@ export class PlanSearch {
       if (plan && (plan.end === plan.header.instance || !waitsForCommon)) return plan;
       this.#requireAccess();
       if (nowMs - originMs >= waitMs) return this.#chooseLastResort();
-      const decided = knownDecided(chain, this.offers);
-      const reached = Math.max(credibleDecided(chain.newest, this.offers), this.#least);
+      const decided = knownDecided(chain, this.#poll.offers);
+      const reached = Math.max(credibleDecided(chain.newest, this.#poll.offers), this.#least);
       rendezvous.observe({ nowUs: 1_000 * nowMs, decided: reached });
       // Roots are comparable without a log only at one instance, so a cluster that has come to rest is asked for its last.
       const isAtRest = decided === last.decided && (isOver || nowMs - last.sinceMs >= IDLE_MS);
@@ -105,7 +93,7 @@ export class PlanSearch {
   async #ask(rootsFrom: number): Promise<void> {
     const { chain } = this.#options;
     await this.#poll.ask(rootsFrom);
-    const { offers } = this;
+    const { offers } = this.#poll;
     if (offers.length >= chain.newest.weakQuorum) this.#claimed ??= credibleDecided(chain.newest, offers);
     this.#bound = Math.min(this.#bound, acknowledgedBound(chain, offers));
   }
@@ -118,7 +106,7 @@ export class PlanSearch {
 
   #choose(changed: Partial<PlanQuestion> = {}): Plan | null {
     const { crypto, chain } = this.#options;
-    const { offers } = this;
+    const { offers } = this.#poll;
     const proven = Math.max(0, ...offers.map((offer) => offer.proven));
     return choosePlan({ crypto, chain, offers, proven, failures: this.#failures, least: this.#least, ...changed });
   }
@@ -132,9 +120,9 @@ export class PlanSearch {
   }
 
   #needsBatch({ decided, idleMs }: { decided: number; idleMs: number }): boolean {
-    if (this.offers.length < this.#options.chain.newest.weakQuorum) return false;
+    if (this.#poll.offers.length < this.#options.chain.newest.weakQuorum) return false;
     // Replicas take no checkpoint before their first batch.
-    if (this.offers.every((offer) => offer.decided === 0) || decided === 0) return true;
+    if (this.#poll.offers.every((offer) => offer.decided === 0) || decided === 0) return true;
     if (idleMs < IDLE_MS || !this.#canOrder) return false;
     // Only the next batch decides or proves the last one.
     return this.#least > decided || this.#choose({ proven: decided + 1 }) !== null;
@@ -154,7 +142,7 @@ export class PlanSearch {
     const { offers, problems } = this.#poll;
     const why =
       offers.length >= weakQuorum
-        ? `${offers.length} replicas responded, but no checkpoint is confirmed by ${weakQuorum} of them yet; try again, with a longer --timeout`
+        ? `${offers.length} replicas responded, but no checkpoint is confirmed by ${weakQuorum} of them yet; try again, with a longer --timeout; if the others are lost, use kv snapshot salvage`
         : `${offers.length} of ${n} replicas offer a snapshot, but ${weakQuorum} are needed`;
     const said = problems.length === 0 ? "" : ` (${problems.map(({ text }) => text).join("; ")})`;
     return new QuorateError("QUORUM_UNAVAILABLE", `${why}${said}`);

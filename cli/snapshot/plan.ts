@@ -112,7 +112,7 @@ export interface PlanQuestion {
   readonly allowsUnconfirmedSize?: boolean;
 }
 
-/** Prefers members that have not failed, then the latest end, then the shortest log. */
+/** Prefers members that have not failed, then a log that a correct member has, then a short one. */
 export function choosePlan(question: PlanQuestion): Plan | null {
   const { chain, offers, failures, allowsUnconfirmedSize } = question;
   const bytesMax =
@@ -123,10 +123,12 @@ export function choosePlan(question: PlanQuestion): Plan | null {
   for (const donor of senders) {
     for (const header of donor.checkpoints.filter(({ bytes }) => bytes <= bytesMax)) {
       const plan = makePlan(question, donor, header);
-      if (!plan || !logReaches(senders, header.instance, plan.end)) continue;
-      // Nobody but the donor can spoil a plan without a log, and once it is new enough, a later one gains nothing.
-      const isSafe = question.least > 0 && plan.end === header.instance;
-      const rank = [-failures.countOf(plan.donor), Number(isSafe), plan.end, header.instance];
+      const holders = plan ? countHolders(senders, plan) : 0;
+      if (!plan || holders === 0) continue;
+      // Once a plan is new enough, a later end gains nothing.
+      const newness = question.least > 0 ? 0 : plan.end;
+      const isPlentiful = holders >= chain.newest.weakQuorum;
+      const rank = [-failures.countOf(plan.donor), Number(isPlentiful), newness, header.instance - plan.end, plan.end];
       if (!best || higher(rank, best.rank)) best = { plan, rank };
     }
   }
@@ -164,8 +166,10 @@ function byInstance(a: RootOfMember, b: RootOfMember): number {
   return a.instance - b.instance;
 }
 
-function logReaches(offers: readonly CheckedOffer[], from: number, to: number): boolean {
-  return to === from || offers.some((offer) => holdsLog(offer, from + 1) && offer.decided >= to);
+/** How many members have the plan's log; infinite if it needs none. */
+function countHolders(offers: readonly CheckedOffer[], { header, end }: Plan): number {
+  if (end === header.instance) return Number.POSITIVE_INFINITY;
+  return offers.filter((offer) => holdsLog(offer, header.instance + 1) && offer.decided >= end).length;
 }
 
 export function holdsLog({ logFirst, decided }: CheckedOffer, instance: number): boolean {

@@ -19,6 +19,7 @@ import { CheckpointDownload } from "./checkpoint-download.ts";
 import type { Download } from "./download-contract.ts";
 import { Failures, PlanFailed } from "./failures.ts";
 import { downloadLog } from "./log-download.ts";
+import { OfferPoll } from "./offer-poll.ts";
 import type { Plan } from "./plan.ts";
 import { PlanSearch, type PlanSearchOptions } from "./plan-search.ts";
 import type { SaveClock } from "./waiting.ts";
@@ -46,6 +47,7 @@ export function saveSnapshot(options: SaveOptions): Promise<SnapshotSummary> {
 class Save {
   readonly #options: Required<SaveOptions>;
   readonly #failures: Failures;
+  readonly #poll: OfferPoll;
   readonly #search: PlanSearch;
   /** How many donors have sent a state that may be true, but that this process cannot verify; by error code. */
   readonly #unsupported = new Map<string, number>();
@@ -55,7 +57,8 @@ class Save {
   constructor(options: Required<SaveOptions>) {
     this.#options = options;
     this.#failures = new Failures(options.chain.newest);
-    this.#search = new PlanSearch(options, this.#failures);
+    this.#poll = new OfferPoll(options);
+    this.#search = new PlanSearch(options, this.#failures, this.#poll);
   }
 
   async run(): Promise<SnapshotSummary> {
@@ -79,7 +82,7 @@ class Save {
   async #download(plan: Plan): Promise<void> {
     const { path, clusterFile, chain } = this.#options;
     const writer = await SnapshotWriter.create(path);
-    const sources = { offers: this.#search.offers, failures: this.#failures, periodMs: this.#periodMs };
+    const sources = { poll: this.#poll, failures: this.#failures, periodMs: this.#periodMs };
     const download: Download = { ...this.#options, ...sources, plan, writer, onPhase: this.#reportLag() };
     try {
       await writer.add("cluster", utf8(clusterFileText(clusterFile)));

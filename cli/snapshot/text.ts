@@ -71,7 +71,9 @@ export function verifiedText(path: string, summary: SnapshotSummary, known: Know
     `root       ${hex(root)}`,
     `signed by  ${signedBy.map(signerText).join(`\n${INDENT}`)}`,
     ...(named ? [`${INDENT}the names come from the snapshot itself`] : []),
-    ...(differing === "" ? [] : [`not by     ${differing}: signed a different root`]),
+    ...(differing === ""
+      ? []
+      : [`not by     ${differing}: signed a different root; either that root or the file's checkpoint is false`]),
     `sha256     ${hex(sha256)}`,
     `known      ${knowledgeLines(known).join(`\n${INDENT}`)}`,
     "",

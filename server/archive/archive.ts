@@ -233,7 +233,10 @@ export class Archive {
     const { journal } = this.#parts.storage;
     const image = (request: ImageRequest) => this.#images.read(request);
     return {
-      offer: async (rootsFrom) => this.offer(facts(), rootsFrom),
+      offer: async (rootsFrom) => {
+        this.#checkpoints.images.keepOffered();
+        return this.offer(facts(), rootsFrom);
+      },
       manifest: async (checkpoint) => {
         const message = await image({ type: "FETCH_MANIFEST", ...this.#replica.place(), ...checkpoint });
         return message.type === "MANIFEST" && message.manifest.length > 0 ? message : null;

@@ -11,6 +11,8 @@ import type { Image } from "./image-builder.ts";
 import type { PaceClock } from "./pause.ts";
 
 const PIN_IDLE_US_MAX = 60_000_000;
+/** The time that a client has to request a checkpoint that it was offered. */
+const OFFER_VALID_US = 30_000_000;
 const PINS_MAX = 2;
 const FETCH_GRACE_US = 600_000_000;
 
@@ -24,6 +26,8 @@ export class HeldImage {
   readonly snapshot: StateSnapshot;
   /** When a replica last requested the manifest, a new chunk or an offer. */
   lastUsedUs = Number.NEGATIVE_INFINITY;
+  /** When it was last offered to a client as the newest. */
+  offeredUs = Number.NEGATIVE_INFINITY;
   supersededUs = Number.POSITIVE_INFINITY;
   /** One byte per chunk for each receiver: 1 if it has requested that chunk. */
   readonly #asked = new Map<ReplicaId, Uint8Array>();
@@ -119,6 +123,11 @@ export class HeldImages {
     if (held && this.#pinnedUntilUs(held) > nowUs) held.lastUsedUs = nowUs;
   }
 
+  /** Otherwise a faulty member could have each checkpoint replaced just before a backup requests it. */
+  keepOffered(): void {
+    if (this.newest) this.newest.offeredUs = this.#clock.nowUs();
+  }
+
   /** `held` must be newer than all others. */
   add(held: HeldImage): void {
     const before = this.#held[0];
@@ -145,6 +154,11 @@ export class HeldImages {
     return Math.min(held.lastUsedUs + PIN_IDLE_US_MAX, held.supersededUs + fetchUs);
   }
 
+  /** An offer is no pin: an auditor asks all the time, and must not keep space from being reclaimed. */
+  #keptUntilUs(held: HeldImage): number {
+    return Math.max(this.#pinnedUntilUs(held), held.offeredUs + OFFER_VALID_US);
+  }
+
   #receiversOf(held: HeldImage): ReplicaId[] {
     return [...this.#lastUsed].flatMap(([receiver, instance]) => (instance === held.instance ? [receiver] : []));
   }
@@ -159,7 +173,7 @@ export class HeldImages {
     if (!newest) return;
     const fetched = new Set(this.#lastUsed.values());
     const pinned = older
-      .filter((held) => this.#pinnedUntilUs(held) > nowUs)
+      .filter((held) => this.#keptUntilUs(held) > nowUs)
       .filter((held, at) => at < PINS_MAX || fetched.has(held.instance));
     this.#held = [newest, ...pinned];
     for (const held of older.filter((each) => !pinned.includes(each))) {
@@ -170,7 +184,7 @@ export class HeldImages {
     this.#cancelTimer?.();
     this.#cancelTimer = null;
     if (pinned.length === 0) return;
-    const endsUs = Math.min(...pinned.map((held) => this.#pinnedUntilUs(held)));
+    const endsUs = Math.min(...pinned.map((held) => this.#keptUntilUs(held)));
     this.#cancelTimer = this.#clock.at(endsUs, () => {
       this.#dropUnpinned();
       this.#unpinned();

@@ -113,9 +113,15 @@ export class CheckpointFetch {
     const bytes = this.#options.credibleBytes();
     // A faster member that is still sending has chunks in common with the donor, and replacing the donor would gain nothing yet.
     return [...this.#measured].some(
-      ([member, { usPerByte }]) =>
-        this.#expectedUs > OUTPACED_TIMES * bytes * usPerByte && (this.#sources.get(member)?.idle ?? true),
+      ([member, { usPerByte }]) => this.#expectedUs > OUTPACED_TIMES * bytes * usPerByte && !this.#isHelping(member),
     );
+  }
+
+  /** A source with the donor's checkpoint helps even while it is idle, because it takes over every chunk that is late. */
+  #isHelping(member: ReplicaId): boolean {
+    const source = this.#sources.get(member);
+    if (!source) return false;
+    return !source.idle || (this.manifest !== null && source.checkpoint.root === this.#donor.checkpoint.root);
   }
 
   /** The time that has passed, plus what the rest would take at the donor's mean rate. */

@@ -6,6 +6,7 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import { CHUNKS_MAX } from "../../protocol/base/limits.ts";
 import type { ImageHeader } from "../../protocol/ordering/image.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { SAMPLE_BYTES } from "./answer-timeout.ts";
 
 /** Below this much log to replay, waiting for a newer checkpoint does not pay off. */
 const STALE_BYTES = 2 * 1024 * 1024;
@@ -65,6 +66,17 @@ export function isStale(
 export function sizeBound(view: View, claims: readonly number[]): number | null {
   const largest = [...claims].sort((a, b) => b - a)[view.weakQuorum - 1];
   return largest === undefined ? null : Math.max(largest * SIZE_TOLERANCE, SIZE_BYTES_ALWAYS);
+}
+
+/** The checkpoint that should share the most chunks with one at `instance`. */
+export function closestCheckpoint(
+  checkpoints: readonly ImageHeader[],
+  { instance, credibleBytes }: { instance: number; credibleBytes: number },
+): ImageHeader | undefined {
+  const distance = (header: ImageHeader): number => Math.abs(header.instance - instance);
+  // A checkpoint from when the state was tiny cannot show how fast its member is.
+  const bytesMin = Math.min(SAMPLE_BYTES, credibleBytes / 2);
+  return checkpoints.filter(({ bytes }) => bytes >= bytesMin).sort((a, b) => distance(a) - distance(b))[0];
 }
 
 export function chooseDonor(question: DonorQuestion): DonorChoice | null {

@@ -6,9 +6,9 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type ImageHeader, rootOf } from "../../protocol/ordering/image.ts";
 import { leaderOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { SAMPLE_BYTES, SILENCE_US } from "./answer-timeout.ts";
+import { SILENCE_US } from "./answer-timeout.ts";
 import type { OfferedCheckpoint } from "./chunk-source.ts";
-import { chooseDonor, type DonorChoice, isStale } from "./donor-choice.ts";
+import { chooseDonor, closestCheckpoint, type DonorChoice, isStale } from "./donor-choice.ts";
 import type { Offer, Offers } from "./offers.ts";
 import { Rendezvous } from "./rendezvous.ts";
 
@@ -113,11 +113,9 @@ export class DonorSearch {
   /** Each member's checkpoint that should share the most chunks with this one. The leader's comes last. */
   closestTo({ instance }: ImageHeader): OfferedCheckpoint[] {
     const { crypto, genesis, offers } = this.#options;
-    const distance = (header: ImageHeader): number => Math.abs(header.instance - instance);
-    // A checkpoint from when the state was tiny cannot show how fast its member is.
-    const bytesMin = Math.min(SAMPLE_BYTES, this.credibleBytes / 2);
+    const { credibleBytes } = this;
     const found = [...offers.all].flatMap(([member, { checkpoints }]) => {
-      const [header] = checkpoints.filter(({ bytes }) => bytes >= bytesMin).sort((a, b) => distance(a) - distance(b));
+      const header = closestCheckpoint(checkpoints, { instance, credibleBytes });
       return header && !this.#liars.has(member) ? [{ member, header, root: rootOf(crypto, genesis, header) }] : [];
     });
     const leader = this.#leader;

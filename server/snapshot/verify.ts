@@ -239,7 +239,7 @@ class Replay {
     if (!this.#witnesses.believed) {
       const why = `its state is signed by ${signedBy.length} of the ${view.weakQuorum} members required`;
       const other = holdersIn(this.#witnesses.differed).map(
-        (by) => `replica ${by.replica} signed a different state at instance ${by.instance}`,
+        (by) => `replica ${by.replica} signed a different state at instance ${by.instance}, so one of the two is false`,
       );
       const differing = [...this.#witnesses.differed.keys()];
       throw new QuorateError("SNAPSHOT_INVALID", [why, ...other].join("; "), { differing });

@@ -10,8 +10,8 @@ import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 const folder = folderPerTest();
 
 /** Each member has a checkpoint from before the writes. */
-async function written({ count = 10, bytes = 1, lagging = -1 }) {
-  const world = new FaultFreeWorld({});
+async function written({ count = 10, bytes = 1, lagging = -1, cluster = {} }) {
+  const world = new FaultFreeWorld(cluster);
   const kv = await world.play(600, async () => {
     const kv = await world.connect("writer", 0);
     await world.scheduler.sleep(9 * SECOND_US);
@@ -22,7 +22,7 @@ async function written({ count = 10, bytes = 1, lagging = -1 }) {
   const orderBatch = () => kv.delete("none", { timeoutMs: 5_000 }).catch(() => false);
   const save = (options: Partial<SimulatedSave>) =>
     simulateSave(world, { path: folder.in("file"), orderBatch, troublesMax: 4, ...options });
-  return { world, save };
+  return { world, kv, save };
 }
 
 const understated = (message: Message): Message =>
@@ -96,4 +96,70 @@ it("a member that trickles the log is asked only once", async () => {
   expect(summary.entries).toBe(10);
   expect(asked.length).toBeGreaterThanOrEqual(10);
   expect(asked.filter((member) => member === 0)).toHaveLength(1);
+});
+
+it("under writes, the members take a common checkpoint, and several send its chunks", async () => {
+  const { world, kv, save } = await written({ count: 20, bytes: 400_000 });
+  void (async () => {
+    for (;;) await kv.put("steady", "v").then(() => world.scheduler.sleep(20_000));
+  })();
+  const senders = new Set<number>();
+  const { summary } = await save({
+    delayUs(member, { type }) {
+      if (type === "CHUNK") senders.add(member);
+      return 10_000 + 30_000 * member;
+    },
+  });
+  expect(summary.checkpoint).toBe(summary.instance);
+  expect([summary.signedBy.length, senders.size]).toEqual([4, 4]);
+});
+
+it("a backup leaves a donor that trickles, although the others offered no checkpoint when it began", async () => {
+  const { world, save } = await written({});
+  const sinceUs = world.nowUs;
+  const { troubles } = await save({
+    rewrite: (member, message) =>
+      member > 0 && message.type === "OFFER" && world.nowUs < sinceUs + 3 * SECOND_US
+        ? { ...message, checkpoints: [] }
+        : message,
+    delayUs: (member, { type }) => (member === 0 && type === "MANIFEST" ? 600 * SECOND_US : 20_000),
+  });
+  expect(troubles).toEqual([expect.stringMatching(/^with replica 0 .* another replica is far faster$/)]);
+});
+
+it("a backup leaves a plan whose log only one member has, if that trickles", async () => {
+  const { world, save } = await written({ lagging: 3, count: 20 });
+  let trickles = false;
+  const { troubles } = await save({
+    rewrite(member, message) {
+      if (message.type === "OFFER")
+        return {
+          ...message,
+          logFirst: Number(member === 0),
+          checkpoints: trickles || member === 3 ? message.checkpoints : [],
+        };
+      trickles ||= message.type === "HISTORY";
+      return message.type === "HISTORY" ? provenPrefix(world.crypto, message, 1) : message;
+    },
+    delayUs: (_, { type }) => (type === "HISTORY" ? 9 * SECOND_US : 20_000),
+  });
+  expect(troubles).toEqual([expect.stringContaining("arrives too slowly from replica 0")]);
+});
+
+it("a checkpoint that was offered to a backup can be fetched although a newer one has replaced it", async () => {
+  const { world } = await written({});
+  const source = world.machines[0]?.replica?.snapshotSource;
+  const [offered] = (await source?.offer(world.decided - 1))?.roots ?? [];
+  await world.run({ untilUs: world.nowUs + SECOND_US });
+  expect((await source?.offer(0))?.roots[0]).not.toEqual(offered);
+  expect(offered && (await source?.manifest(offered))).toMatchObject({ type: "MANIFEST" });
+});
+
+it("in crash mode, a backup waits for a slow member, because another may have lost its disk", async () => {
+  const { save } = await written({ lagging: 2, cluster: { n: 3, mode: "cft" } });
+  const { summary } = await save({
+    rewrite: (member, message) => (member === 1 ? understated(message) : message),
+    delayUs: (member, { type }) => (member === 0 && type === "OFFER" ? 3 * SECOND_US : 20_000),
+  });
+  expect(summary.entries).toBe(10);
 });

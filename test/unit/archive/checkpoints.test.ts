@@ -500,3 +500,23 @@ describe("a timed root", () => {
     expect(world.journal.base.instance).toBe(0);
   });
 });
+
+describe("a checkpoint that is requested for a future instance", () => {
+  it("is taken at exactly that instance, whatever another member requests for later", async () => {
+    const world = new World();
+    await world.to(20);
+    world.checkpoints.requested(25, 3);
+    world.checkpoints.requested(1_000, 2);
+    await world.to(30);
+    expect(world.instances).toEqual([19, 25]);
+  });
+
+  it("is subject to the limit on requests, and leaves the log alone", async () => {
+    const world = new World();
+    for (let instance = 20; instance < 30; instance++) {
+      await world.to(instance);
+      world.checkpoints.requested(instance + 1, instance % 4);
+    }
+    expect([world.instances, world.journal.base.instance]).toEqual([[19, 21], 0]);
+  });
+});

@@ -71,6 +71,9 @@ describe("state transfer from a slow peer", () => {
   });
 });
 
+/** Keeps the correct members from having a common checkpoint, which would be preferred to a false one. */
+const earlier = { checkpoints: [390] };
+
 describe("state transfer from an extremely slow peer", () => {
   const same = { checkpoints: [400] };
   const unlike = { ...same, extra: Object.fromEntries(Array.from({ length: 12 }, (_, at) => [`k${at}.`, "x"])) };
@@ -79,7 +82,7 @@ describe("state transfer from an extremely slow peer", () => {
     ["chunks that the others have too", same],
     ["chunks that no other member has", unlike],
   ])("is delayed by only seconds if the peer's checkpoint has %s", (_, donor) => {
-    const { run, peers } = cluster(1, [donor, same, same]);
+    const { run, peers } = cluster(1, [donor, same, earlier]);
     expect(
       run.until(
         11,
@@ -92,7 +95,7 @@ describe("state transfer from an extremely slow peer", () => {
     ["its list of chunks (manifest)", "MANIFEST", 1, 21],
     ["a chunk that never ends", "CHUNK", 1_000, 71],
   ] as const)("switches to another peer while the slow one sends %s", (_, type, bytes, seconds) => {
-    const { run } = cluster(1, [{ ...unlike, lie: lying(type, () => null) }, same, same]);
+    const { run } = cluster(1, [{ ...unlike, lie: lying(type, () => null) }, same, earlier]);
     run.until(seconds, () => run.input({ type: "progress", from: 0, progress: { type, bytes } }));
     expect([run.right, run.dropped]).toEqual([true, ["0 SLOW"]]);
   });
@@ -106,13 +109,13 @@ describe("a slow donor of a false checkpoint is replaced", () => {
     ["sends nearly all of it quickly, and the rest byte by byte", (seconds: number) => (seconds < 3 ? 1_000_000 : 10)],
     ["halves its rate again and again", (seconds: number) => 250_000 * 2 ** (-seconds / 5)],
   ])("within a minute and one comparison if it %s", (_, bytesPerS) => {
-    const { run, peers } = cluster(1, [{ ...same, extra }, same, same]);
+    const { run, peers } = cluster(1, [{ ...same, extra }, same, earlier]);
     expect(run.until(67, throttle(peers[0] as Peer, bytesPerS)).right).toBe(true);
     expect(run.dropped).toEqual(["0 SLOW"]);
   });
 
   it("when the other members become fast, although they were slow when first measured", () => {
-    const { run, peers } = cluster(1, [{ ...same, extra }, same, same]);
+    const { run, peers } = cluster(1, [{ ...same, extra }, same, earlier]);
     const others = (seconds: number): number => (seconds < 130 ? 12_000 : 20_000_000);
     const deliveries = peers.map((peer) => throttle(peer, peer.id === 0 ? () => 6_000 : others));
     run.until(280, () => {
@@ -143,5 +146,30 @@ describe("state transfer when all members are equally slow", () => {
     const { run } = transfer((seconds) => (seconds % 10 < 2 ? 50_000 : 0));
     expect(run.dropped.filter((drop) => !drop.endsWith("STALLED"))).toEqual([]);
     expect(run.dropped.length).toBeLessThanOrEqual(4);
+  });
+});
+
+describe("a checkpoint that all members have", () => {
+  const same = { checkpoints: [400] };
+
+  it("is preferred to a false one, and fetched from all of them, each chunk once", () => {
+    const { run, peers, history } = cluster(2, [
+      { ...same, extra: { evil: "1" } },
+      same,
+      same,
+      same,
+      { down: true },
+      { down: true },
+    ]);
+    expect([run.until(5).right, run.donors, run.of("computeRoot")]).toEqual([true, [1], []]);
+    const { length } = history.image(400).chunks;
+    const sent = peers.slice(1, 4).map((peer) => peer.count("FETCH_CHUNK"));
+    expect(sent.reduce((sum, count) => sum + count)).toBe(length);
+    expect(sent.filter((count) => count > 0)).toHaveLength(Math.min(3, Math.ceil(length / 2)));
+  });
+
+  it("is not delayed by a second because one of them is silent", () => {
+    const { run } = cluster(1, [same, { ...same, lie: lying("CHUNK", () => null) }, same]);
+    expect(run.until(1).right).toBe(true);
   });
 });

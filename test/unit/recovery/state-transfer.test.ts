@@ -2,7 +2,7 @@
 /** Collaborative state transfer against honest, lying, slow and missing members (protocol section 6). */
 import { describe, expect, it } from "vitest";
 import { CHUNK_BYTES_MIN } from "../../../protocol/base/limits.ts";
-import type { Certificate } from "../../../protocol/ordering/messages.ts";
+import type { Certificate, Message } from "../../../protocol/ordering/messages.ts";
 import { Offers } from "../../../server/recovery/offers.ts";
 import type { TransferPort } from "../../../server/recovery/transfer-contract.ts";
 import { variants } from "../../support/soak.ts";
@@ -50,7 +50,7 @@ describe("state transfer", () => {
   it("asks the peers to take a checkpoint if none has one", () => {
     const { run } = cluster(1, [{ checkpoints: [] }, { checkpoints: [] }, { checkpoints: [] }]);
     expect(run.until(20).right).toBe(true);
-    expect(run.sent("FETCH_OFFER").some(({ message }) => message.rootsFrom === 1)).toBe(true);
+    expect(run.sent("FETCH_OFFER").some(({ message }) => message.rootsFrom === 400)).toBe(true);
   });
 
   it("falls back to replaying the log, where possible, if no peer has a checkpoint newer than the local state", () => {
@@ -248,7 +248,15 @@ describe("state transfer with Byzantine peers", () => {
   it("keeps the verified chunks from a peer that sends a corrupt one, and fetches only the rest elsewhere", () => {
     const lie = lying("CHUNK", (m) => (m.index < 2 ? m : { ...m, chunk: flipped(m.chunk) }));
     const same = { checkpoints: [180] };
-    const { run, peers, history } = cluster(1, [{ ...same, lie }, same, same]);
+    // Member 1 offers the checkpoint only after the drop, or it would send chunks from the start.
+    const late = {
+      ...same,
+      lie: lying("OFFER", (offer): Message => (run.dropped.length > 0 ? offer : { ...offer, checkpoints: [] })),
+    };
+    const { run, peers, history } = cluster(
+      1,
+      [{ ...same, lie }, late, { checkpoints: [170] }].map((setup) => ({ ...setup, logFirst: 181, neverTakes: true })),
+    );
     run.until(20);
     expect(run.right).toBe(true);
     expect(run.donors).toEqual([0, 1]);

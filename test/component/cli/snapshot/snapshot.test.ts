@@ -142,7 +142,9 @@ describe("kv snapshot verify", () => {
     await write((parts) => parts.roots.push(truth.rootBy(3, 8, digestOf("a lie"))));
     const { code, out } = await verify();
     expect(code).toBe(0);
-    expect(out).toContain("not by     replica 3 at 8: signed a different root\n");
+    expect(out).toContain(
+      "not by     replica 3 at 8: signed a different root; either that root or the file's checkpoint is false\n",
+    );
   });
 
   test("rejects a snapshot that does not match the given cluster file", async () => {
