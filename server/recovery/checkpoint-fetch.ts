@@ -121,7 +121,11 @@ export class CheckpointFetch {
   #isHelping(member: ReplicaId): boolean {
     const source = this.#sources.get(member);
     if (!source) return false;
-    return !source.idle || (this.manifest !== null && source.checkpoint.root === this.#donor.checkpoint.root);
+    return !source.idle || (this.manifest !== null && this.#isEqual(source));
+  }
+
+  #isEqual({ checkpoint }: ChunkSource): boolean {
+    return checkpoint.root === this.#donor.checkpoint.root;
   }
 
   /** The time that has passed, plus what the rest would take at the donor's mean rate. */
@@ -195,7 +199,9 @@ export class CheckpointFetch {
 
   #askFrom(source: ChunkSource): void {
     const all = [...this.#sources.values()];
-    source.ask((digest) => this.#missing.has(digest) && !all.some((other) => other.owes(digest)));
+    // Toward the end, one source must not queue up chunks while the links of others are idle.
+    const share = Math.ceil(this.#missing.size / all.filter((each) => this.#isEqual(each)).length);
+    source.ask((digest) => this.#missing.has(digest) && !all.some((other) => other.owes(digest)), share);
     if (!source.idle) return;
     const late = new Set(
       all.flatMap((other) => other.outpacedBy(source)).filter((digest) => this.#missing.has(digest)),

@@ -115,11 +115,11 @@ export class ChunkSource {
     this.#next = 0;
   }
 
-  /** Fills the window, in key order. */
-  ask(wanted: (digest: Digest) => boolean): void {
+  /** Fills the window, in key order, with at most `share` open requests. */
+  ask(wanted: (digest: Digest) => boolean, share: number = ASKED_MAX): void {
     const nowUs = this.#context.port.nowUs();
     this.#recentUs = this.#recentUs.filter((atUs) => nowUs - atUs < WINDOW_US);
-    while (this.#asked.size < Math.min(this.#context.askedMax ?? ASKED_MAX, ASKED_MIN + this.#recentUs.length)) {
+    while (this.#asked.size < Math.min(share, this.#context.askedMax ?? ASKED_MAX, ASKED_MIN + this.#recentUs.length)) {
       const chunk = this.manifest?.[this.#next];
       if (!chunk) return;
       const { digest, bytes } = chunk;

@@ -57,6 +57,13 @@ it.each(
       late?.disk.lose();
       while (world.decided < 100) await kv.put("small", "1");
       await world.scheduler.sleep(20 * SECOND_US);
+      // Staggers the checkpoints, because a common one would be preferred. The faulty member's is the newest with f witnesses.
+      for (const member of [0, 2, 3, FAULTY, 4, 5]) {
+        await kv.put("small", "1");
+        await world.scheduler.sleep(SECOND_US / 10);
+        world.machines[member]?.replica?.archive.requestRoot(world.decided);
+      }
+      await kv.put("small", "1");
       world.network.pathMbit = (from, to) => (from === FAULTY && to === LATE ? mbit : Number.POSITIVE_INFINITY);
       late?.start();
       await world.scheduler.sleep(seconds * SECOND_US);
