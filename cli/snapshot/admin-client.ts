@@ -14,8 +14,8 @@ import { decodeMessage, type MessageOf } from "../../protocol/ordering/messages.
 const BUSY_MS = 250;
 /** A busy member is asked again for this long, however long each of its refusals takes. */
 const BUSY_MS_MAX = 10_000;
-/** Several members' chunks may share a slow line. The download compares them, and leaves a silent one much earlier. */
-const CHUNK_TIMEOUT_TIMES = 6;
+/** All members' chunks may share a slow line. The download compares them, and leaves a silent one much earlier. */
+const CHUNK_TIMEOUT_TIMES_MIN = 6;
 
 export type Fetched<T> =
   | { readonly value: T; readonly problem: null }
@@ -64,7 +64,8 @@ export class AdminClient {
     type: T,
   ): Promise<Fetched<MessageOf<T>>> {
     const { members = [] } = this.#options;
-    const timeoutMs = this.#options.timeoutMs * (type === "CHUNK" ? CHUNK_TIMEOUT_TIMES : 1);
+    const timeoutMs =
+      this.#options.timeoutMs * (type === "CHUNK" ? Math.max(CHUNK_TIMEOUT_TIMES_MIN, members.length) : 1);
     const busyUntilMs = performance.now() + BUSY_MS_MAX;
     const address = members.find(({ id }) => id === member.id) ?? member;
     for (;;) {

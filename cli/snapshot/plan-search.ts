@@ -70,7 +70,8 @@ export class PlanSearch {
       const plan = this.#choose();
       if (plan) planSinceMs ??= nowMs;
       // The first new root already allows a plan with an old checkpoint and a log, which costs two more scans and a load.
-      const waitsForCommon = this.#options.fresh && !isOver && nowMs - (planSinceMs ?? nowMs) < RENDEZVOUS_MS_MAX;
+      const waitsForCommon =
+        this.#options.fresh && this.#canMeet && !isOver && nowMs - (planSinceMs ?? nowMs) < RENDEZVOUS_MS_MAX;
       if (plan && (plan.end === plan.header.instance || !waitsForCommon)) return plan;
       this.#requireAccess();
       if (nowMs - originMs >= waitMs) return this.#chooseLastResort();
@@ -102,6 +103,14 @@ export class PlanSearch {
   get #least(): number {
     if (!this.#options.fresh) return 0;
     return Math.max(this.#claimed ?? 0, this.#canOrder && Number.isFinite(this.#bound) ? this.#bound : 0);
+  }
+
+  /** Survivors that stand at different instances would replace their provable checkpoints with ones that nobody can confirm. */
+  get #canMeet(): boolean {
+    const view = this.#options.chain.newest;
+    const { offers } = this.#poll;
+    const furthest = Math.max(...offers.map(({ decided }) => decided));
+    return offers.length >= view.quorum || credibleDecided(view, offers) === furthest;
   }
 
   #choose(changed: Partial<PlanQuestion> = {}): Plan | null {

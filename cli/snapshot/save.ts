@@ -72,7 +72,7 @@ class Save {
         if (fresh && !this.#search.isComplete(summary.instance)) onTrouble(INCOMPLETE);
         return summary;
       } catch (error) {
-        if (error instanceof PlanFailed) this.#chargeDownload(error);
+        if (error instanceof PlanFailed) this.#chargeDownload(plan.donor, error);
         else this.#chargeVerification(plan.donor, error);
         onTrouble(`with replica ${plan.donor} as the donor: ${(error as Error).message}`);
       }
@@ -126,9 +126,10 @@ class Save {
     return summary;
   }
 
-  #chargeDownload({ kind, members }: PlanFailed): void {
+  #chargeDownload(donor: ReplicaId, { kind, members }: PlanFailed): void {
     if (kind === "slow") this.#periodMs *= 2;
-    for (const member of members) {
+    // The donor has a part in a missing log, too: it chose the instance, and may have waited until that log was gone.
+    for (const member of new Set([donor, ...members])) {
       if (kind === "lied") this.#failures.exclude(member);
       else this.#failures.backOff(member);
     }

@@ -85,7 +85,9 @@ export class Checkpoints {
   #roots: OwnRoot[] = [];
   /** Snapshots that were requested and have no complete image yet. */
   #underWay = 0;
-  #checkpointUnderWay = false;
+  #checkpointUnderWay: RootKind | null = null;
+  /** A scheduled checkpoint waits for a requested one. If it were skipped, requests could keep the log from being truncated. */
+  #postponed = false;
   /** The future instance at which each member, or null for any client, has last requested a checkpoint. */
   readonly #appointments = new Map<ReplicaId | null, number>();
   #startDue = false;
@@ -129,8 +131,9 @@ export class Checkpoints {
   executed(instance: number, raisedLevel = false): void {
     const { view, period } = this.#parts;
     const at = { instance, position: this.#position, n: view.n, period };
-    if (checkpointDue(at)) this.#take("checkpoint");
+    if (checkpointDue(at)) this.#takeScheduled();
     else if (raisedLevel || commonRootDue(at)) this.#take("common");
+    else if (this.#postponed) this.#takeScheduled();
     else if (this.#startDue) this.#takeFirst();
     else this.#takeForLog();
     if (this.#appointments.size > 0) this.#keepAppointments(instance);
@@ -226,6 +229,10 @@ export class Checkpoints {
 
   // ---- when a checkpoint is taken
 
+  #takeScheduled(): void {
+    this.#postponed = !this.#take("checkpoint") && this.#checkpointUnderWay === "requested";
+  }
+
   #takeFirst(): void {
     if (this.images.newest || this.#checkpointUnderWay || this.#take("requested")) this.#startDue = false;
   }
@@ -246,7 +253,7 @@ export class Checkpoints {
     if (kind === "requested" && this.#renewing) return false;
     if (kind !== "common") {
       if (this.#checkpointUnderWay || this.images.newest?.instance === instance) return false;
-      this.#checkpointUnderWay = true;
+      this.#checkpointUnderWay = kind;
     }
     this.#underWay += 1;
     const taken = port.cut((snapshot) => {
@@ -258,7 +265,7 @@ export class Checkpoints {
 
   #over(kind: RootKind): void {
     this.#underWay -= 1;
-    if (kind !== "common") this.#checkpointUnderWay = false;
+    if (kind !== "common") this.#checkpointUnderWay = null;
   }
 
   // ---- how a checkpoint is taken

@@ -182,7 +182,14 @@ export class CheckpointFetch {
   }
 
   get #lacksComparison(): boolean {
-    return this.#takesLong && this.#measured.size < this.#options.secondariesMax;
+    if (!this.#takesLong) return false;
+    // A source that is sending the same checkpoint is being measured by that, without any extra chunk.
+    const sending = [...this.#sources].filter(
+      ([, source]) => source !== this.#donor && !source.idle && this.#isEqual(source),
+    );
+    return (
+      new Set([...this.#measured.keys(), ...sending.map(([member]) => member)]).size < this.#options.secondariesMax
+    );
   }
 
   /** Asks an idle source for one more chunk to learn its speed: a missing one, or else the next of its own. */

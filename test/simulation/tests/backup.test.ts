@@ -163,3 +163,34 @@ it("in crash mode, a backup waits for a slow member, because another may have lo
   });
   expect(summary.entries).toBe(10);
 });
+
+it("a backup does not return to a donor after whose checkpoint the log has vanished during the download", async () => {
+  const { world, kv, save } = await written({ lagging: 3 });
+  await Promise.all([kv.put("more", "v"), world.run({ untilUs: world.nowUs + SECOND_US })]);
+  let goneUntilUs = 0;
+  const donors: number[] = [];
+  await save({
+    rewrite(member, message) {
+      if (message.type === "MANIFEST" && donors.push(member) && member === 0) goneUntilUs = world.nowUs + 3 * SECOND_US;
+      if (message.type !== "OFFER") return message;
+      const checkpoints = member === 0 || member === 3 ? message.checkpoints.slice(-1) : [];
+      return { ...message, checkpoints, logFirst: member === 0 || world.nowUs < goneUntilUs ? 0 : message.logFirst };
+    },
+    delayUs: (member, { type }) => (member === 0 && type === "MANIFEST" ? 2.9 * SECOND_US : 20_000),
+  });
+  expect(donors).toEqual([0, 3]);
+});
+
+it("survivors at different instances are not asked to replace a checkpoint that can be proven", async () => {
+  const { world, kv, save } = await written({});
+  const pass = () => world.run({ untilUs: world.nowUs + SECOND_US });
+  await pass();
+  world.machines[1]?.replica?.archive.requestRoot(world.decided);
+  await pass();
+  world.machines[1]?.pause();
+  await Promise.all([kv.put("more", "v"), pass()]);
+  const before = world.machines[0]?.replica?.archive.status.checkpoints;
+  const { summary } = await save({ rewrite: (member, message) => (member < 2 ? message : null) });
+  expect(summary.entries).toBe(10);
+  expect(world.machines[0]?.replica?.archive.status.checkpoints).toEqual(before);
+});

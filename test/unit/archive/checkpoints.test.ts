@@ -511,6 +511,19 @@ describe("a checkpoint that is requested for a future instance", () => {
     expect(world.instances).toEqual([19, 25]);
   });
 
+  it("only delays a scheduled checkpoint that falls into its computation", async () => {
+    const world = new World();
+    await world.to(57);
+    world.checkpoints.requested(58, 3);
+    world.held = true;
+    await world.to(59);
+    world.held = false;
+    world.waiting.shift()?.();
+    await world.clock.run();
+    await world.to(62);
+    expect([world.instances, world.journal.base.instance]).toEqual([[19, 58, 60], 19]);
+  });
+
   it("is subject to the limit on requests, and leaves the log alone", async () => {
     const world = new World();
     for (let instance = 20; instance < 30; instance++) {

@@ -15,10 +15,10 @@ function linesOf(...confirmations: CheckpointStatus["confirmed"][]): string[] {
 test("kv status says when each replica's state was last confirmed, and nothing about an older release", () => {
   const confirmed = { instance: 7, timeMs: 1_000 };
   expect(linesOf(confirmed, confirmed, confirmed, confirmed)).toEqual([
-    "state confirmed by a quorum at instance 7, 30s ago",
+    "state confirmed by a quorum at instance 7, 30.0 s ago",
   ]);
   expect(linesOf(confirmed, null, confirmed, undefined)).toEqual([
-    "state confirmed by a quorum at instance 7, 30s ago: replicas 0,2",
+    "state confirmed by a quorum at instance 7, 30.0 s ago: replicas 0,2",
     "state not confirmed by a quorum since the start: replica 1",
   ]);
 });
