@@ -30,7 +30,7 @@ const PARTS = [
   "modes --sizes 0/0,1024/1024 --seconds 3 --warmup 3 --rounds 1",
   "leader-kill --rounds 1",
   "leader-kill --rounds 1 --mode cft",
-  "transfer --records 100000",
+  "scale --rows count,list-writes,backup,restore,restart,wiped-writes --rounds 1",
   "power-cuts --rounds 8",
   "etcd-api --seconds 2 --warmup 2 --rounds 2",
   "etcd-range --rounds 1",
@@ -48,7 +48,7 @@ const PARTS = [
 
 type Part = [name: string, ...options: string[]];
 
-const NEED_ETCD = ["peers", "distance", "bandwidth", "etcd-api", "etcd-range"];
+const NEED_ETCD = ["peers", "distance", "bandwidth", "etcd-api", "etcd-range", "scale"];
 const PART_MS_MAX = 300_000;
 /** Of the progress that a failed part has printed. */
 const LAST_LINES = 8;

@@ -75,28 +75,3 @@ export class PacedLoad {
     }
   }
 }
-
-/** Puts per second that `clients` achieve, each beginning the next when the last is answered. */
-export async function peakOf(options: {
-  connections: readonly Kv<Uint8Array>[];
-  records: Records;
-  clients: number;
-  warmupMs: number;
-  measureMs: number;
-}): Promise<number> {
-  const { connections, records, clients, warmupMs, measureMs } = options;
-  const beganMs = performance.now() + warmupMs;
-  const endMs = beganMs + measureMs;
-  let counted = 0;
-  const loop = async (client: number): Promise<void> => {
-    const kv = connections[client % connections.length] as Kv<Uint8Array>;
-    for (let round = client; performance.now() < endMs; round++) {
-      const index = Math.floor(Math.random() * records.count);
-      await kv.put(records.key(index), records.value(index, round));
-      const nowMs = performance.now();
-      if (nowMs >= beganMs && nowMs < endMs) counted++;
-    }
-  };
-  await Promise.all(Array.from({ length: clients }, (_, client) => loop(client)));
-  return (counted * 1_000) / measureMs;
-}
