@@ -117,12 +117,13 @@ async function load(
     for (const range of ranges) {
       for await (const page of snapshot.chunks(range)) {
         strays.push(...executor.loader.loadPage(page));
-        heap?.passed(page.reduce((sum, [key, value]) => sum + key.length + value.length, 0));
+        heap?.passed(page.reduce((sum, { 0: key, 1: value }) => sum + key.length + value.length, 0));
         heap?.require();
       }
     }
   } finally {
     await snapshot.close();
   }
+  executor.loader.finish();
   if (strays.length > 0) await state.remove(strays);
 }

@@ -209,6 +209,11 @@ export class KvService implements Service {
     if (Leases.owns(name)) this.#leases.load(name, value);
   }
 
+  /** @internal */
+  buildKeyTrees(): void {
+    this.#store.finishLoad();
+  }
+
   listen(listener: ChangeListener): void {
     this.#store.listener = listener;
   }

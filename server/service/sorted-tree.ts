@@ -1,5 +1,5 @@
 /** Sorted maps with latin1 keys in byte order, based on the sorted-btree package. */
-import sortedBtree from "sorted-btree";
+import sortedBtree, * as exported from "sorted-btree";
 import { assert } from "../../protocol/base/errors.ts";
 
 export type Tree<V> = sortedBtree.default<string, V>;
@@ -17,6 +17,45 @@ function byteOrder(a: string, b: string): number {
 
 export function newTree<V>(): Tree<V> {
   return new BTree<string, V>(undefined, byteOrder);
+}
+
+/** The package exports its node classes without types. */
+const { BNode, BNodeInternal, sumChildSizes } = exported as unknown as {
+  BNode: new (keys: string[], values: number[]) => object;
+  BNodeInternal: new (children: object[], size: number) => object;
+  sumChildSizes(children: object[]): number;
+};
+/** Of at most 32, so that the next insertions split no node. */
+const BUILT_NODE_SIZE = 26;
+
+/**
+ * A tree that maps `keys[index]` to each of `indexes`, which must be in key order. The package's `bulkLoad` needs keys
+ * and values as sorted arrays, which would not fit into a nearly full heap.
+ */
+export function buildTree(keys: readonly string[], indexes: Uint32Array): Tree<number> {
+  let nodes = buildLevel(indexes.length, (from, to) => {
+    const values = new Array<number>(to - from);
+    for (let at = from; at < to; at++) values[at - from] = indexes[at] as number;
+    return new BNode(
+      values.map((index) => keys[index] as string),
+      values,
+    );
+  });
+  while (nodes.length > 1) {
+    const below = nodes;
+    nodes = buildLevel(below.length, (from, to) => {
+      const children = below.slice(from, to);
+      return new BNodeInternal(children, sumChildSizes(children));
+    });
+  }
+  return Object.assign(newTree<number>(), nodes[0] && { _root: nodes[0] });
+}
+
+/** Divides `count` children evenly among nodes. */
+function buildLevel(count: number, buildNode: (from: number, to: number) => object): object[] {
+  const length = Math.ceil(count / BUILT_NODE_SIZE);
+  const boundary = (node: number): number => Math.floor((node * count) / length);
+  return Array.from({ length }, (_, node) => buildNode(boundary(node), boundary(node + 1)));
 }
 
 const DELETE = { delete: true };

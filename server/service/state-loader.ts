@@ -46,11 +46,16 @@ export class StateLoader {
    */
   loadPage(entries: readonly (readonly [key: string, value: Uint8Array])[]): string[] {
     const strays: string[] = [];
-    for (const [key, value] of entries) {
+    for (const { 0: key, 1: value } of entries) {
       if (this.isStray(key)) strays.push(key);
       else this.load(key, value);
     }
     return strays;
+  }
+
+  /** Optional, after the last entry. */
+  finish(): void {
+    this.#parts.service.buildKeyTrees?.();
   }
 
   #loadOwn(key: string, value: Uint8Array): void {

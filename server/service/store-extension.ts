@@ -21,6 +21,8 @@ export interface StoreExtension {
    * @throws Malformed
    */
   loadNamed?(name: string, value: Uint8Array): void;
+  /** @internal Called after the last entry, so that the first request need not finish the load. */
+  buildKeyTrees?(): void;
   /** Called first, with the `level` function that the factory also receives. */
   followLevel?(level: () => number): void;
   /** @internal Called before any entry is loaded. Required for rules and joint writes. */

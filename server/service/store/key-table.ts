@@ -4,10 +4,11 @@
  * A deleted key keeps its slot, with `version` 0, while older versions are readable. Deleted keys are in a separate tree, so they do not
  * slow down reads at the newest revision.
  */
-import { assert } from "../../../protocol/base/errors.ts";
-import { deleteAll, entriesIn, merged, newTree, sortedKeys } from "../sorted-tree.ts";
+import { assert, Malformed } from "../../../protocol/base/errors.ts";
+import { buildTree, deleteAll, entriesIn, merged, newTree, sortedKeys } from "../sorted-tree.ts";
 import { Column, Field, float64, offsetOf, uint16, uint32 } from "./column.ts";
 import type { Scan } from "./contract.ts";
+import { LoadedKeys } from "./loaded-keys.ts";
 
 /** Bounds the Map of recently used keys, which could otherwise add 20% or more to the memory used for keys. */
 const RECENT_KEYS_MAX = 1 << 18;
@@ -21,13 +22,15 @@ const CHANGE = 3;
 const NUMBERS = 4;
 
 export class KeyTable {
-  readonly #order = newTree<number>();
-  readonly #deleted = newTree<number>();
+  #order = newTree<number>();
+  #deleted = newTree<number>();
   /** Deleted keys that are still in `#order`. `settle` moves them in bulk, which is faster. */
   #retired: number[] = [];
   readonly #recent = new Map<string, number>();
   readonly #names: string[] = [];
   readonly #free: number[] = [];
+  /** Holds all keys in place of the trees, until the trees are first needed. */
+  #loading: LoadedKeys | null = null;
   #keyBytes = 0;
   /** Caches the last lookup, because a key is often read and then written. */
   #lastKey = "";
@@ -52,7 +55,7 @@ export class KeyTable {
   readonly leases = new Map<number, string>();
 
   get size(): number {
-    return this.#order.size + this.#deleted.size;
+    return this.#loading?.size ?? this.#order.size + this.#deleted.size;
   }
 
   get heldBytes(): number {
@@ -68,16 +71,51 @@ export class KeyTable {
     return this.#names;
   }
 
-  /** Restores the next element of `names`. The `columns` must be restored first. */
+  /** Restores the next element of `names`. The `columns` must be restored first. @throws Malformed */
   restore(key: string): void {
-    const slot = this.#names.push(key) - 1;
-    this.#keyBytes += key.length;
+    const slot = this.#names.length;
     if (key === "") this.#free.push(slot);
-    else (this.versions.get(slot) > 0 ? this.#order : this.#deleted).set(key, slot);
+    else {
+      const found = this.#findOrAddLoaded(key, slot);
+      if (found === null) (this.#isDeleted(slot) ? this.#deleted : this.#order).set(key, slot);
+      else if (found !== slot) throw new Malformed("STORED_INDEX");
+    }
+    this.#name(slot, key);
+  }
+
+  /** Null if the trees are in use. */
+  #findOrAddLoaded(key: string, free: number): number | null {
+    if (this.size === 0) this.#loading ??= new LoadedKeys(this.#names);
+    const slot = this.#loading?.findOrAdd(key, free) ?? null;
+    if (slot === null) this.#buildTrees();
+    return slot;
+  }
+
+  #buildTrees(): void {
+    if (this.#loading === null) return;
+    const slots = this.#loading.finish();
+    this.#loading = null;
+    // Reads the columns in slot order, which is several times faster than in key order.
+    const isDeleted = new Uint8Array(this.#names.length);
+    for (let slot = 0; slot < isDeleted.length; slot++) if (this.#isDeleted(slot)) isDeleted[slot] = 1;
+    const deleted = new Uint32Array(slots.length);
+    let live = 0;
+    for (let at = 0; at < slots.length; at++) {
+      const slot = slots[at] as number;
+      if (isDeleted[slot]) deleted[at - live] = slot;
+      else slots[live++] = slot;
+    }
+    this.#order = buildTree(this.#names, slots.subarray(0, live));
+    this.#deleted = buildTree(this.#names, deleted.subarray(0, slots.length - live));
+  }
+
+  #isDeleted(slot: number): boolean {
+    return this.versions.get(slot) === 0 && this.changes.get(slot) !== 0;
   }
 
   slot(key: string): number | undefined {
     if (key === this.#lastKey) return this.#lastSlot;
+    if (this.#loading) this.#buildTrees();
     let slot = this.#recent.get(key);
     if (slot === undefined) {
       slot = this.#order.get(key) ?? this.#deleted.get(key);
@@ -96,6 +134,7 @@ export class KeyTable {
 
   /** Returns the slot. The key must be new. */
   add(key: string): number {
+    if (this.#loading) this.#buildTrees();
     const slot = this.#free.pop() ?? this.#names.length;
     this.#order.set(key, slot);
     this.#name(slot, key);
@@ -103,15 +142,19 @@ export class KeyTable {
     return slot;
   }
 
-  /** Finds or adds the key with a single tree search, and returns its slot. */
+  /** Finds or adds a stored key, and returns its slot. */
   load(key: string): number {
-    const known = this.#recent.get(key) ?? this.#deleted.get(key);
-    if (known !== undefined) return known;
-    const slot = this.#free.at(-1) ?? this.#names.length;
-    if (!this.#order.setIfNotPresent(key, slot)) return this.slot(key) as number;
+    const free = this.#free.at(-1) ?? this.#names.length;
+    const slot = this.#findOrAddLoaded(key, free) ?? this.#findOrAddInTrees(key, free);
+    if (slot !== free) return slot;
     this.#free.pop();
     this.#name(slot, key);
     return slot;
+  }
+
+  #findOrAddInTrees(key: string, free: number): number {
+    const known = this.#recent.get(key) ?? this.#deleted.get(key);
+    return known ?? (this.#order.setIfNotPresent(key, free) ? free : (this.slot(key) as number));
   }
 
   #name(slot: number, key: string): void {
@@ -154,11 +197,12 @@ export class KeyTable {
 
   /** Marks a key as deleted. It keeps its slot. */
   retire(slot: number): void {
-    this.#retired.push(slot);
+    if (!this.#loading) this.#retired.push(slot);
   }
 
   /** Moves the retired keys to `#deleted`. Runs at least once per batch, which bounds its work. */
   settle(): void {
+    if (this.#loading) this.#buildTrees();
     if (this.#retired.length === 0) return;
     const keys = sortedKeys(this.#retired.map((slot) => this.key(slot)));
     this.#retired = [];
@@ -166,6 +210,7 @@ export class KeyTable {
   }
 
   revive(slot: number): void {
+    if (this.#loading) return;
     this.settle();
     const key = this.key(slot);
     this.#deleted.delete(key);

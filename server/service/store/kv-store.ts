@@ -345,7 +345,7 @@ export class KvStore implements Store, StoreHistory {
     }
     if (isStampedBase(value)) this.#requireStamps();
     const { createRevision, modRevision, version } = readBaseHeader(value);
-    const slot = this.#keys.add(key);
+    const slot = this.#keys.load(key);
     this.#keys.createRevisions.set(slot, createRevision);
     this.#keys.baseRevisions.set(slot, modRevision);
     this.#keys.versions.set(slot, version);
@@ -370,6 +370,11 @@ export class KvStore implements Store, StoreHistory {
       this.#requireStamps();
       this.#stamps.load(value);
     }
+  }
+
+  /** Builds the key trees now. Without a summary, the first lookup would have to. */
+  finishLoad(): void {
+    this.#keys.settle();
   }
 
   /** Must be called before each batch. @throws QuorateError STORAGE_DAMAGED if the summary, the last entry, was not loaded */
