@@ -12,7 +12,7 @@ export function computeCrc32(bytes: Uint8Array, previous = 0): number {
     return crc;
   });
   let crc = ~previous;
-  for (const byte of bytes) crc = (table[(crc ^ byte) & 0xff] as number) ^ (crc >>> 8);
+  for (let at = 0; at < bytes.length; at++) crc = (table[(crc ^ (bytes[at] as number)) & 0xff] as number) ^ (crc >>> 8);
   return ~crc >>> 0;
 }
 

@@ -4,7 +4,7 @@
  *
  * Chunking is content-defined: a changed entry does not affect distant chunks, so most chunks of one checkpoint are reused in the next.
  */
-import { type Digest, latin1 } from "../base/bytes.ts";
+import type { Digest } from "../base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import { CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, CHUNK_BYTES_TARGET, CHUNK_ENTRIES_MAX, CHUNKS_MAX } from "../base/limits.ts";
@@ -82,7 +82,9 @@ export function decodeChunk(chunk: Uint8Array): (readonly [key: string, value: U
   const entries: (readonly [string, Uint8Array])[] = [];
   let previous: string | null = null;
   while (reader.left > 0) {
-    const key = latin1(reader.bytes(CHUNK_BYTES_MAX));
+    const keyBytes = reader.u32();
+    if (keyBytes > CHUNK_BYTES_MAX) throw new Malformed("TOO_LONG");
+    const key = reader.rawLatin1(keyBytes);
     if (previous !== null && key <= previous) throw new Malformed("CHUNK_ORDER");
     // No root would cover such an entry, so it could be installed unconfirmed.
     if (key >= KEYS_END) throw new Malformed("CHUNK_KEY");

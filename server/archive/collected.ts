@@ -14,7 +14,7 @@ export function collected(snapshot: StateSnapshot, garbage: Collector | undefine
     async *chunks(range) {
       for await (const chunk of snapshot.chunks(range)) {
         yield chunk;
-        garbage.read(SCAN_WEIGHT * chunk.reduce((sum, [, value]) => sum + value.length, 0));
+        garbage.read(SCAN_WEIGHT * chunk.reduce((sum, { 1: value }) => sum + value.length, 0));
       }
     },
     close: () => snapshot.close(),

@@ -94,7 +94,7 @@ export class ImageBuilder {
     let sliceBytes = 0;
     let looked = 0;
     for await (const entries of snapshot.chunks(ALL_KEYS)) {
-      for (const [key, value] of entries) {
+      for (const { 0: key, 1: value } of entries) {
         if (builder.add(key, value)) take();
         sliceBytes += key.length + value.length;
         const late = ++looked % ENTRIES_PER_LOOK === 0 && clock.nowUs() - sinceUs >= duty.sliceUs;

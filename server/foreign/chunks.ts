@@ -9,7 +9,7 @@ export type EntryPages = AsyncIterable<readonly (readonly [key: string, value: U
 export async function* chunksOf(pages: EntryPages): AsyncGenerator<Uint8Array> {
   const builder = new ChunkBuilder();
   for await (const page of pages) {
-    for (const [key, value] of page) if (builder.add(key, value)) yield builder.take() as Uint8Array;
+    for (const { 0: key, 1: value } of page) if (builder.add(key, value)) yield builder.take() as Uint8Array;
   }
   const last = builder.take();
   if (last) yield last;

@@ -341,7 +341,7 @@ export class SplitStore implements BareStore {
 
 type LocatedValue<Key = Uint8Array> = readonly [key: Key, value: Uint8Array | Pointer];
 
-function isInAFile([, value]: Entry): boolean {
+function isInAFile({ 1: value }: Entry): boolean {
   return value.length === 0;
 }
 

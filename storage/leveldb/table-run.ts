@@ -3,6 +3,7 @@
  * open at a time.
  */
 import { type FileHandle, open } from "node:fs/promises";
+import { ByteView } from "../../protocol/base/bytes.ts";
 import { type BlockHandle, blockIn, footerOf, handlesIn, TABLE_FOOTER_BYTES, TRAILER_BYTES } from "./tables.ts";
 
 /** The maximum size of one read. Under load each read waits for a turn of the event loop, so fewer, larger reads are faster. */
@@ -10,6 +11,7 @@ const PIECE_BYTES_MAX = 512 * 1024;
 /** The *mark* after every key: a u8 type and a u56 sequence number, little-endian. */
 const MARK_BYTES = 8;
 const DELETION = 0;
+const KEY_POOL_BYTES = 8_192;
 
 /** The blocks of a table in key order, and an upper bound for each block's keys. */
 interface TableIndex {
@@ -42,6 +44,11 @@ export class TableRun {
   /** The open table, once its last block was read. */
   #readToEnd: Table | undefined;
   #piece: Buffer = Buffer.alloc(0);
+  /** The memory of `#piece`, which begins at its offset 0. */
+  #pieceMemory = this.#piece.buffer;
+  /** Keys are cut from the end of this pool, which is faster than Node's. */
+  #keyPool = new ArrayBuffer(0);
+  #keyPoolLeft = 0;
   #inPiece: readonly BlockHandle[] = [];
   #inPieceAt = 0;
   #pieceAt = 0;
@@ -102,6 +109,7 @@ export class TableRun {
     if (next === this.#blocks.length) this.#readToEnd = this.#tables[this.#next - 1];
     this.#pieceAt = first.offset;
     this.#piece = await this.#bytes(first.offset, endOf(this.#inPiece.at(-1) as BlockHandle) - first.offset);
+    this.#pieceMemory = this.#piece.buffer;
     return true;
   }
 
@@ -162,13 +170,18 @@ export class TableRun {
     const marked = this.#marked;
     for (let at = shared, from = this.#at; at < length; at++, from++) marked[at] = piece[from] as number;
     const keyBytes = length - MARK_BYTES;
-    const key = Buffer.allocUnsafe(keyBytes);
+    if (keyBytes > this.#keyPoolLeft) {
+      this.#keyPoolLeft = Math.max(keyBytes, KEY_POOL_BYTES);
+      this.#keyPool = new ArrayBuffer(this.#keyPoolLeft);
+    }
+    this.#keyPoolLeft -= keyBytes;
+    const key = new ByteView(this.#keyPool, this.#keyPoolLeft, keyBytes) as Buffer;
     for (let at = 0; at < keyBytes; at++) key[at] = marked[at] as number;
     this.key = key;
     this.deleted = marked[keyBytes] === DELETION;
     this.sequence = marked.readUIntLE(keyBytes + 1, 6) + (marked[keyBytes + 7] as number) * 2 ** 48;
     this.#at += unshared;
-    this.value = piece.subarray(this.#at, this.#at + valueBytes);
+    this.value = new ByteView(this.#pieceMemory, this.#at, valueBytes) as Buffer;
     this.#at += valueBytes;
   }
 

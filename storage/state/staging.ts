@@ -160,7 +160,7 @@ export class StoredStaging implements StagedState {
 
   *#added(chunks: readonly StagedChunk[]): Iterable<Change> {
     for (const chunk of chunks) {
-      for (const [name, value] of chunk.entries) {
+      for (const { 0: name, 1: value } of chunk.entries) {
         const key = reusedEntryKey(name);
         yield [key, sealedWithCrc(key, value)];
       }

@@ -303,7 +303,7 @@ export class StoredState implements StateStore {
   }
 
   #opened(chunk: readonly Entry[]): (readonly [string, Uint8Array])[] {
-    return chunk.map(([key, stored]) => [nameIn(key), this.#open(key, stored)] as const);
+    return chunk.map(({ 0: key, 1: stored }) => [nameIn(key), this.#open(key, stored)] as const);
   }
 
   #open(key: Uint8Array, stored: Uint8Array): Uint8Array {
