@@ -7,7 +7,7 @@ import { CHARTER_FILE, type Charter, isChartered } from "../../protocol/governan
 import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
 import { charterEntries, readCharter } from "../../server/snapshot/charter-state.ts";
 import { originEntries, withOrigin } from "../../server/snapshot/founding.ts";
-import type { Entry } from "../../server/snapshot/newest-entries.ts";
+import type { Entry } from "../../server/snapshot/image-file.ts";
 import { ScratchState } from "../../server/snapshot/scratch-state.ts";
 import { ORIGIN_FILE } from "./folder.ts";
 
@@ -48,8 +48,8 @@ export async function firstState(options: FirstStateOptions, scratchParent: stri
     if (charter && !charter.snapshot) await first.write(charterEntries(crypto, charter));
     else if (cluster.origin) {
       const file = join(directory, ORIGIN_FILE);
-      await withOrigin({ crypto, cluster, charter, file, scratchParent }, ({ summary: { level }, state }) =>
-        fill(first, originEntries({ crypto, charter, state, level })),
+      await withOrigin({ crypto, cluster, charter, file, scratchParent }, async (origin) =>
+        fill(first, await originEntries({ crypto, charter, origin })),
       );
     }
     return first;
@@ -59,10 +59,10 @@ export async function firstState(options: FirstStateOptions, scratchParent: stri
   }
 }
 
-async function fill(state: ScratchState, entries: AsyncIterable<Entry>): Promise<void> {
+async function fill(state: ScratchState, entries: Iterable<Entry>): Promise<void> {
   const held: Entry[] = [];
   let bytes = 0;
-  for await (const entry of entries) {
+  for (const entry of entries) {
     held.push(entry);
     bytes += entry[0].length + entry[1].length;
     if (bytes < WRITTEN_BYTES_MAX) continue;

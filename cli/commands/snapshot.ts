@@ -222,8 +222,9 @@ function dumpCommand(io: Io): Command {
     });
 }
 
-function phaseText({ phase, share, bytes, donor }: SavePhase): string {
+function phaseText({ phase, step, share, bytes, donor }: SavePhase): string {
   const parts = [phase === "asking" ? "waiting for checkpoints" : phase];
+  if (step !== undefined) parts.push(step);
   if (share !== null) parts.push(`${Math.floor(share * 100)}%`);
   if (bytes > 0) parts.push(formatBytes(bytes));
   if (donor !== null) parts.push(`from replica ${donor}`);

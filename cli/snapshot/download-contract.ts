@@ -10,6 +10,8 @@ import type { SaveClock } from "./waiting.ts";
 
 export interface SavePhase {
   readonly phase: "asking" | "chunks" | "log" | "verifying";
+  /** The part of the phase to which `share` refers. */
+  readonly step?: string;
   /** From 0 to 1; null while unknown. */
   readonly share: number | null;
   readonly bytes: number;

@@ -24,6 +24,7 @@ import { SnapshotReader, SnapshotWriter, salvageSchema, salvageStatement } from 
 import { type SnapshotSummary, verifySnapshot } from "../../server/snapshot/verify.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
 import { usageError } from "../terminal/exit.ts";
+import { describeProgress } from "./verified.ts";
 
 export interface SalvageOptions {
   readonly config: ServerConfig;
@@ -66,9 +67,20 @@ export async function salvageSnapshot(options: SalvageOptions): Promise<Salvaged
   return { ...written, summary: await summaryOf(path, options, written.chain) };
 }
 
-async function summaryOf(file: string, { config, path }: SalvageOptions, known: ViewChain): Promise<SnapshotSummary> {
+async function summaryOf(
+  file: string,
+  { config, path, onPhase }: SalvageOptions,
+  known: ViewChain,
+): Promise<SnapshotSummary> {
   const { clusterFile } = config;
-  const { summary, state } = await verifySnapshot({ file, crypto, clusterFile, known, scratchParent: dirname(path) });
+  const { summary, state } = await verifySnapshot({
+    file,
+    crypto,
+    clusterFile,
+    known,
+    scratchParent: dirname(path),
+    onProgress: (progress) => onPhase(describeProgress(progress)),
+  });
   await state.close();
   return summary;
 }

@@ -14,7 +14,7 @@ import { imageHeaderSchema } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { Heap } from "../../server/replica/heap.ts";
 import { SnapshotWriter } from "../../server/snapshot/file.ts";
-import { type SnapshotSummary, verifySnapshot } from "../../server/snapshot/verify.ts";
+import { type SnapshotSummary, type VerifyProgress, verifySnapshot } from "../../server/snapshot/verify.ts";
 import { CheckpointDownload } from "./checkpoint-download.ts";
 import type { Download } from "./download-contract.ts";
 import { Failures, PlanFailed } from "./failures.ts";
@@ -119,7 +119,9 @@ class Save {
     // With a log, the entries are loaded before anybody has confirmed them, and false ones could exhaust the heap.
     const heap = end > header.instance ? new Heap() : null;
     const options = { file: path, crypto, clusterFile, scratchParent: dirname(path), fits: heap?.require };
-    const { summary, state } = await verifySnapshot(options)
+    const onProgress = ({ step, share }: VerifyProgress): void =>
+      onPhase({ phase: "verifying", step, share, bytes: header.bytes, donor });
+    const { summary, state } = await verifySnapshot({ ...options, onProgress })
       .catch(explainMemory)
       .finally(() => heap?.close());
     await state.close();

@@ -7,7 +7,7 @@ import { viewFile } from "../../client/files/view-file.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { decodeChain, type ViewChain } from "../../protocol/membership/view-chain.ts";
-import { type VerifiedSnapshot, verifySnapshot } from "../../server/snapshot/verify.ts";
+import { type VerifiedSnapshot, type VerifyProgress, verifySnapshot } from "../../server/snapshot/verify.ts";
 import { isPipe } from "../input/piped-files.ts";
 import { inScratchSpace } from "../local/scratch-space.ts";
 import type { Io } from "../terminal/io.ts";
@@ -51,7 +51,7 @@ export async function withVerified<T>(
       clusterFile: known?.cluster.file ?? null,
       known: known?.chain,
       scratchParent,
-      onProgress: ({ bytes }) => line.draw(() => `verifying · ${formatBytes(bytes)}`),
+      onProgress: (progress) => line.draw(() => describeProgress(progress)),
     }).finally(() => line.erase());
     commit();
     try {
@@ -60,4 +60,8 @@ export async function withVerified<T>(
       await snapshot.state.close();
     }
   });
+}
+
+export function describeProgress({ step, bytes, share }: VerifyProgress): string {
+  return `verifying · ${step} · ${share === null ? formatBytes(bytes) : `${Math.floor(100 * share)}%`}`;
 }

@@ -36,6 +36,7 @@ export interface ForeignOptions {
   readonly service: ServiceFactory;
   readonly levelNewest?: number | undefined;
   readonly clientLimits?: ExecutorOptions["limits"];
+  readonly cacheBytesMax?: number;
   /** Throws MEMORY_FULL if the heap is too small for the entries loaded so far. */
   readonly fits?: (() => void) | undefined;
   /** Awaited after each batch and each page of entries, with its size. It may reject to abort the work. */
@@ -147,11 +148,12 @@ export class ForeignState {
   }
 
   #createExecutor(): Executor {
-    const { crypto, cluster, service, levelNewest, clientLimits: limits } = this.#options;
+    const { crypto, cluster, service, levelNewest, clientLimits: limits, cacheBytesMax } = this.#options;
     const { applied } = this.#store;
     const stored = { get: (key: string): Uint8Array | undefined => this.#read(key) };
     return this.#guard(
-      () => new Executor({ crypto, ...foundingOf(cluster), stored, applied, service, levelNewest, limits }),
+      () =>
+        new Executor({ crypto, ...foundingOf(cluster), stored, applied, service, levelNewest, limits, cacheBytesMax }),
     );
   }
 
@@ -184,7 +186,7 @@ export class ForeignState {
     try {
       for await (const page of snapshot.chunks(ALL_KEYS)) {
         yield page;
-        await this.#options.pace?.(page.reduce((sum, [, value]) => sum + value.length, 0));
+        await this.#options.pace?.(page.reduce((sum, { 1: value }) => sum + value.length, 0));
       }
     } finally {
       await snapshot.close();

@@ -25,7 +25,7 @@ import { editsOf } from "../../protocol/membership/cluster-edits.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
 import type { ServerConfig } from "../config.ts";
 import { foundingEntries } from "../service/administration/founding-entries.ts";
-import type { Entry } from "./newest-entries.ts";
+import type { Entry } from "./image-file.ts";
 
 /** Null if the file is missing. An error is raised only if the replica needs its initial state. */
 export type ReadCharter = Charter | QuorateError | null;

@@ -196,7 +196,7 @@ export function requireMagic(head: Uint8Array): void {
 export class SnapshotReader {
   readonly #file: FileHandle;
   #position = 0;
-  #hash: Hash = createHash("sha256");
+  #hash: Hash | null = null;
 
   private constructor(file: FileHandle) {
     this.#file = file;
@@ -222,7 +222,8 @@ export class SnapshotReader {
   /** Always reads from the start. Returns the SHA-256 of the whole file. @throws QuorateError SNAPSHOT_INVALID */
   async *records(): AsyncGenerator<SnapshotRecord, Uint8Array> {
     this.#position = 0;
-    this.#hash = createHash("sha256");
+    const hash = createHash("sha256");
+    this.#hash = hash;
     const { buffer, bytesRead } = await this.#file.read(
       Buffer.alloc(COMPRESSION_HEAD_BYTES),
       0,
@@ -233,7 +234,7 @@ export class SnapshotReader {
     await this.#read(MAGIC.length);
     let previous = 0;
     for (;;) {
-      const before = this.#hash.copy().digest();
+      const before = hash.copy().digest();
       const { kind, value, index } = await this.#record(previous);
       previous = index;
       if (kind !== "end") {
@@ -243,7 +244,19 @@ export class SnapshotReader {
       if (!sameBytes(value, before)) throw snapshotInvalid("its digest does not match its contents");
       const { bytesRead } = await this.#file.read(Buffer.alloc(1), 0, 1, this.#position);
       if (bytesRead > 0) throw snapshotInvalid("it has extra data after its end");
-      return this.#hash.digest();
+      return hash.digest();
+    }
+  }
+
+  /**
+   * Reads the records again, without hashing the file. It may have changed since `records`, so the caller must
+   * authenticate each record that it uses. @throws QuorateError SNAPSHOT_INVALID
+   */
+  async *reread(): AsyncGenerator<SnapshotRecord> {
+    this.#position = MAGIC.length;
+    this.#hash = null;
+    for (let next = await this.#record(0); next.kind !== "end"; next = await this.#record(next.index)) {
+      yield { kind: next.kind, bytes: next.value };
     }
   }
 
@@ -272,7 +285,7 @@ export class SnapshotReader {
   async #read(length: number): Promise<Buffer> {
     const buffer = await readAt(this.#file, { position: this.#position, length });
     this.#position += length;
-    this.#hash.update(buffer);
+    this.#hash?.update(buffer);
     return buffer;
   }
 }

@@ -11,22 +11,23 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { type Digest, fromHex, hex, sameBytes } from "../../protocol/base/bytes.ts";
+import { bytesOf, fromHex, hex, sameBytes } from "../../protocol/base/bytes.ts";
 import { assert, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader } from "../../protocol/base/layout.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { CHARTER_FILE, type Charter, fingerprintOf, isChartered } from "../../protocol/governance/charter.ts";
 import { type Cluster, ORIGIN_REVISION_OFFSET } from "../../protocol/membership/cluster.ts";
-import { ChunkBuilder } from "../../protocol/ordering/image.ts";
 import type { StagedChunk, StagedState, StateStore, Storage } from "../../storage/base/contract.ts";
 import { charterEntries, type ReadCharter } from "./charter-state.ts";
 import { SNAPSHOT_FILE } from "./file.ts";
-import { type Entry, newestEntries } from "./newest-entries.ts";
+import type { Entry } from "./image-file.ts";
+import { newestEntries, type Origin } from "./newest-entries.ts";
 import { isOrigin, type SnapshotOptions, type VerifiedSnapshot, verifySnapshot } from "./verify.ts";
 
 /** The state note that holds the SHA-256 of the initial snapshot or charter. */
 const ORIGIN_NOTE = "origin";
-const CHUNKS_AT_ONCE = 8;
+/** Limits of one synced write. */
+const WRITE = { bytes: 4 * 1024 * 1024, entries: 8_192 } as const;
 
 export function needsFounding(cluster: Cluster, state: Pick<StateStore, "applied" | "note">): boolean {
   if (!cluster.origin || state.applied.instance > 0) return false;
@@ -123,8 +124,8 @@ export async function foundFromSnapshot(options: {
 }): Promise<void> {
   const { directory, cluster, charter = null, crypto, staged } = options;
   const file = join(directory, SNAPSHOT_FILE);
-  await withOrigin({ cluster, charter, crypto, file, scratchParent: directory }, ({ summary, state }) =>
-    stageOrigin({ cluster, charter, crypto, state, level: summary.level, staged }),
+  await withOrigin({ cluster, charter, crypto, file, scratchParent: directory }, (origin) =>
+    stageOrigin({ cluster, charter, crypto, origin, staged }),
   );
 }
 
@@ -157,35 +158,34 @@ export async function withOrigin(
   }
 }
 
-/** Like `foundFromSnapshot`, for a snapshot that is verified already. `level` is the snapshot's. */
+/** Like `foundFromSnapshot`, for a snapshot that is verified already. */
 export async function stageOrigin(options: {
   readonly cluster: Cluster;
   readonly charter?: Charter | null;
   readonly crypto: Crypto;
-  readonly state: Parameters<typeof newestEntries>[0];
-  readonly level: number;
+  readonly origin: Origin;
   readonly staged: StagedState;
 }): Promise<void> {
-  await stageEntries(options, originEntries(options));
+  await stageEntries(options, await originEntries(options));
 }
 
 /** The first state of a cluster that is founded from this verified snapshot, in key order. */
-export async function* originEntries(
+export async function originEntries(
   options: Omit<Parameters<typeof stageOrigin>[0], "cluster" | "staged">,
-): AsyncIterable<Entry> {
-  const { charter, crypto, state, level } = options;
-  const newLevel = charter?.settings.level ?? level;
+): Promise<Iterable<Entry>> {
+  const { charter, crypto, origin } = options;
+  const newLevel = charter?.settings.level;
   const hasQuota = charter?.settings.quotaBytes !== undefined;
-  const store = newestEntries(state, { level, newLevel, revisionOffset: ORIGIN_REVISION_OFFSET, hasQuota });
-  const first = (await store.next()).value as Entry;
+  const store = await newestEntries(origin, { newLevel, revisionOffset: ORIGIN_REVISION_OFFSET, hasQuota });
+  const first = store.next().value as Entry;
   const added = charter ? charterEntries(crypto, charter, new Reader(first[1]).u53()) : [];
-  yield* merged(store, hasQuota ? added : [first, ...added].sort(([a], [b]) => (a < b ? -1 : 1)));
+  return merged(store, hasQuota ? added : [first, ...added].sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 /** Merges two sequences in key order. If both have a key, `added` wins. */
-async function* merged(entries: AsyncIterable<Entry>, added: readonly Entry[]): AsyncGenerator<Entry> {
+function* merged(entries: Iterable<Entry>, added: readonly Entry[]): Generator<Entry> {
   let at = 0;
-  for await (const entry of entries) {
+  for (const entry of entries) {
     for (let next = added[at]; next && next[0] < entry[0]; next = added[++at]) yield next;
     if (added[at]?.[0] !== entry[0]) yield entry;
   }
@@ -194,40 +194,32 @@ async function* merged(entries: AsyncIterable<Entry>, added: readonly Entry[]): 
 
 async function stageEntries(
   { cluster, crypto, staged }: { readonly cluster: Cluster; readonly crypto: Crypto; readonly staged: StagedState },
-  entries: AsyncIterable<Entry> | Iterable<Entry>,
+  entries: Iterable<Entry>,
 ): Promise<void> {
   const { origin } = cluster;
   assert(origin, "only a cluster with an origin has a first state");
   await staged.retain(new Set());
-  for await (const chunks of chunkGroups(crypto, entries)) {
-    assert(await staged.add(chunks), "entries in key order make chunks that do not overlap");
+  for (const chunk of cutIntoWrites(crypto, entries)) {
+    assert(await staged.add([chunk]), "entries in key order make chunks that do not overlap");
   }
   const store = await staged.complete({ instance: 0, digest: cluster.genesis, timestampMs: 0 });
   await store.writeNote(ORIGIN_NOTE, fromHex(origin.snapshot));
 }
 
-async function* chunkGroups(
-  crypto: Crypto,
-  entries: AsyncIterable<Entry> | Iterable<Entry>,
-): AsyncGenerator<StagedChunk[]> {
-  const builder = new ChunkBuilder();
-  let group: StagedChunk[] = [];
-  let held: Entry[] = [];
-  const end = (): void => {
-    const chunk = builder.take();
-    if (!chunk) return;
-    const digest: Digest = crypto.sha256(chunk);
-    group.push({ digest, bytes: chunk.length, entries: held });
-    held = [];
-  };
-  for await (const entry of entries) {
-    held.push(entry);
-    if (!builder.add(...entry)) continue;
-    end();
-    if (group.length < CHUNKS_AT_ONCE) continue;
-    yield group;
-    group = [];
+/** A founding never resumes, so a digest only has to tell the parts apart, and need not cover their content. */
+function* cutIntoWrites(crypto: Crypto, entries: Iterable<Entry>): Generator<StagedChunk> {
+  const held: Entry[] = [];
+  let bytes = 0;
+  const take = (): StagedChunk => ({
+    digest: crypto.sha256(bytesOf(held[0]?.[0] ?? "")),
+    bytes,
+    entries: held.splice(0),
+  });
+  for (const entry of entries) {
+    bytes += entry[0].length + entry[1].length;
+    if (held.push(entry) < WRITE.entries && bytes < WRITE.bytes) continue;
+    yield take();
+    bytes = 0;
   }
-  end();
-  if (group.length > 0) yield group;
+  if (held.length > 0) yield take();
 }

@@ -66,7 +66,11 @@ export function orInvalid<T>(what: string, decode: () => T): T {
 const BROKEN_CHAIN = "its view links do not form a chain";
 
 /** The first pass over the file, which checks its integrity. */
-export async function readFrame(reader: SnapshotReader, options: FrameOptions): Promise<Frame> {
+export async function readFrame(
+  reader: SnapshotReader,
+  options: FrameOptions,
+  onRead: (bytes: number) => void,
+): Promise<Frame> {
   const { crypto } = options;
   const found = new Map<string, Uint8Array>();
   const links: Uint8Array[] = [];
@@ -74,6 +78,7 @@ export async function readFrame(reader: SnapshotReader, options: FrameOptions): 
   let next = await records.next();
   for (; !next.done; next = await records.next()) {
     const { kind, bytes } = next.value;
+    onRead(bytes.length);
     // Reject invalid links early, so that millions of empty records cannot exhaust memory.
     if (kind === "link" && isRejection(decodeLink(bytes))) throw snapshotInvalid(BROKEN_CHAIN);
     if (kind === "link") links.push(bytes);

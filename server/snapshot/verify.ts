@@ -34,7 +34,24 @@ export interface SnapshotOptions extends FrameOptions {
   readonly scratchParent: string;
   /** Throws MEMORY_FULL if the heap is too small for the entries loaded so far. */
   readonly fits?: (() => void) | undefined;
-  readonly onProgress?: (progress: { readonly bytes: number; readonly bytesTotal: number }) => void;
+  readonly onProgress?: (progress: VerifyProgress) => void;
+}
+
+export interface VerifyProgress {
+  readonly step: "reading" | "checking chunks" | "replaying the log" | "loading keys";
+  /** Processed in this step. */
+  readonly bytes: number;
+  /** From 0 to 1; null if the step's total is unknown. */
+  readonly share: number | null;
+}
+
+/** Returns a function that reports further bytes of this step. */
+function beginStep({ onProgress }: SnapshotOptions, step: VerifyProgress["step"], total = 0): (bytes: number) => void {
+  let bytes = 0;
+  return (more) => {
+    bytes += more;
+    onProgress?.({ step, bytes, share: total > 0 ? Math.min(1, bytes / total) : null });
+  };
 }
 
 export interface SnapshotSigner extends RootHolder {
@@ -91,7 +108,7 @@ export interface VerifiedSnapshot {
 export async function verifySnapshot(options: SnapshotOptions): Promise<VerifiedSnapshot> {
   const reader = await SnapshotReader.open(options.file);
   try {
-    const frame = await readFrame(reader, options);
+    const frame = await readFrame(reader, options, beginStep(options, "reading"));
     const state = await ScratchState.open(options.scratchParent);
     try {
       return await new Replay(options, frame, state).run(reader);
@@ -129,7 +146,8 @@ class Replay {
   #certificate: Certificate | null = null;
   #chunks = 0;
   #lastKey = "";
-  #bytes = 0;
+  /** Reports the work of `#foreign`. */
+  #advance: (bytes: number) => void;
 
   constructor(options: SnapshotOptions, frame: Frame, state: ScratchState) {
     const { crypto, fits } = options;
@@ -143,7 +161,17 @@ class Replay {
       this.#service = new KvService(...given);
       return this.#service;
     };
-    this.#foreign = new ForeignState(state.asStoreAt(header), { crypto, cluster, service, fits });
+    this.#advance = beginStep(options, "replaying the log");
+    const pace = async (bytes: number): Promise<void> => this.#advance(bytes);
+    // No cache, because a founding or an export reads each value once.
+    this.#foreign = new ForeignState(state.asStoreAt(header), {
+      crypto,
+      cluster,
+      service,
+      fits,
+      pace,
+      cacheBytesMax: 0,
+    });
     const rootsOf = (member: ReplicaId): Map<number, Digest> =>
       new Map(roots.filter(({ replica }) => replica === member).map(({ instance, root }) => [instance, root]));
     this.#witnesses = new Witnesses({ view: chain.newest, rootsOf });
@@ -151,16 +179,19 @@ class Replay {
   }
 
   async run(reader: SnapshotReader): Promise<VerifiedSnapshot> {
-    for await (const { kind, bytes } of reader.records()) {
-      if (kind === "chunk") await this.#chunk(bytes);
-      else if (kind === "history") await this.#segment(bytes);
-      this.#bytes += bytes.length;
-      this.#options.onProgress?.({ bytes: this.#bytes, bytesTotal: this.#frame.header.bytes });
+    const advance = beginStep(this.#options, "checking chunks", this.#header.bytes);
+    // The manifest authenticates the chunks, and certificates the log.
+    for await (const { kind, bytes } of reader.reread()) {
+      if (kind === "chunk") {
+        await this.#chunk(bytes);
+        advance(bytes.length);
+      } else if (kind === "history") await this.#segment(bytes);
     }
     this.#requireAllChunks();
     // A salvage with a base has log beyond its last signed root.
     if (this.#header.instance !== this.#executed.instance) await this.#compare();
     const verdict = this.#standing();
+    this.#advance = beginStep(this.#options, "loading keys", this.#header.bytes);
     return await this.#foreign.inspect((executor) => {
       const contents = this.#contents(executor);
       return { summary: this.#judged(executor, contents, verdict), contents, state: this.#state };
@@ -177,7 +208,9 @@ class Replay {
     const entries = orInvalid(place, () => decodeChunk(bytes));
     if (index > 0 && (entries[0]?.[0] ?? "") <= this.#lastKey) throw snapshotInvalid(`${place} is out of order`);
     this.#lastKey = entries.at(-1)?.[0] ?? "";
-    await this.#state.write(entries);
+    await this.#state.append(bytes, entries);
+    // The scratch state keeps some keys of each chunk in the heap.
+    this.#options.fits?.();
   }
 
   #requireAllChunks(): void {

@@ -4,6 +4,7 @@ import { ORIGIN_REVISION_OFFSET } from "../../../protocol/membership/cluster.ts"
 import { storedLevel } from "../../../server/service/administration/level.ts";
 import { needsFounding, stageOrigin } from "../../../server/snapshot/founding.ts";
 import type { StateSnapshot } from "../../../storage/base/contract.ts";
+import { loadOrigin } from "../../support/stored-origin.ts";
 import { AgreementChecker } from "../checkers/agreement.ts";
 import { StateRootsChecker } from "../checkers/state-roots.ts";
 import { Stall, Violation } from "../contract.ts";
@@ -78,16 +79,11 @@ function foundedFrom(old: World, entries: Entries, salt: number): World {
     ],
   });
   const { cluster, crypto } = world;
-  const state = {
-    get: (name: string) => entries.get(name),
-    async *entries() {
-      yield* entries;
-    },
-  };
+  const origin = loadOrigin(entries, storedLevel(entries));
   for (const machine of world.machines) {
     machine.found = async (storage) => {
       if (!needsFounding(cluster, storage.state)) return "ready";
-      await stageOrigin({ cluster, crypto, state, level: storedLevel(state), staged: await storage.stage() });
+      await stageOrigin({ cluster, crypto, origin, staged: await storage.stage() });
       await storage.install(null);
       return "installed";
     };

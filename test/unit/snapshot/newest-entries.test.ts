@@ -1,19 +1,13 @@
 /** Which store entries a cluster restored from a snapshot starts with (docs/internals/store.md, "History"). */
 import { expect, test } from "vitest";
 import { newestEntries } from "../../../server/snapshot/newest-entries.ts";
+import { loadOrigin } from "../../support/stored-origin.ts";
 import { byteOrder, dump } from "../service/fixtures.ts";
 import { EVERY_KEY, StoreBench, shown, write } from "../service/store/store-bench.ts";
 
 /** The entries with which the new cluster begins. */
 async function foundedFrom({ disk, level }: StoreBench): Promise<Map<string, Uint8Array>> {
-  const state = {
-    get: (name: string) => disk.get(name),
-    async *entries() {
-      for (const name of [...disk.keys()].sort(byteOrder)) yield [name, disk.get(name) as Uint8Array] as const;
-    },
-  };
-  const founded = new Map<string, Uint8Array>();
-  for await (const [name, value] of newestEntries(state, { level, revisionOffset: 100 })) founded.set(name, value);
+  const founded = new Map(await newestEntries(loadOrigin(disk, level), { revisionOffset: 100 }));
   expect([...founded.keys()]).toEqual([...founded.keys()].sort(byteOrder));
   return founded;
 }

@@ -286,6 +286,25 @@ describe("kv snapshot verify", () => {
     expect((await verify()).err).toContain("it has extra data after its end");
   });
 
+  test("reports its steps, and detects a chunk that changes after the file was hashed", async () => {
+    let chunk: Uint8Array = Buffer.alloc(0);
+    await write(({ chunks }) => {
+      chunk = chunks[0] as Uint8Array;
+    });
+    const options = { file: path, crypto: nodeCrypto, clusterFile, scratchParent: folder.path };
+    const steps: string[] = [];
+    await (await verifySnapshot({ ...options, onProgress: ({ step }) => steps.push(step) })).state.close();
+    expect([...new Set(steps)]).toEqual(["reading", "checking chunks", "replaying the log", "loading keys"]);
+    const changed = readFileSync(path);
+    const at = changed.indexOf(chunk) + chunk.length - 1;
+    changed[at] = (changed[at] ?? 0) ^ 1;
+    let recordsLeft = steps.indexOf("checking chunks");
+    const onProgress = (): void => {
+      if (--recordsLeft === 0) writeFileSync(path, changed);
+    };
+    await expect(verifySnapshot({ ...options, onProgress })).rejects.toThrow("does not match its manifest");
+  });
+
   test("fails with an explanation for a path that does not exist or is a directory", async () => {
     expect(await verify()).toMatchObject({ code: 2, err: expect.stringMatching(/does not exist; specify a file/) });
     path = folder.path;

@@ -13,6 +13,7 @@ import {
 import { KvService } from "../../../../server/service/kv-service.ts";
 import { newestEntries } from "../../../../server/snapshot/newest-entries.ts";
 import { LEVEL_5, LEVEL_6 } from "../../../support/levels.ts";
+import { loadOrigin } from "../../../support/stored-origin.ts";
 import { ALICE, Bench, BOB, byteOrder, CLUSTER, request, type StoredMap } from "../fixtures.ts";
 
 const CHOSEN = fromHex("00000000000000ff");
@@ -88,16 +89,7 @@ const clusterAt = (level: number, bobReads: readonly string[] | null = null) =>
   new Cluster(new Map([[LEVEL_ENTRY, levelValue(level)]]), CLUSTER, bobReads);
 
 async function restored(snapshot: StoredMap, name: string): Promise<Cluster> {
-  const state = {
-    get: (key: string) => snapshot.get(key),
-    async *entries() {
-      yield* [...snapshot].sort(([a], [b]) => byteOrder(a, b));
-    },
-  };
-  const store: StoredMap = new Map();
-  for await (const [key, value] of newestEntries(state, { level: LEVEL_6, revisionOffset: 100 })) {
-    store.set(key, value);
-  }
+  const store: StoredMap = new Map(await newestEntries(loadOrigin(snapshot, LEVEL_6), { revisionOffset: 100 }));
   expect([...store.keys()]).toEqual([...store.keys()].sort(byteOrder));
   return new Cluster(store, nodeCrypto.sha256(utf8(name)));
 }

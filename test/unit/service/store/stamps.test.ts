@@ -24,8 +24,9 @@ import type { StoreHistory } from "../../../../server/service/store/contract.ts"
 import { readChange, readStamp, writeChange, writeStamp } from "../../../../server/service/store/entries.ts";
 import { newestEntries } from "../../../../server/snapshot/newest-entries.ts";
 import { LEVEL_5, LEVEL_6 } from "../../../support/levels.ts";
+import { loadOrigin } from "../../../support/stored-origin.ts";
 import { clientNamed, Reader, WatchedStore, watchOf } from "../../requests/watches/watching.ts";
-import { ALICE, Bench, BOB, byteOrder, dump, request, type StoredMap } from "../fixtures.ts";
+import { ALICE, Bench, BOB, dump, request, type StoredMap } from "../fixtures.ts";
 import { Governed, naming } from "../record-fixture.ts";
 import { deleteRange, getAt, put, rangeAt, remove, txn } from "./fixture.ts";
 
@@ -116,15 +117,9 @@ class Cluster extends Bench {
 
   async refounded(level: number, newLevel = level): Promise<Cluster> {
     this.restart();
-    const sorted = [...this.store].sort(([a], [b]) => byteOrder(a, b));
-    const state = {
-      get: (key: string) => this.store.get(key),
-      async *entries() {
-        yield* sorted;
-      },
-    };
-    const store: StoredMap = new Map();
-    for await (const entry of newestEntries(state, { level, newLevel, revisionOffset: 2 ** 32 })) store.set(...entry);
+    const store: StoredMap = new Map(
+      await newestEntries(loadOrigin(this.store, level), { newLevel, revisionOffset: 2 ** 32 }),
+    );
     return new Cluster({ store: store.set(LEVEL_ENTRY, encodeLevel(newLevel)) });
   }
 }
