@@ -16,6 +16,7 @@ import {
   decodeManifest,
   encodeManifest,
   imageHeader,
+  KEYS_END,
   rootOf,
   rootStatement,
 } from "../../../../protocol/ordering/image.ts";
@@ -42,7 +43,13 @@ const summaries = (chunks: readonly Uint8Array[]): ChunkSummary[] =>
 
 const bytes = fc.uint8Array({ maxLength: 60 });
 const sortedEntries = fc
-  .uniqueArray(fc.tuple(bytes.map(latin1), bytes), { selector: ([key]) => key, minLength: 1, maxLength: 30 })
+  .uniqueArray(
+    fc.tuple(
+      bytes.map(latin1).filter((key) => key < KEYS_END),
+      bytes,
+    ),
+    { selector: ([key]) => key, minLength: 1, maxLength: 30 },
+  )
   .map((entries) => entries.sort(([a], [b]) => (a < b ? -1 : 1)));
 
 describe("checkpoint chunks", () => {
