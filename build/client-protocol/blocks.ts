@@ -423,7 +423,7 @@ const CLOSE_MEANINGS: Readonly<Record<keyof typeof CLOSE_CODES, string>> = {
   BAD_FRAME: "a frame or request is malformed, or has a wrong MAC or signature",
   UNAUTHENTICATED: "the handshake failed or took too long",
   NOT_A_CLIENT: "this identity has no rights, or no longer has them",
-  TOO_SLOW: "the client does not read its replies",
+  TOO_SLOW: "the client does not read its replies; with megabytes unread, the connection may be cut without a code",
   SUPERSEDED: "a newer connection has the same client and session",
   TOO_MANY_CONNECTIONS: "the replica, or this client's share of it, is full",
   FLOOD: "the client ignored BUSY; it may reconnect later",

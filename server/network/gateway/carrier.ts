@@ -14,6 +14,7 @@ export interface Carrier {
   send(frame: Uint8Array): boolean;
   /** Corks the socket while `send` runs, so that its frames are sent in one write. Null if the library does not support that. */
   readonly together: ((send: () => void) => void) | null;
+  /** Sends a close frame, or cuts the connection if too much is unread (linger-budget.ts). */
   end(code: number, reason: string): void;
   /** Present only if the carrier can encrypt frames itself. */
   readonly encryption?: CarrierEncryption;

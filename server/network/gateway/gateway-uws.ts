@@ -3,6 +3,7 @@
  */
 import { ByteView } from "../../../protocol/base/bytes.ts";
 import type { Carrier, GatewayServer, GatewayServerOptions, Receiver } from "./carrier.ts";
+import { LingerBudget } from "./linger-budget.ts";
 import { boundConnections, listenUws, type Uws, type UwsSocket } from "./uws.ts";
 
 /** A close frame may exceed the queue limit by this much. */
@@ -22,10 +23,12 @@ class UwsCarrier implements Carrier {
   readonly remote: string;
   readonly #socket: UwsSocket<Data>;
   readonly #queueBytesMax: number;
+  readonly #linger: LingerBudget;
   /** True if data may be buffered. Avoids a native call to query the amount otherwise. */
   buffered = false;
 
-  constructor(socket: UwsSocket<Data>, queueBytesMax: number) {
+  constructor(socket: UwsSocket<Data>, queueBytesMax: number, linger: LingerBudget) {
+    this.#linger = linger;
     this.#socket = socket;
     this.#queueBytesMax = queueBytesMax;
     this.remote = Buffer.from(socket.getRemoteAddressAsText()).toString("latin1");
@@ -45,7 +48,8 @@ class UwsCarrier implements Carrier {
   readonly together = (send: () => void): void => this.#socket.cork(send);
 
   end(code: number, reason: string): void {
-    this.#socket.end(code, reason);
+    if (this.#linger.admit(this.queuedBytes)) this.#socket.end(code, reason);
+    else this.#socket.close();
   }
 }
 
@@ -58,6 +62,7 @@ export interface UwsServer extends GatewayServer {
 export async function openUwsGateway(uws: Uws, options: GatewayServerOptions): Promise<UwsServer> {
   const { sessions } = options;
   const { limits } = sessions;
+  const linger = new LingerBudget();
   const app = uws.App();
   const closed = boundConnections(app, options.socketsMax, () => sessions.full());
   app.any("/*", (response) => {
@@ -78,7 +83,7 @@ export async function openUwsGateway(uws: Uws, options: GatewayServerOptions): P
     },
     open(socket) {
       const data = socket.getUserData();
-      data.carrier = new UwsCarrier(socket, limits.queueBytesMax);
+      data.carrier = new UwsCarrier(socket, limits.queueBytesMax, linger);
       data.session = sessions.open(data.carrier);
     },
     message(socket, message, isBinary) {

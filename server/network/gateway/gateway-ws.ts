@@ -8,6 +8,7 @@ import { type WebSocket, WebSocketServer } from "ws";
 import { listening } from "../base/listening.ts";
 import type { Carrier, GatewayServer, GatewayServerOptions } from "./carrier.ts";
 import type { Pem } from "./certificate.ts";
+import { LingerBudget } from "./linger-budget.ts";
 import { acceptTls } from "./tls-detection.ts";
 
 const SEND = { binary: true, compress: false, fin: true } as const;
@@ -45,12 +46,14 @@ class WsCarrier implements Carrier {
   readonly stream: Socket;
   readonly socket: WebSocket;
   readonly #queueBytesMax: number;
+  readonly #linger: LingerBudget;
   /** Frames for the next write, which is delayed while `#holding` is above 0. */
   #held: Uint8Array[] = [];
   #heldBytes = 0;
   #holding = 0;
 
-  constructor(socket: WebSocket, options: { stream: Socket; queueBytesMax: number }) {
+  constructor(socket: WebSocket, options: { stream: Socket; queueBytesMax: number; linger: LingerBudget }) {
+    this.#linger = options.linger;
     this.socket = socket;
     this.stream = options.stream;
     this.remote = options.stream.remoteAddress ?? "unknown";
@@ -101,7 +104,8 @@ class WsCarrier implements Carrier {
 
   end(code: number, reason: string): void {
     this.#write();
-    this.socket.close(code, reason);
+    if (this.#linger.admit(this.queuedBytes)) this.socket.close(code, reason);
+    else this.socket.terminate();
   }
 }
 
@@ -115,6 +119,7 @@ export async function openWsGateway(
   const { sessions } = options;
   const { limits } = sessions;
   const carriers = new Set<WsCarrier>();
+  const linger = new LingerBudget();
   const server = createServer({
     headersTimeout: limits.handshakeMs,
     requestTimeout: limits.handshakeMs,
@@ -133,7 +138,7 @@ export async function openWsGateway(
     skipUTF8Validation: true,
   });
   const accept = (socket: WebSocket, request: IncomingMessage): void => {
-    const carrier = new WsCarrier(socket, { stream: request.socket, queueBytesMax: limits.queueBytesMax });
+    const carrier = new WsCarrier(socket, { stream: request.socket, queueBytesMax: limits.queueBytesMax, linger });
     carriers.add(carrier);
     const session = sessions.open(carrier);
     socket.on("message", (data: Buffer, isBinary: boolean) => session.received(data, isBinary));

@@ -20,6 +20,8 @@ export interface UwsSocket<Data> {
   cork(send: () => void): void;
   /** Sends a close frame after the buffered data. Calls the close handler immediately. */
   end(code: number, reason: string): void;
+  /** Discards the buffered data, and sends no close frame. Calls the close handler immediately. */
+  close(): void;
   getRemoteAddressAsText(): ArrayBuffer;
   getUserData(): Data;
 }

@@ -812,6 +812,25 @@ export function gatewayContract(
       expect(gateway.queuedBytes).toBeLessThanOrEqual(24 * 1024 * 1024);
     });
 
+    test("discards a large send queue when it closes the connection", async () => {
+      await openWith({ queueBytesMax: 32 * 1024 * 1024 });
+      const [slow, other] = [await login(1), await login(2)];
+      slow.socket.pause();
+      const connection = gateway.connectionOf(aliceId, 1) as ClientConnection;
+      const frame = Buffer.alloc(512 * 1024);
+      let sent = 0;
+      together(connection, () => {
+        while (connection.send(frame) && sent < 1_000) sent++;
+      });
+      // A gateway on a thread has closed the first connection once it has sent this.
+      gateway.connectionOf(aliceId, 2)?.send(Buffer.from("later"));
+      await until(() => other.frames.length === 3, "frame");
+      slow.socket.resume();
+      expect(await slow.closed(), "no close frame").toBe(1006);
+      expect(slow.frames.length).toBeLessThan(sent / 2);
+      expect(server.codes()).toEqual(["TOO_SLOW"]);
+    });
+
     test("disconnects a client that stops reading with TOO_SLOW, without affecting others", async () => {
       await openWith({ queueBytesMax: fourFrames });
       const slow = await login(1);
