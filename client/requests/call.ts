@@ -91,6 +91,8 @@ export class Call {
   readonly everybody: boolean;
   readonly onReply: ((reply: ReplicaReply) => void) | null;
   readonly tally: Tally | null;
+  /** The most commands in an unordered request with this one, after a larger bundle was declined. 0 means no limit. */
+  bundleMax = 0;
   done = false;
   /** The request that carries the command, and the command's position there. */
   entry: InFlight | null = null;

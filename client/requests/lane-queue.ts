@@ -1,6 +1,11 @@
 /** Queues the commands of one lane, and bundles them in order into requests (protocol section 3). */
 import { assert } from "../../protocol/base/errors.ts";
-import { CACHED_REPLY_BYTES_MAX, REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX } from "../../protocol/base/limits.ts";
+import {
+  CACHED_REPLY_BYTES_MAX,
+  REQUEST_BYTES_MAX,
+  REQUEST_COMMANDS_MAX,
+  REQUEST_RESULTS_BYTES_MAX,
+} from "../../protocol/base/limits.ts";
 import { createList } from "../base/short-lived-list.ts";
 import type { Call, Lane } from "./call.ts";
 import type { Timeouts } from "./timeouts.ts";
@@ -13,6 +18,10 @@ const READ_BUNDLE_BYTES_TARGET = 1024 * 1024;
 const SMALL_RESULT_BYTES = 1_024;
 /** One bad command can get a whole request refused. So after a refusal, this many commands are sent one per request. */
 const ALONE = 1_000;
+const FIRST_RESULT_BYTES = 256;
+const SPLIT_PARTS = 4;
+/** How long bundles are not split after replicas have declined a single read. */
+const UNSPLIT_MS = 10_000;
 
 assert(BUNDLE_COMMANDS_MAX <= REQUEST_COMMANDS_MAX, "a bundle fits a request");
 assert(BUNDLE_COMMANDS_MAX * WRITTEN_BYTES_MAX < CACHED_REPLY_BYTES_MAX, "a bundle's write results stay cached");
@@ -29,10 +38,11 @@ export class LaneQueue {
   /** The estimated size of one result. */
   #resultBytes: number;
   #alone = 0;
+  #splitsFrom = Number.NEGATIVE_INFINITY;
 
   constructor(lane: Lane) {
     this.#lane = lane;
-    this.#resultBytes = lane === "write" ? WRITTEN_BYTES_MAX : 256;
+    this.#resultBytes = lane === "write" ? WRITTEN_BYTES_MAX : FIRST_RESULT_BYTES;
   }
 
   get empty(): boolean {
@@ -62,6 +72,22 @@ export class LaneQueue {
     this.#resultBytes = Math.max(resultBytes, this.#resultBytes * 0.9);
   }
 
+  /**
+   * Prepares the calls of an unordered request that replicas have declined for smaller bundles, since their results
+   * may not have fit into one reply. False if they must be ordered instead.
+   */
+  split(calls: readonly Call[], now: number): boolean {
+    if (calls.length === 1) {
+      // One result always fits, so the replicas have another reason, and splitting would only add round trips.
+      this.#splitsFrom = now + UNSPLIT_MS;
+      this.#resultBytes = FIRST_RESULT_BYTES;
+    }
+    if (now < this.#splitsFrom) return false;
+    this.observe(REQUEST_RESULTS_BYTES_MAX / calls.length);
+    for (const call of calls) call.bundleMax = Math.ceil(calls.length / SPLIT_PARTS);
+    return true;
+  }
+
   refused(): void {
     this.#alone = ALONE;
   }
@@ -73,13 +99,14 @@ export class LaneQueue {
   take(bytesMax: number): Call[] {
     const bundle = createList<Call>();
     let bytes = 0;
-    const countMax = this.#countMax;
+    let countMax = this.#countMax;
     if (this.#alone > 0) this.#alone--;
     while (this.#head < this.#calls.length && bundle.length < countMax) {
       const call = this.#calls[this.#head] as Call;
       const size = call.command.length + 4;
+      if (call.bundleMax > 0 && this.#lane === "query") countMax = Math.min(countMax, call.bundleMax);
       if (!call.done && bundle.length > 0) {
-        if (bytes + size > bytesMax || !alike(call, bundle[0])) break;
+        if (bundle.length >= countMax || bytes + size > bytesMax || !alike(call, bundle[0])) break;
       }
       this.#head++;
       this.#bytes -= call.command.length;

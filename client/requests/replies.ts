@@ -137,7 +137,8 @@ export class Replies {
       const call = calls[index] as Call;
       const answer = results[index] as Uint8Array;
       const again = lane !== "write" && calls.length > 1 && !call.done && call.crowdedOut?.(answer);
-      if (again) this.#requests.queueAgain(call);
+      // A read that was only ordered as a fallback returns to its lane, where one replica sends the result.
+      if (again) this.#requests.queueAgain(call, lane === "read" ? call.asked : undefined);
       else promises.settle(call, answer);
     }
   }
@@ -164,7 +165,8 @@ export class Replies {
         this.#hurry(entry, now);
         return;
       case "reorder":
-        requests.issueAgain(entry);
+        if (isDeclined(entry, this.#options.replicas.view)) requests.splitOrOrder(entry, now);
+        else requests.issueAgain(entry);
         return;
       case "elsewhere":
         // Wait for the next tick, to avoid spinning if no replica can answer.
@@ -248,6 +250,11 @@ function isConfirmed({ lane, calls, votes }: InFlight, { resultDigest }: Reply, 
   const equal = votes.count("OK", resultDigest);
   if (equal >= view.quorum || lane === "local") return true;
   return lane === "query" && equal >= view.weakQuorum && calls.every(({ immutable }) => immutable);
+}
+
+/** While replicas are unreachable, fewer than W answers can rule out a quorum. */
+function isDeclined({ votes }: InFlight, view: View): boolean {
+  return votes.countStatus("NOT_READY") >= Math.min(view.weakQuorum, votes.voters);
 }
 
 function wasAskedAlone({ route }: InFlight, position: number): boolean {

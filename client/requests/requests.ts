@@ -257,22 +257,24 @@ export class Requests {
     this.#scheduleFlush();
   }
 
-  queueAgain(call: Call): void {
+  /** Retries an unordered request after NOT_READY. Ordering is the last resort: every replica would send large results. */
+  splitOrOrder(entry: InFlight, now: number): void {
+    if (this.queues.query.split(entry.calls, now)) this.postpone(entry);
+    else this.issueAgain(entry);
+    this.#scheduleFlush();
+  }
+
+  queueAgain(call: Call, lane: Lane = call.lane === "query" ? "read" : call.lane): void {
     if (call.done) return;
     call.entry = null;
-    if (call.lane === "query") call.lane = "read";
+    call.lane = lane;
     this.queues[call.lane].push(call);
   }
 
   /** After BUSY, a read is retried unordered: ordering costs the replicas more, and fails while too many disks are full. */
   postpone(entry: InFlight): void {
     this.#table.remove(entry);
-    for (const call of entry.calls) {
-      if (call.done) continue;
-      call.entry = null;
-      call.lane = call.asked;
-      this.queues.query.push(call);
-    }
+    for (const call of entry.calls) this.queueAgain(call, "query");
   }
 
   /** Rejects one call. The request continues if other callers wait for it. */

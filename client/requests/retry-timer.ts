@@ -16,6 +16,7 @@ import type { SlowLinks } from "./slow-links.ts";
 import type { Timeouts } from "./timeouts.ts";
 
 const TICK_MS = 50;
+const LARGE_READ_WAIT_MS_MAX = 1_000;
 
 function isUploadToLeader({ route, bytes }: InFlight): boolean {
   return route.type === "leader" && bytes.length > PART_BYTES;
@@ -129,7 +130,7 @@ export class RetryTimer {
     for (const entry of this.#table.unordered.values()) {
       this.#expire(entry, now);
       if (entry.open === 0 || now < entry.resendAt || this.#waitsLonger(entry, now)) continue;
-      this.#readAgain(entry, now);
+      if (!this.#awaitsQuorum(entry, now)) this.#readAgain(entry, now);
     }
     let waiting = false;
     for (const queue of this.#queues) {
@@ -177,6 +178,21 @@ export class RetryTimer {
     if (!links.hasTime(entry, now) || !(links.awaitsLeader(entry, now) || links.downloads(entry, now))) return false;
     this.#timeouts.progressed(entry, now);
     entry.resendAt = now + SLOW_LINK_STEP_MS;
+    return true;
+  }
+
+  /**
+   * Doubles the wait of a read whose results may be large, while a correct replica has yet to answer. Ordering it would
+   * make replicas that are already slow read the results again, and all of them send them.
+   */
+  #awaitsQuorum(entry: InFlight, now: number): boolean {
+    const { route, calls, otherBytes, votes, sentAt } = entry;
+    const wentToAll = route.type === "sample" || route.type === "fallback";
+    if (!wentToAll || (calls.length === 1 && otherBytes === 0) || votes.voters >= this.#replicas.view.quorum)
+      return false;
+    const untilAt = sentAt + Math.min(2 * (now - sentAt), LARGE_READ_WAIT_MS_MAX);
+    if (untilAt <= now || !this.#slowLinks.hasTime(entry, untilAt)) return false;
+    entry.resendAt = untilAt;
     return true;
   }
 

@@ -67,6 +67,8 @@ export const REGULAR_CLIENTS_MAX = 50_000;
 export const REGULAR_AFTER_MS = 60 * 60 * 1000;
 /** A regular client idle for this long can lose that status to another client. */
 export const REGULAR_IDLE_MS_MAX = 24 * 60 * 60 * 1000;
+/** Once the results reach this size, the service refuses large ones. A reply thus exceeds it by at most one result and fits in a frame. */
+export const REQUEST_RESULTS_BYTES_MAX = 4 * MIB;
 /** For a larger result, the reply cache keeps only the status and the digest. */
 export const CACHED_REPLY_BYTES_MAX = 64 * KIB;
 /** Reply cache size per client, at level 0. */

@@ -3,7 +3,12 @@
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
-import { BYTES_PER_COST, COMMAND_COST, FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
+import {
+  BYTES_PER_COST,
+  COMMAND_COST,
+  FRAME_BYTES_MAX,
+  REQUEST_RESULTS_BYTES_MAX,
+} from "../../protocol/base/limits.ts";
 import { countCommands, uncountedCommands } from "../../protocol/ordering/command-count.ts";
 import { ALL_RIGHTS, type Rights } from "../../protocol/ordering/grants.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
@@ -13,8 +18,6 @@ import type { Service } from "./contract.ts";
 import { mayDoAll, missingRight, permits } from "./rights/grants.ts";
 import type { ReplicatedState } from "./state.ts";
 
-/** Once the results reach this size, the service refuses large ones. A reply thus exceeds it by at most one result and fits in a frame. */
-const REQUEST_RESULTS_BYTES_MAX = 4 * 1024 * 1024;
 /** An unordered request that reaches this cost before its last command must be ordered, so that it cannot block the event loop. */
 const QUERY_COST_MAX = REQUEST_RESULTS_BYTES_MAX / BYTES_PER_COST;
 
