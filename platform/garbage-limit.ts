@@ -21,6 +21,26 @@ const INTERVAL_MS = 8_000;
  */
 const HAS_BUFFER_LIMIT = process.versions.v8.startsWith("13.6.");
 
+/** V8 prints an error for an option that it does not know. */
+const HAS_MARKING_TRIGGER = Number.parseInt(process.versions.v8, 10) <= 13;
+
+let marking: "unmanaged" | "usual" | "early" = "unmanaged";
+
+/**
+ * Makes V8 begin an incremental full collection; a forced one would stop the process for seconds if the heap is large.
+ * Does nothing without `collectLessOften`.
+ */
+export function collectSoon(): void {
+  if (marking === "usual") setMarking("early");
+}
+
+function setMarking(next: "usual" | "early"): void {
+  if (!HAS_MARKING_TRIGGER || marking === next) return;
+  marking = next;
+  // The percentage of the allowed growth at which marking begins; 0 leaves it to V8.
+  setFlagsFromString(`--incremental-marking-hard-trigger=${next === "early" ? 5 : 0}`);
+}
+
 /** The allowance after a full collection that came `intervalMs` after the previous one. */
 export function adaptGrowth(growthBytes: number, intervalMs: number): number {
   const fitting = growthBytes * Math.min(3, INTERVAL_MS / intervalMs);
@@ -38,16 +58,21 @@ export function collectLessOften({ adapts } = { adapts: false }): void {
   let growthBytes = adapts ? GROWTH_BYTES_MIN : GROWTH_BYTES_MAX;
   let collectedMs = Number.NEGATIVE_INFINITY;
   apply(growthBytes);
+  marking = "usual";
   // V8 reads the settings after each full collection. The heap grows in between, so minor collections apply them, too.
   new PerformanceObserver((list) => {
     for (const { startTime } of list.getEntries().filter(isFullCollection)) {
       if (adapts) growthBytes = adaptGrowth(growthBytes, startTime - collectedMs);
       collectedMs = startTime;
+      setMarking("usual");
     }
     apply(growthBytes);
   }).observe({ entryTypes: ["gc"] });
   // The code cache (build/start-program.ts) is written at exit, and V8 accepts it only with the options of that moment.
-  process.prependOnceListener("exit", () => allowGrowth(0));
+  process.prependOnceListener("exit", () => {
+    allowGrowth(0);
+    setMarking("usual");
+  });
 }
 
 function apply(growthBytes: number): void {

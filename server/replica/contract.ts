@@ -25,7 +25,9 @@ import type { Heap } from "./heap.ts";
 
 export interface ReplicaParts {
   readonly garbage?: Pick<GcTrigger, "read"> | undefined;
-  readonly heap?: Pick<Heap, "executed" | "passed" | "inFlightBytesMax" | "unwrittenBytesMax"> | undefined;
+  readonly heap?:
+    | Pick<Heap, "executed" | "passed" | "changedInBulk" | "inFlightBytesMax" | "unwrittenBytesMax">
+    | undefined;
   /** The cluster, with the replica's current view. */
   readonly cluster: Cluster;
   readonly views: Views;

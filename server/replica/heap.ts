@@ -5,7 +5,7 @@
  */
 import { PerformanceObserver } from "node:perf_hooks";
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
-import { isFullCollection } from "../../platform/garbage-limit.ts";
+import { collectSoon, isFullCollection } from "../../platform/garbage-limit.ts";
 import { GcTrigger } from "../../platform/gc-trigger.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Alarm, HeapUse } from "../../protocol/status.ts";
@@ -38,6 +38,9 @@ const PAUSE_TIMES = 100;
 const CACHE_BYTES_MAX = 32 * MIB;
 /** The process is measured after this many bytes of requests or batches. */
 const LOOK_BYTES = 2 * MIB;
+/** The garbage that bulk changes may leave, as a share of the live heap. V8 alone lets a large heap grow fourfold. */
+const BULK_GARBAGE_SHARE = 1 / 4;
+const BULK_GARBAGE_BYTES_MIN = 32 * MIB;
 
 export interface HeapFigures {
   /** Maximum size of the old generation. */
@@ -47,6 +50,8 @@ export interface HeapFigures {
   /** Calls back after each full collection, until the returned function is called. */
   collected(then: () => void): () => void;
   collect(): void;
+  /** Starts a full collection that runs in the background. */
+  collectSoon?(): void;
   nowMs(): number;
 }
 
@@ -131,6 +136,13 @@ export class Heap {
   passed(bytes: number): void {
     this.#passedBytes += bytes;
     if (this.#passedBytes >= LOOK_BYTES) this.#lookAtProcess();
+  }
+
+  /** Called after a batch that has deleted a range or compacted, which `passed` does not see. */
+  changedInBulk(): void {
+    this.#lookAtProcess();
+    const garbageBytesMax = Math.max(BULK_GARBAGE_BYTES_MIN, this.#live * BULK_GARBAGE_SHARE);
+    if (this.#figures.used() > this.#live + garbageBytesMax) this.#figures.collectSoon?.();
   }
 
   #lookAtProcess(): void {
@@ -232,5 +244,6 @@ export const V8: HeapFigures = {
     return () => observer.disconnect();
   },
   collect: () => new GcTrigger().collect(),
+  collectSoon,
   nowMs: () => performance.now(),
 };

@@ -18,6 +18,10 @@ const INTERVAL_US = 400_000;
 const UNWRITTEN_BYTES_MAX = 128 * 1024 * 1024;
 /** Heap overhead of an unwritten change. */
 const CHANGE_BYTES = 256;
+/** A batch changes entries *in bulk* if they are at least this many, and no fewer than its bytes. */
+const BULK_CHANGES_MIN = 1_000;
+/** Bulk changes are executed much faster than written, so they would always fill `UNWRITTEN_BYTES_MAX`. */
+const BULK_CHANGES_MAX = 50_000;
 /** Maximum number of cuts waiting for the disk. */
 const CUTS_MAX = 4;
 
@@ -28,7 +32,7 @@ export interface WritingReplica {
 }
 
 type Parts = Pick<ReplicaParts, "executor"> & {
-  readonly heap?: { readonly unwrittenBytesMax: number } | undefined;
+  readonly heap?: { readonly unwrittenBytesMax: number; changedInBulk(): void } | undefined;
   readonly storage: { readonly state: StateStore };
   readonly clock: Pick<Clock, "nowUs">;
   readonly observer: Pick<DriverObserver, "phase">;
@@ -56,6 +60,9 @@ export class WriteBehind {
   #unwrittenBytes = 0;
   /** Size of the batches whose changes are in `#cuts`. */
   #cutBytes = 0;
+  /** The buffered changes that `#unwrittenBytes` includes. */
+  #countedChanges = 0;
+  #bulkChanges = 0;
 
   constructor(parts: Parts, replica: WritingReplica) {
     this.#parts = parts;
@@ -67,11 +74,18 @@ export class WriteBehind {
   /** Backpressure: no further batch may be executed. */
   get full(): boolean {
     const bytesMax = Math.min(this.#parts.heap?.unwrittenBytesMax ?? UNWRITTEN_BYTES_MAX, UNWRITTEN_BYTES_MAX);
-    return this.#unwrittenBytes + this.#cutBytes > bytesMax;
+    return this.#unwrittenBytes + this.#cutBytes > bytesMax || this.#bulkChanges > BULK_CHANGES_MAX;
   }
 
   executed(bytes: number, commands = 0): void {
-    this.#unwrittenBytes += bytes + commands * CHANGE_BYTES + 1;
+    // A range deletion changes thousands of entries with one command, and a compaction with none.
+    const { bufferedChanges } = this.#executor;
+    const changes = Math.max(commands, bufferedChanges - this.#countedChanges);
+    this.#countedChanges = bufferedChanges;
+    this.#unwrittenBytes += bytes + changes * CHANGE_BYTES + 1;
+    if (changes < Math.max(BULK_CHANGES_MIN, bytes)) return;
+    this.#bulkChanges += changes;
+    this.#parts.heap?.changedInBulk();
   }
 
   write(): void {
@@ -105,6 +119,8 @@ export class WriteBehind {
 
   #take(): Group | null {
     this.#unwrittenBytes = 0;
+    this.#countedChanges = 0;
+    this.#bulkChanges = 0;
     return this.#executor.takeGroup();
   }
 

@@ -200,6 +200,11 @@ export class Executor {
     return this.#parts.service.space ?? null;
   }
 
+  /** The number of entries changed since the last `takeGroup`. */
+  get bufferedChanges(): number {
+    return this.#parts.state.bufferedChanges;
+  }
+
   /** Null if nothing was executed since the last call. `changes` may be empty. */
   takeGroup(): Group | null {
     const { clients, grants, singles, state } = this.#parts;

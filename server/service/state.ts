@@ -92,6 +92,11 @@ export class ReplicatedState {
     this.#current.set(key, null);
   }
 
+  /** The size of the next group so far. */
+  get bufferedChanges(): number {
+    return this.#current.size;
+  }
+
   /** The changes since the last call, perhaps none. The caller writes them as one group. */
   takeGroup(): Changes {
     const group = this.#current;

@@ -7,6 +7,7 @@ export function stallingHeap(
 ): NonNullable<HostParts["heap"]> {
   const ignore = (): void => undefined;
   return {
+    changedInBulk: () => undefined,
     get unwrittenBytesMax() {
       return stalls() ? 0 : Number.POSITIVE_INFINITY;
     },

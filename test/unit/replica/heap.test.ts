@@ -176,3 +176,23 @@ test("near the process's memory limit, a replica collects garbage and lowers its
   heap.passed(2 * MIB);
   expect([fake.garbage, heap.inFlightBytesMax, heap.unwrittenBytesMax]).toEqual([0, 4 * MIB, 4 * MIB]);
 });
+
+test("after bulk changes, a replica starts a background collection once garbage exceeds a quarter of the live heap", () => {
+  let usedMib = 400;
+  const startedAtMib: number[] = [];
+  const reports: (() => void)[] = [];
+  const heap = new Heap({
+    bytesMax: 4_096 * MIB,
+    used: () => usedMib * MIB,
+    collected(then) {
+      reports.push(then);
+      return () => undefined;
+    },
+    collect: () => expect.unreachable(),
+    collectSoon: () => startedAtMib.push(usedMib),
+    nowMs: () => 0,
+  });
+  for (const report of reports) report();
+  for (usedMib of [450, 500, 501]) heap.changedInBulk();
+  expect(startedAtMib).toEqual([501]);
+});

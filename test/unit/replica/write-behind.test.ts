@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { WriteBehind } from "../../../server/replica/write-behind.ts";
 import type { StateSnapshot } from "../../../storage/base/contract.ts";
 import { MemoryState, settle } from "../archive/fixture.ts";
@@ -13,9 +13,11 @@ class World {
   readonly snapshots: number[] = [];
   readonly wakes: number[] = [];
   us = 10 * INTERVAL_US;
+  readonly heap = { unwrittenBytesMax: Number.POSITIVE_INFINITY, changedInBulk: vi.fn() };
   readonly behind = new WriteBehind(
     {
       executor: this.bench.executor,
+      heap: this.heap,
       storage: { state: this.state },
       clock: { nowUs: () => this.us },
       observer: { phase: () => undefined },
@@ -178,4 +180,30 @@ describe("a snapshot request to the state's write-behind buffer", () => {
       expect(world.state.groups).toEqual([1]);
     });
   });
+});
+
+it("the write-behind buffer counts each changed entry once, even if the batch reports no commands for it", () => {
+  const { heap, bench, behind } = new World();
+  heap.unwrittenBytesMax = 40_000;
+  const isFullAfter = (entries: number, at: number): boolean => {
+    const commands = Array.from({ length: entries }, (_, index) => put(`${at} ${index}`));
+    bench.batch([request({ sequence: at + 1, commands })]);
+    behind.executed(0);
+    const { full } = behind;
+    if (full) behind.write();
+    return full;
+  };
+  expect([100, 1, 100, 200].map(isFullAfter)).toEqual([false, false, true, true]);
+});
+
+it.each([
+  [100, true],
+  [1_000_000, false],
+])("60,000 changes from a batch of %i bytes count as bulk changes, which pause execution: %s", (bytes, isBulk) => {
+  const { heap, bench, behind } = new World();
+  vi.spyOn(bench.executor, "bufferedChanges", "get").mockReturnValue(60_000);
+  behind.executed(bytes, 1);
+  expect([behind.full, heap.changedInBulk.mock.calls.length]).toEqual([isBulk, Number(isBulk)]);
+  behind.write();
+  expect(behind.full).toBe(false);
 });
