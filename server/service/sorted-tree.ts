@@ -98,6 +98,17 @@ export function* entriesIn<V>(
   }
 }
 
+/** Like a forward `entriesIn`, but much faster, because it does not compare each key. Stops when `visit` returns false. */
+export function visitRange<V>(
+  tree: Tree<V>,
+  { from, to }: { readonly from: string; readonly to: string | null },
+  visit: (key: string, value: V) => boolean,
+): void {
+  const last = to ?? tree.maxKey();
+  if (last === undefined || last < from) return;
+  tree.forRange(from, last, to === null, (key, value) => (visit(key, value) ? undefined : END));
+}
+
 /** Merges two sorted sequences. For a key in both, `first` wins. */
 export function* merged<V>(
   first: Iterable<readonly [key: string, value: V]>,

@@ -123,6 +123,13 @@ export interface HistoryState extends Retention {
   readonly oldest: number;
 }
 
+/** @internal Of the `looked` keys, `count` exist. `next` is the first key that was not examined. */
+export interface KeyCount {
+  looked: number;
+  count: number;
+  next: string | null;
+}
+
 /** The changes of the store that are still kept. */
 export interface StoreHistory {
   readonly revision: number;
@@ -149,4 +156,6 @@ export interface StoreHistory {
    * There are none at the newest revision.
    */
   scanAll(range: Scan, at?: number): Iterable<readonly [key: string, version: Version | null]>;
+  /** @internal Counts among the first `keysMax` keys of a forward `scanAll`, without building their versions. */
+  count?(range: Scan, options: { readonly at: number | undefined; readonly keysMax: number }): KeyCount;
 }

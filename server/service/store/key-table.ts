@@ -5,7 +5,7 @@
  * slow down reads at the newest revision.
  */
 import { assert, Malformed } from "../../../protocol/base/errors.ts";
-import { buildTree, deleteAll, entriesIn, merged, newTree, sortedKeys } from "../sorted-tree.ts";
+import { buildTree, deleteAll, entriesIn, merged, newTree, sortedKeys, visitRange } from "../sorted-tree.ts";
 import { Column, Field, float64, offsetOf, uint16, uint32 } from "./column.ts";
 import type { Scan } from "./contract.ts";
 import { LoadedKeys } from "./loaded-keys.ts";
@@ -113,13 +113,14 @@ export class KeyTable {
     return this.versions.get(slot) === 0 && this.changes.get(slot) !== 0;
   }
 
-  slot(key: string): number | undefined {
+  /** A bulk deletion passes false, or it would fill the Map of recently used keys just when memory is low. */
+  slot(key: string, remembers = true): number | undefined {
     if (key === this.#lastKey) return this.#lastSlot;
     if (this.#loading) this.#buildTrees();
     let slot = this.#recent.get(key);
     if (slot === undefined) {
       slot = this.#order.get(key) ?? this.#deleted.get(key);
-      if (slot !== undefined) this.#used(key, slot);
+      if (slot !== undefined && remembers) this.#used(key, slot);
     }
     this.#lastKey = key;
     this.#lastSlot = slot;
@@ -226,6 +227,30 @@ export class KeyTable {
   rangeWithDeleted(scan: Scan): Iterable<readonly [key: string, slot: number]> {
     this.settle();
     return merged(entriesIn(this.#deleted, scan), entriesIn(this.#order, scan), scan.reverse);
+  }
+
+  /** Visits the keys of a forward `range`, until `visit` returns false. */
+  visit(scan: Scan, visit: (key: string, slot: number) => boolean): void {
+    this.settle();
+    visitRange(this.#order, scan, visit);
+  }
+
+  visitWithDeleted(scan: Scan, visit: (key: string, slot: number) => boolean): void {
+    this.settle();
+    const deleted = entriesIn(this.#deleted, scan);
+    let next = deleted.next();
+    let continues = true;
+    const visitDeletedBelow = (key: string | null): boolean => {
+      for (; continues && !next.done && (key === null || next.value[0] < key); next = deleted.next()) {
+        continues = visit(next.value[0], next.value[1]);
+      }
+      return continues;
+    };
+    visitRange(this.#order, scan, (key, slot) => {
+      continues = visitDeletedBelow(key) && visit(key, slot);
+      return continues;
+    });
+    visitDeletedBelow(null);
   }
 
   #used(key: string, slot: number): void {

@@ -29,6 +29,7 @@ import type {
   ChangeListener,
   HistoryState,
   KeptHistory,
+  KeyCount,
   Scan,
   Store,
   StoredChange,
@@ -196,6 +197,11 @@ export class KvStore implements Store, StoreHistory {
     this.#requireKept(at);
     const keys = at === this.#revision ? this.#keys.range(range) : this.#keys.rangeWithDeleted(range);
     for (const [key, slot] of keys) yield [key, this.#versions.at(key, slot, at)];
+  }
+
+  count(range: Scan, { at = this.#revision, keysMax }: { at: number | undefined; keysMax: number }): KeyCount {
+    this.#requireKept(at);
+    return this.#versions.count(range, { at: at === this.#revision ? null : at, keysMax });
   }
 
   *changes(after: number): Generator<StoredChange> {
@@ -493,7 +499,7 @@ export class KvStore implements Store, StoreHistory {
   }
 
   #append(revision: number, index: number, { key, value, lease }: StoreWrite): void {
-    const slot = this.#keys.slot(key) ?? this.#keys.add(key);
+    const slot = this.#keys.slot(key, value !== null) ?? this.#keys.add(key);
     const version = this.#keys.versions.get(slot);
     const writer = this.#scratch.reset(key.length + (value?.length ?? 0) + CHANGE_HEADER_BYTES_MAX);
     const stamp = this.#level() >= SINCE.stamps ? this.#stamps.bytes : null;

@@ -8,7 +8,7 @@
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import { entriesIn, merged, newTree, type Tree } from "../sorted-tree.ts";
-import type { Scan, Store, StoreHistory, StoreWrite, Version } from "./contract.ts";
+import type { KeyCount, Scan, Store, StoreHistory, StoreWrite, Version } from "./contract.ts";
 
 export type Found = readonly [key: string, version: Version | null];
 
@@ -55,6 +55,20 @@ export class Overlay {
     const found = this.#history.scanAll(range, at);
     if (at !== undefined || !this.#changed) return found;
     return merged(entriesIn(this.#changed, range), found, range.reverse);
+  }
+
+  /** Counts among the first `keysMax` keys of `scanAll`. */
+  count(range: Scan, { at, keysMax }: { readonly at: number | undefined; readonly keysMax: number }): KeyCount {
+    const seesChanges = at === undefined && this.changes > 0;
+    if (!seesChanges && this.#history.count) return this.#history.count(range, { at, keysMax });
+    let looked = 0;
+    let count = 0;
+    for (const [key, version] of this.scanAll(range, at)) {
+      if (looked === keysMax) return { looked, count, next: key };
+      looked += 1;
+      if (version) count += 1;
+    }
+    return { looked, count, next: null };
   }
 
   put(key: string, value: Uint8Array, lease: string): Version {

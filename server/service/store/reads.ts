@@ -109,21 +109,13 @@ export class Reads {
 
   count(command: StoreCommandOf<"count">): StoreResultOf<"counted"> {
     const at = this.#at(command.revision);
-    const counted = (next: string | null): StoreResultOf<"counted"> => ({
-      type: "counted",
-      revision: at ?? this.#view.revision,
-      next: next === null ? null : bytesOf(next),
-      count,
-    });
-    let looked = 0;
-    let count = 0;
-    for (const [key, version] of this.#view.scanAll(scanOf(command), at)) {
-      if (looked === COUNTED_KEYS_MAX) return counted(key);
-      looked += 1;
-      this.#work.look();
-      if (version) count += 1;
-    }
-    return counted(null);
+    const keysMax = Math.min(COUNTED_KEYS_MAX, this.#work.keysLeft);
+    const { looked, count, next } = this.#view.count(scanOf(command), { at, keysMax });
+    // An empty range is answered even if the client is over its limit.
+    if (looked > 0) this.#work.look(looked);
+    // The batch's limit has ended the count, so the next key is refused.
+    if (next !== null && looked < COUNTED_KEYS_MAX) this.#work.look();
+    return { type: "counted", revision: at ?? this.#view.revision, next: next === null ? null : bytesOf(next), count };
   }
 
   versions(command: StoreCommandOf<"versions">, history: StoreHistory): StoreResultOf<"versions"> {

@@ -6,7 +6,7 @@ import { QuorateError } from "../../../protocol/base/errors.ts";
 import type { Stamp } from "../../../protocol/store/stamp.ts";
 import type { ServiceState } from "../contract.ts";
 import type { ChangeLog } from "./change-log.ts";
-import type { StoredChange, Version } from "./contract.ts";
+import type { KeyCount, Scan, StoredChange, Version } from "./contract.ts";
 import type { CountedEntries } from "./counted-entries.ts";
 import { type Content, changeName, KEY_SPACE, readBase, readChange, readStamp } from "./entries.ts";
 import type { KeyTable } from "./key-table.ts";
@@ -37,6 +37,29 @@ export class Versions {
     if (change !== 0) return this.change(change).version;
     const base = this.#keys.baseRevisions.get(slot);
     return base === 0 || base > revision ? null : this.#stored(key, base, this.#keys.baseIndexes.get(slot));
+  }
+
+  /** See `StoreHistory.count`. A null `at` is the newest revision. */
+  count(range: Scan, { at, keysMax }: { readonly at: number | null; readonly keysMax: number }): KeyCount {
+    const counted: KeyCount = { looked: 0, count: 0, next: null };
+    const visit = (key: string, slot: number): boolean => {
+      if (counted.looked === keysMax) {
+        counted.next = key;
+        return false;
+      }
+      counted.looked += 1;
+      if (at === null || this.#existed(key, slot, at)) counted.count += 1;
+      return true;
+    };
+    if (at === null) this.#keys.visit(range, visit);
+    else this.#keys.visitWithDeleted(range, visit);
+    return counted;
+  }
+
+  #existed(key: string, slot: number, revision: number): boolean {
+    // A live key has existed ever since its creation, so most keys need no lookup in the log.
+    if (this.#keys.versions.get(slot) > 0 && this.#keys.createRevisions.get(slot) <= revision) return true;
+    return this.at(key, slot, revision) !== null;
   }
 
   /** `at` is a position in the log. */

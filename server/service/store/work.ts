@@ -131,6 +131,12 @@ export class Work {
     return this.#cost + this.#own.readBytes / READ_BYTES_PER_COST;
   }
 
+  /** How many keys `look` still accepts, one by one or at once. Solves the condition in `#use`. */
+  get keysLeft(): number {
+    const used = this.#used.keys;
+    return Math.max(0, Math.floor((this.#left.keys - used) / 2), Math.ceil(this.#reserve * LIMITS.keys - used) - 1);
+  }
+
   look(keys = 1): void {
     this.#use("keys", keys);
     this.#cost += keys * KEY_COST;
