@@ -27,6 +27,17 @@ const OUTCOME_MS = 1_000;
 
 const isFuture = (result: StoreResult): boolean => result.type === "refused" && result.code === "FUTURE_REVISION";
 
+/** A refusal may come from a lagging replica, so it needs a quorum even if the read is immutable. */
+const isRefusal = ({ type }: StoreResult): boolean => type === "refused" || type === "compacted";
+
+/** A symbol, because the options come from callers, who must not be able to weaken a read by a stray field. */
+export const IMMUTABLE: unique symbol = Symbol("immutable");
+
+export interface PagedReadOptions extends ReadOptions {
+  /** The command reads at a revision that an earlier page has confirmed, so f+1 equal answers suffice. */
+  readonly [IMMUTABLE]?: boolean | undefined;
+}
+
 type Tracing = Tally & { outcome: CallTrace["outcome"] };
 
 export interface CommandsOptions {
@@ -132,7 +143,7 @@ export class Commands {
   }
 
   async read<C extends StoreCommand, R>(
-    options: ReadOptions,
+    options: PagedReadOptions,
     command: () => C,
     decode: (result: StoreResult, command: C) => R,
   ): Promise<R> {
@@ -140,11 +151,15 @@ export class Commands {
     const ordered = options.ordered ?? (consistency !== "local" && this.#options.orderedReads);
     const made = command();
     const tally = this.#newTally();
-    const submit = { timeoutMs, signal, consistency, ordered, crowdedOut, tally };
+    const immutable = options[IMMUTABLE] === true && !ordered && consistency !== "local";
+    const submit = { timeoutMs, signal, consistency, ordered, crowdedOut, tally, immutable };
     const bytes = encodeStoreCommand(made);
     const begunAt = this.clock.monotonicMs();
     try {
       let result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
+      if (immutable && isRefusal(result)) {
+        result = readResult(await this.service.invokeUnorderedHashed(bytes, { ...submit, immutable: false }));
+      }
       // Try other replicas: an earlier page, and its revision, may have come from a replica that is ahead of this one.
       for (let asked = 1; consistency === "local" && isFuture(result) && asked < this.service.view.n; asked++) {
         result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));

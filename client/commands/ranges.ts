@@ -21,7 +21,7 @@ import type {
   WriteOptions,
 } from "../base/kv-types.ts";
 import { expected, refusal, unexpected } from "../base/results.ts";
-import type { Commands } from "./commands.ts";
+import { type Commands, IMMUTABLE, type PagedReadOptions } from "./commands.ts";
 import { type Decoding, entryOf, ownersOf, withWriter } from "./decoding.ts";
 import { deleteRangeCommand } from "./deletion-bounds.ts";
 import type { Scope, WireEntry } from "./scope.ts";
@@ -77,7 +77,7 @@ export type Folders = Pick<StoreCommandOf<"childrenAt">, "prefixBytes" | "delimi
 function readWirePage(
   commands: Commands,
   scope: Scope<unknown>,
-  options: PageOptions,
+  options: PageOptions & PagedReadOptions,
   folders?: Folders,
 ): Promise<Page<WireEntry>> {
   const command = (): StoreCommandOf<"range" | "rangeAt" | "childrenAt"> => {
@@ -95,15 +95,19 @@ export function pageReader(
 ): (part: PageOptions, folders?: Folders) => Promise<Page<WireEntry>> {
   let { revision } = options;
   let hasHistory = true;
+  let isConfirmed = false;
   return async (part, folders) => {
-    const read = () => readWirePage(commands, scope, { ...options, ...part, revision }, folders);
+    const read = () =>
+      readWirePage(commands, scope, { ...options, ...part, revision, [IMMUTABLE]: isConfirmed }, folders);
     const page = await read().catch((error: unknown) => {
       if (!isBelowLevel(error) || folders || options.revision !== undefined) throw error;
       hasHistory = false;
+      isConfirmed = false;
       revision = undefined;
       return read();
     });
     if (hasHistory) revision ??= page.revision;
+    isConfirmed = Number(revision ?? 0) > 0;
     return page;
   };
 }
@@ -147,10 +151,24 @@ export async function* readRange<T>(
   let continuation: string | undefined;
   // Grows while entries are skipped, or a small limit would cost one request for each of them.
   let skipped = 0;
+  let ahead: Promise<Page<WireEntry>> | null = null;
   while (left > 0) {
-    const wire = await read({ limit: Math.min(left + skipped, size), continuation });
+    if (options.signal?.aborted) ahead = null;
+    const wire: Page<WireEntry> = await (ahead ?? read({ limit: Math.min(left + skipped, size), continuation }));
+    ahead = null;
+    // The replicas read the next page while the caller consumes this one. Many callers stop within the first page.
+    if (continuation !== undefined && wire.continuation !== null && left - wire.entries.length >= size) {
+      ahead = read({ limit: size, continuation: wire.continuation });
+      // A read that fails before its page is needed is repeated then, so a slow caller sees no outdated error.
+      ahead.catch(() => {
+        ahead = null;
+      });
+      // Requests leave at the end of the turn.
+      await new Promise<void>((resolve) => commands.clock.turnEnd(resolve));
+    }
     const { entries } = await decode(wire);
-    yield* entries.length > left ? entries.slice(0, left) : entries;
+    // `yield*` would take several more promises for each entry.
+    for (const entry of entries.length > left ? entries.slice(0, left) : entries) yield entry;
     left -= entries.length;
     skipped += wire.entries.length - entries.length;
     if (wire.continuation === null) return;
@@ -183,6 +201,7 @@ export async function deletePrefix(
   scope: Scope<unknown>,
   prefix: Key,
   options: WriteOptions,
+  onProgress?: (deleted: number) => void,
 ): Promise<DeletedRange> {
   let deleted = 0;
   let rest: { from?: Uint8Array } = {};
@@ -191,6 +210,7 @@ export async function deletePrefix(
     const result = await commands.write(options, command, deletedRangeOf);
     deleted += result.deleted;
     if (result.next === null) return withOptionalJson({ deleted, revision: BigInt(result.revision) });
+    onProgress?.(deleted);
     rest = { from: result.next };
   }
 }

@@ -84,6 +84,11 @@ export class FairTasks<T> {
     return this.#total.requests;
   }
 
+  /** Whether the client has a waiting task. The one being served does not count. */
+  has(client: Digest): boolean {
+    return (this.#lanes.get(client)?.bytes ?? 0) > 0;
+  }
+
   room(client: Digest, bytes: number): boolean {
     return hasRoom(LIMITS, bytes, this.#total, this.#lanes.get(client));
   }

@@ -6,6 +6,8 @@
  * Invariants
  *  1. A read causes a pause only if another client was served just before, with an ordered request or a much smaller read.
  *  2. Then its large reads take at most 1 / (1 + `PAUSE_TIMES`) of this replica's time.
+ *  3. The exception is a client that reads sequentially, as a list does, while the others are served only occasionally.
+ *     Its pause grows with their rate. They use the pause to speed up, so clients that want more get the whole pause.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { DEBT_MS_MAX, REQUEST_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
@@ -20,6 +22,17 @@ const SMALL_READ_DIVISOR = 4;
 const RECENT_US_MIN = 10_000;
 /** Pauses below the timer resolution accumulate. */
 const TIMER_US = 1_000;
+
+/** The others are busy if this many batches and small reads fall within the whole pause, or within `BUSY_US_MIN`. */
+const BUSY_COUNT = 10;
+const BUSY_US_MIN = 100_000;
+
+interface Read {
+  readonly cost: number;
+  readonly sinceUs: number;
+  /** The request has one command, and no other read of the client is waiting. */
+  readonly isSequential?: boolean;
+}
 
 interface Served {
   client: Digest | null;
@@ -49,6 +62,9 @@ export class ReadPauses {
   readonly #writers = new LastTwo();
   readonly #readers = new LastTwo();
   readonly #untilUs = new Map<Digest, number>();
+  /** A ring with the times of the latest batches and small reads. */
+  readonly #activityUs = new Float64Array(BUSY_COUNT).fill(Number.NEGATIVE_INFINITY);
+  #activityAt = 0;
 
   constructor(clock: Pick<Clock, "nowUs">) {
     this.#clock = clock;
@@ -56,20 +72,40 @@ export class ReadPauses {
 
   ordered(requests: readonly { readonly client: Digest }[], accountOf = (client: Digest) => client): void {
     const nowUs = this.#clock.nowUs();
+    this.#noteActivity(nowUs);
     for (const { client } of requests) this.#writers.served(accountOf(client), nowUs, 0);
   }
 
   /** Charges the client for the time since `sinceUs`, capped by `cost` to exclude garbage collection pauses. */
-  read(client: Digest, { cost, sinceUs }: { readonly cost: number; readonly sinceUs: number }): void {
+  read(client: Digest, { cost, sinceUs, isSequential }: Read): void {
     this.#readers.served(client, sinceUs, cost);
-    if (cost <= FREE_COST) return;
+    if (cost <= FREE_COST) {
+      this.#noteActivity(sinceUs);
+      return;
+    }
     const nowUs = this.#clock.nowUs();
     const tookUs = Math.min(nowUs - sinceUs, (2 * cost * 1_000) / RESULTS_PACE);
     const pauseUs = Math.min(PAUSE_TIMES * tookUs, DEBT_MS_MAX * 1_000);
     const delayed = ({ atUs, cost: theirs }: Served): boolean =>
       sinceUs - atUs < Math.max(RECENT_US_MIN, pauseUs) && theirs * SMALL_READ_DIVISOR <= cost;
-    if (!delayed(this.#writers.otherThan(client)) && !delayed(this.#readers.otherThan(client))) return;
-    this.impose(client, tookUs + pauseUs, sinceUs);
+    const reader = this.#readers.otherThan(client);
+    if (!delayed(this.#writers.otherThan(client)) && !delayed(reader)) return;
+    // The rate of reads above `FREE_COST` is not tracked, so their client counts as busy.
+    const isWhole = !isSequential || (delayed(reader) && reader.cost > FREE_COST);
+    // The duration is not capped here: on a slow machine, busy clients are served less often too.
+    const windowUs = Math.max(BUSY_US_MIN, PAUSE_TIMES * (nowUs - sinceUs));
+    const share = isWhole ? 1 : this.#measureDemand(sinceUs - windowUs);
+    this.impose(client, tookUs + share * pauseUs, sinceUs);
+  }
+
+  #noteActivity(atUs: number): void {
+    this.#activityUs[this.#activityAt] = atUs;
+    this.#activityAt = (this.#activityAt + 1) % BUSY_COUNT;
+  }
+
+  /** From 0 to 1. Cubed, because a linear share would triple the time of a list at a fifth of the busy rate. */
+  #measureDemand(sinceUs: number): number {
+    return this.#activityUs.filter((atUs) => atUs > sinceUs).length ** 3 / BUSY_COUNT ** 3;
   }
 
   /** Starts or extends a pause, even if no other client is active. */

@@ -154,7 +154,8 @@ export class ReadScheduler {
     }
     const workCost = signed?.cost ?? (answersReads ? executor.queryCost : 0);
     const cost = requestCost(answer?.result?.length ?? 0, 0) + workCost;
-    this.#pauses.read(connection.account, { cost: costOf(request) + cost, sinceUs });
+    const isSequential = request.commands.length === 1 && !this.#reads.has(connection.account);
+    this.#pauses.read(connection.account, { cost: costOf(request) + cost, sinceUs, isSequential });
     return cost;
   }
 }

@@ -13,10 +13,10 @@ function replica() {
       nowUs += us;
     },
     /** Returns the pause that follows. */
-    read(client: string, cost = LARGE, tookUs = 20_000) {
+    read(client: string, cost = LARGE, tookUs = 20_000, isSequential = false) {
       const sinceUs = nowUs;
       nowUs += tookUs;
-      pauses.read(client, { cost, sinceUs });
+      pauses.read(client, { cost, sinceUs, isSequential });
       return (pauses.endUs(client) ?? nowUs) - nowUs;
     },
   };
@@ -57,3 +57,23 @@ it("a replica adds up the short throttling pauses for a client's reads until the
   write("b");
   expect(Array.from({ length: 3 }, () => read("a", 5_000, 100))).toEqual([0, 2_000, 3_000]);
 });
+
+it.each([
+  [20, 0],
+  [50, 12_500],
+  [100, 100_000],
+  [1_000, 100_000],
+])(
+  "with %i writes or small reads a second, a replica pauses a list for %i µs after a page of 10 ms",
+  (rate, pauseUs) => {
+    for (const writes of [true, false]) {
+      const { write, read, wait } = replica();
+      for (let count = 0; count < 20; count++) {
+        wait(1_000_000 / rate);
+        if (writes) write("b");
+        else read("b", 1_000, 0);
+      }
+      expect(read("a", LARGE, 10_000, true)).toBe(pauseUs);
+    }
+  },
+);

@@ -166,3 +166,35 @@ describe("a client that reads a page of keys at a past revision", () => {
     expect(await awaitResult(clock, page(), 1_000)).toMatchObject(PAGE);
   });
 });
+
+describe("a client that lists a range of four pages", () => {
+  async function listing(options: { ordered?: boolean; limit?: number } = {}) {
+    const { clock, cluster, kv } = await reading("1", await connectedToStore());
+    for (const key of "bcd") await awaitResult(clock, kv.put(key, "1"));
+    clearReceived(cluster);
+    const entries = kv.range({ pageSize: 1, ...options });
+    return { cluster, next: async () => (await awaitResult(clock, entries.next(), 1_000)).value?.key };
+  }
+
+  test("asks a quorum for the first page and f+1 replicas for the others, and reads ahead from the second on", async () => {
+    const { cluster, next } = await listing();
+    expect([await next(), frames(cluster)]).toEqual(["a", [1, 0, 1, 1]]);
+    expect([await next(), frames(cluster)]).toEqual(["b", [1, 0, 3, 3]]);
+    expect([await next(), await next(), await next(), frames(cluster)]).toEqual(["c", "d", undefined, [1, 0, 4, 4]]);
+  });
+
+  test("orders every page if asked to, and reads none beyond its limit", async () => {
+    const { cluster, next } = await listing({ ordered: true, limit: 2 });
+    expect([await next(), await next(), await next()]).toEqual(["a", "b", undefined]);
+    expect(ordered(cluster)).toHaveLength(2);
+  });
+
+  test("does not accept the refusal of a later page from f+1 replicas", async () => {
+    const { cluster, next } = await listing();
+    await next();
+    const refusal = behaviours.says("OK", encodeResults([encodeStoreResult({ type: "compacted", oldest: 9 })]));
+    for (const id of [2, 3])
+      cluster.replica(id).behaviour = (honest, { kind }) => (kind === "unordered" ? refusal() : honest);
+    expect(await next()).toBe("b");
+  });
+});
