@@ -1,5 +1,6 @@
 /** The entry point of `kv`. If the reader of stdout closes the pipe, a service keeps running, and any other command exits without an error. */
 
+import { fstatSync } from "node:fs";
 import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
 import { isolateLookups } from "../platform/dial-options.ts";
 import { systemCause } from "../platform/system-cause.ts";
@@ -34,6 +35,7 @@ void run(exactArguments(process.argv.slice(2)), {
   stdin,
   sharesStdin: isPartlyRead,
   stdout,
+  writesFile: () => fstatSync(1).isFile(),
   stderr,
   env,
   outliveStdout,

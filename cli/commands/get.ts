@@ -1,7 +1,7 @@
 /** `kv get` and `kv delete`. Both exit with code 1 when the key does not exist. */
 
 import { Command, Option } from "commander";
-import type { Consistency } from "../../client/base/kv-types.ts";
+import type { Consistency, DeletedRange } from "../../client/base/kv-types.ts";
 import { deletedOf } from "../../client/base/results.ts";
 import { compare, op } from "../../client/kv/operations.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
@@ -15,6 +15,7 @@ import { addMirrorOptions, type FromMirrors, MIRROR_NOTES, usesMirrors } from ".
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
+import { progressOn } from "../terminal/progress.ts";
 import {
   type Columns,
   deletedRangeText,
@@ -189,7 +190,7 @@ async function deletePrefix(
   await writeWithReceipt(
     { globals, io, receipt: options.receipt },
     {
-      write: (kv) => kv.deletePrefix(prefix),
+      write: (kv) => deleteWithProgress(io, kv, prefix),
       async report(outcome) {
         await writeOut(io, deletedRangeText(globals.output, outcome));
         if (outcome.deleted > 0) return;
@@ -199,4 +200,19 @@ async function deletePrefix(
       done: ({ revision, deleted }) => ({ type: "delete", keys: { prefix }, revision, deleted }),
     },
   );
+}
+
+/** `Kv.deletePrefix` with a progress line. Its parts are imported on use, so that they do not delay `kv --help`. */
+async function deleteWithProgress(io: Io, kv: BytesKv, prefix: Uint8Array): Promise<DeletedRange> {
+  const [{ bytes }, { Commands }, { systemClock }, ranges, { Scope }] = await Promise.all([
+    import("../../client/base/codecs.ts"),
+    import("../../client/commands/commands.ts"),
+    import("../../client/base/clock.ts"),
+    import("../../client/commands/ranges.ts"),
+    import("../../client/commands/scope.ts"),
+  ]);
+  const commands = new Commands(kv.service, { clock: systemClock(), orderedReads: false, consistency: "linearizable" });
+  const progress = progressOn(io, { label: "deleted", unit: "keys" });
+  const show = (count: number): void => progress.update(() => ({ count, share: null }));
+  return await ranges.deletePrefix(commands, new Scope(bytes), prefix, {}, show).finally(progress.end);
 }

@@ -11,6 +11,7 @@ import { limitOption } from "../input/numbers.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
 import { addMirrorOptions, type FromMirrors, MIRROR_NOTES, usesMirrors } from "../mirror/read-options.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
+import { progressOn } from "../terminal/progress.ts";
 import { type Columns, entryJson, entryTable, extraCells, type ShownEntry } from "../terminal/result-text.ts";
 import { STAMP_FIELDS } from "../terminal/stamp-text.ts";
 import { printable } from "../terminal/text.ts";
@@ -110,7 +111,15 @@ async function* scanMirror(
 /** Buffers all entries to compute the column widths. */
 async function writeTable(io: Io, entries: AsyncIterable<ShownEntry>, columns: Columns): Promise<void> {
   const collected: ShownEntry[] = [];
-  for await (const entry of entries) collected.push(entry);
+  const progress = progressOn(io, { label: "read", unit: "entries" });
+  try {
+    for await (const entry of entries) {
+      collected.push(entry);
+      progress.update(() => ({ count: collected.length, share: null }));
+    }
+  } finally {
+    progress.end();
+  }
   await writeOut(io, entryTable(collected, columns));
 }
 
@@ -127,12 +136,19 @@ export async function writeLines<T>(
 ): Promise<number> {
   let pending = "";
   let count = 0;
-  for await (const entry of entries) {
-    pending += `${line(entry)}\n`;
-    count += 1;
-    if (pending.length < FLUSH_CHARACTERS) continue;
-    await writeOut(io, pending);
-    pending = "";
+  // The reader of a pipe may write to the same terminal, and the progress line would garble its output.
+  const progress = io.stderr.isTTY && io.writesFile?.() ? progressOn(io, { label: "wrote", unit: "lines" }) : null;
+  try {
+    for await (const entry of entries) {
+      pending += `${line(entry)}\n`;
+      count += 1;
+      if (pending.length < FLUSH_CHARACTERS) continue;
+      await writeOut(io, pending);
+      pending = "";
+      progress?.update(() => ({ count, share: null }));
+    }
+  } finally {
+    progress?.end();
   }
   if (pending !== "") await writeOut(io, pending);
   return count;

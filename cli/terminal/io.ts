@@ -24,6 +24,8 @@ export interface Io {
   readonly sharesStdin: () => boolean;
   readonly stdout: OutputStream;
   readonly stderr: OutputStream;
+  /** Whether stdout is redirected to a regular file. */
+  readonly writesFile?: () => boolean;
   /** Whether long lines on stdout must not be wrapped. */
   readonly isVerbatim?: () => boolean;
   /** Whether stdout gets JSON that must be ASCII unless it is a terminal. */

@@ -1,7 +1,8 @@
 /** The progress line, the import summary, and the last message in a replica's log. */
 import { writeFileSync } from "node:fs";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { importText } from "../../../../cli/commands/import.ts";
+import { writeLines } from "../../../../cli/commands/range.ts";
 import { exitText, lastLogMessage } from "../../../../cli/local/replica-process.ts";
 import { progressLine, progressOn } from "../../../../cli/terminal/progress.ts";
 import { temporaryFolder, testIo } from "../streams.ts";
@@ -66,4 +67,16 @@ test("kv explains a local replica's exit with the last message in its log file a
   expect(exitText({ code: 2, signal: null })).toBe("exit code 2");
   expect(exitText({ code: null, signal: "SIGKILL" })).toBe("killed by SIGKILL");
   expect(exitText({ code: null, signal: null })).toBe("could not be started");
+});
+
+test.each([true, false])("a long listing shows its progress only if it goes to a file (%s)", async (isFile) => {
+  let nowMs = 0;
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs);
+  onTestFinished(() => clock.mockRestore());
+  const { stderr, err } = testIo({ terminal: true });
+  await writeLines({ ...testIo(), stderr, writesFile: () => isFile }, [1_000, 2_000], (atMs) => {
+    nowMs = atMs;
+    return "x".repeat(70_000);
+  });
+  expect(err().includes("wrote 2 lines")).toBe(isFile);
 });
