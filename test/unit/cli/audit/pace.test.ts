@@ -17,8 +17,9 @@ function runChase(fetchedUpTo: (period: number) => number, pace = new Pace(GRACE
 test.each<[string, (period: number) => number, number | null]>([
   ["leaves a source that is slower than the cluster", (period) => 256 * period, 9],
   ["leaves a source that is barely faster than the cluster", (period) => 1_010 * period, 9],
-  ["leaves a source that stays just short of catching up", (period) => period && LAG + 1_000 * period - 5, 88],
+  ["leaves a source that stays just short of catching up", (period) => period && LAG + 1_000 * period - 5, 100],
   ["keeps a source that catches up slowly", (period) => 2_300 * period, null],
+  ["keeps a source that is behind schedule, but twice as fast as the cluster", (period) => 2_010 * period, null],
   ["keeps a source that catches up after a slow start", (period) => (period < 8 ? period : 5_000 * period), null],
 ])("an auditor %s", (_, fetchedUpTo, failsIn) => {
   expect(runChase(fetchedUpTo)).toBe(failsIn);
