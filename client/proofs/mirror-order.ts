@@ -25,6 +25,7 @@ export class MirrorOrder {
   #pages = 0;
   /** What it has delivered on time since it came first. */
   #timelyPages = 0;
+  #abortedAt = Number.NEGATIVE_INFINITY;
 
   constructor(urls: readonly string[], timeoutMs: number) {
     this.#given = urls;
@@ -68,10 +69,12 @@ export class MirrorOrder {
    * Records a read that its caller gave up. If the caller's deadline is shorter than the timeout, no read ever gets past
    * a mirror that hangs, so that one goes to the end of the order.
    */
-  recordAbort(read: { order: readonly string[]; tookMs: number }): void {
+  recordAbort(read: { order: readonly string[]; since: number; now: number }): void {
     const [first, next, ...rest] = this.#urls;
     if (read.order !== this.#urls || first === undefined || next === undefined) return;
-    this.#tookMs += read.tookMs;
+    // Overlapping waits count once. Otherwise cancelling many young reads together would look like a hung mirror.
+    this.#tookMs += read.now - Math.max(read.since, this.#abortedAt);
+    this.#abortedAt = read.now;
     if (this.#trial === null && this.#lagMs < BEHIND_PAGES * this.#pageMs) return;
     this.#reorder([next, ...rest, first]);
     this.#trial = next;

@@ -119,7 +119,7 @@ export class Mirror<T = string> {
     const [order, since] = [this.#order.urls, this.#clock.monotonicMs()];
     const answer = this.#askAll(request, numberOf(minRevision), signal);
     const { url, head, parts, entries, next } = await answer.catch((error: unknown) => {
-      if (signal?.aborted) this.#order.recordAbort({ order, tookMs: this.#clock.monotonicMs() - since });
+      if (signal?.aborted) this.#order.recordAbort({ order, since, now: this.#clock.monotonicMs() });
       throw error;
     });
     const following = entries[request.limit]?.key ?? next;

@@ -107,6 +107,16 @@ test.each([
   expect(order.urls[0]).toBe(first);
 });
 
+test.each([
+  [80, "a"],
+  [2_000, "b"],
+])("after 30 reads from mirror a are cancelled together at %d ms, a reader asks %s", (now, first) => {
+  const order = new MirrorOrder(["a", "b"], 10_000);
+  const read = { order: order.urls, since: 0, now };
+  for (let left = 30; left > 0; left--) order.recordAbort(read);
+  expect(order.urls[0]).toBe(first);
+});
+
 test("a late answer to a concurrent read does not bring back a slow mirror", () => {
   const order = new MirrorOrder(["a", "b"], 10_000);
   const read = { order: order.urls, pages: 1, now: 0 };
