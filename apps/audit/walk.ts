@@ -140,6 +140,11 @@ class Walk {
   async run(): Promise<void> {
     await this.#readOtherHistory();
     await this.#readFiles();
+    // Only the rest of the log could confirm this part. That is no finding, because true archives have such parts too.
+    if (this.#stopped && this.#running?.endsWithOldKeys) {
+      const why = "is signed by keys that were replaced, so anyone who kept them could have forged it";
+      this.#visitor.remark(`the log up to instance ${this.#at?.instance} ${why}; confirm it with kv audit check`);
+    }
     if (!this.#other) return;
     const { conflict } = this.#other;
     if (conflict !== null) this.#reportOtherHistory(conflict);

@@ -134,6 +134,16 @@ describe("kv audit check", () => {
     expect(await audited.findings("--cluster", keys.clusterPath)).toEqual(["former"]);
   });
 
+  it("warns if kv audit log stops early, in a part that retired keys could have forged", async () => {
+    const audited = await Audited.create();
+    const { history, directory, keys } = audited;
+    await audited.once(puts(history, 3, "forged"));
+    const log = () => kv(["audit", "log", directory, "--to-revision", "1", "--cluster", keys.clusterPath]);
+    expect(await log()).toMatchObject({ code: 0, err: "" });
+    puts(history, 6).rotate(0, 1, 2).publishViews();
+    expect(await log()).toMatchObject({ code: 0, err: expect.stringMatching(/could have forged.*kv audit check/) });
+  });
+
   it("refuses to replay the log with an edited cluster file, which could grant different rights", async () => {
     const { audited, file } = await threeFiles();
     const { chain, keys } = audited.history;
