@@ -6,16 +6,22 @@ import { edited } from "./faster-code.ts";
 /** Marks the value of each constant at the top of a file as pure. Otherwise a call in it keeps it in the bundle. */
 export function withPureConstants(source: string): string {
   const file = ts.createSourceFile("source.ts", source, ts.ScriptTarget.ESNext);
-  const values = file.statements
-    .filter(ts.isVariableStatement)
-    .flatMap(({ declarationList }) => declarationList.declarations.flatMap(({ initializer }) => initializer ?? []))
-    .filter((value) => !ts.isLiteralExpression(value));
+  const values = file.statements.flatMap(listDroppable).filter((value) => !ts.isLiteralExpression(value));
   const pure = (value: ts.Expression) => ({
     start: value.getStart(file),
     end: value.end,
     text: `/* @__PURE__ */ (() => (${value.getText(file)}))()`,
   });
   return edited(source, values.map(pure));
+}
+
+function listDroppable(statement: ts.Statement): ts.Expression[] {
+  if (ts.isVariableStatement(statement))
+    return statement.declarationList.declarations.flatMap(({ initializer }) => initializer ?? []);
+  // A top-level assertion relates constants, which it would keep in the bundle. Every other bundle checks it.
+  if (!ts.isExpressionStatement(statement) || !ts.isCallExpression(statement.expression)) return [];
+  const { expression: called } = statement.expression;
+  return ts.isIdentifier(called) && called.text === "assert" ? [statement.expression] : [];
 }
 
 /** Marks packages as free of side effects, so that unused ones are dropped. */

@@ -22,8 +22,8 @@ interface Segment {
   readonly last: Place;
 }
 
-/** @throws PlanFailed */
-export async function downloadLog(download: Download): Promise<void> {
+/** `investedMs` is what the chunks took, which another plan would cost again. @throws PlanFailed */
+export async function downloadLog(download: Download, investedMs: number): Promise<void> {
   const { plan, chain, clock, periodMs, writer, onPhase } = download;
   const { header, end } = plan;
   const spentMs = new Map<ReplicaId, number>();
@@ -32,7 +32,7 @@ export async function downloadLog(download: Download): Promise<void> {
     const sinceMs = clock.monotonicMs();
     const { record, last, source, holders } = await fetchSegment(download, at, spentMs);
     if (holders.length < chain.newest.weakQuorum) scarceMs += clock.monotonicMs() - sinceMs;
-    if (scarceMs > SCARCE_PERIODS_MAX * periodMs && last.instance < end)
+    if (scarceMs > Math.max(SCARCE_PERIODS_MAX * periodMs, investedMs) && last.instance < end)
       throw new PlanFailed(`the log after its checkpoint arrives too slowly from replica ${source}`, "slow", holders);
     await writer.add("history", record);
     at = last;

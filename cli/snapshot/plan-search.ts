@@ -74,7 +74,7 @@ export class PlanSearch {
         this.#options.fresh && this.#canMeet && !isOver && nowMs - (planSinceMs ?? nowMs) < RENDEZVOUS_MS_MAX;
       if (plan && (plan.end === plan.header.instance || !waitsForCommon)) return plan;
       this.#requireAccess();
-      if (nowMs - originMs >= waitMs) return this.#chooseLastResort();
+      if (nowMs - originMs >= waitMs) return plan ?? this.#chooseLastResort();
       const decided = knownDecided(chain, this.#poll.offers);
       const reached = Math.max(credibleDecided(chain.newest, this.#poll.offers), this.#least);
       rendezvous.observe({ nowUs: 1_000 * nowMs, decided: reached });

@@ -80,7 +80,7 @@ class Save {
   }
 
   async #download(plan: Plan): Promise<void> {
-    const { path, clusterFile, chain } = this.#options;
+    const { path, clusterFile, chain, clock } = this.#options;
     const writer = await SnapshotWriter.create(path);
     const sources = { poll: this.#poll, failures: this.#failures, periodMs: this.#periodMs };
     const download: Download = { ...this.#options, ...sources, plan, writer, onPhase: this.#reportLag() };
@@ -88,8 +88,9 @@ class Save {
       await writer.add("cluster", utf8(clusterFileText(clusterFile)));
       for (const link of chain.linksFrom(0)) await writer.add("link", encodeLink(link));
       await writer.add("header", encode(imageHeaderSchema, plan.header));
+      const sinceMs = clock.monotonicMs();
       await new CheckpointDownload(download).run();
-      await downloadLog(download);
+      await downloadLog(download, clock.monotonicMs() - sinceMs);
       await writer.addRoots(plan.roots);
       await writer.finish();
     } catch (error) {

@@ -48,6 +48,8 @@ export function cancellable<T>(
     try {
       yield* items(stop.signal);
     } catch (error) {
+      // Ends a page that was being read ahead.
+      stop.abort();
       if (!cancelled || !(error instanceof QuorateError && error.code === "ABORTED")) throw error;
     } finally {
       forget();

@@ -172,9 +172,12 @@ export class HeldImages {
     const [newest, ...older] = this.#held;
     if (!newest) return;
     const fetched = new Set(this.#lastUsed.values());
-    const pinned = older
-      .filter((held) => this.#keptUntilUs(held) > nowUs)
+    const inUse = older
+      .filter((held) => this.#pinnedUntilUs(held) > nowUs)
       .filter((held, at) => at < PINS_MAX || fetched.has(held.instance));
+    // These have their own limit, so that they cannot displace a checkpoint that is being fetched.
+    const offered = older.filter((held) => held.offeredUs + OFFER_VALID_US > nowUs).slice(0, PINS_MAX);
+    const pinned = older.filter((held) => inUse.includes(held) || offered.includes(held));
     this.#held = [newest, ...pinned];
     for (const held of older.filter((each) => !pinned.includes(each))) {
       held.drop();

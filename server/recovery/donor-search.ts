@@ -261,8 +261,7 @@ export class DonorSearch {
       this.#credible((offer) => offer.logBytes),
     );
     if (this.#searchedUs >= YOUNGER_WAIT_US + bytes / IMAGE_BYTES_PER_US) return false;
-    // The roots that make a checkpoint common are verified a moment after their offer.
-    if (this.#rendezvous?.isOver(nowUs(), [...offers.all.values()]) && !offers.checking) return false;
+    if (this.#rendezvous?.isOver(nowUs(), [...offers.all.values()])) return false;
     const offer = offers.of(donor);
     const isRequested = header.instance >= (this.#rendezvous?.instance || Number.POSITIVE_INFINITY);
     if (!isRequested && offer && isStale(header, offer, offers.target)) return true;

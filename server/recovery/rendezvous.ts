@@ -49,6 +49,8 @@ export class Rendezvous {
     if (done.length < this.#view.weakQuorum) return nowUs >= this.#endsUs;
     const graceUs = Math.max(GRACE_US_MIN, nowUs - (this.#startedUs ?? nowUs));
     this.#endsUs = Math.min(this.#endsUs, nowUs + graceUs);
-    return done.length === offers.length || nowUs >= this.#endsUs;
+    // The roots that make a checkpoint common are verified a moment after their offer.
+    if (done.length === offers.length) this.#endsUs = Math.min(this.#endsUs, nowUs + this.#sampleUs);
+    return nowUs >= this.#endsUs;
   }
 }

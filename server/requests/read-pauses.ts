@@ -6,7 +6,7 @@
  * Invariants
  *  1. A read causes a pause only if another client was served just before, with an ordered request or a much smaller read.
  *  2. Then its large reads take at most 1 / (1 + `PAUSE_TIMES`) of this replica's time.
- *  3. The exception is a client that reads sequentially, as a list does, while the others are served only occasionally.
+ *  3. The exception is a lone large reader that reads sequentially, as a list does, while the others are served only occasionally.
  *     Its pause grows with their rate. They use the pause to speed up, so clients that want more get the whole pause.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -61,6 +61,7 @@ export class ReadPauses {
   readonly #clock: Pick<Clock, "nowUs">;
   readonly #writers = new LastTwo();
   readonly #readers = new LastTwo();
+  readonly #largeReaders = new LastTwo();
   readonly #untilUs = new Map<Digest, number>();
   /** A ring with the times of the latest batches and small reads. */
   readonly #activityUs = new Float64Array(BUSY_COUNT).fill(Number.NEGATIVE_INFINITY);
@@ -83,6 +84,7 @@ export class ReadPauses {
       this.#noteActivity(sinceUs);
       return;
     }
+    this.#largeReaders.served(client, sinceUs, cost);
     const nowUs = this.#clock.nowUs();
     const tookUs = Math.min(nowUs - sinceUs, (2 * cost * 1_000) / RESULTS_PACE);
     const pauseUs = Math.min(PAUSE_TIMES * tookUs, DEBT_MS_MAX * 1_000);
@@ -90,10 +92,10 @@ export class ReadPauses {
       sinceUs - atUs < Math.max(RECENT_US_MIN, pauseUs) && theirs * SMALL_READ_DIVISOR <= cost;
     const reader = this.#readers.otherThan(client);
     if (!delayed(this.#writers.otherThan(client)) && !delayed(reader)) return;
-    // The rate of reads above `FREE_COST` is not tracked, so their client counts as busy.
-    const isWhole = !isSequential || (delayed(reader) && reader.cost > FREE_COST);
     // The duration is not capped here: on a slow machine, busy clients are served less often too.
     const windowUs = Math.max(BUSY_US_MIN, PAUSE_TIMES * (nowUs - sinceUs));
+    // A second large reader would fill the pause, so that the others could never show their demand.
+    const isWhole = !isSequential || sinceUs - this.#largeReaders.otherThan(client).atUs < windowUs;
     const share = isWhole ? 1 : this.#measureDemand(sinceUs - windowUs);
     this.impose(client, tookUs + share * pauseUs, sinceUs);
   }

@@ -533,3 +533,14 @@ describe("a checkpoint that is requested for a future instance", () => {
     expect([world.instances, world.journal.base.instance]).toEqual([[19, 21], 0]);
   });
 });
+
+it("checkpoints that were only offered do not displace one that a backup is fetching", async () => {
+  const world = new World();
+  const { images } = world.checkpoints;
+  for (const instance of [19, 59, 99, 139]) {
+    await world.to(instance);
+    images.keepOffered();
+    if (instance < 99 && images.newest) images.used(images.newest, -1, null);
+  }
+  expect(world.open).toEqual([19, 59, 99, 139]);
+});

@@ -30,6 +30,7 @@ it("one member can neither end the wait for a common checkpoint, nor more than d
   expect(rendezvous.isOver(8 * SECOND_US, offering(1, 101, 1))).toBe(true);
 });
 
-it("the wait for a common checkpoint ends when all members have taken theirs", () => {
-  expect(observed([100, 100]).isOver(2 * SECOND_US, offering(100, 101, 102))).toBe(true);
+it("the wait for a common checkpoint ends one sample after all members have taken theirs", () => {
+  const rendezvous = observed([100, 100]);
+  expect([8, 9].map((second) => rendezvous.isOver(second * SECOND_US, offering(100, 101, 102)))).toEqual([false, true]);
 });

@@ -77,3 +77,11 @@ it.each([
     }
   },
 );
+
+it("a replica gives a list the whole pause if another large reader would fill a shorter one", () => {
+  const { write, read } = replica();
+  write("writer");
+  expect(read("a", LARGE, 10_000, true)).toBe(0);
+  read("small", 1_000, 0);
+  expect(read("b", LARGE, 10_000, true)).toBe(100_000);
+});
