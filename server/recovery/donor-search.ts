@@ -218,7 +218,7 @@ export class DonorSearch {
       self,
       offers: offers.all,
       rootsOf: (member) => offers.rootsOf(member),
-      isCommon: (member, header) => this.#isCommon(member, header),
+      isCommon: (member, header) => this.isCommon(member, header),
       position: this.#position,
       target: offers.target,
       servesLog,
@@ -234,14 +234,14 @@ export class DonorSearch {
 
   /** A faulty member can offer a checkpoint at once, so the others get the time to compute theirs before a suspect is used. */
   #awaitsUnsuspected({ donor, header }: DonorChoice): boolean {
-    if (!this.#suspects.includes(donor) || this.#isCommon(donor, header)) return false;
+    if (!this.#suspects.includes(donor) || this.isCommon(donor, header)) return false;
     const { view, self } = this.#options;
     const isBetter = (id: ReplicaId): boolean => id !== self && !this.#suspects.includes(id) && !this.#tried.has(id);
     const waitUs = YOUNGER_WAIT_US + this.credibleBytes / IMAGE_BYTES_PER_US;
     return this.#searchedUs < waitUs && view.members.some(({ id }) => isBetter(id));
   }
 
-  #isCommon(donor: ReplicaId, header: ImageHeader): boolean {
+  isCommon(donor: ReplicaId, header: ImageHeader): boolean {
     const { view, genesis, crypto, offers } = this.#options;
     // A faulty member could otherwise win with a true but ancient checkpoint, and make this replica execute a long log.
     if (
@@ -266,7 +266,7 @@ export class DonorSearch {
     const isRequested = header.instance >= (this.#rendezvous?.instance || Number.POSITIVE_INFINITY);
     if (!isRequested && offer && isStale(header, offer, offers.target)) return true;
     // Once keys are overwritten, a new checkpoint has few of the chunks that are already here.
-    return this.credibleBytes >= rendezvousBytesMin && !this.#isCommon(donor, header) && !holdsChunks();
+    return this.credibleBytes >= rendezvousBytesMin && !this.isCommon(donor, header) && !holdsChunks();
   }
 
   /** True if all other members have sent an OFFER, or have had time to. */

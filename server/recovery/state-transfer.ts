@@ -65,6 +65,8 @@ export class StateTransfer {
   #held = new Map<Digest, number>();
   #offersAskedUs = Number.NEGATIVE_INFINITY;
   #attempt: Attempt | null = null;
+  /** Whether the attempt's checkpoint was confirmed when it was chosen. */
+  #isCommon = false;
   #discarding = false;
   #finished = false;
   readonly #sources = new Set<ReplicaId>();
@@ -124,7 +126,7 @@ export class StateTransfer {
       bytesTotal,
       receivedBytes: receivedBytes + partialBytes + this.#logFetch.receivedBytes,
       missingBytes: Math.max(0, bytesTotal - bytes - partialBytes) + this.#logFetch.missingBytes,
-      replays: this.#offers.target > (attempt?.header.instance ?? 0),
+      replays: !this.#isCommon && this.#offers.target > (attempt?.header.instance ?? 0),
       fetched: attempt?.fetch.complete ?? false,
     };
   }
@@ -271,6 +273,7 @@ export class StateTransfer {
       logFetch: this.#logFetch,
       emit: (effect) => this.#effects.push(effect),
     });
+    this.#isCommon = this.#donors.isCommon(choice.donor, choice.header);
     this.#log.rebase(choice.header.instance);
     this.#effects.push({ type: "chosen", donor: choice.donor, header: choice.header });
   }
