@@ -82,7 +82,7 @@ export const BUGS: readonly Mutation[] = [
     name: "backup-repeats-a-dispute",
     breaks: "availability",
     rule: "6: a witness spoils at most W downloads",
-    foundBy: "test/simulation/tests/donors.test.ts",
+    foundBy: "test/simulation/tests/backup.test.ts",
     search: "donors",
     file: "cli/snapshot/save.ts",
     find: "this.#failures.addDispute({ donor, witness });",

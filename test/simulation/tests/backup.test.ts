@@ -1,9 +1,11 @@
 // Tier: simulation
 /** No member holds a backup back, or makes it stale unnoticed (snapshot-format.md, "Saving"). All times are virtual. */
 import { expect, it } from "vitest";
+import { rootStatement } from "../../../protocol/ordering/image.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import { provenPrefix } from "../../../server/snapshot/history-proof.ts";
 import { folderPerTest } from "../../unit/cli/streams.ts";
+import { identityOf } from "../crypto.ts";
 import { type SimulatedSave, simulateSave } from "../donors/backup.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
@@ -193,4 +195,23 @@ it("survivors at different instances are not asked to replace a checkpoint that 
   const { summary } = await save({ rewrite: (member, message) => (member < 2 ? message : null) });
   expect(summary.entries).toBe(10);
   expect(world.machines[0]?.replica?.archive.status.checkpoints).toEqual(before);
+});
+
+it("a false root that would allow the shortest log spoils only one download from a donor", async () => {
+  const { world, kv, save } = await written({ lagging: 3 });
+  void (async () => {
+    for (;;) await world.scheduler.sleep(50_000).then(() => kv.put("steady", "v"));
+  })();
+  const lie = { instance: world.decided, root: world.cluster.genesis };
+  const signature = world.crypto.signer(identityOf("replica 1").signSeed)(
+    rootStatement(world.cluster.id, { view: 0, ...lie }),
+  );
+  const { summary, troubles } = await save({
+    rewrite(member, message) {
+      if (message.type !== "OFFER" || member === 3) return message;
+      return { ...message, checkpoints: [], roots: member === 1 ? [{ ...lie, signature }] : message.roots };
+    },
+  });
+  expect(troubles).toHaveLength(1);
+  expect(summary.contradictedBy).toEqual([{ replica: 1, instance: lie.instance }]);
 });

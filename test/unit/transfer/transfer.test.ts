@@ -192,6 +192,13 @@ describe("state transfer to an empty disk", () => {
     expect(run.said).toContain("state transfer complete");
   });
 
+  it("executes the log after the confirmed state only up to where its own journal begins", async () => {
+    const run = setUp(usual);
+    Object.assign(run.storage.journal.base, { instance: 100 });
+    expect((await outcome(run))?.tail.batches[0]?.instance).toBe(101);
+    expectRight(run.storage, 119);
+  });
+
   it("rejects a forged checkpoint after replaying the log on it, and completes with another peer", async () => {
     const run = setUp([{ checkpoints: [60], extra: { kzz: "false" } }, usual[1] ?? {}, usual[2] ?? {}]);
     const result = await outcome(run);
