@@ -153,6 +153,11 @@ export class NoiseHandshake {
     this.#hash = bytesOf(this.#crypto.sha256(concat([this.#hash, data])));
   }
 
+  /** After the last message, the hash would serve only for channel binding, which is not used. That payload may be large. */
+  #mixPayload(sealed: Uint8Array): void {
+    if (this.#step < this.#options.pattern.messages.length) this.#mixHash(sealed);
+  }
+
   #mixSecret(token: NoiseToken): void {
     const [mine, other] = this.#options.initiator ? [token[0], token[1]] : [token[1], token[0]];
     const secret = mine === "e" ? this.#ephemeral.boxSecret : this.#own.boxSecret;
@@ -168,13 +173,13 @@ export class NoiseHandshake {
 
   #encrypt(data: Uint8Array): Uint8Array {
     const sealed = this.#key ? this.#crypto.seal(this.#sealedWith(this.#key), data) : data;
-    this.#mixHash(sealed);
+    this.#mixPayload(sealed);
     return sealed;
   }
 
   #decrypt(sealed: Uint8Array): Uint8Array | null {
     const data = this.#key ? this.#crypto.unseal(this.#sealedWith(this.#key), sealed) : sealed;
-    this.#mixHash(sealed);
+    this.#mixPayload(sealed);
     return data;
   }
 
