@@ -24,13 +24,13 @@ function kindOf(path: string): string | undefined {
   if (!existsSync(path) || !statSync(path).isFile()) return undefined;
   let text: string;
   try {
+    // A snapshot contains its cluster file, and any values. It is also large, so only its beginning is read.
+    if (readLimited(path, SNAPSHOT_MAGIC.length).toString("latin1").startsWith(SNAPSHOT_MAGIC)) return undefined;
     text = fileText(readLimited(path));
   } catch {
     // A rename also replaces a file that cannot be read.
     return /\.(key|key\.next|pem|yaml)$|cluster\.json$/.test(path) ? "another user's key or configuration" : undefined;
   }
-  // A snapshot contains its cluster file, and any values.
-  if (text.startsWith(SNAPSHOT_MAGIC)) return undefined;
   const [, clusterPath, part] = /^(.+)\.(views|addresses)$/.exec(path) ?? [];
   if (clusterPath && kindOf(clusterPath)) return `the ${part} of a cluster file`;
   return KINDS.find(([, ...patterns]) => patterns.every((pattern) => pattern.test(text)))?.[0];
