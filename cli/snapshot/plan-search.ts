@@ -6,19 +6,12 @@ import { DENIED } from "../../client/admin/admin-port.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
-import { Rendezvous } from "../../server/recovery/rendezvous.ts";
 import type { AdminClient } from "./admin-client.ts";
 import type { Failures } from "./failures.ts";
 import type { OfferPoll, Problem } from "./offer-poll.ts";
 import { acknowledgedBound, choosePlan, credibleDecided, knownDecided, type Plan, type PlanQuestion } from "./plan.ts";
+import { SearchRounds } from "./search-rounds.ts";
 import { type SaveClock, waitFor } from "./waiting.ts";
-
-/** The pause between two rounds of offers is this share of the time waited so far, within these bounds. */
-const PAUSE = { share: 0.1, msMin: 100, msMax: 500 };
-/** A plan with a log is put off for at most this long if the members take no new checkpoints. */
-const RENDEZVOUS_MS_MAX = 5_000;
-/** A cluster that has decided nothing for this long will not prove its last batch by itself. */
-const IDLE_MS = 2_000;
 
 export interface PlanSearchOptions {
   readonly crypto: Crypto;
@@ -56,39 +49,31 @@ export class PlanSearch {
 
   /** @throws QuorateError QUORUM_UNAVAILABLE, NOT_PERMITTED */
   async next(): Promise<Plan> {
-    const { chain, clock, waitMs, orderBatch } = this.#options;
+    const { chain, clock, fresh, waitMs } = this.#options;
     const originMs = clock.monotonicMs() - this.#failures.waitedMs;
-    const sinceMs = clock.monotonicMs();
-    const rendezvous = new Rendezvous(chain.newest, 1_000 * PAUSE.msMin);
-    let rootsFrom = 0;
-    let last = { decided: -1, sinceMs };
-    let planSinceMs: number | null = null;
+    const rounds = new SearchRounds(chain.newest, clock.monotonicMs());
     for (;;) {
-      await this.#ask(rootsFrom);
+      await this.#ask(rounds.rootsFrom);
       const nowMs = clock.monotonicMs();
-      const isOver = rendezvous.isOver(1_000 * nowMs, this.#poll.offers);
       const plan = this.#choose();
-      if (plan) planSinceMs ??= nowMs;
+      rounds.observe({ nowMs, offers: this.#poll.offers, hasPlan: plan !== null });
       // The first new root already allows a plan with an old checkpoint and a log, which costs two more scans and a load.
-      const waitsForCommon =
-        this.#options.fresh && this.#canMeet && !isOver && nowMs - (planSinceMs ?? nowMs) < RENDEZVOUS_MS_MAX;
+      const waitsForCommon = fresh && this.#canMeet && rounds.expectsCommon;
       if (plan && (plan.end === plan.header.instance || !waitsForCommon)) return plan;
       this.#requireAccess();
       if (nowMs - originMs >= waitMs) return plan ?? this.#chooseLastResort();
-      const decided = knownDecided(chain, this.#poll.offers);
-      const reached = Math.max(credibleDecided(chain.newest, this.#poll.offers), this.#least);
-      rendezvous.observe({ nowUs: 1_000 * nowMs, decided: reached });
-      // Roots are comparable without a log only at one instance, so a cluster that has come to rest is asked for its last.
-      const isAtRest = decided === last.decided && (isOver || nowMs - last.sinceMs >= IDLE_MS);
-      const isFirstRequest = rootsFrom === 0 && rendezvous.instance > 0;
-      rootsFrom = isAtRest ? reached : rendezvous.instance && Math.max(rendezvous.instance, this.#least);
-      if (decided !== last.decided) last = { decided, sinceMs: nowMs };
-      if (this.#needsBatch({ decided, idleMs: nowMs - last.sinceMs })) this.#canOrder = (await orderBatch()) !== false;
-      // A new instance must reach the members before the cluster has passed it.
-      const pauseMs = Math.min(PAUSE.msMax, Math.max(PAUSE.msMin, PAUSE.share * (nowMs - sinceMs)));
-      await waitFor(clock, isFirstRequest ? 0 : pauseMs);
+      await this.#prepareRound(rounds);
       this.#failures.waitedMs = clock.monotonicMs() - originMs;
     }
+  }
+
+  async #prepareRound(rounds: SearchRounds): Promise<void> {
+    const { chain, clock, orderBatch } = this.#options;
+    const { offers } = this.#poll;
+    const decided = knownDecided(chain, offers);
+    const pauseMs = rounds.advance({ decided, credible: credibleDecided(chain.newest, offers), least: this.#least });
+    if (this.#needsBatch(decided, rounds)) this.#canOrder = (await orderBatch()) !== false;
+    await waitFor(clock, pauseMs);
   }
 
   async #ask(rootsFrom: number): Promise<void> {
@@ -128,11 +113,11 @@ export class PlanSearch {
     throw this.#explainNoPlan();
   }
 
-  #needsBatch({ decided, idleMs }: { decided: number; idleMs: number }): boolean {
+  #needsBatch(decided: number, { isIdle }: SearchRounds): boolean {
     if (this.#poll.offers.length < this.#options.chain.newest.weakQuorum) return false;
     // Replicas take no checkpoint before their first batch.
     if (this.#poll.offers.every((offer) => offer.decided === 0) || decided === 0) return true;
-    if (idleMs < IDLE_MS || !this.#canOrder) return false;
+    if (!isIdle || !this.#canOrder) return false;
     // Only the next batch decides or proves the last one.
     return this.#least > decided || this.#choose({ proven: decided + 1 }) !== null;
   }
