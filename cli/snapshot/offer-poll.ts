@@ -1,4 +1,5 @@
 /** Asks all members for their offers in rounds. A member that answers late or never cannot hold up a round. */
+import { latin1 } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { Member, ReplicaId } from "../../protocol/ordering/view.ts";
@@ -8,6 +9,7 @@ import { type SaveClock, waitFor } from "./waiting.ts";
 
 /** How long a round waits for the last members. */
 const ROUND_MS = 500;
+const SIGNATURES_KEPT_MAX = 4_096;
 
 export interface Problem {
   readonly text: string;
@@ -21,13 +23,29 @@ interface PollOptions {
   readonly clock: SaveClock;
 }
 
+/** A member's offers repeat nearly all of their signatures in each round. */
+export function cacheSignatures(crypto: Crypto): Crypto {
+  const valid = new Set<string>();
+  return {
+    ...crypto,
+    verifyRelayed(key, data, signature) {
+      const name = `${key.length} ${data.length} ${latin1(key)}${latin1(data)}${latin1(signature)}`;
+      if (valid.has(name)) return true;
+      if (!crypto.verifyRelayed(key, data, signature)) return false;
+      if (valid.size >= SIGNATURES_KEPT_MAX) valid.clear();
+      valid.add(name);
+      return true;
+    },
+  };
+}
+
 export class OfferPoll {
   readonly #options: PollOptions;
   readonly #answers = new Map<ReplicaId, CheckedOffer | Problem>();
   readonly #pending = new Map<ReplicaId, Promise<void>>();
 
   constructor(options: PollOptions) {
-    this.#options = options;
+    this.#options = { ...options, crypto: cacheSignatures(options.crypto) };
   }
 
   /** Each member's last answer, if that was an offer. */
