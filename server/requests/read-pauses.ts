@@ -23,9 +23,12 @@ const RECENT_US_MIN = 10_000;
 /** Pauses below the timer resolution accumulate. */
 const TIMER_US = 1_000;
 
-/** The others are busy if this many batches and small reads fall within the whole pause, or within `BUSY_US_MIN`. */
+/** The others are busy if this many batches and small reads fall within a usual whole pause, or within `BUSY_US_MIN`. */
 const BUSY_COUNT = 10;
 const BUSY_US_MIN = 100_000;
+/** The usual duration of a large read is this quantile of the latest ones. */
+const USUAL_QUANTILE = 1 / 4;
+const DURATIONS_KEPT = 16;
 
 interface Read {
   readonly cost: number;
@@ -57,6 +60,21 @@ class LastTwo {
   }
 }
 
+/** Weights each read by its duration, so that a client cannot hide long reads among many short ones. */
+function findUsualUs(durationsUs: readonly number[]): number {
+  let leftUs = USUAL_QUANTILE * durationsUs.reduce((sum, us) => sum + us, 0);
+  for (const us of [...durationsUs].sort((a, b) => a - b)) {
+    leftUs -= us;
+    if (leftUs <= 0) return us;
+  }
+  return 0;
+}
+
+/** The period in which the others' activity is counted. It is not capped: a slow machine serves them less often too. */
+function computeWindowUs(readUs: number): number {
+  return Math.max(BUSY_US_MIN, PAUSE_TIMES * readUs);
+}
+
 export class ReadPauses {
   readonly #clock: Pick<Clock, "nowUs">;
   readonly #writers = new LastTwo();
@@ -66,6 +84,8 @@ export class ReadPauses {
   /** A ring with the times of the latest batches and small reads. */
   readonly #activityUs = new Float64Array(BUSY_COUNT).fill(Number.NEGATIVE_INFINITY);
   #activityAt = 0;
+  /** Of the latest large reads that could have a reduced pause, oldest first. */
+  readonly #durationsUs: number[] = [];
 
   constructor(clock: Pick<Clock, "nowUs">) {
     this.#clock = clock;
@@ -85,19 +105,23 @@ export class ReadPauses {
       return;
     }
     this.#largeReaders.served(client, sinceUs, cost);
-    const nowUs = this.#clock.nowUs();
-    const tookUs = Math.min(nowUs - sinceUs, (2 * cost * 1_000) / RESULTS_PACE);
+    const durationUs = this.#clock.nowUs() - sinceUs;
+    const tookUs = Math.min(durationUs, (2 * cost * 1_000) / RESULTS_PACE);
     const pauseUs = Math.min(PAUSE_TIMES * tookUs, DEBT_MS_MAX * 1_000);
     const delayed = ({ atUs, cost: theirs }: Served): boolean =>
       sinceUs - atUs < Math.max(RECENT_US_MIN, pauseUs) && theirs * SMALL_READ_DIVISOR <= cost;
     const reader = this.#readers.otherThan(client);
     if (!delayed(this.#writers.otherThan(client)) && !delayed(reader)) return;
-    // The duration is not capped here: on a slow machine, busy clients are served less often too.
-    const windowUs = Math.max(BUSY_US_MIN, PAUSE_TIMES * (nowUs - sinceUs));
     // A second large reader would fill the pause, so that the others could never show their demand.
-    const isWhole = !isSequential || sinceUs - this.#largeReaders.otherThan(client).atUs < windowUs;
-    const share = isWhole ? 1 : this.#measureDemand(sinceUs - windowUs);
+    const isWhole = !isSequential || sinceUs - this.#largeReaders.otherThan(client).atUs < computeWindowUs(durationUs);
+    const share = isWhole ? 1 : this.#measureDemand(sinceUs - computeWindowUs(this.#smoothDuration(durationUs)));
     this.impose(client, tookUs + share * pauseUs, sinceUs);
+  }
+
+  /** A page that was preempted would otherwise get a window so long that occasional writes fill it. */
+  #smoothDuration(durationUs: number): number {
+    if (this.#durationsUs.push(durationUs) > DURATIONS_KEPT) this.#durationsUs.shift();
+    return Math.min(durationUs, findUsualUs(this.#durationsUs));
   }
 
   #noteActivity(atUs: number): void {

@@ -346,6 +346,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "tookUs + Number(isWhole) * pauseUs",
   },
   {
+    name: "short-reads-hide-long-ones",
+    breaks: "availability",
+    rule: "8: the usual duration of a read is weighted by time",
+    foundBy: "test/unit/requests/read-pauses.test.ts",
+    file: "server/requests/read-pauses.ts",
+    find: "if (leftUs <= 0) return us;",
+    replace: "return us;",
+  },
+  {
     name: "closed-connections-keep-their-queues",
     breaks: "availability",
     rule: "8: closed connections keep a bounded amount of unread replies",

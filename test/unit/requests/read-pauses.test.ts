@@ -85,3 +85,28 @@ it("a replica gives a list the whole pause if another large reader would fill a 
   read("small", 1_000, 0);
   expect(read("b", LARGE, 10_000, true)).toBe(100_000);
 });
+
+/** The pause after a page of 50 ms that follows the earlier pages, while another client writes at this rate. */
+function pauseAfterSlowPage(earlierUs: readonly number[], rate: number): number {
+  const { write, read, wait } = replica();
+  const readPage = (tookUs: number): number => {
+    for (let count = 0; count < rate; count++) {
+      wait(1_000_000 / rate);
+      write("b");
+    }
+    return read("a", LARGE, tookUs, true);
+  };
+  earlierUs.forEach(readPage);
+  return readPage(50_000);
+}
+
+const pages = (count: number, tookUs: number): number[] => Array<number>(count).fill(tookUs);
+
+it("one slow page of a list gets the whole pause if the others are busy, but not if they write occasionally", () => {
+  expect([100, 20].map((rate) => pauseAfterSlowPage(pages(15, 10_000), rate))).toEqual([500_000, 4_000]);
+});
+
+it("a reader cannot shorten its pause with many short reads, or with quick pages long ago", () => {
+  expect(pauseAfterSlowPage(pages(15, 1_000), 20)).toBe(500_000);
+  expect(pauseAfterSlowPage([...pages(100, 10_000), ...pages(6, 50_000)], 20)).toBe(500_000);
+});
