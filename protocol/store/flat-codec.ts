@@ -1,16 +1,28 @@
 /**
- * A faster codec for the only messages where it gains 5% (decision 075): put and get, their usual results, and the encoding of pages.
+ * A faster codec for the only messages where it gains 5% (decision 075): put and get, their usual results, and pages.
  * Its bytes and values equal those of their schemas. Where a function here returns null, cbor-x takes over, and reports what is wrong.
  */
 import { allocate, ByteView, EMPTY } from "../base/bytes.ts";
 import { headLength, measureWire, type Wire } from "../base/codec.ts";
 import { writeU32 } from "../base/layout.ts";
+import { RANGE_ENTRIES_MAX } from "../base/limits.ts";
 import { COMMANDS, type Command, DECODED_BYTES_MAX, RESULTS, type Result, type ResultOf } from "./commands.ts";
 
 const [PUT] = COMMANDS.put;
 const [GET] = COMMANDS.get;
 const [WRITTEN] = RESULTS.written;
 const [FOUND] = RESULTS.found;
+/** These repeat the schema in store-commands.ts, which imports this file. */
+const PAGE_AT = 11;
+const ENTRY_FIELDS = 6;
+const LEASE_BYTES_MAX = 8;
+
+interface PageAt {
+  type: "pageAt";
+  revision: number;
+  next: Uint8Array | null;
+  entries: (ResultOf<"page">["entries"][number] & { lease: Uint8Array })[];
+}
 
 const NUMBER = 0x00;
 const BYTES = 0x40;
@@ -84,6 +96,30 @@ export function encodeFlatResult(result: ResultOf<"written" | "found">): Uint8Ar
   return out;
 }
 
+/** A list reads all its pages but the first in this form, so it skips even the intermediate arrays of `encodePage`. */
+export function encodePageAt({ revision, next, entries }: PageAt): Uint8Array {
+  let bytes = headLength(revision) + measureWire(next) + headLength(entries.length);
+  for (const { key, value, createRevision, modRevision, version, lease } of entries) {
+    bytes += 1 + bytesLength(key) + (value ? bytesLength(value) : 1) + bytesLength(lease);
+    bytes += headLength(createRevision) + headLength(modRevision) + headLength(version);
+  }
+  const out = begin(PAGE_AT, 3, bytes);
+  let at = writeItem(out, writeHead(out, START_BYTES, NUMBER, revision), next);
+  at = writeHead(out, at, LIST, entries.length);
+  for (const { key, value, createRevision, modRevision, version, lease } of entries) {
+    out[at++] = LIST + ENTRY_FIELDS;
+    at = writeBytes(out, at, key);
+    if (value) at = writeBytes(out, at, value);
+    else out[at++] = NULL;
+    at = writeHead(out, at, NUMBER, createRevision);
+    at = writeHead(out, at, NUMBER, modRevision);
+    at = writeHead(out, at, NUMBER, version);
+    if (lease.length > 0) at = writeBytes(out, at, lease);
+    else out[at++] = BYTES;
+  }
+  return out;
+}
+
 /** `page` must contain no text. cbor-x would test each key and value against its list of classes. */
 export function encodePage(page: Wire): Uint8Array {
   const out = allocate(measureWire(page));
@@ -125,6 +161,16 @@ class FieldReader {
 
   numberOrNull(): number | null {
     if (this.#bytes[this.#at] !== NULL) return this.number();
+    this.#at++;
+    return null;
+  }
+
+  listLength(): number {
+    return this.#readHead(LIST);
+  }
+
+  bytesOrNull(max: number): Uint8Array | null {
+    if (this.#bytes[this.#at] !== NULL) return this.bytes(max);
     this.#at++;
     return null;
   }
@@ -174,7 +220,28 @@ export function decodeFlatCommand(input: Uint8Array): Command | null {
   return fields.isComplete ? command : null;
 }
 
-export function decodeFlatResult(input: Uint8Array): Result | null {
+function readPageAt(fields: FieldReader): PageAt | null {
+  const revision = fields.number();
+  const next = fields.bytesOrNull(DECODED_BYTES_MAX.key);
+  const count = fields.listLength();
+  if (count > RANGE_ENTRIES_MAX) return null;
+  const entries: PageAt["entries"] = [];
+  while (entries.length < count) {
+    if (fields.listLength() !== ENTRY_FIELDS) return null;
+    entries.push({
+      key: fields.bytes(DECODED_BYTES_MAX.key),
+      value: fields.bytesOrNull(DECODED_BYTES_MAX.value),
+      createRevision: fields.number(),
+      modRevision: fields.number(),
+      version: fields.number(),
+      lease: fields.bytes(LEASE_BYTES_MAX),
+    });
+  }
+  return fields.isComplete ? { type: "pageAt", revision, next, entries } : null;
+}
+
+export function decodeFlatResult(input: Uint8Array): Result | PageAt | null {
+  if (beginsAs(input, PAGE_AT, 3)) return readPageAt(new FieldReader(input));
   const isFound = beginsAs(input, FOUND, 4);
   if (!isFound && !beginsAs(input, WRITTEN, 3)) return null;
   const fields = new FieldReader(input);

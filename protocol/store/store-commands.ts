@@ -38,6 +38,7 @@ import {
   encodeFlatResult,
   encodeGet,
   encodePage,
+  encodePageAt,
   encodePut,
 } from "./flat-codec.ts";
 import { carriesLargeValue } from "./large-values.ts";
@@ -241,8 +242,9 @@ export const encodeStoreResult = (result: StoreResult): Uint8Array => {
     case "written":
     case "found":
       return encodeFlatResult(result);
-    case "page":
     case "pageAt":
+      return encodePageAt(result);
+    case "page":
     case "stampedPageAt":
       return encodePage(storeResultSchema.wire(result));
     default:

@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { decode, encode, type Schema } from "../../../../protocol/base/codec.ts";
 import { decoded } from "../../../../protocol/base/errors.ts";
+import { RANGE_ENTRIES_MAX } from "../../../../protocol/base/limits.ts";
 import { DECODED_BYTES_MAX } from "../../../../protocol/store/commands.ts";
 import { decodeFlatCommand, decodeFlatResult, encodePut } from "../../../../protocol/store/flat-codec.ts";
 import * as store from "../../../../protocol/store/store-commands.ts";
@@ -19,6 +20,12 @@ const commands = fc.oneof(
   variant("get", { key: bytes }),
 );
 const results = fc.oneof(variant("written", revisions), variant("found", { value: bytes, ...revisions }));
+const lease = fc.constantFrom(Buffer.alloc(0), Buffer.alloc(8, 1));
+const pages = variant("pageAt", {
+  revision: number,
+  next: fc.option(bytes),
+  entries: fc.array(fc.record({ key: bytes, value: fc.option(bytes), ...revisions, lease }), { maxLength: 2 }),
+});
 
 describe.each([
   [
@@ -30,6 +37,7 @@ describe.each([
     store.decodeStoreCommand,
   ],
   ["results", results, store.storeResultSchema, store.encodeStoreResult, decodeFlatResult, store.decodeStoreResult],
+  ["pages", pages, store.storeResultSchema, store.encodeStoreResult, decodeFlatResult, store.decodeStoreResult],
 ])("the flat codec of %s", (_, values, schema: Schema<unknown>, encodeFast, decodeFlat, decodeFast) => {
   it("writes the bytes of cbor-x, and reads them back", () => {
     fc.assert(
@@ -63,6 +71,25 @@ describe("the flat codec", () => {
       store.decodeStoreCommand(encodePut({ ...put, [field]: Buffer.alloc(length) })).type;
     expect(read(DECODED_BYTES_MAX[field])).toBe("put");
     expect(() => read(DECODED_BYTES_MAX[field] + 1)).toThrow("SHAPE_BYTES");
+  });
+
+  it.each([
+    ["key", DECODED_BYTES_MAX.key],
+    ["value", DECODED_BYTES_MAX.value],
+    ["lease", 8],
+    ["next", DECODED_BYTES_MAX.key],
+    ["entries", RANGE_ENTRIES_MAX],
+  ])("has the schema's limit for a page's %s", (field, max) => {
+    const write = (length: number) => {
+      const sized = (name: string) => Buffer.alloc(name === field ? length : 0);
+      const numbers = { createRevision: 1, modRevision: 1, version: 1 };
+      const entry = { key: sized("key"), value: sized("value"), lease: sized("lease"), ...numbers };
+      const entries = Array.from({ length: field === "entries" ? length : 1 }, () => entry);
+      return store.encodeStoreResult({ type: "pageAt", revision: 1, next: sized("next"), entries });
+    };
+    expect(decodeFlatResult(write(max))?.type).toBe("pageAt");
+    expect(decode(store.storeResultSchema, write(max)).type).toBe("pageAt");
+    expect(() => store.decodeStoreResult(write(max + 1))).toThrow("SHAPE_");
   });
 
   it.each(["page", "pageAt", "stampedPageAt"])("writes a %s with the bytes of cbor-x", (type) => {
