@@ -70,8 +70,8 @@ export interface ByteStore {
   /** False if the files were deleted or replaced. Writes would then go to the old files and be lost. */
   present(): Promise<boolean>;
   /**
-   * Returns whether LevelDB's log file was deleted or emptied. If so, it flushes that file's writes from memory into a
-   * table; on a full disk, a later call does. Never rejects.
+   * Returns whether LevelDB's log file was deleted or emptied since the last call. If so, it flushes that file's writes
+   * from memory into a table; on a full disk, a later call does. Never rejects.
    */
   rescueWrites(): Promise<boolean>;
   close(): Promise<void>;

@@ -125,6 +125,8 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
   readonly #sizes: Sizes;
   readonly #logs: LogFiles;
   #copies = 0;
+  /** Whether a lost log file was seen since `rescueWrites` last returned. */
+  #sawLostLog = false;
 
   private constructor(
     name: StoreName,
@@ -266,11 +268,15 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
   }
 
   async rescueWrites(): Promise<boolean> {
-    if (!(await this.#hasLostLog())) return false;
-    // A failed flush makes LevelDB refuse all writes, and reopening it drops the memtable. So wait for space.
-    const fits = (await this.#freeBytes()) >= this.#sizes.spareBytes / SPARE_MEMTABLES;
-    if (fits) await this.#compactRange(NO_KEYS);
-    return true;
+    if (await this.#hasLostLog()) {
+      this.#sawLostLog = true;
+      // A failed flush makes LevelDB refuse all writes, and reopening it drops the memtable. So wait for space.
+      const fits = (await this.#freeBytes()) >= this.#sizes.spareBytes / SPARE_MEMTABLES;
+      if (fits) await this.#compactRange(NO_KEYS);
+    }
+    const saw = this.#sawLostLog;
+    this.#sawLostLog = false;
+    return saw;
   }
 
   async close(): Promise<void> {
@@ -291,8 +297,10 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
   }
 
   /** Flushes the memtable first. LevelDB reports a failure only at the next write. */
-  #compactRange({ from, to }: KeyRange): Promise<void> {
-    return this.#logs.flush(async () => {
+  async #compactRange({ from, to }: KeyRange): Promise<void> {
+    // The flush begins a new log file, which would hide from the operator that something deletes them.
+    if (await this.#hasLostLog()) this.#sawLostLog = true;
+    await this.#logs.flush(async () => {
       // The store may have been closed while its log files were listed.
       if (this.#level.status === "open") await this.#level.compactRange(from as Buffer, to as Buffer);
     });

@@ -28,6 +28,15 @@ async function expectIntactAfterStart(filled: Filled): Promise<void> {
 test("running replicas that all lose their log files raise an alarm, and keep every write through a crash", async () => {
   const filled = await filledCluster({ records: 20 });
   const { cluster } = filled;
+  // A checkpoint replaces the state's log file, so the test might otherwise delete one that is no longer needed.
+  await eventually(async () => {
+    for (const replica of cluster.ids) {
+      expect((await cluster.status(replica)).checkpoints).toMatchObject({
+        newest: expect.anything(),
+        computing: false,
+      });
+    }
+  });
   deleteLogFiles(filled);
   await write(filled, 10);
   await eventually(async () => {

@@ -141,6 +141,13 @@ describe.skipIf(process.platform === "win32")("an open store", () => {
     await expectOpensAt(4);
   });
 
+  it("reports a deleted log file that a routine flush has replaced", async () => {
+    await harmLogs(rm);
+    await storage.flush();
+    expect(await storage.rescueWrites()).toEqual(STORES);
+    expect(await storage.rescueWrites()).toEqual([]);
+  });
+
   it("keeps its writes if it is closed before it notices a deleted log file", async () => {
     await harmLogs(rm);
     await storage.close();
