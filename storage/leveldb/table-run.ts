@@ -27,6 +27,13 @@ export interface Table {
   index?: TableIndex | undefined;
 }
 
+/** Consecutive blocks that are read at once. */
+interface Piece {
+  readonly blocks: readonly BlockHandle[];
+  readonly offset: number;
+  readonly bytes: Promise<Buffer>;
+}
+
 export class TableRun {
   /** The run's position in LevelDB's search order. */
   readonly place: number;
@@ -43,6 +50,8 @@ export class TableRun {
   #last = false;
   /** The open table, once its last block was read. */
   #readToEnd: Table | undefined;
+  /** The piece that begins at `#block`. It is read while the caller works on the current one. */
+  #ahead: Piece | null = null;
   #piece: Buffer = Buffer.alloc(0);
   /** The memory of `#piece`, which begins at its offset 0. */
   #pieceMemory = this.#piece.buffer;
@@ -100,17 +109,26 @@ export class TableRun {
       if (table.highest && Buffer.compare(table.highest, this.#from) < 0) continue;
       await this.#open(table);
     }
-    const first = this.#blocks[this.#block] as BlockHandle;
-    let next = this.#block + 1;
-    while (next < this.#blocksEnd && endOf(this.#blocks[next] as BlockHandle) - first.offset <= PIECE_BYTES_MAX) next++;
-    this.#inPiece = this.#blocks.slice(this.#block, next);
+    const { blocks, offset, bytes } = this.#ahead ?? this.#beginPiece();
+    this.#inPiece = blocks;
     this.#inPieceAt = 0;
-    this.#block = next;
-    if (next === this.#blocks.length) this.#readToEnd = this.#tables[this.#next - 1];
-    this.#pieceAt = first.offset;
-    this.#piece = await this.#bytes(first.offset, endOf(this.#inPiece.at(-1) as BlockHandle) - first.offset);
+    this.#block += blocks.length;
+    if (this.#block === this.#blocks.length) this.#readToEnd = this.#tables[this.#next - 1];
+    this.#pieceAt = offset;
+    this.#piece = await bytes;
     this.#pieceMemory = this.#piece.buffer;
+    this.#ahead = this.#block < this.#blocksEnd ? this.#beginPiece() : null;
+    // The caller may stop before it needs that piece.
+    this.#ahead?.bytes.catch(() => undefined);
     return true;
+  }
+
+  #beginPiece(): Piece {
+    const { offset } = this.#blocks[this.#block] as BlockHandle;
+    let next = this.#block + 1;
+    while (next < this.#blocksEnd && endOf(this.#blocks[next] as BlockHandle) - offset <= PIECE_BYTES_MAX) next++;
+    const blocks = this.#blocks.slice(this.#block, next);
+    return { blocks, offset, bytes: this.#bytes(offset, endOf(blocks.at(-1) as BlockHandle) - offset) };
   }
 
   async close(): Promise<void> {
