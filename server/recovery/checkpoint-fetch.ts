@@ -11,6 +11,7 @@
  * 6. The donor supplies no input of the time that it is allowed. Its header, manifest and rate can only end that time sooner.
  */
 
+import { countBefore } from "../../protocol/base/binary-search.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
 import type { ChunkSummary } from "../../protocol/ordering/image.ts";
@@ -23,7 +24,9 @@ import type { VerifiedChunk } from "./transfer-contract.ts";
 
 const MIB = 1024 * 1024;
 /** No more chunks are requested while this many bytes are waiting to be written. */
-const UNSTAGED_BYTES_MAX = 8 * MIB;
+const UNSTAGED_BYTES_MAX = 16 * MIB;
+/** Chunks wait for earlier ones up to this size. It is below the limit above, so that a late source holds up no other. */
+const REORDERED_BYTES_MAX = 12 * MIB;
 /** Chunks are written in groups of this size. */
 const STAGE_BYTES = 4 * MIB;
 /** Secondary sources are added if a review period brings fewer bytes than this. Faster transfers are usually CPU-bound. */
@@ -66,9 +69,10 @@ export class CheckpointFetch {
   readonly #sources = new Map<ReplicaId, ChunkSource>();
   readonly #addedUs = new Map<ReplicaId, number>();
   readonly #equal = new Set<ReplicaId>();
-  /** The sizes of the chunks that have not arrived. */
-  readonly #missing = new Map<Digest, number>();
-  #arrived: VerifiedChunk[] = [];
+  /** The chunks that have not arrived, in the manifest's order. */
+  readonly #missing = new Map<Digest, { readonly index: number; readonly bytes: number }>();
+  /** In the manifest's order. */
+  readonly #arrived: { readonly index: number; readonly chunk: VerifiedChunk }[] = [];
   readonly #staging = new Map<Digest, number>();
   #arrivedBytes = 0;
   #stagingBytes = 0;
@@ -288,25 +292,41 @@ export class CheckpointFetch {
   #plan(): void {
     const { held, retain } = this.#options;
     const chunks = this.#donor.manifest ?? [];
-    for (const { digest, bytes } of chunks) {
+    for (const [index, { digest, bytes }] of chunks.entries()) {
       if (held.has(digest)) this.bytes += bytes;
-      else this.#missing.set(digest, bytes);
+      else this.#missing.set(digest, { index, bytes });
     }
     for (const source of this.#sources.values()) source.rewind();
     retain(new Set(chunks.map(({ digest }) => digest)));
   }
 
   #take(chunk: VerifiedChunk): FetchFailure | null {
-    const bytes = this.#missing.get(chunk.digest);
-    if (bytes === undefined) return null;
+    const listed = this.#missing.get(chunk.digest);
+    if (!listed) return null;
+    const { index, bytes } = listed;
     if (bytes !== chunk.bytes) return { type: "lied", code: "MANIFEST_SIZE" };
     this.#missing.delete(chunk.digest);
-    this.#arrived.push(chunk);
+    this.#arrived.splice(this.#countArrivedBefore(index), 0, { index, chunk });
     this.#arrivedBytes += bytes;
     this.#receivedBytes += bytes;
     this.bytes += bytes;
-    if (this.#arrivedBytes >= STAGE_BYTES || this.#missing.size === 0) this.flush();
+    this.#stageInOrder();
     return null;
+  }
+
+  #countArrivedBefore(index: number): number {
+    return countBefore(this.#arrived, (arrived) => arrived.index < index);
+  }
+
+  /** Several sources deliver out of order. If the chunks were written so, LevelDB would rewrite each entry once or twice. */
+  #stageInOrder(): void {
+    const [gap] = this.#missing.values();
+    if (!gap || this.#arrivedBytes >= REORDERED_BYTES_MAX) {
+      this.flush();
+      return;
+    }
+    const ready = this.#arrived.slice(0, this.#countArrivedBefore(gap.index));
+    if (ready.reduce((sum, { chunk }) => sum + chunk.bytes, 0) >= STAGE_BYTES) this.#stageFirst(ready.length);
   }
 
   onStaged(digests: readonly Digest[]): void {
@@ -318,13 +338,18 @@ export class CheckpointFetch {
 
   /** Writes all chunks that have arrived, so that they are kept if the donor changes. */
   flush(): void {
-    const chunks = this.#arrived;
+    this.#stageFirst(this.#arrived.length);
+  }
+
+  #stageFirst(count: number): void {
+    const chunks = this.#arrived.splice(0, count).map(({ chunk }) => chunk);
     if (chunks.length === 0) return;
     assert(this.#donor.manifest, "only chunks of the donor's manifest are staged");
-    this.#arrived = [];
-    for (const { digest, bytes } of chunks) this.#staging.set(digest, bytes);
-    this.#stagingBytes += this.#arrivedBytes;
-    this.#arrivedBytes = 0;
+    for (const { digest, bytes } of chunks) {
+      this.#staging.set(digest, bytes);
+      this.#stagingBytes += bytes;
+      this.#arrivedBytes -= bytes;
+    }
     this.#options.stage(chunks);
   }
 }

@@ -1,0 +1,52 @@
+import { expect, it } from "vitest";
+import { nodeCrypto as crypto } from "../../../protocol/crypto/node.ts";
+import { ChunkBuilder, encodeManifest, imageHeader } from "../../../protocol/ordering/image.ts";
+import { CheckpointFetch } from "../../../server/recovery/checkpoint-fetch.ts";
+
+const INDEXES = Array.from({ length: 30 }, (_, index) => index);
+const chunks = INDEXES.map((index) => {
+  const builder = new ChunkBuilder();
+  builder.add(String(100 + index), new Uint8Array(2 ** 20));
+  return builder.take() as Uint8Array;
+});
+const listed = chunks.map((chunk) => ({ digest: crypto.sha256(chunk), bytes: chunk.length }));
+
+/** The indexes of the staged chunks, if the first chunk arrives after so many others. */
+function fetchWithLateChunk(after: number) {
+  const place = { view: 0, regency: 0, instance: 1, root: "root" };
+  const header = imageHeader(crypto, { instance: 1, digest: "", timestampMs: 0 }, listed);
+  const asked = new Set<number>();
+  const staged: string[] = [];
+  const fetch = new CheckpointFetch({
+    crypto,
+    view: 0,
+    port: { nowUs: () => 0, send: (_, request) => request.type === "FETCH_CHUNK" && asked.add(request.index) },
+    silenceUs: () => 1,
+    donor: { member: 0, header, root: "root" },
+    others: () => [],
+    secondariesMax: 1,
+    periodUs: 1,
+    credibleBytes: () => header.bytes,
+    held: new Map(),
+    retain: () => {},
+    stage: (group) => staged.push(...group.map(({ digest }) => digest)),
+    lied: () => expect.unreachable(),
+  });
+  fetch.onAnswer(0, { type: "MANIFEST", ...place, manifest: encodeManifest(listed) });
+  for (const index of [...INDEXES.slice(1, after + 1), 0, ...INDEXES.slice(after + 1)]) {
+    fetch.ask();
+    expect(asked).toContain(index);
+    fetch.onAnswer(0, { type: "CHUNK", ...place, index, chunk: chunks[index] as Uint8Array });
+    fetch.onStaged(staged);
+  }
+  expect(fetch.complete).toBe(true);
+  return staged.map((digest) => listed.findIndex((chunk) => chunk.digest === digest));
+}
+
+it("stages chunks in key order, although one arrives late", () => {
+  expect(fetchWithLateChunk(8)).toEqual(INDEXES);
+});
+
+it("goes on fetching and staging while one chunk is withheld", () => {
+  expect(fetchWithLateChunk(29).slice(0, 24)).toEqual(INDEXES.slice(1, 25));
+});
