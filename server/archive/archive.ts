@@ -55,6 +55,8 @@ export interface ArchivingReplica {
   send(to: ReplicaId, message: Message): void;
   broadcast(message: Message): void;
   queuedBytes(to: ReplicaId): number;
+  /** Whether requests wait to be ordered or executed. */
+  hasRequests(): boolean;
   /** Called when a quorum of other replicas agrees on a state that differs from ours. */
   leave(ending: { readonly type: "repair"; readonly store: "state"; readonly reason: string }): void;
   failed(error: unknown): void;
@@ -89,6 +91,8 @@ export class Archive {
     const { bandwidthMbitMin } = parts.options;
     const { journal, state } = storage;
     const busy = (): boolean => clock.nowUs() < this.#busyUntilUs;
+    // Requests that cannot be ordered, perhaps for want of the recovering replica, must not slow its recovery.
+    const hasRequests = (): boolean => busy() && replica.hasRequests();
     const failed = (error: unknown): void => replica.failed(error);
     const serving = {
       place: () => replica.place(),
@@ -96,6 +100,7 @@ export class Archive {
       queuedBytes: (to: ReplicaId) => replica.queuedBytes(to),
       holds: (certificate: Certificate) => this.#holds(certificate),
       busy,
+      hasRequests,
       failed,
     };
     this.log = new LogServer(journal, { lastFor: (to) => replica.audience.lastFor(to), ...serving });
@@ -129,6 +134,7 @@ export class Archive {
         executed: () => executor.applied.instance,
         cut: (then) => replica.cut((snapshot) => then(collected(snapshot, parts.garbage))),
         busy,
+        hasRequests,
         announce: (root) => this.#announce(root),
         completed: (checkpoint) => observer.checkpoint(checkpoint),
         failed,
@@ -181,8 +187,9 @@ export class Archive {
   get status(): ArchiveStatus {
     const { base, last, logBytes } = this.#parts.storage.journal;
     const log = { first: base.instance + 1, last, bytes: logBytes };
+    const { status, computesTimedRoot } = this.#checkpoints;
     return {
-      checkpoints: { ...this.#checkpoints.status, confirmed: this.#roots.confirmed },
+      checkpoints: { ...status, computing: status.computing || computesTimedRoot, confirmed: this.#roots.confirmed },
       log,
       scrub: this.#scrub.progress,
     };

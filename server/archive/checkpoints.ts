@@ -19,7 +19,8 @@ import type { CheckpointStatus } from "../../protocol/status.ts";
 import type { Journal, StateSnapshot, StateStore } from "../../storage/base/contract.ts";
 import { HeldImage, HeldImages } from "./checkpoint-images.ts";
 import { decodeRoots, encodeRoots, logNeededFrom, type OwnRoot, type RootKind, withRoot } from "./checkpoint-roots.ts";
-import { type Image, ImageBuilder, LIGHT_DUTY } from "./image-builder.ts";
+import { type Image, ImageBuilder } from "./image-builder.ts";
+import { LIGHT_DUTY, QUARTER_DUTY } from "./pacer.ts";
 import type { PaceClock } from "./pause.ts";
 import type { StateSize } from "./timed-roots.ts";
 
@@ -49,6 +50,8 @@ export interface CheckpointsPort {
   /** See `WriteBehind.cut`. False if no snapshot is possible yet. */
   cut(then: (snapshot: StateSnapshot) => void): boolean;
   busy(): boolean;
+  /** Whether requests wait at this moment. */
+  hasRequests(): boolean;
   /** Broadcasts a root that is signed and stored, and compares it with those of the others. */
   announce(root: SignedRoot): void;
   completed?(checkpoint: { instance: number; root: Digest; bytes: number; chunks: number; seconds: number }): void;
@@ -209,6 +212,10 @@ export class Checkpoints {
     return this.#roots.map(({ instance, root, signature }) => ({ instance, root, signature }));
   }
 
+  get computesTimedRoot(): boolean {
+    return this.#timedUnderWay;
+  }
+
   get status(): CheckpointStatus {
     const held = this.images.newest;
     const { period } = this.#parts;
@@ -275,7 +282,9 @@ export class Checkpoints {
     const sinceUs = clock.nowUs();
     let held = false;
     try {
-      const image = this.#closed ? null : await this.#builder.build(snapshot);
+      // All members take a requested checkpoint at once, and somebody waits for it. So it uses the gaps between requests.
+      const pace = kind === "requested" ? { clock, busy: () => port.hasRequests(), duty: QUARTER_DUTY } : undefined;
+      const image = this.#closed ? null : await this.#builder.build(snapshot, pace);
       if (!image || this.#closed) return;
       this.#lastTookUs = clock.nowUs() - sinceUs;
       if (kind !== "common") {

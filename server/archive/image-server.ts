@@ -11,6 +11,7 @@ import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { ImageRequest } from "../consensus/state/contract.ts";
 import type { HeldImage, HeldImages } from "./checkpoint-images.ts";
+import { Pacer, QUARTER_DUTY } from "./pacer.ts";
 import type { PaceClock } from "./pause.ts";
 
 const RATE_BYTES_PER_SECOND = 24 * 1024 * 1024;
@@ -29,6 +30,7 @@ export interface ImageServerPort {
   send(to: ReplicaId, message: Message): void;
   queuedBytes(to: ReplicaId): number;
   busy(): boolean;
+  hasRequests(): boolean;
   failed(error: unknown): void;
 }
 
@@ -147,7 +149,10 @@ export class ImageServer {
     const { index } = request;
     if (!held || index >= held.image.firstKeys.length) return { type: "CHUNK", ...place, index, chunk: EMPTY };
     this.#images.used(held, to, index);
-    return { type: "CHUNK", ...place, index, chunk: await held.reading(() => readChunk(held, index)) };
+    const pace = { clock: this.#clock, busy: () => this.#port.hasRequests(), duty: QUARTER_DUTY };
+    // A chunk takes only a few milliseconds, so an idle replica reads it in one piece.
+    const pacer = this.#port.busy() ? new Pacer(pace) : null;
+    return { type: "CHUNK", ...place, index, chunk: await held.reading(() => readChunk(held, index, pacer)) };
   }
 }
 
@@ -157,12 +162,15 @@ function same(a: ImageRequest, b: ImageRequest): boolean {
 }
 
 /** Returns the same bytes as when the image was computed. */
-async function readChunk({ image, snapshot }: HeldImage, index: number): Promise<Uint8Array> {
+async function readChunk({ image, snapshot }: HeldImage, index: number, pacer: Pacer | null): Promise<Uint8Array> {
   const from = image.firstKeys[index] as string;
   const to = image.firstKeys[index + 1] ?? KEYS_END;
   const builder = new ChunkBuilder();
   for await (const entries of snapshot.chunks({ from, to })) {
-    for (const [key, value] of entries) builder.add(key, value);
+    for (const { 0: key, 1: value } of entries) {
+      builder.add(key, value);
+      if (pacer?.endsSlice(key.length + value.length)) await pacer.rest();
+    }
   }
   const chunk = builder.take();
   assert(chunk, "a chunk of an image holds entries");

@@ -20,7 +20,7 @@ const NO_DONOR_US = 5_000_000;
 const OPTIONAL_US = 20_000_000;
 /** How long to wait for a newer checkpoint before using a stale one. The time to compute it at `IMAGE_BYTES_PER_US` is added. */
 const YOUNGER_WAIT_US = 10_000_000;
-const IMAGE_BYTES_PER_US = 20;
+const IMAGE_BYTES_PER_US = 10;
 /** A smaller state is loaded twice sooner than the members could meet at one instance. */
 const RENDEZVOUS_BYTES_MIN = 8 * 1024 * 1024;
 /** Longer than the interval of offers during a rendezvous. */

@@ -150,8 +150,19 @@ export class Driver {
     this.#execution = new Execution(parts, { shutdown, space, wakeUp, schedule, failed });
     const cut: Execution["cut"] = (then) => this.#execution.cut(then);
     const queuedBytes = (to: ReplicaId): number => this.#links?.queuedBytes(to) ?? 0;
+    const hasRequests = (): boolean => core.queue.pending > 0 || core.lastDecided > parts.executor.applied.instance;
     const signing = { ...parts, signer };
-    this.archive = new Archive(signing, { audience, place, cut, send, broadcast, queuedBytes, leave, failed });
+    this.archive = new Archive(signing, {
+      audience,
+      place,
+      cut,
+      send,
+      broadcast,
+      queuedBytes,
+      hasRequests,
+      leave,
+      failed,
+    });
     this.#viewTransition = new ViewTransition(parts, { input, send, leave });
     this.notary = new Notary({ ...signing, heads: parts.trees }, { core, readiness });
     this.#spaceReporter = new SpaceReporter(signing, { core, space, readiness, input, broadcast });

@@ -51,6 +51,7 @@ class World {
         executed: () => this.state.applied.instance,
         cut: (then) => this.#cut(then),
         busy: () => false,
+        hasRequests: () => false,
         announce: (root) => this.announced.push(root),
         failed: (error) => this.errors.push(error),
       },

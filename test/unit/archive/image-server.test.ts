@@ -39,6 +39,7 @@ class World {
         send: (to, message) => this.sent.push({ to, us: this.clock.us, message }),
         queuedBytes: (to) => this.queued.get(to) ?? 0,
         busy: () => this.busy,
+        hasRequests: () => false,
         failed: (error) => this.errors.push(error),
       },
     });
