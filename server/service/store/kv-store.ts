@@ -427,7 +427,8 @@ export class KvStore implements Store, StoreHistory {
     this.#wanted = wanted;
     this.#compacted = compacted;
     this.#removed = removed;
-    this.#endLast();
+    // Settling the keys would sort them all, which the verification of a snapshot does not need.
+    this.#markLast();
   }
 
   /** Replays on a restored index the removals made since it was saved. Their entries are already gone. @throws Malformed */
@@ -442,6 +443,10 @@ export class KvStore implements Store, StoreHistory {
 
   #endLast(): void {
     this.#keys.settle();
+    this.#markLast();
+  }
+
+  #markLast(): void {
     this.#lastRevision = this.#revision;
     this.#lastEnd = this.#log.end;
     this.#lastBytes = this.#log.bytes;
