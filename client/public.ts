@@ -30,6 +30,7 @@ export { type Comparable, compare, type Operations, op } from "./kv/operations.t
 export type { PartyCalls } from "./kv/party-calls.ts";
 export type * from "./kv/party-types.ts";
 export type { ReaderCalls } from "./kv/reader-calls.ts";
+export type * from "./kv/transact-types.ts";
 export { Txn } from "./kv/transaction.ts";
 export type { Updated } from "./kv/update.ts";
 export { Leadership, Lock, type LockOptions } from "./locking/lock.ts";

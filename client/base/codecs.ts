@@ -2,7 +2,7 @@
 
 import { isBytes, sameBytes, textOf, utf8 as utf8Bytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { checkOptions } from "./options.ts";
+import { checkOptions, warnOnce } from "./options.ts";
 import { sameValue } from "./same-value.ts";
 import { emitWarning } from "./warning.ts";
 
@@ -129,6 +129,9 @@ export function json<T>(
           emitWarning(`json(schema) writes a value that its schema cannot read back: ${reasonOf(error)}`);
         }
       }
+      // A promise becomes {}, so other values need no search.
+      if (typeof value === "object" && value !== null && text.includes("{}"))
+        Object.values(value).forEach(warnOfPromise);
       return utf8Bytes(text);
     },
     decode(raw) {
@@ -169,6 +172,7 @@ const triedSchemas = new WeakSet<object>();
 /** Encodes a value that will be stored. @throws QuorateError INVALID_ARGUMENT */
 export function storedBytes<T>(codec: Codec<T>, value: T): Uint8Array {
   const stored = codec.encode(value);
+  warnOfPromise(value);
   if (builtIn.has(codec)) return stored;
   // JavaScript programs also return other arrays of bytes.
   if (typeof stored !== "object" || typeof stored?.length !== "number")
@@ -177,6 +181,11 @@ export function storedBytes<T>(codec: Codec<T>, value: T): Uint8Array {
   const kept = new Uint8Array(stored);
   if (codec.checkRoundTrip) checkRoundTrip(codec, value, kept);
   return kept;
+}
+
+function warnOfPromise(value: unknown): void {
+  if (typeof value === "object" && value !== null && "then" in value && typeof value.then === "function")
+    warnOnce("encode", "got a promise, whose result is not stored (JSON writes {} instead); await the value first");
 }
 
 /** The codec may normalize the value once, and its bytes may differ each time, as with encryption. */

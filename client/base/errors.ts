@@ -14,12 +14,18 @@ export interface RequestId {
 /** The condition of a write was false, so nothing was written. Code CONFLICT. */
 export class ConflictError extends QuorateError {
   override name = "ConflictError";
-  /** The key's current modRevision; 0n when the key is absent. Also in `detail.revision`. */
+  /**
+   * The key's current modRevision; 0n when the key is absent. From `Kv.transact`, the store's revision. Also in
+   * `detail.revision`.
+   */
   readonly revision: bigint;
 
-  constructor(revision: bigint) {
+  constructor(revision: bigint);
+  /** @internal */
+  constructor(revision: bigint, message: string);
+  constructor(revision: bigint, message?: string) {
     const now = revision === 0n ? "the key is absent" : `the key is at revision ${revision}`;
-    super("CONFLICT", `the condition failed: ${now}; read it again before retrying`, { revision });
+    super("CONFLICT", message ?? `the condition failed: ${now}; read it again before retrying`, { revision });
     this.revision = revision;
   }
 }

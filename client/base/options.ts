@@ -13,9 +13,14 @@ export const CALL: Known<CallOptions> = { signal: true, timeoutMs: true };
 
 /** Every put and get runs this, so it allocates nothing for a plain object with known options. */
 export function checkOptions<O extends object>(call: string, options: O, known: Known<O>): void {
-  if (options?.constructor !== Object && !isRecord(options))
-    warnOnce(call, `expects an object, not ${kindOf(options)}`);
-  else for (const name in options) if (!Object.hasOwn(known, name)) warnOfOption(call, name, known);
+  if (options?.constructor === Object || isRecord(options)) {
+    for (const name in options) if (!Object.hasOwn(known, name)) warnOfOption(call, name, known);
+  } else if (!isSwitchedOff(options)) warnOnce(call, `expects an object, not ${kindOf(options)}`);
+}
+
+/** The results of `condition && { ... }` that mean no options. Not 0n, which as a revision means "only if absent". */
+function isSwitchedOff(options: unknown): boolean {
+  return options === false || options === 0 || options === "";
 }
 
 /** For an argument after the last parameter. Numbers pass, because `keys.map(op.delete)` adds an index. */

@@ -36,6 +36,11 @@ export function deleteRangeCommand(scope: Scope<unknown>, bounds: Deletion): Sto
   return { type: "deleteRange", ...scope.range(bounds) };
 }
 
+/** Whether the bounds name no key, and so select the whole namespace in which they are used. */
+export function selectsAll({ prefix, from, to }: Bounds): boolean {
+  return !prefix?.length && !from?.length && to === undefined;
+}
+
 /** Describes an argument that is not bounds. */
 export function boundsFault(bounds: Bounds): string | null {
   if (typeof bounds !== "object" || bounds === null) return kindOf(bounds);

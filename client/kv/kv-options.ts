@@ -1,5 +1,6 @@
 /** The options of each method of `Kv` and each operation of a transaction, so that any other gets a warning. */
 
+import { QuorateError } from "../../protocol/base/errors.ts";
 import type {
   Bounds,
   CasOptions,
@@ -18,7 +19,7 @@ import type {
   UpdateOptions,
   WriteOptions,
 } from "../base/kv-types.ts";
-import { CALL, checkOptions, type Known } from "../base/options.ts";
+import { CALL, checkOptions, type Known, kindOf } from "../base/options.ts";
 import type { CacheOptions } from "../cache/cache-types.ts";
 import { boundsFault } from "../commands/deletion-bounds.ts";
 import type { Operation, PageOperationOptions } from "../commands/txn-types.ts";
@@ -26,6 +27,7 @@ import type { WatchOptions } from "../commands/watch-types.ts";
 import type { LockOptions } from "../locking/lock.ts";
 import type { ReceiptOptions } from "../proofs/receipt-types.ts";
 import type { AddClientOptions } from "./party-types.ts";
+import type { TransactOptions } from "./transact-types.ts";
 
 const BOUNDS: Known<Bounds> = { prefix: true, from: true, to: true };
 const READ: Known<ReadOptions> = { ...CALL, consistency: true, ordered: true };
@@ -37,6 +39,7 @@ const DELETE: Known<DeleteOptions> = { ...WRITE, ifRevision: true };
 const EXPIRY: Known<ExpiryOptions> = { lease: true, ttl: true, keepTtl: true };
 const PUT: Known<PutOptions> = { ...DELETE, ifAbsent: true, ...EXPIRY };
 const UPDATE: Known<UpdateOptions> = { ...CALL, ...EXPIRY };
+const TRANSACT: Known<TransactOptions> = { ...WRITE, if: true };
 const CAS: Known<CasOptions<unknown>> = { ...WRITE, expect: true, value: true, ...EXPIRY };
 const COUNT: Known<CountOptions> = { ...PAST, ...BOUNDS };
 const RANGE = { ...COUNT, limit: true, reverse: true, keysOnly: true, ...ENTRY } as const;
@@ -99,6 +102,8 @@ const OPTIONS = {
   deletePrefix: WRITE,
   cas: CAS,
   update: UPDATE,
+  transact: TRANSACT,
+  "tx.put": EXPIRY,
   page: PAGE,
   range: SCAN,
   count: COUNT,
@@ -150,10 +155,17 @@ const FIELDS = {
   txn: { type: true, conditions: true, success: true, failure: true },
 } as const;
 
+/** @throws QuorateError INVALID_ARGUMENT if this is no operation at all */
 export function checkOperation(operation: Operation<unknown>): void {
+  if (!Object.hasOwn(FIELDS, operation?.type)) {
+    const advice = Array.isArray(operation)
+      ? "spread it, as in do(...operations)"
+      : "create one with op, such as op.put()";
+    throw new QuorateError("INVALID_ARGUMENT", `${kindOf(operation)} is not an operation; ${advice}`);
+  }
   // The private members of a `Txn` are plain fields in the programs' bundles.
   if ("commit" in operation) return;
-  // An invalid operation is refused instead.
-  if (Object.hasOwn(FIELDS, operation.type) && !(operation.type === "deleteRange" && boundsFault(operation)))
+  // Invalid bounds are refused instead.
+  if (!(operation.type === "deleteRange" && boundsFault(operation)))
     checkOptions<object>(`op.${operation.type}`, operation, FIELDS[operation.type]);
 }

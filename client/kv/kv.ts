@@ -52,6 +52,8 @@ import type { ServiceProxy } from "../session/service-proxy.ts";
 import { checkCall } from "./kv-options.ts";
 import { type KvDefaults, type KvParts, partsOf } from "./kv-parts.ts";
 import { ReaderCalls } from "./reader-calls.ts";
+import { type FindScope, transact } from "./transact.ts";
+import type { Transaction, TransactOptions } from "./transact-types.ts";
 import { Txn } from "./transaction.ts";
 import { cas, type Updated, update } from "./update.ts";
 
@@ -72,7 +74,7 @@ const random = (lengthBytes: number): Uint8Array => crypto.getRandomValues(new U
  * await kv.close();
  * ```
  */
-export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
+export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   /** The same connection as a `ServiceProxy`, which can send any bytes as a command. */
   readonly service: ServiceProxy;
   readonly #parts: KvParts<T>;
@@ -236,6 +238,35 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
   update(key: Key, change: (value: T | null) => T | Promise<T>, options: UpdateOptions = {}): Promise<Updated<T>> {
     checkCall("update", options);
     return update(this, key, change, options);
+  }
+
+  /**
+   * Runs a function as a serializable transaction, and returns its result. Through `tx` it reads and writes keys of any
+   * namespaces of this connection; other calls are not part of the transaction. All writes take effect at one revision,
+   * and only if no key that it read has changed. Otherwise the function runs again, until it succeeds or `timeoutMs`
+   * expires, so it should have no other effects. If it throws, nothing is written. Reads are always linearizable.
+   * @throws ConflictError CONFLICT when a condition of the option `if` is false, even if there are no writes.
+   * @throws UnknownOutcomeError: as for `put`, and never retried. The transaction has committed if the `result` that
+   *   `outcome()` returns has `succeeded: true`.
+   * @throws QuorateError TXN_TOO_LARGE (above 1,024 reads and conditions, 1,024 writes, or 2 MiB), LEVEL_TOO_LOW, and
+   *   the errors of `get` and `put`
+   * @example
+   * ```ts
+   * const stock = kv.namespace("stock/").withCodec(json<number>());
+   * const orders = kv.namespace("orders/").withCodec(json<{ item: string }>());
+   * const sold = await kv.transact(async (tx) => {
+   *   const left = (await tx.get(stock, "lamp")) ?? 0;
+   *   if (left === 0) return false;
+   *   tx.put(stock, "lamp", left - 1);
+   *   tx.put(orders, "1001", { item: "lamp" });
+   *   return true;
+   * });
+   * ```
+   */
+  transact<R>(run: (tx: Transaction) => R | Promise<R>, options: TransactOptions<T> = {}): Promise<R> {
+    checkCall("transact", options);
+    const findScope: FindScope = (kv) => (kv instanceof Kv && kv.service === this.service ? kv.#parts.scope : null);
+    return transact(this.#parts, findScope, run, options);
   }
 
   /**

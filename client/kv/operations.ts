@@ -100,8 +100,9 @@ export const op: Operations = {
     const { lease, ttl, keepTtl } = options;
     return { type: "put", key, value, lease, ttl, keepTtl };
   },
-  get: (key, options = {}) => {
-    checkCall("op.get", options);
+  get: (key, options = {}, list?: unknown) => {
+    // `keys.map(op.get)` passes an index and the array.
+    if (!Array.isArray(list)) checkCall("op.get", options);
     return { type: "get", key, revision: options.revision };
   },
   delete: (key, surplus?: unknown) => {

@@ -20,7 +20,7 @@ import { keyOf, leaseIdOf, numberOf, readRevisionOf, valueBytes } from "../base/
 import type { WriteOptions } from "../base/kv-types.ts";
 import { warnOnce } from "../base/options.ts";
 import { deletedOf, refusal, unexpected, writtenOf } from "../base/results.ts";
-import { deleteRangeCommand } from "../commands/deletion-bounds.ts";
+import { deleteRangeCommand, selectsAll } from "../commands/deletion-bounds.ts";
 import { entryAtOf, getAtCommand } from "../commands/history.ts";
 import { countCommand, countedOf, decodedPage, deletedRangeOf, pageCommand, wirePageOf } from "../commands/ranges.ts";
 import { foundOf, type Scope, type WireRange } from "../commands/scope.ts";
@@ -28,10 +28,18 @@ import type { Condition, NestedTxn, Operation, TxnResult } from "../commands/txn
 import { type Draft, noLease, putOperation, putResultOf, withOwnBytes } from "../leases/expiring-writes.ts";
 import { checkCall, checkOperation } from "./kv-options.ts";
 import type { KvParts } from "./kv-parts.ts";
+import { type BuilderMethod, Lineage } from "./txn-lineage.ts";
+
+/** Where each `Txn` comes from. A nested transaction may also be a plain object, which has no entry. */
+const origins = new WeakMap<object, { readonly prefix: Uint8Array; readonly lineage: Lineage }>();
 
 /**
  * A transaction: conditions, operations to run if all are true, and operations to run otherwise. It is
- * immutable: each method returns a new one. It can itself be an operation of `do` and `else`.
+ * immutable: each method returns a new one. In a loop, collect the operations and call `do(...operations)`.
+ *
+ * It can itself be an operation of `do` and `else`, and then uses the namespace and codec of the outer transaction. If a
+ * deletion of all its keys would thereby leave its own namespace, the commit fails with INVALID_ARGUMENT. To span
+ * namespaces, use `Kv.transact`.
  */
 export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly Operation<T>[] = []> {
   readonly type = "txn";
@@ -44,7 +52,9 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
   constructor(
     parts: KvParts<T>,
     txn: { readonly conditions: readonly Condition<T>[]; readonly success: S; readonly failure: F },
+    lineage: Lineage = new Lineage(),
   ) {
+    origins.set(this, { prefix: parts.scope.prefix, lineage });
     this.#parts = parts;
     this.conditions = txn.conditions;
     this.success = txn.success;
@@ -59,7 +69,7 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
    * ```
    */
   if(...conditions: readonly Condition<T>[]): Txn<T, S, F> {
-    return this.#with({ ...this.#content, conditions: [...this.conditions, ...conditions] });
+    return this.#with("if", { ...this.#content, conditions: [...this.conditions, ...conditions] });
   }
 
   /**
@@ -72,7 +82,7 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
    */
   do<const O extends readonly Operation<T>[]>(...operations: O): Txn<T, [...S, ...O], F> {
     this.#checkNested("do", operations);
-    return this.#with({ ...this.#content, success: [...this.success, ...operations] });
+    return this.#with("do", { ...this.#content, success: [...this.success, ...operations] });
   }
 
   /**
@@ -84,7 +94,7 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
    */
   else<const O extends readonly Operation<T>[]>(...operations: O): Txn<T, S, [...F, ...O]> {
     this.#checkNested("else", operations);
-    return this.#with({ ...this.#content, failure: [...this.failure, ...operations] });
+    return this.#with("else", { ...this.#content, failure: [...this.failure, ...operations] });
   }
 
   /**
@@ -114,8 +124,12 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
 
   #checkNested(call: string, operations: readonly Operation<T>[]): void {
     for (const each of operations) {
-      if (each instanceof Txn && #parts in each && !sameBytes(each.#parts.scope.prefix, this.#parts.scope.prefix))
-        warnOnce(call, "ignores the namespace of a nested transaction, and uses that of the outer one");
+      const origin = origins.get(each);
+      if (origin && !sameBytes(origin.prefix, this.#parts.scope.prefix))
+        warnOnce(
+          call,
+          "ignores the namespace of a nested transaction, and uses that of the outer one; kv.transact() spans namespaces",
+        );
     }
   }
 
@@ -124,12 +138,15 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
     return { conditions, success, failure };
   }
 
-  #with<S2 extends readonly Operation<T>[], F2 extends readonly Operation<T>[]>(content: {
-    readonly conditions: readonly Condition<T>[];
-    readonly success: S2;
-    readonly failure: F2;
-  }): Txn<T, S2, F2> {
-    return new Txn(this.#parts, content);
+  #with<S2 extends readonly Operation<T>[], F2 extends readonly Operation<T>[]>(
+    method: BuilderMethod,
+    content: {
+      readonly conditions: readonly Condition<T>[];
+      readonly success: S2;
+      readonly failure: F2;
+    },
+  ): Txn<T, S2, F2> {
+    return new Txn(this.#parts, content, origins.get(this)?.lineage.derive(method));
   }
 }
 
@@ -150,6 +167,8 @@ function sizeOf<T>({ conditions, success, failure }: NestedTxn<T>): { parts: num
   let below = 0;
   let longest = Math.max(conditions.length, success.length, failure.length);
   for (const operation of [...success, ...failure]) {
+    // This is the first pass over the operations, so later ones can rely on their form.
+    checkOperation(operation);
     const isKeeping = operation.type === "put" && operation.keepTtl;
     if (operation.type !== "txn" && !isKeeping) continue;
     const inner = operation.type === "txn" ? sizeOf(operation) : KEEPING_SIZE;
@@ -166,8 +185,13 @@ interface Findings {
   writes: boolean;
 }
 
-function draftOf<T>(scope: Scope<T>, operation: Operation<T>, found: Findings): Draft {
-  checkOperation(operation);
+/** `isWidened`: the operation is inside a transaction whose own namespace does not contain all keys of `scope`. */
+function draftOf<T>(scope: Scope<T>, operation: Operation<T>, found: Findings, isWidened = false): Draft {
+  if (isWidened && operation.type === "deleteRange" && selectsAll(operation)) {
+    const what =
+      "a nested transaction uses the outer one's namespace, so op.deleteRange() would delete keys outside its own";
+    throw new QuorateError("INVALID_ARGUMENT", `${what}; delete the full prefix in the outer transaction`);
+  }
   if (operation.type === "put") {
     const { key, value, lease, ttl, keepTtl } = operation;
     const put = withOwnBytes(scope.put(key, value, { lease, ttl, keepTtl }));
@@ -180,9 +204,13 @@ function draftOf<T>(scope: Scope<T>, operation: Operation<T>, found: Findings): 
     found.writes ||= !isRead(command);
     return () => command;
   }
+  const origin = origins.get(operation);
+  origin?.lineage.use();
+  const widens = origin !== undefined && !sameBytes(scope.prefix.subarray(0, origin.prefix.length), origin.prefix);
+  const draftInner = (each: Operation<T>): Draft => draftOf(scope, each, found, isWidened || widens);
   const conditions = operation.conditions.map((condition) => withOwnBytes(comparisonOf(scope, condition)));
-  const success = operation.success.map((each) => draftOf(scope, each, found));
-  const failure = operation.failure.map((each) => draftOf(scope, each, found));
+  const success = operation.success.map(draftInner);
+  const failure = operation.failure.map(draftInner);
   return (leaseFor) => {
     const encoded = (draft: Draft) => encodeStoreCommand(draft(leaseFor));
     return { type: "txn", conditions, success: success.map(encoded), failure: failure.map(encoded) };
@@ -210,8 +238,10 @@ function commandOf<T>(scope: Scope<T>, operation: Exclude<Operation<T>, { type: 
 }
 
 export function comparisonOf<T>(scope: Scope<T>, condition: Condition<T>): Comparison {
-  const target = TARGETS.indexOf(condition.target);
-  const relation = RELATIONS.indexOf(condition.relation);
+  if (Array.isArray(condition))
+    throw new QuorateError("INVALID_ARGUMENT", "an array is not a condition; spread it, as in if(...conditions)");
+  const target = TARGETS.indexOf(condition?.target);
+  const relation = RELATIONS.indexOf(condition?.relation);
   if (target < 0 || relation < 0) {
     throw new QuorateError(
       "INVALID_ARGUMENT",

@@ -66,6 +66,7 @@ const METHODS: Record<string, readonly [readonly unknown[], string]> = {
   deletePrefix: [["k"], WRITE],
   cas: [["k"], `${WRITE} ${EXPIRY} expect value`],
   update: [["k", () => "v"], `${CALL} ${EXPIRY}`],
+  transact: [[() => "v"], `${WRITE} if`],
   page: [[], `${RANGE} continuation`],
   range: [[], `${RANGE} pageSize`],
   count: [[], `${READ} revision ${BOUNDS}`],

@@ -1,0 +1,65 @@
+/** The reads of one attempt of `Kv.transact`: all at one revision, which a linearizable read has chosen. */
+
+import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
+import type { StoreResultOf } from "../../protocol/store/store-commands.ts";
+import type { CallOptions } from "../base/kv-types.ts";
+import type { Commands } from "../commands/commands.ts";
+import { entryAtOf } from "../commands/history.ts";
+import type { Condition } from "../commands/txn-types.ts";
+
+type Answer = StoreResultOf<"entryAt">;
+
+/** On the wire, this revision means the newest. It is also that of a store that was never written. */
+const NEWEST = 0;
+
+export class ReadSet {
+  /** For each key that was read: it has the same modRevision, or is still absent. */
+  readonly unchanged: Condition<never>[] = [];
+  /** The errors of failed requests, which the transaction's function may have caught. */
+  readonly errors: unknown[] = [];
+  readonly #commands: Commands;
+  readonly #rest: () => CallOptions;
+  readonly #values = new Map<string, Promise<Uint8Array | null>>();
+  #revision: number | null = null;
+
+  constructor(commands: Commands, rest: () => CallOptions) {
+    this.#commands = commands;
+    this.#rest = rest;
+  }
+
+  /** `key` includes its namespace prefix. Callers share the result, and must not change it. */
+  read(key: Uint8Array): Promise<Uint8Array | null> {
+    const name = latin1(key);
+    const value = this.#values.get(name) ?? this.#fetch(bytesOf(name));
+    this.#values.set(name, value);
+    return value;
+  }
+
+  async #fetch(key: Uint8Array): Promise<Uint8Array | null> {
+    try {
+      const entry = await this.#findEntry(key);
+      const operand = BigInt(entry?.modRevision ?? 0);
+      this.unchanged.push({ of: key, whole: true, target: "modRevision", relation: "=", operand });
+      return entry?.value ?? null;
+    } catch (error) {
+      this.errors.push(error);
+      throw error;
+    }
+  }
+
+  /** The first answer fixes the revision. Concurrent reads do not wait for it, because they usually see the same. */
+  async #findEntry(key: Uint8Array): Promise<Answer["entry"]> {
+    const { revision, entry } = await this.#ask(key, this.#revision ?? NEWEST);
+    this.#revision ??= revision;
+    if (revision === this.#revision) return entry;
+    // The empty store's revision cannot be asked for, but it has no keys.
+    if (this.#revision === NEWEST) return null;
+    return (await this.#ask(key, this.#revision)).entry;
+  }
+
+  #ask(key: Uint8Array, revision: number): Promise<Answer> {
+    // The commit compares only revisions, so it would not notice a value that one replica has made up.
+    const options = { consistency: "linearizable", ...this.#rest() } as const;
+    return this.#commands.read(options, () => ({ type: "getAt", key, revision }) as const, entryAtOf);
+  }
+}

@@ -1,0 +1,37 @@
+/** The public types of `Kv.transact`. */
+
+import type { Entry, ExpiryOptions, Key, WriteOptions, Written } from "../base/kv-types.ts";
+import type { Condition } from "../commands/txn-types.ts";
+
+/** A `Kv<T>` of the transaction's connection: the connection itself, or a result of `namespace` or `withCodec`. */
+export interface Namespace<T> {
+  /** See `Kv.get`. */
+  readonly get: (key: Key) => Promise<Entry<T> | null>;
+  /** See `Kv.put`. */
+  readonly put: (key: Key, value: T) => Promise<Written>;
+}
+
+/**
+ * The argument of the function that `Kv.transact` runs. Each method takes the `Kv` whose prefix and codec apply. Once
+ * the function has ended, they fail with INVALID_ARGUMENT.
+ */
+export interface Transaction {
+  /**
+   * Returns the key's value, or null if it is absent. All reads see one revision, and the transaction's earlier writes.
+   * A failed request fails the transaction even if you catch its error; a value that the codec rejects does not.
+   */
+  get<T>(namespace: Namespace<T>, key: Key): Promise<T | null>;
+  /** Writes the key when the transaction commits. Without `ttl`, `lease` or `keepTtl`, the key becomes permanent. */
+  put<T>(namespace: Namespace<T>, key: Key, value: T, options?: ExpiryOptions): void;
+  /** Deletes the key when the transaction commits. */
+  delete<T>(namespace: Namespace<T>, key: Key): void;
+}
+
+/** Options of `Kv.transact`. `timeoutMs` covers all attempts; without it, only each request has a timeout. */
+export interface TransactOptions<T = string> extends WriteOptions {
+  /**
+   * Conditions that must be true at the commit, such as `lock.held`. They use the namespace and codec of the `Kv` whose
+   * `transact` is called, and do not see the transaction's writes.
+   */
+  readonly if?: Condition<T> | readonly Condition<T>[] | undefined;
+}
