@@ -1,4 +1,4 @@
-/** Describes calls for the channel `quorate:call` of `node:diagnostics_channel` (docs/guides/sdk.md, "Trace calls"). */
+/** Describes calls for the channel `quorate:call` of `node:diagnostics_channel` (docs/reference/sdk-details.md, "Trace calls"). */
 import type { ErrorCode } from "../../protocol/base/errors.ts";
 import type { StoreCommand } from "../../protocol/store/store-commands.ts";
 

@@ -31,7 +31,7 @@ export function blocksOf(page: string, language: string): string[] {
 }
 
 /** Pages whose TypeScript blocks together are one program. */
-export const PROGRAM_PAGES = ["README.md", "docs/guides/sdk.md"];
+export const PROGRAM_PAGES = ["README.md", "docs/guides/sdk.md", "docs/reference/sdk-details.md"];
 
 export const programOf = (page: string): string => blocksOf(page, "ts").join("\n");
 
