@@ -21,16 +21,6 @@ export function namer(kv: Connection, signal?: AbortSignal): <T extends Stamped>
   };
 }
 
-/** Yields each item as soon as it arrives. */
-export async function* named<T extends Stamped>(
-  kv: Connection,
-  items: AsyncIterable<T>,
-  signal?: AbortSignal,
-): AsyncGenerator<T & ShownStamp> {
-  const name = namer(kv, signal);
-  for await (const item of items) yield await name(item);
-}
-
 /** Reads ahead, so that the names of many writers share a request. */
 export async function* namedList<T extends Stamped>(
   kv: Connection,

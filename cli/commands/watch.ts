@@ -6,26 +6,30 @@
  */
 import { Command, Option } from "commander";
 import { onAbort } from "../../client/base/cancelling.ts";
+import type { Progress } from "../../client/commands/watch-types.ts";
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import { withLastingKv } from "../cluster/lasting.ts";
-import { named } from "../cluster/writer-names.ts";
+import type { BytesKv } from "../cluster/session.ts";
+import { namer } from "../cluster/writer-names.ts";
 import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
 import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option, keyArgument } from "../input/keys.ts";
-import { parseRevision } from "../input/numbers.ts";
+import { integerIn, parseRevision } from "../input/numbers.ts";
 import { endTree, killTree, send } from "../running/process-tree.ts";
 import { environmentOf, keyVariable, newTree, startCommand, wordsOf } from "../running/run-command.ts";
-import { changeJson, changeLine, type ShownChange } from "../terminal/change-text.ts";
+import { changeJson, changeLine, progressJson, progressLine, type ShownChange } from "../terminal/change-text.ts";
 import { EXIT, usageError } from "../terminal/exit.ts";
 import { whenAsked } from "../terminal/interrupt.ts";
 import { type Io, type OutputStream, writeErr, writeOut } from "../terminal/io.ts";
 import { STAMP_FIELDS } from "../terminal/stamp-text.ts";
-import { terminalText } from "../terminal/text.ts";
+import { printable, terminalText } from "../terminal/text.ts";
 import { stampsOption } from "./get.ts";
 
 interface WatchCommandOptions extends ArgumentForm {
   readonly prefix?: string;
   readonly fromRevision?: bigint;
+  readonly initial?: true;
+  readonly count?: number;
   readonly stamps?: true;
 }
 
@@ -33,10 +37,13 @@ interface Wanted {
   readonly key?: Uint8Array;
   readonly prefix?: Uint8Array;
   readonly fromRevision?: bigint | undefined;
+  readonly initial?: boolean | undefined;
 }
 
 export interface Watcher {
-  watch(options: Wanted & { readonly signal: AbortSignal; onLag(lagMs: number): void }): AsyncIterable<ShownChange>;
+  watch(
+    options: Wanted & { readonly signal: AbortSignal; onLag(lagMs: number): void },
+  ): AsyncIterable<ShownChange | Progress>;
 }
 
 export function watchCommand(io: Io, end: (code: number) => void): Command {
@@ -52,24 +59,33 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
         "start with the changes at this revision (default: only new changes)",
       ).argParser(parseRevision),
     )
+    .addOption(new Option("--initial", "begin with a put for each existing key").conflicts("fromRevision"))
+    .option(
+      "--count <count>",
+      "exit after this many changes; existing keys do not count",
+      integerIn({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+    )
     .addOption(stampsOption())
     .addOption(base64Option())
     .addHelpText(
       "after",
       helpTail({
         notes:
-          "The watch runs until Ctrl-C, and then exits with code 0. It prints the revision, put or delete, key and value, separated by\n" +
+          "The watch runs until Ctrl-C or --count, and then exits with code 0. It prints the revision, put or delete, key and value, separated by\n" +
           "tabs and with control characters escaped. --stamps adds the time and writer after the revision.\n" +
           "COMMAND gets the value on standard input, and these environment variables: KV_CHANGE (put or delete), KV_KEY, KV_KEY_BASE64,\n" +
           "KV_REVISION and, for a put, KV_CREATE_REVISION and KV_VERSION. With --stamps it also gets KV_TIME_MS, KV_WRITER and\n" +
           "KV_WRITER_NAME, where available. The next change waits until COMMAND has exited. If COMMAND fails, the watch exits with the\n" +
-          "same code. To resume, pass the revision of that change to --from-revision.",
+          "same code. To resume, pass the revision of that change to --from-revision.\n" +
+          "--initial reads the existing keys at one revision, in key order; each shows the revision of its last write. A line with the\n" +
+          "revision of the read and the word progress ends them, unless there is a COMMAND. A watch cannot resume before that point.",
         json:
           'one line per change, {"type":"put","key","value","revision":"15","createRevision":"12","version":3} or ' +
           '{"type":"delete","key","revision":"16"}, with "lease" if there was one; keyBase64 and valueBase64 for bytes that are not UTF-8; ' +
-          `level 6 and later add ${STAMP_FIELDS}`,
+          `level 6 and later add ${STAMP_FIELDS}; with --initial, one {"type":"progress","revision":"14"} follows the existing keys`,
         examples: [
           "kv watch --prefix user/",
+          "kv watch --prefix config/ --initial",
           "kv watch greeting --from-revision 12 -o json",
           `kv watch --prefix config/ -- sh -c 'echo "$KV_KEY: $KV_CHANGE"'`,
         ],
@@ -80,7 +96,7 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
       const { own, after: words } = wordsOf(command);
       const format = requireFormat(globals, ["simple", "json"]);
       if (own.length > 1) throw usageError("too many arguments; put -- before the command to run");
-      const wanted = wantedOf(own[0], options);
+      const wanted = { ...wantedOf(own[0], options), initial: options.initial };
       if (words?.length === 0) throw usageError("the command to run is missing; put it after --");
       const stamps = options.stamps ?? (format === "json" && words === null);
       const handle: Handler =
@@ -90,14 +106,34 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
               await writeOut(io, `${format === "json" ? changeJson(change) : changeLine(change, { stamps })}\n`);
               return EXIT.OK;
             };
+      const onListed = async ({ revision }: Progress): Promise<void> => {
+        if (words === null)
+          await writeOut(io, `${format === "json" ? progressJson(revision) : progressLine(revision)}\n`);
+      };
       const code = await withLastingKv(globals, io, (kv, { asked }) => {
-        const watcher: Watcher = stamps ? { watch: (how) => named(kv, kv.watch({ ...how, stamps }), asked) } : kv;
-        const handled = handleChanges(watcher, { io, wanted, handle, asked });
+        const handled = handleChanges(watcherOf(kv, stamps), {
+          io,
+          wanted,
+          handle,
+          onListed,
+          count: options.count,
+          asked,
+        });
         // Do not wait for the output, which may be blocked by a stalled reader.
         return words ? handled : Promise.race([handled, whenAsked(asked).then(() => EXIT.OK)]);
       });
       end(code ?? EXIT.OK);
     });
+}
+
+function watcherOf(kv: BytesKv, stamps: boolean): Watcher {
+  return {
+    async *watch(how) {
+      const name = namer(kv, how.signal);
+      for await (const change of kv.watch({ ...how, stamps, progress: how.initial }))
+        yield stamps && change.type !== "progress" ? await name(change) : change;
+    },
+  };
 }
 
 /** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE; CommandExit (usage) */
@@ -113,10 +149,20 @@ function wantedOf(key: string | undefined, options: WatchCommandOptions): Wanted
 /** An exit code other than 0 ends the watch. */
 type Handler = (change: ShownChange, asked: AbortSignal) => Promise<number>;
 
+interface Handling {
+  readonly io: Pick<Io, "stderr">;
+  readonly wanted: Wanted;
+  readonly handle: Handler;
+  /** Called once, after the existing keys. */
+  readonly onListed?: (progress: Progress) => Promise<void>;
+  readonly count?: number | undefined;
+  readonly asked: AbortSignal;
+}
+
 /** The exit code of the watch: 0 after a signal, even one that ended a command. @throws QuorateError ABORTED */
 export async function handleChanges(
   kv: Watcher,
-  { io, wanted, handle, asked }: { io: Pick<Io, "stderr">; wanted: Wanted; handle: Handler; asked: AbortSignal },
+  { io, wanted, handle, onListed, count = Number.POSITIVE_INFINITY, asked }: Handling,
 ): Promise<number> {
   let isBehind = false;
   const onLag = (lagMs: number): void => {
@@ -124,12 +170,27 @@ export async function handleChanges(
     else if (!isBehind) writeErr(io, `kv: the watch is ${Math.round(lagMs / 1_000)} s behind the cluster\n`);
     isBehind = lagMs > 0;
   };
+  let isListing = wanted.initial === true;
+  let left = count;
+  if (!isListing && left === 0) return EXIT.OK;
   for await (const change of kv.watch({ ...wanted, onLag, signal: asked })) {
-    const handled = await handle(change, asked);
-    if (asked.aborted) break;
-    if (handled === EXIT.OK) continue;
-    writeErr(io, `kv: the command exited with code ${handled} for a change at revision ${change.revision}\n`);
-    return handled;
+    if (change.type === "progress") {
+      if (isListing) await onListed?.(change);
+      isListing = false;
+    } else {
+      const handled = await handle(change, asked);
+      if (asked.aborted) break;
+      if (handled !== EXIT.OK) {
+        // Resuming from the revision of an existing key would skip the older keys after it.
+        const what = isListing
+          ? `the existing key ${printable(change.keyBytes)}; start again with --initial`
+          : `a change at revision ${change.revision}`;
+        writeErr(io, `kv: the command exited with code ${handled} for ${what}\n`);
+        return handled;
+      }
+      if (!isListing) left--;
+    }
+    if (!isListing && left === 0) break;
   }
   return EXIT.OK;
 }

@@ -14,13 +14,17 @@ import { argumentBytes } from "./exact-arguments.ts";
 import { type ArgumentForm, argumentIn } from "./keys.ts";
 
 const MISSING = "VALUE is missing: specify a value, '' for an empty value, or - to read standard input";
+const NO_INPUT = "kv: warning: standard input is empty, so the value is empty; if that is intended, pass '' as VALUE\n";
 
 /** @throws QuorateError VALUE_TOO_LARGE; CommandExit (usage) if there is no value, or its file cannot be read */
 export async function readValue(argument: string | undefined, io: Io, form: ArgumentForm = {}): Promise<Uint8Array> {
   if (argument === undefined && io.sharesStdin()) throw usageError(MISSING);
   if (argument === undefined || argument === "-") {
     if (io.stdin.isTTY) writeErr(io, "kv: reading the value from the terminal; end it with Ctrl-D\n");
-    return notTooLarge(await readAll(io.stdin, VALUE_BYTES_MAX), "the value on stdin");
+    const input = notTooLarge(await readAll(io.stdin, VALUE_BYTES_MAX), "the value on stdin");
+    // Usually the command before the pipe has failed, or an unquoted variable was empty.
+    if (input.length === 0) writeErr(io, NO_INPUT);
+    return input;
   }
   if (argument.startsWith("@")) return await readValueFile(argumentBytes(argument));
   const value = argumentIn(argument, form, "VALUE");

@@ -41,3 +41,11 @@ export function changeJson(change: ShownChange): string {
     ...stampFields(change),
   });
 }
+
+export function progressLine(revision: bigint): string {
+  return `${revision}\tprogress`;
+}
+
+export function progressJson(revision: bigint): string {
+  return JSON.stringify({ type: "progress", revision: String(revision) });
+}

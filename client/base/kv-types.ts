@@ -243,6 +243,7 @@ export interface PageOptions extends RangeOptions, EntryOptions {
   /**
    * The `continuation` of the previous page; all other options must stay the same. For a consistent snapshot across pages, pass
    * the `revision` of the first page.
+   * A page stays within its own bounds, even with the continuation of another range.
    */
   readonly continuation?: string | undefined;
 }

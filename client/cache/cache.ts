@@ -23,6 +23,7 @@ import { pageReader } from "../commands/ranges.ts";
 import type { Scope } from "../commands/scope.ts";
 import { stampOf } from "../commands/stamps.ts";
 import { WatchSource } from "../commands/watch-source.ts";
+import { isCompacted } from "../watch/ending.ts";
 import type { Proven } from "../watch/proof.ts";
 import type { CacheChange, CacheListener, CacheOptions, StaleListener } from "./cache-types.ts";
 import { Contents } from "./contents.ts";
@@ -32,8 +33,6 @@ import { Owners } from "./owners.ts";
 const MAX_BYTES = 1024 ** 3;
 /** A watch reports revisions without changes only every 10 seconds. After this delay, `waitFor` asks for them. */
 const ASK_AFTER_MS = 100;
-
-const isCompacted = (error: unknown): boolean => error instanceof QuorateError && error.code === "COMPACTED";
 
 /**
  * A copy of a range in memory, which a watch keeps up to date. It always shows the store at one revision, so never half of a transaction.

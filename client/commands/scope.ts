@@ -2,7 +2,7 @@
  * Converts the keys and values of a `Kv` to those in the store, and back: the codec, and the prefix of a namespace.
  * Callers neither see the prefix nor reach keys outside it.
  */
-import { concat, EMPTY, prefixEndBytes } from "../../protocol/base/bytes.ts";
+import { concat, EMPTY, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResult } from "../../protocol/store/store-commands.ts";
@@ -74,7 +74,9 @@ export class Scope<T> {
   /** The rest of a range from `key` (without namespace prefix), or before it if `reverse`. */
   after({ from, to }: WireRange, key: Uint8Array, reverse: boolean): WireRange {
     const bound = concat([this.prefix, key]);
-    return reverse ? { from, to: bound } : { from: bound, to };
+    // The key is from a continuation, which an application's users may choose, so it can only narrow the range.
+    if (reverse) return { from, to: to === null || latin1(bound) < latin1(to) ? bound : to };
+    return { from: latin1(bound) > latin1(from) ? bound : from, to };
   }
 
   /** Excludes the bare namespace prefix, which callers would see as an empty key. */

@@ -36,6 +36,11 @@ export class WatchSource {
     this.#subscription = commands.service.watch(awaitsStamps ? { ...wanted, stamps: false } : wanted, after);
   }
 
+  /** Aborts with the error that `end` was given. */
+  get ended(): AbortSignal {
+    return this.#ended.signal;
+  }
+
   /** Like `ServiceProxy.onQuorum`, but the quorum must also serve this watch. */
   onQuorum(listener: QuorumListener): () => void {
     return this.#subscription.news.listen(listener);

@@ -8,8 +8,16 @@ export interface WatchOptions extends Bounds, StampOptions, InvalidOptions {
   /** Watch only this key. Use either `key`, or `prefix`, or `from` and `to`. */
   readonly key?: Key | undefined;
   /**
-   * The first revision whose changes are delivered. To miss no change after a read, pass the read's `revision` plus one. By default the
-   * watch starts when iteration begins.
+   * Begin with a put for each existing key, in key order and all read at one revision, and then return every later
+   * change. With `progress`, the first `Progress` marks the end of the existing keys, and has that revision. Each of
+   * these puts has the `revision` of the key's last write, so do not resume from it; its `previous` is null. After
+   * COMPACTED, discard the keys and start again. It cannot be used with `fromRevision`, `puts: false` or
+   * `Kv.watchRevisions`. False by default.
+   */
+  readonly initial?: boolean | undefined;
+  /**
+   * The first revision whose changes are delivered, for resuming an earlier watch. By default the watch starts when
+   * iteration begins.
    */
   readonly fromRevision?: bigint | undefined;
   /** Return writes of keys. True by default. */
@@ -24,8 +32,8 @@ export interface WatchOptions extends Bounds, StampOptions, InvalidOptions {
    */
   readonly previous?: boolean | undefined;
   /**
-   * Also return `Progress` objects: at the beginning, about every 10 seconds, and after changes if the watch is already
-   * past their revision. False by default.
+   * Also return `Progress` objects: at the beginning (with `initial`, after the existing keys), about every 10 seconds,
+   * and after changes if the watch is already past their revision. False by default.
    */
   readonly progress?: boolean | undefined;
   /** Called when no quorum has served the watch for 2 seconds, and when it resumes. If this function throws, the loop throws the error. */

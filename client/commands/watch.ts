@@ -9,13 +9,14 @@ import { conditionOf } from "../base/arguments.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";
 import { guarded } from "../base/quorum-news.ts";
 import { refusal, unexpected } from "../base/results.ts";
-import { compacted } from "../watch/ending.ts";
+import { compacted, isCompacted } from "../watch/ending.ts";
 import { changeOf } from "./changes.ts";
 import type { Commands } from "./commands.ts";
 import { entryOf, withWriter } from "./decoding.ts";
 import { needsStamps } from "./invalid.ts";
 import type { Scope, WireEntry } from "./scope.ts";
 import { readStamped } from "./stamps.ts";
+import { checkInitial, readExisting } from "./watch-initial.ts";
 import { hasStamps, WatchSource } from "./watch-source.ts";
 import type { Change, Progress, RevisionChanges, WatchOptions } from "./watch-types.ts";
 
@@ -31,6 +32,7 @@ export async function* watch<T, O extends WatchOptions>(
   const { puts = true, deletes = true, keysOnly = false, progress = false, fromRevision, onInvalid, signal } = options;
   if (!puts && !deletes)
     throw new QuorateError("INVALID_ARGUMENT", "the watch would report nothing: puts and deletes are both false");
+  if (options.initial) checkInitial(options);
   const range = rangeOf(scope, options);
   const stamps = needsStamps(options);
   const after = fromRevision === undefined ? await newest(commands, range, signal) : before(fromRevision);
@@ -46,7 +48,24 @@ export async function* watch<T, O extends WatchOptions>(
   if (options.onLag) source.onLag(options.onLag);
   // The compiler cannot derive the type of a change from the options.
   const told = (change: object) => change as unknown as Change<T, O>;
+  // A second listing would not report the deletion of a key that the caller has from the first.
+  let mayRestart = Boolean(options.initial);
   try {
+    if (options.initial) {
+      for await (const put of readExisting(commands, {
+        range,
+        revision: after,
+        keysOnly,
+        stamps,
+        signal: source.ended,
+      })) {
+        const valid = toldOf(scope, put, options, options.previous ? null : undefined);
+        if (!valid) continue;
+        mayRestart = false;
+        yield told(valid);
+      }
+      mayRestart = false;
+    }
     if (progress) yield told(progressAt(after));
     for (;;) {
       const { upTo, changes } = await source.next();
@@ -68,18 +87,29 @@ export async function* watch<T, O extends WatchOptions>(
         yield told(progressAt(upTo));
     }
   } catch (error) {
-    const unnamed = error instanceof QuorateError && error.code === "COMPACTED" && error.detail.oldest === undefined;
-    if (!unnamed) throw await withWriter(commands, scope, error, { signal });
-    const known = await oldest(commands, signal).catch((failure: unknown) => {
-      if (signal?.aborted) throw failure;
-      return null;
-    });
-    throw compacted(known);
+    if (!(mayRestart && isCompacted(error))) throw await explain(commands, scope, error, signal);
   } finally {
     forget();
     deafen();
     source.close();
   }
+  // The revision was compacted before the first key was delivered.
+  yield* watch(commands, scope, options);
+}
+
+/** Adds what the error of a watch lacks: the writer of an invalid value, or the oldest revision. */
+async function explain(
+  commands: Commands,
+  scope: Scope<unknown>,
+  error: unknown,
+  signal: AbortSignal | undefined,
+): Promise<unknown> {
+  if (!isCompacted(error) || error.detail.oldest !== undefined) return withWriter(commands, scope, error, { signal });
+  const known = await oldest(commands, signal).catch((failure: unknown) => {
+    if (signal?.aborted) throw failure;
+    return null;
+  });
+  return compacted(known);
 }
 
 /** Groups the changes of a watch by revision. The replicas prove only whole revisions, and a `Progress` follows each group of them. */
@@ -88,6 +118,9 @@ export async function* watchRevisions<T, O extends WatchOptions>(
   scope: Scope<T>,
   options: O,
 ): AsyncGenerator<RevisionChanges<T, O>, void, undefined> {
+  // The existing keys would be one group of unbounded size.
+  if (options.initial)
+    throw new QuorateError("INVALID_ARGUMENT", "watchRevisions() does not support initial; use watch() or cache()");
   let revision = -1n;
   let changes: Change<T>[] = [];
   const group = () => {

@@ -60,6 +60,7 @@ const LOCK: Known<LockOptions> = { signal: true, lease: true, onQuorum: true };
 const WATCH: Known<WatchOptions> = {
   key: true,
   ...BOUNDS,
+  initial: true,
   fromRevision: true,
   puts: true,
   deletes: true,

@@ -546,16 +546,15 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
    * or a membership change. It ends when your loop ends. `signal`, `return()`, `throw()` and `await using` also end it while it waits.
    * Without a quorum it waits, and calls `onQuorum`. A slow loop needs little memory, because the client asks for the next changes when the
    * loop needs them. This works as long as the cluster keeps these changes in its history. The cluster must be at level 2.
+   * With `initial`, the watch first returns the existing keys as puts. For a copy in memory, use `cache`.
    * @throws QuorateError during the iteration: COMPACTED (the next changes are no longer in the history), NOT_PERMITTED, REFUSED,
    *   CLUSTER_MISMATCH (the cluster was replaced), LEVEL_TOO_LOW, BUSY (1,024 watches on one connection), ABORTED, CLOSED, and at the
    *   beginning the errors of `page`
    * @example
    * ```ts
-   * const { entries, revision } = await kv.page({ prefix: "u/" });
-   * const users = new Map(entries.map(({ key, value }) => [key, value]));
-   * for await (const change of kv.watch({ prefix: "u/", fromRevision: revision + 1n })) {
-   *   if (change.type === "put") users.set(change.key, change.value);
-   *   else users.delete(change.key);
+   * for await (const change of kv.watch({ prefix: "u/", initial: true })) {
+   *   if (change.type === "put") console.log(change.key, "is", change.value);
+   *   else console.log(change.key, "was deleted");
    * }
    * ```
    */

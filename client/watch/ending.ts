@@ -42,3 +42,7 @@ export function compacted(oldest: number | null): QuorateError {
   const message = `the cluster ${kept}; read the keys again, and watch from the revision after that read`;
   return new QuorateError("COMPACTED", message, oldest === null ? {} : { oldest: BigInt(oldest) });
 }
+
+export function isCompacted(error: unknown): error is QuorateError & { readonly code: "COMPACTED" } {
+  return error instanceof QuorateError && error.code === "COMPACTED";
+}

@@ -20,6 +20,7 @@ describe("a kv usage error (exit code 2)", () => {
       ["pit", "k", "v"],
       /unknown command 'pit' \(Did you mean put\?\); see kv --help/,
     ],
+    ["says that --initial excludes a start revision", ["watch", "--initial", "--from-revision", "1"], /cannot be used/],
     ["says that the key is missing in a bare kv put", ["put"], /missing required argument 'key'; see kv put --help/],
     [
       "says that kv get has too many arguments if given two keys",
@@ -452,4 +453,15 @@ test("kv client-key creates a private key file and never overwrites it; kv id pr
     code: 2,
     err: expect.stringContaining("does not exist"),
   });
+});
+
+test.for([
+  [undefined, "", true],
+  ["-", "", true],
+  ["-", "text", false],
+  ["", "", false],
+] as const)("the VALUE %j with the input %j warns of an empty value: %s", async ([argument, stdin, warns]) => {
+  const io = testIo({ stdin });
+  expect(await readValue(argument, io)).toHaveLength(stdin.length);
+  expect(io.err().includes("warning: standard input is empty")).toBe(warns);
 });

@@ -6,6 +6,7 @@ import { describe, expect, test } from "vitest";
 import { handleChanges as handleUntil, runFor, type Watcher } from "../../../../cli/commands/watch.ts";
 import { changeJson, changeLine, type ShownChange } from "../../../../cli/terminal/change-text.ts";
 import { interruptible } from "../../../../cli/terminal/interrupt.ts";
+import type { Progress } from "../../../../client/commands/watch-types.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
 import { folderPerTest, testIo } from "../../../unit/cli/streams.ts";
@@ -27,7 +28,10 @@ const handleChanges = async (kv: Watcher, options: Omit<Parameters<typeof handle
 const deletion = (key: string): ShownChange => ({ type: "delete", keyBytes: utf8(key), revision: 16n });
 
 /** Yields these changes, then waits until it is aborted. */
-function watcher(changes: readonly ShownChange[], onIdle: () => void = () => {}): Watcher & { asked: object[] } {
+function watcher(
+  changes: readonly (ShownChange | Progress)[],
+  onIdle: () => void = () => {},
+): Watcher & { asked: object[] } {
   const asked: object[] = [];
   return {
     asked,
@@ -67,6 +71,32 @@ describe("kv watch output", () => {
 });
 
 describe("kv watch", () => {
+  test.for([
+    [true, 0, "put listed"],
+    [true, 2, "put listed delete put"],
+    [false, 0, ""],
+    [false, 2, "put delete"],
+  ] as const)("with initial: %s and --count %i ends after: %s", async ([initial, count, expected]) => {
+    const progress: Progress = { type: "progress", revision: 15n };
+    const kv = watcher([put("a", "1"), progress, deletion("a"), progress, put("a", "2")]);
+    const seen: string[] = [];
+    const handle = async ({ type }: ShownChange): Promise<number> => {
+      seen.push(type);
+      return 0;
+    };
+    const onListed = async (): Promise<void> => void seen.push("listed");
+    expect(await handleChanges(kv, { ...quiet, wanted: { initial }, count, handle, onListed })).toBe(0);
+    expect(seen.join(" ")).toBe(expected);
+  });
+
+  test("names no revision to resume from if the command fails for an existing key", async () => {
+    const io = testIo();
+    expect(
+      await handleChanges(watcher([put("a", "1")]), { io, wanted: { initial: true }, handle: async () => 7 }),
+    ).toBe(7);
+    expect(io.err()).toBe("kv: the command exited with code 7 for the existing key a; start again with --initial\n");
+  });
+
   test("exits with 0 on Ctrl-C and removes its signal listener", async () => {
     const before = process.listenerCount("SIGINT");
     const seen: bigint[] = [];
