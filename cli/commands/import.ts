@@ -7,10 +7,12 @@ import { EMPTY } from "../../protocol/base/bytes.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
+import { CONFIG_FORMATS, type ConfigFormat } from "../import/config-formats.ts";
 import type { EtcdOptions } from "../import/etcd-options.ts";
 import { markedLines } from "../import/extent.ts";
 import type { EtcdCopy } from "../import/from-etcd.ts";
 import { type ImportCount, type ImportTarget, importRecords } from "../import/records.ts";
+import type { Source } from "../import/sources.ts";
 import { argumentBytes, bytesOption } from "../input/exact-arguments.ts";
 import { type ExpiryFlags, expiryOf, keepTtlOption, ttlOption } from "../input/expiry.ts";
 import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
@@ -31,12 +33,14 @@ const INCOMPLETE = "the import is incomplete: some keys of the source were not v
 interface ImportOptions extends EtcdOptions, Partial<ArrivalOptions>, ExpiryFlags {
   readonly fromEtcd?: readonly string[];
   readonly prefix?: string;
+  readonly format?: ConfigFormat;
 }
 
 interface ExportOptions extends RangeBounds {
   readonly consistency: Consistency;
   readonly revision?: bigint;
   readonly marks: boolean;
+  readonly format?: ConfigFormat;
 }
 
 type Imported = ImportCount & Partial<EtcdCopy> & { readonly leftOut?: number; readonly incomplete?: true };
@@ -56,7 +60,17 @@ export function importCommand(io: Io): Command {
       "copy the keys of this etcd cluster at one revision and verify the copy; separate endpoints with commas",
       (list, earlier: readonly string[] = []) => [...earlier, ...(list.match(/[^,\s]+/g) ?? [list])],
     )
-    .addOption(bytesOption("--prefix <prefix>", "copy only the etcd keys with this prefix"))
+    .addOption(
+      new Option("--format <format>", "read a configuration file: a plain object or a .env file")
+        .choices(CONFIG_FORMATS)
+        .conflicts("fromEtcd"),
+    )
+    .addOption(
+      bytesOption(
+        "--prefix <prefix>",
+        "with --format, put this before each name; with --from-etcd, copy only the keys with this prefix",
+      ),
+    )
     .option("--etcd-cacert <file>", "CA certificate for verifying etcd (PEM; default: ETCDCTL_CACERT)")
     .option("--etcd-cert <file>", "client certificate for etcd (PEM; default: ETCDCTL_CERT)")
     .option("--etcd-key <file>", "private key for the client certificate (PEM; default: ETCDCTL_KEY)")
@@ -82,6 +96,8 @@ export function importCommand(io: Io): Command {
           "The JSON output of kv get, kv range, kv list and kv snapshot dump is accepted too. An export that lacks lines gets a warning.\n" +
           "At the first invalid line, the import prints the line number and exits with code 2. Earlier records remain written. It is safe\n" +
           "to repeat an import. --timeout limits each put (default: 15s).\n" +
+          "With --format, each setting becomes a key, and nested names are joined with /. Values stay as written. A list, a null or a\n" +
+          "repeated name is refused before anything is written.\n" +
           "To migrate from etcd, stop its writers and run: kv import --from-etcd 127.0.0.1:2379\n" +
           "Before writing etcd data, the import raises the cluster's revision above etcd's and deletes the cluster's history. A watch\n" +
           "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights and level 6. The history is kept\n" +
@@ -92,6 +108,7 @@ export function importCommand(io: Io): Command {
           '"etcdRevision":"70211","leases":2,"equal":60000; "incomplete":true if the source has keys that the import could not see',
         examples: [
           "kv import users.jsonl",
+          "kv import settings.yaml --format yaml --prefix config/",
           "kv export --cluster old/cluster.json | kv import - --cluster new/cluster.json",
         ],
       }),
@@ -136,9 +153,9 @@ async function fileCopy(
 ): Promise<Copy> {
   if (file === undefined)
     throw usageError("specify a file, - for stdin, or --from-etcd ENDPOINT; see kv import --help");
-  const { prefix, etcdCacert, etcdCert, etcdKey, etcdUser, leasedKeys } = options;
-  if ((prefix ?? etcdCacert ?? etcdCert ?? etcdKey ?? etcdUser) !== undefined) {
-    throw usageError("--prefix and the options that begin with --etcd- need --from-etcd");
+  const { etcdCacert, etcdCert, etcdKey, etcdUser, leasedKeys } = options;
+  if ((etcdCacert ?? etcdCert ?? etcdKey ?? etcdUser) !== undefined) {
+    throw usageError("the options that begin with --etcd- need --from-etcd");
   }
   if (leasedKeys === "lease")
     throw usageError(
@@ -150,8 +167,7 @@ async function fileCopy(
     );
   // A file is opened first, so that a wrong one is diagnosed even without a cluster. Stdin is read last, so that a
   // wrong cluster file is reported at once.
-  const { openSource } = await import("../import/sources.ts");
-  const source = await openSource(io, globals, file, { checksEtcd: !options.keepRevision });
+  const source = await openInput(file, options, { globals, io });
   return (kv, arrival) => {
     const { expectRevision: onEtcdRevision, checkExtent: onExtent, spareHistory: onPartial, note, omit } = arrival;
     const target: ImportTarget = {
@@ -162,6 +178,23 @@ async function fileCopy(
       importRecords(target, arrival.withoutLeases(groups), progressOn(io, { label: "imported", unit: "records" })),
     );
   };
+}
+
+/** @throws CommandExit (usage) */
+async function openInput(
+  file: string,
+  { format, prefix, keepRevision }: ImportOptions,
+  { globals, io }: { globals: Globals; io: Io },
+): Promise<Source> {
+  if (format === undefined) {
+    if (prefix !== undefined)
+      throw usageError("--prefix needs --from-etcd, or --format json, yaml or env for a configuration file");
+    const { openSource } = await import("../import/sources.ts");
+    return await openSource(io, globals, file, { checksEtcd: !keepRevision });
+  }
+  if (prefix === "") throw usageError("--prefix is empty; omit it to use the names as keys");
+  const { openConfig } = await import("../import/config-files.ts");
+  return await openConfig(io, file, { format, prefix: argumentBytes(prefix ?? "") });
 }
 
 /** @throws CommandExit (usage) */
@@ -203,6 +236,9 @@ export function exportCommand(io: Io): Command {
   return new Command("export")
     .description("export keys as JSON lines, sorted bytewise by key")
     .addOption(bytesOption("--prefix <prefix>", "only keys with this prefix; the right to read them is enough"))
+    .addOption(
+      new Option("--format <format>", "write a configuration file instead of JSON lines").choices(CONFIG_FORMATS),
+    )
     .addOption(revisionOption())
     .option("--no-marks", "write only the records, without the prefix and the number of keys")
     .addOption(base64Option())
@@ -216,10 +252,13 @@ export function exportCommand(io: Io): Command {
           'Output has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
           'A key with a lease also has a "lease" field; kv import skips such keys unless you pass --leased-ttl TIME or --leased-keys permanent.\n' +
           'The first record also has "version":{"exportOf":PREFIX}, and the last "version":{"exportedKeys":COUNT,"keysSum":SUM}. By these marks, kv restore\n' +
-          "recognizes a file that is cut short or covers another prefix. An export without keys is empty.",
+          "recognizes a file that is cut short or covers another prefix. An export without keys is empty.\n" +
+          "--format writes one flat object of strings, or a .env file, with the prefix removed from the keys. If a key or value does not\n" +
+          "fit the format, nothing is written.",
         examples: [
           "kv export > backup.jsonl",
           "kv export --prefix shop/ --revision 12",
+          "kv export --prefix config/ --format yaml",
           "kv export --consistency local > rescued.jsonl",
         ],
       }),
@@ -227,13 +266,15 @@ export function exportCommand(io: Io): Command {
     .action(async (options: ExportOptions, command: Command) => {
       const globals = globalsOf(command);
       requireFormat(globals, ["simple", "json"]);
-      const { consistency, revision } = options;
+      const { consistency, revision, format } = options;
       if (options.prefix === "") throw usageError("--prefix is empty; omit it to export all keys");
       const range = rangeOf(options);
-      const write = (kv: BytesKv): Promise<number> => {
+      const prefix = "prefix" in range ? range.prefix : EMPTY;
+      const write = async (kv: BytesKv): Promise<void> => {
         const records = entriesWithLeases(kv, { ...range, consistency, revision });
-        if (!options.marks) return writeLines(io, records, recordLine);
-        return writeLines(io, markedLines(records, "prefix" in range ? range.prefix : EMPTY), (line) => line);
+        if (format) await (await import("../import/config-files.ts")).writeConfig(io, records, { format, prefix });
+        else if (options.marks) await writeLines(io, markedLines(records, prefix), (line) => line);
+        else await writeLines(io, records, recordLine);
       };
       await withKv(globals, io, write, { consistency });
     });

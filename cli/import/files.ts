@@ -22,6 +22,7 @@ import {
   UNCHANGED_ETCD,
 } from "../input/jsonl.ts";
 import { usageError } from "../terminal/exit.ts";
+import { adviseFormat, guessFormat } from "./config-formats.ts";
 import { Extent } from "./extent.ts";
 import type { RecordGroup } from "./records.ts";
 
@@ -129,6 +130,7 @@ async function* lineRecords(file: ImportFile, { note, onExtent }: FileEvents): A
   const extent = new Extent();
   let number = 0;
   let isListing = false;
+  let head: readonly Uint8Array[] = [];
   let last: LineRecord | null = null;
   const inspect = (fields: Fields): void => {
     extent.add(fields);
@@ -140,6 +142,7 @@ async function* lineRecords(file: ImportFile, { note, onExtent }: FileEvents): A
   };
   try {
     for await (const { lines, bytesRead } of lineGroups(file.stream)) {
+      if (last === null) head = lines;
       yield* groupOf(lines, shareOf(file, bytesRead), (line) => {
         number++;
         if (isBlank(line)) return null;
@@ -152,10 +155,21 @@ async function* lineRecords(file: ImportFile, { note, onExtent }: FileEvents): A
       });
     }
   } catch (error) {
+    if (error instanceof LineError && last === null) error.message += adviseOn(head);
     const line = `line ${error instanceof LineError && error.unread ? number + 1 : number}`;
     throw placed(error, extent.isOpen ? `the export is cut short or damaged at ${line}` : line);
   }
   onExtent?.(extent);
+}
+
+/** Names `--format` if the lines of a file without any valid record look like a configuration. */
+function adviseOn(lines: readonly Uint8Array[]): string {
+  const text = lines.map((line) => latin1(line)).join("\n");
+  const format = guessFormat(text);
+  // The lines after a comment may not have arrived yet.
+  if (format === null && /^\s*(#|\/[/*])/.test(text))
+    return "; for a configuration file, use kv import with --format json, yaml or env";
+  return format === null || format === "records" ? "" : `; ${adviseFormat(format)}`;
 }
 
 /** `kv history` prints the newest version first, and that one must win. */
@@ -241,6 +255,8 @@ async function* etcdRecords(file: ImportFile, { onEtcdRevision, note, omit }: Fi
   let [hasMore, isTold] = [false, false];
   const onAnswer = (document: unknown): void => {
     const answer = document as EtcdAnswer;
+    if (count === 0 && isSettings(answer))
+      throw new LineError(`the file contains data other than etcd keys; ${adviseFormat("json")}`);
     if (!isEtcdAnswer(answer)) throw new LineError(`the file contains data other than etcd keys; ${UNCHANGED_ETCD}`);
     onEtcdRevision(revisionOf(answer.header?.revision));
     const found = Number(answer.count ?? 0);
@@ -273,6 +289,12 @@ interface EtcdAnswer {
   readonly kvs?: readonly unknown[] | null;
   readonly count?: unknown;
   readonly more?: unknown;
+}
+
+/** A configuration whose first name is `header` or `count` begins like a response of etcd. */
+function isSettings({ header, kvs, count: _count, more: _more, ...others }: EtcdAnswer): boolean {
+  if (kvs !== undefined || header?.revision !== undefined) return false;
+  return typeof header === "string" || Object.keys(others).length > 0;
 }
 
 function isEtcdAnswer(answer: EtcdAnswer): boolean {

@@ -73,7 +73,7 @@ export function writeVerbatim({ stdout, escapesJson }: Io, chunk: string | Uint8
 }
 
 /** Windows PowerShell 5.1 decodes redirected output in the console's code page, which garbles everything but ASCII. */
-function asciiJson(text: string): string {
+export function asciiJson(text: string): string {
   if (!/^[[{]/.test(text)) return text;
   return text.replace(/[\u0080-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }

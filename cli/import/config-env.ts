@@ -1,0 +1,57 @@
+/**
+ * Reads and writes `.env` files. Node.js decodes each value, but would silently skip a malformed line and keep only the
+ * last of two assignments, so it gets one checked assignment at a time. Variables are never expanded.
+ */
+import { parseEnv } from "node:util";
+import { quoted } from "../../protocol/config/json-text.ts";
+import { LineError } from "../input/jsonl.ts";
+import type { Setting } from "./config-formats.ts";
+
+const NAME = /^[\w.-]+$/;
+
+/** @throws LineError */
+export function* parseEnvSettings(text: string): Generator<Setting> {
+  let line = 1;
+  // A statement is a line, or several if its value is quoted.
+  const statements = text.matchAll(/(?:([^\n#=]*)=(?:[ \t]*("[^"]*"|'[^']*'|`[^`]*`))?)?([^\n]*)\n?/g);
+  for (const [statement, left, inQuotes, rest = ""] of statements) {
+    if (!isComment(statement)) {
+      const name = left?.trim().replace(/^export\s+/, "") ?? "";
+      if (!NAME.test(name))
+        throw new LineError(`line ${line}: expected NAME=VALUE, with only letters, digits, _, . and - in NAME`);
+      const fault = inQuotes === undefined ? findBareFault(rest) : findQuotedFault(inQuotes, rest);
+      if (fault !== null) throw new LineError(`line ${line}: the value of ${name} ${fault}`);
+      const written = inQuotes ?? rest.replace(/#.*/s, "").trim();
+      yield [name, (parseEnv(`value=${written}\n`) as { value?: string }).value ?? ""];
+    }
+    line += statement.split("\n").length - 1;
+  }
+}
+
+function isComment(text: string): boolean {
+  return /^\s*(#|$)/.test(text);
+}
+
+function findBareFault(value: string): string | null {
+  if (/^\s*["'`]/.test(value)) return "has no closing quote";
+  // Node.js and dotenv would cut `pass#word` short; shells and Compose keep it.
+  if (/^([^#]*[^#\s])?#/.test(value))
+    return "has a # that may begin a comment; put the value in quotes, or a space before the comment";
+  return null;
+}
+
+function findQuotedFault(value: string, rest: string): string | null {
+  if (value.startsWith('"') && /\\[^n]/.test(value))
+    return "has an escape other than \\n, on which programs disagree; write the exact text in single quotes";
+  return isComment(rest) ? null : "continues after its closing quote; enclose it in another kind of quotes";
+}
+
+/** Quotes the value so that a shell reads the same text, and runs nothing in it. @throws LineError */
+export function formatEnvLine([name, value]: Setting): string {
+  if (!NAME.test(name))
+    throw new LineError(`${quoted(name)} is not a valid name in a .env file; use a longer --prefix, or --format json`);
+  if (/^[\w.,:/@%+-]*$/.test(value)) return `${name}=${value}\n`;
+  if (!/['\r\0]/.test(value)) return `${name}='${value}'\n`;
+  if (!/["\\$`\r\0]/.test(value)) return `${name}="${value}"\n`;
+  throw new LineError(`the value of ${name} cannot be quoted in a .env file; use --format json`);
+}
