@@ -21,6 +21,7 @@ export default defineConfig({
     alias: {
       "quorate/client": source("client/index.ts"),
       "quorate/verify": source("client/verify.ts"),
+      "quorate/testing": source("cli/testing.ts"),
       "quorate/server": source("server/index.ts"),
     },
   },

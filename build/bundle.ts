@@ -158,6 +158,23 @@ const asCommonJs = (options: BuildOptions): BuildOptions => ({
     js: '"use strict";const { TextEncoder, TextDecoder } = globalThis.TextEncoder ? globalThis : process.getBuiltinModule?.("node:util") ?? Object(module).require("node:util");',
   },
 });
+/** `quorate/testing` loads the same build of the SDK as the test, so that `instanceof` works for its errors. */
+const asTesting = (extension: string, bundleUrl: string): BuildOptions => ({
+  ...ON_NODE,
+  splitting: false,
+  logOverride: { "empty-import-meta": "silent" },
+  plugins: [
+    sources(bundleUrl),
+    {
+      name: "built-sdk",
+      setup: (builder) =>
+        builder.onResolve({ filter: /client\/index\.ts$/ }, () => ({
+          path: `../client/index.${extension}`,
+          external: true,
+        })),
+    },
+  ],
+});
 const PAGE_FILES = ["index.html", "icon.svg"];
 /**
  * A program is one script, so that start-program.ts can cache its compiled code. The server of the etcd API is a script
@@ -216,7 +233,7 @@ function removeOthers(written: ReadonlySet<string>): void {
 
 writeDeclarations({
   root: ROOT,
-  entries: ["client/index.ts", "client/browser.ts", "client/verify.ts", "server/index.ts"],
+  entries: ["client/index.ts", "client/browser.ts", "client/verify.ts", "server/index.ts", "cli/testing.ts"],
   installed: Object.keys(dependencies),
 });
 const built = await Promise.all([
@@ -227,11 +244,14 @@ const built = await Promise.all([
       "server/requests/intake-stage/worker.ts",
       "server/network/gateway/thread/worker.ts",
       "cli/local/faulty-replica.ts",
+      "cli/testing-process.ts",
     ],
     ON_NODE,
   ),
   bundle(["cli/bench/echo-server.ts", "cli/running/guard.ts"], { ...ON_NODE, splitting: false }),
   scripts(["cli/main.ts", "server/main.ts", "apps/etcd/api-server.ts"]),
+  bundle(["cli/testing.ts"], asTesting("js", "import.meta.url")),
+  bundle(["cli/testing.ts"], asCommonJs(asTesting("cjs", 'require("node:url").pathToFileURL(__filename).href'))),
   bundle(["client/browser.ts"], IN_BROWSERS),
   bundle(["client/verify.ts"], AS_VERIFIER),
   bundle(["client/index.ts"], asCommonJs(ON_NODE)),

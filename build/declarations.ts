@@ -2,7 +2,7 @@
  * Writes the package's type declarations. Users do not have the bundled packages, so types that depend on one are
  * written out in full. What only the source files can use is left out.
  */
-import { join, relative } from "node:path";
+import { basename, join, relative } from "node:path";
 import ts from "@typescript/typescript6";
 
 /** Writes only the declarations that have changed. @throws Error with the messages of the compiler */
@@ -19,6 +19,13 @@ export function writeDeclarations(options: {
   const { diagnostics } = program.emit(undefined, undefined, undefined, true, { afterDeclarations: [transform] });
   const errors = [...program.getOptionsDiagnostics(), ...diagnostics];
   if (errors.length > 0) throw new Error(ts.formatDiagnostics(errors, host(root)));
+  for (const entry of entries) writeForCommonJs(join(root, "dist", entry.replace(/\.ts$/, "")));
+}
+
+/** A copy of the declarations would make each class a second, incompatible type, so this file only refers to them. */
+function writeForCommonJs(module: string): void {
+  const ignore = '// @ts-ignore "module": "node16" assumes that require() cannot load this module, but it can.';
+  ts.sys.writeFile(`${module}.d.cts`, `${ignore}\nexport * from "./${basename(module)}.js";\n`);
 }
 
 function programOf(root: string, entries: readonly string[]): ts.EmitAndSemanticDiagnosticsBuilderProgram {

@@ -30,6 +30,7 @@ export const PAGES: Readonly<Record<string, Readonly<Record<string, string>>>> =
     "## In browsers: what is different": "client/browser.ts",
   },
   "docs/reference/server.md": { "# quorate/server": "server/index.ts" },
+  "docs/reference/testing.md": { "# quorate/testing": "cli/testing.ts" },
 };
 
 const GROUPS: readonly [string, (node: Declared) => boolean][] = [

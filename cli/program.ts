@@ -48,8 +48,15 @@ import { viewCommand } from "./commands/view.ts";
 import { watchCommand } from "./commands/watch.ts";
 import { whoamiCommand } from "./commands/whoami.ts";
 import { refuseLostBytes } from "./input/exact-arguments.ts";
-import { addGlobalOptions, chooseCluster, type Globals, helpTail, takeEnvironment } from "./input/globals.ts";
-import { refuseScriptMistakes } from "./input/script-mistakes.ts";
+import {
+  addGlobalOptions,
+  chooseCluster,
+  type Globals,
+  helpTail,
+  takeEnvironment,
+  takeFileContents,
+} from "./input/globals.ts";
+import { checkPaths, refuseScriptMistakes } from "./input/script-mistakes.ts";
 import { EXIT, endingOf } from "./terminal/exit.ts";
 import { type Io, writeErr } from "./terminal/io.ts";
 import { withProposals } from "./terminal/party-advice.ts";
@@ -152,7 +159,10 @@ export function buildProgram(streams: Io, end: (code: number) => void): Command 
     });
   addGlobalOptions(program);
   program.hook("preAction", (_, command) => {
+    const warn = (text: string): void => writeErr(io, `kv: warning: ${text}\n`);
     takeEnvironment(program, io);
+    takeFileContents(program, io, warn);
+    checkPaths(command, warn);
     verbatim = program.opts().output === "json" || VERBATIM_COMMANDS.includes(command.name());
     setSecure(program.opts().secure === true);
     refuseLostBytes(command);

@@ -55,7 +55,7 @@ export interface ConnectOptions<T> extends ConnectionOptions<T>, Files {}
  * background, and reconnects automatically. Values are text, unless you pass another `codec`.
  *
  * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID; QUORUM_UNAVAILABLE
- *   after `timeoutMs`; CLUSTER_MISMATCH (the replicas belong to another cluster) and REFUSED (this key is not an authorized client)
+ *   after `connectTimeoutMs`; CLUSTER_MISMATCH (the replicas belong to another cluster) and REFUSED (this key is not an authorized client)
  *   immediately; ABORTED
  * @example
  * ```ts
@@ -107,7 +107,7 @@ async function endsOf(options: ConnectServiceOptions): Promise<Ends & Pick<Servi
   if (keys === undefined) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "identity is required: the path of a key file, or keys such as newIdentity()",
+      "identity is required: the path of a key file, or keys such as newIdentity(); optionsFromEnvironment() takes them from KV_IDENTITY_DATA",
     );
   }
   const own = typeof keys === "string" ? await readIdentityFile(keys) : keys;

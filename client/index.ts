@@ -40,6 +40,7 @@ export {
   newIdentity,
   type SignerConnectOptions,
 } from "./connect.ts";
+export { type EnvironmentOptions, optionsFromEnvironment } from "./files/environment-options.ts";
 export type * from "./governance/ballots/proposal-info.ts";
 export type { Governance } from "./governance/governance.ts";
 export type { JointChange } from "./governance/joint-steps.ts";

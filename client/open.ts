@@ -27,6 +27,11 @@ export interface ServiceConnectionOptions {
    * A call's own `timeoutMs` is exact.
    */
   readonly timeoutMs?: number | undefined;
+  /**
+   * Milliseconds to wait for a quorum when connecting; `timeoutMs` by default. Raise it, up to `Infinity`, for an
+   * application that may start before its cluster. A missing file, a refused key or a wrong cluster still fails at once.
+   */
+  readonly connectTimeoutMs?: number | undefined;
   /** Sign every request (Ed25519). By default the client signs only if the cluster requires signatures. */
   readonly signed?: boolean | undefined;
   /**
@@ -63,6 +68,7 @@ export interface ConnectionOptions<T> extends ServiceConnectionOptions {
 
 export const SERVICE_OPTIONS: Known<ServiceConnectionOptions> = {
   timeoutMs: true,
+  connectTimeoutMs: true,
   signed: true,
   consistency: true,
   views: true,
@@ -87,11 +93,13 @@ export interface Ends {
 /** @throws QuorateError CONFIG_INVALID, KEY_FILE_INVALID, INVALID_ARGUMENT, and the errors of `Replicas.whenQuorumReady` */
 export async function openService(options: ServiceConnectionOptions & Ends): Promise<ServiceProxy> {
   const { timeoutMs = TIMEOUT_MS, signal, consistency = "linearizable" } = options;
-  const { clock = systemClock() } = options;
+  const { clock = systemClock(), connectTimeoutMs = timeoutMs } = options;
   if (timeoutOf(timeoutMs) <= 0) throw new QuorateError("INVALID_ARGUMENT", "timeoutMs must be greater than 0");
+  if (typeof connectTimeoutMs !== "number" || !(connectTimeoutMs > 0))
+    throw new QuorateError("INVALID_ARGUMENT", "connectTimeoutMs must be a number greater than 0");
   const session = await openSession({ ...options, clock });
   try {
-    await session.ready({ timeoutMs, signal, ...(consistency === "local" ? { need: 1 } : {}) });
+    await session.ready({ timeoutMs: connectTimeoutMs, signal, ...(consistency === "local" ? { need: 1 } : {}) });
   } catch (error) {
     await session.close();
     throw error;

@@ -13,6 +13,7 @@ import { z } from "zod";
 import { defaultWorkers } from "../platform/default-workers.ts";
 import { readVariable } from "../platform/environment.ts";
 import { refuseReadable } from "../platform/key-file-access.ts";
+import { describeTilde } from "../platform/path-mistakes.ts";
 import { systemCause } from "../platform/system-cause.ts";
 import { usableCores } from "../platform/usable-cores.ts";
 import { type ErrorCode, isRejection, QuorateError } from "../protocol/base/errors.ts";
@@ -292,24 +293,31 @@ export function readSettings(
     dataDir: ["dataDir", flags.dataDir],
   };
   const sources = new Map<string, string>();
+  const warnings = unknownVariables(env, SETTINGS);
   for (const setting of SETTINGS) {
     const flag = flagged[setting.name];
     const [source, text] = flag?.[1] === undefined ? [setting.variable, readVariable(env, setting.variable)] : flag;
+    const written = text ?? setting.name.split(".").reduce((group, part) => Object(group)[part], fields);
+    if (setting.schema === path && typeof written === "string") {
+      const origin = text === undefined ? setting.name : source;
+      refuseKeyAsPath(written, origin);
+      const tilde = describeTilde(origin, written);
+      if (tilde) warnings.push(tilde);
+    }
     if (text === undefined) continue;
     if (text === "" && source === setting.variable) throw emptyVariable(source);
-    refuseKeyAsPath(text, source);
     // The items of a list are trimmed.
     refuseMistake(source, Array.isArray(valueFrom(text, setting)) ? text.trim() || "[]" : text);
     sources.set(setting.name, source);
     fields = withSetting(fields, setting.name, setting.schema === path ? resolve(text) : valueFrom(text, setting));
   }
-  const warnings = unknownVariables(env, SETTINGS);
   const parsed = nodeFileSchema.safeParse(fields, { error: settingFault, reportInput: true });
   if (!parsed.success) throw refusal(parsed.error, { file: name, sources, warnings });
   return { file: name, node: parsed.data, sources, warnings, beside: (other) => resolve(dirname(name), other) };
 }
 
 function refuseMistake(source: string, text: string): void {
+  refuseKeyAsPath(text, source);
   const fault = variableFault(text);
   if (fault) throw new QuorateError("CONFIG_INVALID", `${source} ${fault}`);
 }

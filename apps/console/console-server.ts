@@ -12,6 +12,7 @@ import type { ViewStore } from "../../client/connections/view-follower.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { knownMembers, viewStoreOf } from "../../client/files/known-cluster.ts";
+import { variableFiles } from "../../client/files/variable-files.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import type { ClusterAnswer, StatusReport } from "./api.ts";
 import { answerChange, type DevControl, findDevControl } from "./dev-control.ts";
@@ -128,7 +129,7 @@ async function clusterAnswer(cluster: ClusterChoice, keyFile: string | null, sto
   return {
     cluster: cluster.file,
     keyFile,
-    options: `--cluster ${shellPath(resolve(cluster.path))}${isSecure() ? " --secure" : ""}`,
+    options: `--cluster ${shellPath(variableFiles.has(cluster.path) ? cluster.path : resolve(cluster.path))}${isSecure() ? " --secure" : ""}`,
     secure: isSecure(),
     views: await stored(store.load),
     addresses: await stored(store.loadAddresses),

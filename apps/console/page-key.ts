@@ -1,12 +1,11 @@
 /** Decides which key the browser gets. It never gets an administrator's key. */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { readKeyFile, refuseReplicaKeys } from "../../client/files/identity-file.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
 import { sameBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { keysFrom } from "../../protocol/config/node-keys.ts";
 import { type Identity, keyFileText, newIdentity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
@@ -28,10 +27,10 @@ export async function pageKey(cluster: ClusterChoice, identity: string): Promise
 
 /** Also checks the view, because any key can be made an administrator key, whatever role its file states. */
 async function clientKeysIn(path: string, chain: ViewChain): Promise<Identity | null> {
-  await readIdentityFile(path);
-  const { role, identity } = keysFrom(readFileSync(path), path);
+  const keys = await readKeyFile(path);
+  const identity = refuseReplicaKeys(keys, path);
   const administers = chain.newest.administrators.some((key) => sameBytes(key, identity.signKey));
-  return role === "client" && !administers ? identity : null;
+  return keys.role === "client" && !administers ? identity : null;
 }
 
 function unlessUnusable(error: unknown): null {

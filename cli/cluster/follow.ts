@@ -1,13 +1,9 @@
-/**
- * Briefly connects to the cluster to refresh the stored views before a command contacts its members. Any replica can supply the view links,
- * since each carries its proof. Can also check whether the cluster orders requests.
- */
-import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { ChannelEvents, Transport } from "../../client/base/ports.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
 import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
 import { type ClusterChoice, knownView, viewStoreOf } from "../../client/files/known-cluster.ts";
+import { fileExists } from "../../client/files/variable-files.ts";
 import type { ServiceProxy } from "../../client/session/service-proxy.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -95,7 +91,7 @@ export async function visit(
   try {
     const service = await connectService({
       cluster: cluster.file,
-      identity: existsSync(key) ? await readConnectingKeyFile(key) : newIdentity(),
+      identity: fileExists(key) ? await readConnectingKeyFile(key) : newIdentity(),
       views,
       transport: watched(transport, ordering ? blocking : n, () => hopeless.abort()),
       timeoutMs,

@@ -2,6 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { Command } from "commander";
+import { variableFiles } from "../../client/files/variable-files.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -96,7 +97,7 @@ export function adminKeyCommand(io: Io): Command {
 function readClientKey(file: string): Identity {
   let bytes: Uint8Array;
   try {
-    bytes = readInput(file);
+    bytes = variableFiles.get(file) ?? readInput(file);
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
     const why =

@@ -7,13 +7,14 @@ import { judge } from "../../client/admin/judge.ts";
 import type { Asker } from "../../client/admin/network.ts";
 import { explainStop, missingQuorum } from "../../client/admin/serving.ts";
 import { type ClusterChoice, knownAddresses, knownView, newestFile } from "../../client/files/known-cluster.ts";
+import { fileExists } from "../../client/files/variable-files.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { followViews, orders } from "../cluster/follow.ts";
 import { networkOf } from "../cluster/session.ts";
 import { type ClusterStatus, statusJson, statusLines, statusTable } from "../cluster/status-text.ts";
-import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { chooseCluster, clusterPathOf, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { type Invocation, reading } from "../proposal/connection.ts";
 import { parseDurationMs } from "../terminal/duration.ts";
@@ -24,6 +25,7 @@ import { sizesOf } from "./init.ts";
 const STATUS_TIMEOUT_MS = 2_000;
 const NO_QUOTA =
   "kv: there is no default quota, so one party can fill every replica's disk; set one with: kv rule quota '*' SIZE --propose\n";
+const WAIT_PAUSE_MS = 250;
 const INTERVAL_MS = 1_000;
 const INTERVAL_MS_MIN = 100;
 /** With --watch, the pause between probes, each of which connects to all replicas. */
@@ -32,6 +34,7 @@ const PROBE_PAUSE_MS = 5_000;
 const REDRAW = "\x1b[H\x1b[J";
 
 interface StatusOptions {
+  readonly wait?: number;
   readonly watch?: true;
   readonly interval?: number;
   readonly count?: number;
@@ -47,6 +50,11 @@ interface Asking {
 export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
   return new Command("status")
     .description("show the status that each replica reports")
+    .option(
+      "--wait <duration>",
+      "first wait up to this long for the cluster file and a quorum: 30s, 2m",
+      parseDurationMs,
+    )
     .option(
       "--watch",
       "repeat until Ctrl-C: refreshes the table on a terminal, else appends one line per replica for each report",
@@ -88,6 +96,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
         examples: [
           "kv status",
           "kv status -o table",
+          "kv status --wait 30s",
           "kv status --watch",
           "kv status --watch --count 10 --interval 500ms -o json",
         ],
@@ -96,10 +105,12 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
     .action(async (options: StatusOptions, command: Command) => {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "table", "json"]);
+      if (!options.watch) refuseWatchOptions(options);
+      const waitEndMs = performance.now() + (options.wait ?? 0);
+      // In `kv dev & kv status --wait 30s`, the file does not exist yet.
+      await pollUntil(waitEndMs, async () => fileExists(clusterPathOf(globals)));
       const choice = chooseCluster(globals);
       const timeoutMs = globals.timeout ?? STATUS_TIMEOUT_MS;
-      if (!options.watch) refuseWatchOptions(options);
-      const known = await newestFile(choice);
       const { askerFor } = await import("../cluster/asker.ts");
       const { viewNames } = await import("../../client/governance/reads/view-names.ts");
       const asker = await askerFor(globals, choice);
@@ -107,6 +118,15 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
         await viewNames(await networkOf(io, asker), await knownAddresses(choice), reports, timeoutMs);
       const needsProposals = async (): Promise<boolean> => (await knownView(choice)).administratorThreshold > 1;
       const asking = { timeoutMs, asker, namesIn, needsProposals };
+      await pollUntil(waitEndMs, async (leftMs) => {
+        const timeout = Math.min(timeoutMs, leftMs);
+        const seen = await look(await newestFile(choice), { ...asking, timeoutMs: timeout, namesIn: async () => null });
+        if (missingQuorum(seen.replicas, seen) === null) return true;
+        if (await isOutdated(seen, choice)) await followViews(globals, io, choice);
+        // The admin ports may be closed to this machine.
+        return await orders({ ...globals, timeout }, io, choice);
+      });
+      const known = await newestFile(choice);
       const { probeAnswers } = await import("../cluster/probe-answers.ts");
       const findLiars = remembering(() => probeAnswers(globals, io, choice, timeoutMs));
       const [first] = await Promise.all([look(known, asking), findLiars(known)]);
@@ -137,6 +157,15 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const last = await watch(io, { next, format, ...options });
       if (last) end(await verdictOn(io, last, serves));
     });
+}
+
+/** Also returns when the time is up, because the report that follows says what is missing. */
+async function pollUntil(endMs: number, isDone: (leftMs: number) => Promise<boolean>): Promise<void> {
+  for (;;) {
+    const leftMs = Math.ceil(endMs - performance.now());
+    if (leftMs <= 0 || (await isDone(leftMs))) return;
+    await pause(Math.min(WAIT_PAUSE_MS, leftMs));
+  }
 }
 
 async function openProposals(invocation: Invocation, timeoutMs: number): Promise<ClusterStatus["proposals"]> {

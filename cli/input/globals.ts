@@ -1,10 +1,17 @@
 /** The options that every command takes, before or after its name, and their defaults. */
 
-import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+import {
+  CLUSTER_IN_VARIABLE,
+  fileExists,
+  IDENTITY_IN_VARIABLE,
+  readContentVariable,
+  variableFiles,
+} from "../../client/files/variable-files.ts";
 import { readVariable } from "../../platform/environment.ts";
+import { isSecretAsPath } from "../../platform/path-mistakes.ts";
 import { readLimited } from "../../platform/read-limited.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -35,8 +42,14 @@ export interface Globals {
 
 export function addGlobalOptions(program: Command): void {
   program
-    .option("--cluster <file>", "cluster file (default: $KV_CLUSTER, else .kv/cluster.json)")
-    .option("--identity <file>", "client key file (default: $KV_IDENTITY, else client.key next to the cluster file)")
+    .option(
+      "--cluster <file>",
+      "cluster file (default: $KV_CLUSTER, else the content in $KV_CLUSTER_DATA, else .kv/cluster.json)",
+    )
+    .option(
+      "--identity <file>",
+      "client key file (default: $KV_IDENTITY, else the content in $KV_IDENTITY_DATA, else client.key next to the cluster file)",
+    )
     .addOption(new Option("-o, --output <format>", "output format (default: $KV_OUTPUT, else simple)").choices(FORMATS))
     .option(
       "--timeout <duration>",
@@ -89,6 +102,25 @@ export function takeEnvironment(program: Command, { env }: Pick<Io, "env">): voi
   }
 }
 
+/** Takes the files that no option names from KV_CLUSTER_DATA and KV_IDENTITY_DATA. */
+export function takeFileContents(program: Command, { env }: Pick<Io, "env">, warn: (text: string) => void): void {
+  variableFiles.clear();
+  for (const [option, name] of Object.entries({ cluster: CLUSTER_IN_VARIABLE, identity: IDENTITY_IN_VARIABLE })) {
+    // A command that kv has suggested may have the name as its option.
+    if (program.getOptionValueSource(option) === "cli" && program.getOptionValue(option) !== name) continue;
+    const variable = `KV_${option.toUpperCase()}`;
+    if (isSecretAsPath(program.getOptionValue(option) ?? "")) {
+      // A command that does not need the file still works. The others report a missing file by this harmless name.
+      warn(`${variable} must be a path; put the content of the file in ${variable}_DATA instead`);
+      program.setOptionValueWithSource(option, `$${variable}`, "env");
+    }
+    const content = readContentVariable(env, variable, warn);
+    if (!content) continue;
+    variableFiles.set(name, content);
+    program.setOptionValueWithSource(option, name, "env");
+  }
+}
+
 export function globalsOf(command: Command): Globals {
   const outputIsHabit = command.getOptionValueSourceWithGlobals("output") === "env";
   return { ...command.optsWithGlobals<Globals>(), outputIsHabit };
@@ -115,7 +147,7 @@ export function chooseCluster(globals: Pick<Globals, "cluster">): ClusterChoice 
   const path = clusterPathOf(globals);
   let bytes: Uint8Array;
   try {
-    bytes = readLimited(path);
+    bytes = variableFiles.get(path) ?? readLimited(path);
   } catch (cause) {
     throw unreadableCluster({ path, named: globals.cluster !== undefined }, cause);
   }
@@ -127,7 +159,9 @@ export function chooseCluster(globals: Pick<Globals, "cluster">): ClusterChoice 
 /** The path of the client's key file. @throws QuorateError KEY_FILE_UNREADABLE */
 export function chooseIdentity(globals: Globals, cluster: ClusterChoice): string {
   const path = globals.identity ?? join(dirname(cluster.path), "client.key");
-  if (existsSync(path)) return path;
+  if (fileExists(path)) return path;
+  if (globals.identity === undefined && variableFiles.has(cluster.path))
+    throw new QuorateError("KEY_FILE_UNREADABLE", "with KV_CLUSTER_DATA, set KV_IDENTITY_DATA or specify --identity");
   const todo = "specify a client key with --identity, or create one with: kv client-key FILE";
   throw new QuorateError("KEY_FILE_UNREADABLE", `key file ${path} does not exist; ${todo}`, { path });
 }

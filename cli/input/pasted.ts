@@ -2,6 +2,8 @@
  * Parts of commands that `kv` prints for users to paste. They work in the directory where `kv` ran, whatever characters
  * the file names contain.
  */
+
+import { variableFiles } from "../../client/files/variable-files.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import type { Io } from "../terminal/io.ts";
 import type { Globals } from "./globals.ts";
@@ -13,5 +15,5 @@ export function programWord(name: "kv" | "kv-server", { env }: Pick<Io, "env">):
 
 /** Returns ` --cluster FILE` if the running command was given that option. */
 export function sameCluster({ cluster }: Pick<Globals, "cluster">): string {
-  return cluster === undefined ? "" : ` --cluster ${shellPath(cluster)}`;
+  return cluster === undefined || variableFiles.has(cluster) ? "" : ` --cluster ${shellPath(cluster)}`;
 }

@@ -1,6 +1,8 @@
 /** Refuses arguments that come from a variable that is empty, missing, quoted or ends in CR. Keys and values may be any bytes. */
 
 import type { Command, Option } from "commander";
+import { describeTilde, isSecretAsPath } from "../../platform/path-mistakes.ts";
+import { hasSecretKey, SECRET_AS_PATH } from "../../protocol/config/file-text.ts";
 import { variableFault } from "../../protocol/config/variable-text.ts";
 import { usageError } from "../terminal/exit.ts";
 import { takesAnyBytes } from "./exact-arguments.ts";
@@ -40,6 +42,34 @@ export function refuseScriptMistakes(command: Command, argv: readonly string[]):
   }
   const runs = command.registeredArguments.some((argument) => argument.name() === "command");
   if (runs && argv.includes("--") && argv[argv.indexOf("--") + 1] === "") check("COMMAND", "");
+}
+
+/** The placeholders of paths in the help. */
+const PATH = /^(?:files?|dir|receipts|\w+\.(?:json|yaml))\b/;
+/** The options whose files are only read. A new file may well be named by a digest. */
+const READS_KEYS = /^--(?:cluster|identity|key-file|\w+-key)$/;
+
+/** Refuses a secret in place of a path before any message can repeat it, and warns of a tilde. @throws CommandExit (usage) */
+export function checkPaths(command: Command, warn: (text: string) => void): void {
+  const checkPath = (name: string, value: unknown, readsKeys: boolean): void => {
+    for (const path of [value].flat()) {
+      if (typeof path !== "string") continue;
+      if (readsKeys ? isSecretAsPath(path) : hasSecretKey(path))
+        throw usageError(`an argument or variable ${SECRET_AS_PATH}`);
+      const tilde = describeTilde(name, path);
+      if (tilde) warn(tilde);
+    }
+  };
+  const values = command.optsWithGlobals();
+  for (const option of optionsOf(command)) {
+    if (!PATH.test(option.flags.split(/[<[]/)[1] ?? "")) continue;
+    const [flag, name] = [option.long ?? "", option.attributeName()];
+    const isVariable = command.getOptionValueSourceWithGlobals(name) === "env";
+    checkPath(isVariable ? variableOf(option) : flag, values[name], READS_KEYS.test(flag));
+  }
+  for (const [at, argument] of command.registeredArguments.entries())
+    if (PATH.test(argument.name()))
+      checkPath(argument.name().toUpperCase(), command.processedArgs[at], command.name() === "id");
 }
 
 function check(name: string, value: unknown): void {

@@ -9,6 +9,7 @@ import { randomBytes } from "node:crypto";
 import { constants } from "node:os";
 import { resolve } from "node:path";
 import type { Command } from "commander";
+import { variableFiles } from "../../client/files/variable-files.ts";
 import { textOf } from "../../protocol/base/bytes.ts";
 import { clusterPathOf, type Globals } from "../input/globals.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
@@ -40,10 +41,13 @@ export function environmentOf(
   globals: Pick<Globals, "cluster" | "identity">,
   variables: Readonly<Record<string, string | undefined>>,
 ): NodeJS.ProcessEnv {
+  // Content that is in use is inherited. Content that a path has overridden would cause a warning in COMMAND.
+  const pass = (name: string, path: string | undefined): NodeJS.ProcessEnv =>
+    path === undefined || variableFiles.has(path) ? {} : { [name]: resolve(path), [`${name}_DATA`]: undefined };
   return {
     ...env,
-    KV_CLUSTER: resolve(clusterPathOf(globals)),
-    ...(globals.identity === undefined ? {} : { KV_IDENTITY: resolve(globals.identity) }),
+    ...pass("KV_CLUSTER", clusterPathOf(globals)),
+    ...pass("KV_IDENTITY", globals.identity),
     ...variables,
   };
 }

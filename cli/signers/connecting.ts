@@ -1,9 +1,8 @@
-/** Chooses the key with which an administrator's command connects. A signer cannot, so the key of a client or replica stands in for it. */
-import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { areAdministrators } from "../../client/admin/statements.ts";
 import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+import { fileExists } from "../../client/files/variable-files.ts";
 import { reconfigurationsIn } from "../../client/governance/review/plan.ts";
 import { type AdministratorKey, isIdentity } from "../../client/signers/signer.ts";
 import { hex, sameBytes } from "../../protocol/base/bytes.ts";
@@ -41,7 +40,7 @@ function noReader(caller: Caller, code: ErrorCode, why: string): QuorateError {
 /** The first of the keys that has its secret, else the client key. @throws QuorateError KEY_FILE_* */
 export async function connectingKey(caller: Caller, keys: readonly AdministratorKey[]): Promise<Identity> {
   const own = keys.find(isIdentity);
-  if (!own && !existsSync(clientPath(caller))) throw noReader(caller, "KEY_FILE_UNREADABLE", "does not exist");
+  if (!own && !fileExists(clientPath(caller))) throw noReader(caller, "KEY_FILE_UNREADABLE", "does not exist");
   return own ?? (await readConnectingKeyFile(clientPath(caller)));
 }
 

@@ -5,7 +5,7 @@
 import { CommanderError } from "commander";
 import { ASK_OUTCOME } from "../../client/base/errors.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
-import { hasSecretKey } from "../../protocol/config/file-text.ts";
+import { hasSecretKey, SECRET_AS_PATH } from "../../protocol/config/file-text.ts";
 import { rightWord } from "./habits.ts";
 import { oneLine } from "./text.ts";
 
@@ -143,8 +143,7 @@ function usageEnding(error: CommanderError, verb: string | null): Ending {
 
 /** Hides secret keys, because messages quote arguments and end up in logs. */
 function prefixed(message: string): string {
-  if (hasSecretKey(message))
-    return "kv: an argument or variable contains a secret key, not a path; specify the path of the key file instead";
+  if (hasSecretKey(message)) return `kv: an argument or variable ${SECRET_AS_PATH}`;
   const line = oneLine(message);
   return line === "" ? "" : `kv: ${line}`;
 }

@@ -6,6 +6,7 @@
 import { Command, Option } from "commander";
 import { nextNumber, requireAdministrators } from "../../client/admin/statements.ts";
 import { type ClusterChoice, knownAddresses, viewStoreOf } from "../../client/files/known-cluster.ts";
+import { variableFiles } from "../../client/files/variable-files.ts";
 import { addressesBeside } from "../../client/files/view-file.ts";
 import { type AdministratorKey, signWith } from "../../client/signers/signer.ts";
 import { systemCause } from "../../platform/system-cause.ts";
@@ -114,6 +115,8 @@ async function write(
 
 /** Writes a fully signed list next to the cluster file. @throws CommandExit (usage) */
 export async function putInForce(cluster: ClusterChoice, chain: ViewChain, list: SignedAddressList): Promise<void> {
+  if (variableFiles.has(cluster.path))
+    throw usageError("the addresses cannot be saved next to KV_CLUSTER_DATA; specify a cluster file with --cluster");
   try {
     await viewStoreOf(cluster).saveAddresses?.(encodeAddressFile(chain, list));
   } catch (error) {

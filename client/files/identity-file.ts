@@ -1,17 +1,23 @@
 /** Reads the cluster file, and reads and creates key files, for Node only. */
 import { readFile, writeFile } from "node:fs/promises";
 import { refuseReadable } from "../../platform/key-file-access.ts";
+import { isSecretAsPath } from "../../platform/path-mistakes.ts";
 import { isPublicKeyFile, publicKeyIn } from "../../platform/public-key-file.ts";
 import { readLimited } from "../../platform/read-limited.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { clusterFileFrom, refuseKeyAsPath } from "../../protocol/config/file-text.ts";
+import { clusterFileFrom, refuseKeyAsPath, SECRET_AS_PATH } from "../../protocol/config/file-text.ts";
 import { keysFrom } from "../../protocol/config/node-keys.ts";
 import { type Identity, keyFileText } from "../../protocol/crypto/identity.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
+import { variableFiles } from "./variable-files.ts";
 
 /** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID */
 export async function readClusterFile(path: string): Promise<ClusterFile> {
+  if (isSecretAsPath(path)) {
+    const todo = "specify the path of cluster.json, or use KV_CLUSTER_DATA with optionsFromEnvironment()";
+    throw new QuorateError("CONFIG_INVALID", `cluster is a secret key or encoded content, not a path; ${todo}`);
+  }
   let bytes: Uint8Array;
   try {
     bytes = readLimited(path);
@@ -27,7 +33,11 @@ export async function readClusterFile(path: string): Promise<ClusterFile> {
 
 /** @throws QuorateError KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS (others may read it), KEY_FILE_INVALID */
 export async function readIdentityFile(path: string): Promise<Identity> {
-  const { role, identity } = await readKeyFile(path);
+  return refuseReplicaKeys(await readKeyFile(path), path);
+}
+
+/** @throws QuorateError KEY_FILE_INVALID */
+export function refuseReplicaKeys({ role, identity }: ReturnType<typeof keysFrom>, path: string): Identity {
   if (role !== "replica") return identity;
   throw new QuorateError("KEY_FILE_INVALID", `${path} holds a replica's keys; use client.key`, { path });
 }
@@ -37,7 +47,7 @@ export async function readConnectingKeyFile(path: string): Promise<Identity> {
   return (await readKeyFile(path)).identity;
 }
 
-function readKeyFile(path: string): ReturnType<typeof readSecretKeys> {
+export function readKeyFile(path: string): ReturnType<typeof readSecretKeys> {
   return readSecretKeys(path).catch((error: unknown) => {
     if (!isPublicKeyFile(path)) throw error;
     throw new QuorateError("KEY_FILE_INVALID", `${path} is a public key, which cannot connect; use client.key`, {
@@ -47,7 +57,12 @@ function readKeyFile(path: string): ReturnType<typeof readSecretKeys> {
 }
 
 async function readSecretKeys(path: string): Promise<ReturnType<typeof keysFrom>> {
-  refuseKeyAsPath(path, "the name of the key file");
+  const content = variableFiles.get(path);
+  if (content) return keysFrom(content, path);
+  if (isSecretAsPath(path)) {
+    const todo = "or pass identityFromKeyFile(text)";
+    throw new QuorateError("KEY_FILE_UNREADABLE", `the name of the key file ${SECRET_AS_PATH}, ${todo}`);
+  }
   let bytes: Buffer;
   try {
     refuseReadable(path);

@@ -1,12 +1,14 @@
 /** Keys from text, for web pages and for programs that get their secrets from the environment. */
-import { utf8 } from "../../protocol/base/bytes.ts";
-import { keyFileFrom } from "../../protocol/config/file-text.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { decodeFileContent, keyFileFrom } from "../../protocol/config/file-text.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 
 /**
- * Returns the keys in the text of a key file.
+ * Returns the keys in the text of a key file, which may be in base64.
  * @throws QuorateError KEY_FILE_INVALID
  */
 export function identityFromKeyFile(text: string): Identity {
-  return keyFileFrom(utf8(text), "the key file").identity;
+  if (!text) throw new QuorateError("KEY_FILE_INVALID", "the key file is empty; is a variable not set?");
+  // JavaScript programs also pass a Buffer.
+  return keyFileFrom(decodeFileContent(String(text)), "the key file").identity;
 }

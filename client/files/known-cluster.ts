@@ -7,6 +7,7 @@ import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.t
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { Member, View } from "../../protocol/ordering/view.ts";
 import type { ViewStore } from "../connections/view-follower.ts";
+import { variableFiles } from "./variable-files.ts";
 import { addressesBeside, viewFile, viewsBeside } from "./view-file.ts";
 
 export interface ClusterChoice {
@@ -19,7 +20,15 @@ export function viewsOf(cluster: ClusterChoice): string {
 }
 
 export function viewStoreOf(cluster: ClusterChoice): ViewStore {
-  return viewFile(viewsOf(cluster), addressesBeside(cluster.path));
+  const [views, addresses] = [viewsOf(cluster), addressesBeside(cluster.path)];
+  if (!variableFiles.has(cluster.path)) return viewFile(views, addresses);
+  // There is no directory, but the later steps of a command need the views that it has followed.
+  return {
+    load: () => variableFiles.get(views) ?? null,
+    save: (bytes) => void variableFiles.set(views, bytes),
+    loadAddresses: () => variableFiles.get(addresses) ?? null,
+    saveAddresses: (bytes) => void variableFiles.set(addresses, bytes),
+  };
 }
 
 export async function knownAddresses(cluster: ClusterChoice): Promise<KnownAddresses> {

@@ -1,4 +1,6 @@
 /** Opens the session of a client or an administrator. */
+
+import { isBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { withHosts } from "../../protocol/config/host-name.ts";
 import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
@@ -22,12 +24,16 @@ interface Opening
   readonly views?: ViewStore | undefined;
 }
 
-/** Only begins to connect. @throws QuorateError CONFIG_INVALID */
+/** Only begins to connect. @throws QuorateError CONFIG_INVALID, INVALID_ARGUMENT */
 export async function openSession(options: Opening): Promise<Session> {
   const { crypto, transport, clock, identity, administers = false, isStore, onWrongAnswer } = options;
   const { views: store = null, sessionNumbers: numbers = processNumbers } = options;
   const parsed = clusterFileSchema.safeParse(options.cluster);
   if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `the cluster file: ${firstIssue(parsed.error)}`);
+  if (!isBytes(identity?.boxSecret)) {
+    const todo = "for the content of a key file, pass identityFromKeyFile(text)";
+    throw new QuorateError("INVALID_ARGUMENT", `identity does not hold keys as byte arrays; ${todo}`);
+  }
   // An administrator must be able to correct an invalid host.
   const cluster = clusterOf(crypto, administers ? parsed.data : withHosts(parsed.data, "the cluster file"));
   const known = await storedViews(crypto, cluster.view, store);

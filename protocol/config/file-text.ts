@@ -114,6 +114,7 @@ export function clusterFileFrom(bytes: Uint8Array, name: string): ClusterFile {
     error: (issue) => (issue.code === "invalid_union" ? CLIENTS : settingFault(issue)),
   });
   if (parsed.success) return withHosts(parsed.data, name);
+  if (hasSecretKey(fileText(bytes))) throw invalid("contains a secret key");
   throw new QuorateError("CONFIG_INVALID", `${name}: ${firstIssue(parsed.error)}`, { name });
 }
 
@@ -128,18 +129,40 @@ export function keyFileFrom(bytes: Uint8Array, name: string): { role: Role; iden
   return parseKeyFile(jsonFileText(bytes, invalid), name);
 }
 
-/** Whether the text is that of a key file, or of a private key in PEM. */
-export function hasSecretKey(text: string): boolean {
-  return /"signSeed"\s*:|PRIVATE KEY-----/.test(text);
+/** Returns one character for each byte. Also takes the URL alphabet, and text that was cut off. */
+function decodeBase64(digits: string): string {
+  const whole = digits.length % 4 === 1 ? digits.slice(0, -1) : digits;
+  return atob(whole.replaceAll("-", "+").replaceAll("_", "/"));
 }
+
+/** The bytes of a JSON file that a variable holds as it is, or in base64. `docker --env-file` keeps quotes around it. */
+export function decodeFileContent(text: string): Uint8Array {
+  const content = text.replace(/^(["'])(.*)\1\s*$/s, "$2");
+  const [, digits] = /^([\w+/-]{64,})={0,2}$/.exec(content.replace(/\s/g, "")) ?? [];
+  return digits ? Uint8Array.from(decodeBase64(digits), (byte) => byte.charCodeAt(0)) : utf8(content);
+}
+
+/** Shells and environment files may have removed or escaped the quotes. */
+const SECRET_KEY = /"signSeed"\s*:|(?:signSeed|boxSecret)(?:[^\w%]|%\w\w){1,12}[0-9a-fA-F]{16}|PRIVATE KEY-----/;
+
+/** Whether the text contains a key file or a private key in PEM, also in base64. */
+export function hasSecretKey(text: string): boolean {
+  if (SECRET_KEY.test(text)) return true;
+  // Words or directories may precede the base64, so try each alignment. Dropping zero bytes covers UTF-16.
+  const hides = (digits: string): boolean =>
+    [0, 1, 2, 3].some((at) => SECRET_KEY.test(decodeBase64(digits.slice(at)).replaceAll("\0", "")));
+  return text
+    .replace(/\s/g, "")
+    .split(/[^\w+/-]/)
+    .some((digits) => digits.length >= 40 && hides(digits));
+}
+
+export const SECRET_AS_PATH = "contains a secret key, not a path; specify the path of the key file instead";
 
 /**
  * Refuses a secret key given as a path, because paths end up in logs. `source` names the argument. @throws QuorateError KEY_FILE_UNREADABLE
  */
 export function refuseKeyAsPath(path: string, source: string): void {
   if (!hasSecretKey(path)) return;
-  throw new QuorateError(
-    "KEY_FILE_UNREADABLE",
-    `${source} contains a secret key, not a path; specify the path of the key file instead`,
-  );
+  throw new QuorateError("KEY_FILE_UNREADABLE", `${source} ${SECRET_AS_PATH}`);
 }

@@ -105,6 +105,33 @@ test("a TypeScript project that imports the package compiles and runs, and the d
   expect({ code, stdout, stderr }).toEqual({ code: 0, stdout: "null true\n", stderr: "" });
 }, 300_000);
 
+test.each([
+  ["node16", "node16", "typescript/bin/tsc"],
+  ["commonjs", "node10", "@typescript/typescript6/bin/tsc6"],
+])(
+  "a CommonJS project with module %s finds the types of every entry point",
+  async (module, moduleResolution, compiler) => {
+    const program = `${PROGRAM}
+    import { startTestCluster } from "quorate/testing";
+    export { verifyReceipt } from "quorate/verify";
+    // @ts-expect-error
+    export const start = () => startTestCluster({ replicas: "4" });`;
+    const options = { skipLibCheck: false, module, moduleResolution, ignoreDeprecations: "6.0" };
+    const cwd = project([program], options);
+    writeFileSync(join(cwd, "package.json"), "{}");
+    const built = await run(pathToFileURL(join(root, "node_modules", compiler)), [], {
+      cwd,
+      timeoutMs: COMPILE_MS_MAX,
+    });
+    expect(built).toMatchObject({ code: 0, stdout: "" });
+    expect(await run(pathToFileURL(join(cwd, "program0.js")), [], { cwd })).toMatchObject({
+      code: 0,
+      stdout: "null true\n",
+    });
+  },
+  300_000,
+);
+
 test("a browser program that imports the SDK compiles without the Node.js types", async () => {
   const folder = project([PAGE], { skipLibCheck: false, ...FOR_BROWSERS });
   expect(await compile(folder)).toMatchObject({ code: 0, stdout: "" });
@@ -132,7 +159,7 @@ test("every file that package.json exports is in the package", () => {
   const { exports } = manifest();
   const targetsOf = (target: string | object): string[] =>
     typeof target === "string" ? [target] : Object.values(target).flatMap(targetsOf);
-  expect(Object.keys(exports)).toEqual(["./client", "./verify", "./server", "./package.json"]);
+  expect(Object.keys(exports)).toEqual(["./client", "./verify", "./server", "./testing", "./package.json"]);
   const paths = packed.map((path) => `./${path}`);
   expect(paths).toEqual(expect.arrayContaining(targetsOf(exports)));
   expect(paths).toEqual(expect.arrayContaining(["./examples/counter/counter.ts", "./dist/LICENSES.txt"]));

@@ -1,19 +1,16 @@
 // Tier: system
 /** The SDK as Jest loads it: as CommonJS, in a realm whose arrays differ from those of Node.js. */
 import { execFileSync } from "node:child_process";
-import { readFileSync, symlinkSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { compileFunction, createContext } from "node:vm";
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { WebSocket } from "ws";
 import type * as Sdk from "../../../client/index.ts";
 import type * as Verify from "../../../client/verify.ts";
-import { temporaryFolder } from "../../support/cluster.ts";
 import { blocksOf } from "../../support/pages.ts";
-import { freeBasePort } from "../../support/ports.ts";
-import { compiled } from "../../support/programs.ts";
 
 type Step = () => Promise<void>;
 
@@ -27,41 +24,42 @@ const IN_JSDOM =
   "AbortController AbortSignal Buffer URL atob btoa clearTimeout crypto performance process queueMicrotask setTimeout";
 const IN_NODE = `${IN_JSDOM} EventTarget Event TextDecoder TextEncoder setImmediate`;
 
-function load(entry: { require: string }, globals: string): typeof Sdk & typeof Verify {
+function load(entry: { require: string }, globals: string, sdk?: typeof Sdk): typeof Sdk & typeof Verify {
   const context = createContext(
     Object.fromEntries(globals.split(" ").map((name) => [name, Reflect.get(globalThis, name)])),
   );
   Object.assign(context, { WebSocket, self: context });
   const module = { exports: {} };
   const options = { parsingContext: context };
-  compileFunction(read(entry.require), ["module", "exports", "require"], options)(module, module.exports, require);
+  const requireOther = (name: string) => (name === "../client/index.cjs" ? sdk : require(name));
+  compileFunction(read(entry.require), ["module", "exports", "require", "__filename"], options)(
+    module,
+    module.exports,
+    requireOther,
+    join(root, entry.require),
+  );
   return module.exports as never;
 }
 
-test("the SDK guide's Jest example runs, and the Node.js and browser builds accept byte arrays from another JavaScript realm", {
+test("the Jest example of quorate/testing runs, and the Node.js and browser builds accept byte arrays from another JavaScript realm", {
   timeout: 120_000,
 }, async () => {
-  const bin = temporaryFolder();
-  symlinkSync(fileURLToPath(compiled("cli/main")), join(bin, "kv"));
-  vi.stubEnv("PATH", `${bin}${delimiter}${process.env.PATH}`);
-  onTestFinished(() => void vi.unstubAllEnvs());
-
   const onNode = load(entries["./client"], IN_NODE);
   const inJsdom = load(entries["./client"].browser, IN_JSDOM);
   const steps: Step[] = [];
   const globals = {
-    require: (name: string) => (name === "quorate/client" ? onNode : require(name)),
+    require: (name: string) => load(entries[name.replace("quorate", ".")], IN_NODE, onNode),
     beforeAll: (step: Step) => steps.push(step),
     test: (_: string, step: Step) => steps.push(step),
     afterAll: (step: Step) => onTestFinished(step),
     expect,
   };
-  const guide = blocksOf("docs/guides/sdk.md", "js")
-    .join("")
-    .replace("7900", String(await freeBasePort()));
-  const dir = new Function(...Object.keys(globals), `${guide}\nreturn dir;`)(...Object.values(globals));
+  const example = blocksOf("docs/reference/testing.md", "js").join("");
+  const started = new Function(...Object.keys(globals), `${example}\nreturn () => cluster;`)(...Object.values(globals));
   expect(steps).toHaveLength(2);
   for (const step of steps) await step();
+  await expect(started().stopReplica(4)).rejects.toBeInstanceOf(onNode.QuorateError);
+  const dir = started().directory;
 
   const cluster = JSON.parse(readFileSync(join(dir, "cluster.json"), "utf8"));
   for (const sdk of [onNode, inJsdom]) {

@@ -146,7 +146,9 @@ describe("server environment variables", () => {
     }
     const ran = await kv(["id", "--cluster", own.QUORATE_CLUSTER, "--identity", key]);
     expect(ran.err).toBe(`kv: an argument or variable ${why}\n`);
-    await expect(readIdentityFile(key)).rejects.toThrow(new RegExp(`^the name of the key file ${why}$`));
+    await expect(readIdentityFile(key)).rejects.toThrow(
+      new RegExp(`^the name of the key file ${why}, or pass identityFromKeyFile\\(text\\)$`),
+    );
   });
 
   test("an error about a missing variable names it, along with a misspelled one that is set", () => {

@@ -231,7 +231,8 @@ describe("source code layering", () => {
     expect(used.length).toBeGreaterThan(3);
     expect(
       used.filter(
-        (line) => !/ imports (?:quorate\/(?:client|verify|server)|node:[a-z_]+|\.\/[a-z-]+\.(?:ts|mjs))$/.test(line),
+        (line) =>
+          !/ imports (?:quorate\/(?:client|verify|server|testing)|node:[a-z_]+|\.\/[a-z-]+\.(?:ts|mjs))$/.test(line),
       ),
     ).toEqual([]);
   });

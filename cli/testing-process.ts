@@ -1,0 +1,105 @@
+/**
+ * The child process of `quorate/testing`. It owns the replicas, their ports and their directory, and releases them when
+ * the channel to the test closes, for whatever reason. Here, a test runner's module loader and fake timers cannot
+ * reach the replicas.
+ */
+import { appendFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { QuorateError } from "../protocol/base/errors.ts";
+import { REPLICAS_MAX } from "../protocol/base/limits.ts";
+import { loadServerConfig, type ServerConfig } from "../server/config.ts";
+import { kvService, Replica } from "../server/index.ts";
+import type { DriverLogger } from "../server/ports/logger.ts";
+import { freeBasePort, HOST } from "./local/free-ports.ts";
+import { STOP_GRACE_MS } from "./local/replica-process.ts";
+import { inScratchFolder } from "./local/scratch-folder.ts";
+import type { TestAnswer, TestRequest } from "./local/test-requests.ts";
+import { writeCluster } from "./local/write-cluster.ts";
+
+const READY_MS_MAX = 60_000;
+
+const configs = new Map<number, ServerConfig>();
+const running = new Map<number, Replica>();
+
+const invalid = (why: string): QuorateError => new QuorateError("INVALID_ARGUMENT", why);
+
+async function create(directory: string, { replicas, clients }: TestRequest & { type: "create" }): Promise<void> {
+  if (!Number.isInteger(replicas) || replicas < 1 || replicas > REPLICAS_MAX)
+    throw invalid(`replicas must be an integer from 1 to ${REPLICAS_MAX}`);
+  if (clients !== "open" && clients !== "listed") throw invalid('clients must be "open" or "listed"');
+  const basePort = await freeBasePort(replicas);
+  await writeCluster({ directory, replicas, clients, basePort, hosts: [HOST], signedRequests: false });
+  // The developer's variables are meant for other replicas, and parallel test files already use all cores.
+  const env = { QUORATE_WORKERS: "0" };
+  for (let id = 0; id < replicas; id++)
+    configs.set(id, loadServerConfig(join(directory, `replica-${id}`, "node.yaml"), { env }));
+  for (const config of configs.values()) await start(config);
+}
+
+function logTo(file: string): DriverLogger {
+  const writeAt = (level: string) => (fields: object, msg: string) => {
+    const line = { level, time: new Date(), ...fields, msg };
+    appendFileSync(file, `${JSON.stringify(line, (_, value) => (typeof value === "bigint" ? `${value}` : value))}\n`);
+  };
+  return { info: writeAt("info"), warn: writeAt("warn"), error: writeAt("error") };
+}
+
+async function start(config: ServerConfig): Promise<void> {
+  if (running.has(config.replica)) return;
+  const logger = logTo(join(config.file, "..", "server.log"));
+  const replica = await Replica.start({ config, service: kvService, logger });
+  running.set(replica.id, replica);
+  void replica.failed.then((error) => {
+    // A halted replica must not go on, and the test would otherwise see only timeouts.
+    console.error(`replica ${replica.id} of the test cluster halted: ${error}`);
+    process.exit(1);
+  });
+}
+
+async function waitUntilReady(): Promise<void> {
+  const signal = AbortSignal.timeout(READY_MS_MAX);
+  for (const replica of running.values()) {
+    await replica.ready({ signal }).catch((error: unknown) => {
+      throw signal.aborted ? new QuorateError("TIMEOUT", `replica ${replica.id} is not ready after a minute`) : error;
+    });
+  }
+}
+
+async function perform(directory: string, request: TestRequest): Promise<void> {
+  if (request.type === "create") return await create(directory, request).then(waitUntilReady);
+  const config = configs.get(request.id);
+  if (!config) throw invalid(`the id of a replica must be an integer from 0 to ${configs.size - 1}`);
+  if (request.type === "stop") {
+    await running.get(request.id)?.stop();
+    running.delete(request.id);
+    return;
+  }
+  await start(config);
+  // No replica is ready without a quorum, so a test that starts them one by one would wait forever.
+  if (running.size >= config.cluster.view.quorum) await waitUntilReady();
+}
+
+async function serveRequests(folder: string): Promise<void> {
+  const directory = join(folder, "cluster");
+  let queue: Promise<unknown> = Promise.resolve();
+  // If sending fails, the test is gone, and "disconnect" follows.
+  const answer = (message: TestAnswer): unknown => process.send?.(message, () => {});
+  process.on("message", (request: TestRequest) => {
+    queue = queue
+      .then(() => perform(directory, request))
+      .then(
+        () => answer({ directory }),
+        (error: Error) =>
+          answer({ code: error instanceof QuorateError ? error.code : "STORAGE_FAILED", message: error.message }),
+      );
+  });
+  if (process.connected) await new Promise((end) => process.once("disconnect", end));
+  // Exiting deletes the folder too.
+  setTimeout(() => process.exit(1), STOP_GRACE_MS);
+  await queue;
+  await Promise.allSettled([...running.values()].map((replica) => replica.stop()));
+}
+
+await inScratchFolder(resolve(tmpdir()), serveRequests);
+process.exit(0);

@@ -1,0 +1,27 @@
+/**
+ * Files whose content `kv` got from a variable. They have names, so that commands pass them around and report them like
+ * paths, but never reach the disk. In a program that uses the SDK, there are none.
+ */
+import { existsSync } from "node:fs";
+import { readVariable } from "../../platform/environment.ts";
+import { decodeFileContent } from "../../protocol/config/file-text.ts";
+import type { Environment } from "../../protocol/config/setting-variables.ts";
+
+export const IDENTITY_IN_VARIABLE = "$KV_IDENTITY_DATA";
+/** It has a directory, so that keys in the working directory do not count as being next to it. */
+export const CLUSTER_IN_VARIABLE = "$KV_CLUSTER_DATA/cluster.json";
+
+export const variableFiles = new Map<string, Uint8Array>();
+
+export function fileExists(path: string): boolean {
+  return variableFiles.has(path) || existsSync(path);
+}
+
+/** The content in the variable `NAME_DATA`. Null if there is none, or if `NAME` has a path. */
+export function readContentVariable(env: Environment, name: string, warn: (text: string) => void): Uint8Array | null {
+  const text = readVariable(env, `${name}_DATA`);
+  if (!text) return null;
+  if (!readVariable(env, name)) return decodeFileContent(text);
+  warn(`${name}_DATA is ignored, because ${name} is set`);
+  return null;
+}
