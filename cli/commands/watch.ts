@@ -18,7 +18,7 @@ import { integerIn, parseRevision } from "../input/numbers.ts";
 import { endTree, killTree, send } from "../running/process-tree.ts";
 import { environmentOf, keyVariable, newTree, startCommand, wordsOf } from "../running/run-command.ts";
 import { changeJson, changeLine, progressJson, progressLine, type ShownChange } from "../terminal/change-text.ts";
-import { EXIT, usageError } from "../terminal/exit.ts";
+import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { whenAsked } from "../terminal/interrupt.ts";
 import { type Io, type OutputStream, writeErr, writeOut } from "../terminal/io.ts";
 import { STAMP_FIELDS } from "../terminal/stamp-text.ts";
@@ -71,7 +71,8 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
       "after",
       helpTail({
         notes:
-          "The watch runs until Ctrl-C or --count, and then exits with code 0. It prints the revision, put or delete, key and value, separated by\n" +
+          "The watch runs until Ctrl-C or --count, and then exits with code 0. With --count, an interrupted watch exits with code 3.\n" +
+          "It prints the revision, put or delete, key and value, separated by\n" +
           "tabs and with control characters escaped. --stamps adds the time and writer after the revision.\n" +
           "COMMAND gets the value on standard input, and these environment variables: KV_CHANGE (put or delete), KV_KEY, KV_KEY_BASE64,\n" +
           "KV_REVISION and, for a put, KV_CREATE_REVISION and KV_VERSION. With --stamps it also gets KV_TIME_MS, KV_WRITER and\n" +
@@ -110,7 +111,7 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
         if (words === null)
           await writeOut(io, `${format === "json" ? progressJson(revision) : progressLine(revision)}\n`);
       };
-      const code = await withLastingKv(globals, io, (kv, { asked }) => {
+      const code = await withLastingKv(globals, io, async (kv, { asked }) => {
         const handled = handleChanges(watcherOf(kv, stamps), {
           io,
           wanted,
@@ -120,8 +121,12 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
           asked,
         });
         // Do not wait for the output, which may be blocked by a stalled reader.
-        return words ? handled : Promise.race([handled, whenAsked(asked).then(() => EXIT.OK)]);
+        await (words ? handled : Promise.race([handled, whenAsked(asked)]));
+        return asked.aborted ? null : handled;
       });
+      // A script would take 0 to mean that the changes have happened, or that it has all existing keys.
+      if (code === null && options.count !== undefined)
+        throw new CommandExit(EXIT.UNAVAILABLE, "the watch was interrupted before it reached --count");
       end(code ?? EXIT.OK);
     });
 }

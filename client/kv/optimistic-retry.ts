@@ -15,15 +15,13 @@ const PAUSE_TRIES_MAX = 64;
  */
 export async function retryOnConflict<R extends object>(
   clock: Clock,
-  { timeoutMs = Number.POSITIVE_INFINITY, signal }: CallOptions,
+  { timeoutMs, signal }: CallOptions,
   contended: string,
   attempt: (rest: () => CallOptions) => Promise<R | null>,
 ): Promise<R> {
-  const endsAt = clock.monotonicMs() + timeoutMs;
+  const endsAt = clock.monotonicMs() + (timeoutMs === undefined ? Number.POSITIVE_INFINITY : timeoutMs);
   const rest = (): CallOptions =>
-    timeoutMs === Number.POSITIVE_INFINITY
-      ? { signal }
-      : { signal, timeoutMs: Math.max(0, endsAt - clock.monotonicMs()) };
+    timeoutMs === undefined ? { signal } : { signal, timeoutMs: Math.max(0, endsAt - clock.monotonicMs()) };
   for (let lost = 0; ; lost++) {
     const begunAt = clock.monotonicMs();
     if (lost > 0 && begunAt >= endsAt) {

@@ -19,9 +19,13 @@ export interface Transaction {
   /**
    * Returns the key's value, or null if it is absent. All reads see one revision, and the transaction's earlier writes.
    * A failed request fails the transaction even if you catch its error; a value that the codec rejects does not.
+   * If the function returns before every read has ended, the transaction fails with INVALID_ARGUMENT.
    */
   get<T>(namespace: Namespace<T>, key: Key): Promise<T | null>;
-  /** Writes the key when the transaction commits. Without `ttl`, `lease` or `keepTtl`, the key becomes permanent. */
+  /**
+   * Writes the key when the transaction commits. Without `ttl`, `lease` or `keepTtl`, the key becomes permanent. With
+   * `keepTtl`, the value counts twice toward the transaction's size.
+   */
   put<T>(namespace: Namespace<T>, key: Key, value: T, options?: ExpiryOptions): void;
   /** Deletes the key when the transaction commits. */
   delete<T>(namespace: Namespace<T>, key: Key): void;

@@ -11,10 +11,11 @@ import { EMPTY } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { TXN_LIST_MAX } from "../../protocol/base/limits.ts";
 import { type Comparison, encodeStoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
-import { textOfKey } from "../base/arguments.ts";
+import { textOfKey, timeoutOf } from "../base/arguments.ts";
 import { ConflictError } from "../base/errors.ts";
 import type { Key, WriteOptions } from "../base/kv-types.ts";
 import { checkSurplus, kindOf } from "../base/options.ts";
+import type { Clock } from "../base/ports.ts";
 import { expected, readResult } from "../base/results.ts";
 import type { Scope } from "../commands/scope.ts";
 import { type Draft, noLease, withOwnBytes } from "../leases/expiring-writes.ts";
@@ -41,14 +42,15 @@ export async function transact<T, R>(
   options: TransactOptions<T>,
 ): Promise<R> {
   const { commands, scope } = parts;
-  const { if: given = [], deadlineMs } = options;
+  const { if: given = [], deadlineMs, timeoutMs } = options;
+  if (timeoutMs !== undefined) timeoutOf(timeoutMs);
   if (typeof run !== "function") throw invalid(`transact() needs a function, not ${kindOf(run)}`);
   const required = [given].flat().map((condition) => withOwnBytes(comparisonOf(scope, condition)));
   const committed = await retryOnConflict(commands.clock, options, "the keys that were read", async (rest) => {
     const attempt: Attempt = { reads: new ReadSet(commands, rest), writes: new WriteSet() };
     let value: R;
     try {
-      value = await runAttempt(attempt, findScope, run);
+      value = await runAttempt(commands.clock, attempt, findScope, run);
     } catch (error) {
       // The function may have wrapped that error, or have got a COMPACTED elsewhere, which no retry would cure.
       if (attempt.reads.errors.some((each) => hasCode(each, "COMPACTED"))) return null;
@@ -61,6 +63,7 @@ export async function transact<T, R>(
 
 /** Runs the caller's function with a `tx` that fills the attempt's sets, and works only until the function ends. */
 async function runAttempt<R>(
+  clock: Clock,
   { reads, writes }: Attempt,
   findScope: FindScope,
   run: (tx: Transaction) => R | Promise<R>,
@@ -83,6 +86,9 @@ async function runAttempt<R>(
       // A copy, because a codec may decode in place.
       return stored && scope.decode(textOfKey(scope.seen(whole)), new Uint8Array(stored));
     } finally {
+      // Each read ends in its own turn, even of a known key. So the code that awaits it has either run before the
+      // function returns, or the read is still pending. Otherwise a forgotten await could commit half of the writes.
+      await new Promise<void>((resolve) => clock.turnEnd(resolve));
       pending--;
     }
   };

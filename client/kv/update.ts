@@ -41,7 +41,9 @@ export async function update<T>(
 ): Promise<Updated<T>> {
   const expiry = { ttl, lease, keepTtl };
   checkExpiry(expiry);
-  return retryOnConflict(systemClock(), { timeoutMs, signal }, "the key", async (rest) => {
+  // Programs rely on the connection's timeout for each request, even with Infinity.
+  const limits = { timeoutMs: timeoutMs === Number.POSITIVE_INFINITY ? undefined : timeoutMs, signal };
+  return retryOnConflict(systemClock(), limits, "the key", async (rest) => {
     const call = rest();
     const entry = await kv.get(key, call);
     const value = await change(entry === null ? null : entry.value);

@@ -75,6 +75,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "",
   },
   {
+    name: "transact-misses-a-forgotten-await",
+    breaks: "safety",
+    rule: "transact: a read is pending until the code that awaits it can run",
+    foundBy: "test/unit/client/kv/transact.test.ts",
+    file: "client/kv/transact.ts",
+    find: "await new Promise<void>((resolve) => clock.turnEnd(resolve));",
+    replace: "",
+  },
+  {
     name: "nested-deletion-leaves-its-namespace",
     breaks: "safety",
     rule: "transactions: a nested deletion without bounds stays in its namespace",

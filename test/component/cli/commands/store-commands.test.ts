@@ -1,7 +1,7 @@
 // Tier: component
 /** The commands that need level 2, run end to end against fake replicas with the real service. */
 import { readFileSync, writeFileSync } from "node:fs";
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { Kv } from "../../../../client/kv/kv.ts";
@@ -201,6 +201,22 @@ describe("the CLI at protocol level 2", () => {
         err: "kv: the command to run is missing; put it after --\n",
       });
     }
+  });
+
+  test("kv watch --count exits with 0 only if no signal has cut it short", async () => {
+    const kv = commandsOn(2);
+    await kv(["put", "a", "x"]);
+    const listing = ["watch", "--initial", "--count", "0"];
+    expect(await kv(listing)).toEqual({ code: 0, out: "1\tput\ta\tx\n1\tprogress\n", err: "" });
+    const { watch } = Kv.prototype;
+    const spy = vi.spyOn(Kv.prototype, "watch").mockImplementation(function (this: Kv, options) {
+      process.emit("SIGINT");
+      return watch.call(this, options);
+    });
+    onTestFinished(() => spy.mockRestore());
+    for (const argv of [listing, ["watch", "--count", "1"], ["watch", "--count", "1", "--", "true"]])
+      expect(await kv(argv)).toMatchObject({ code: 3, err: expect.stringContaining("interrupted") });
+    expect(await kv(["watch", "--initial"])).toMatchObject({ code: 0, err: "" });
   });
 
   test("kv watch runs its command once per change, in order, from the given revision", async () => {

@@ -5,10 +5,9 @@ import {
   ConflictError,
   compare,
   json,
-  Kv,
+  type Kv,
   type Transaction,
   UnknownOutcomeError,
-  utf8,
 } from "../../../../client/index.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { TXN_LIST_MAX } from "../../../../protocol/base/limits.ts";
@@ -108,9 +107,9 @@ describe("kv.transact", () => {
     expect([seen, await contentsOf(kv)]).toEqual(["old", { a: "new" }]);
   });
 
-  scenario("asks a quorum on a local connection", async ({ kv }) => {
-    const local = new Kv(kv.service, utf8, { orderedReads: false, consistency: "local" });
-    const reads = vi.spyOn(kv.service, "invokeUnorderedHashed");
+  scenario("asks a quorum on a local connection", async ({ cluster, clock }) => {
+    const local = await opened(cluster, clock, { consistency: "local" });
+    const reads = vi.spyOn(local.service, "invokeUnorderedHashed");
     await local.transact((tx) => tx.get(local, "a"), { if: compare("b").missing() });
     expect(reads.mock.calls.map(([, options]) => options?.consistency)).toEqual(["linearizable", "linearizable"]);
   });
@@ -189,6 +188,38 @@ describe("kv.transact", () => {
       await expect(kv.transact(run, { timeoutMs: 500, signal: stop.signal })).rejects.toMatchObject(error);
     }
     expect(await contentsOf(kv)).toEqual({});
+  });
+
+  scenario("commits no part of a forEach(async) over keys that it has already read or written", async ({ kv }) => {
+    for (const touch of [(tx: Transaction) => tx.get(kv, "a"), (tx: Transaction) => tx.put(kv, "a", "1")]) {
+      let forgotten: Promise<unknown> | undefined;
+      const order = async (tx: Transaction): Promise<void> => {
+        await touch(tx);
+        tx.put(kv, "order", "1");
+        const reduceStock = async (): Promise<void> => tx.put(kv, "a", `${await tx.get(kv, "a")}`);
+        forgotten = reduceStock().catch((error: unknown) => error);
+      };
+      await expect(kv.transact(order)).rejects.toThrow("did not await");
+      expect(await forgotten).toMatchObject({ code: "INVALID_ARGUMENT" });
+    }
+    expect(await contentsOf(kv)).toEqual({});
+  });
+
+  scenario("outlasts the connection's timeout if its own is Infinity", async ({ kv, cluster, clock }) => {
+    const run = (tx: Transaction): void => {
+      tx.put(kv, "a", "1");
+      for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
+      clock.after(kv.service.polling.timeoutMs + 1_000, () => {
+        for (const replica of cluster.replicas) replica.behaviour = null;
+      });
+    };
+    await kv.transact(run, { timeoutMs: Number.POSITIVE_INFINITY });
+    expect(await contentsOf(kv)).toEqual({ a: "1" });
+  });
+
+  scenario("refuses a timeout that is not a number", async ({ kv }) => {
+    for (const timeoutMs of ["5000", null] as never[])
+      await expect(kv.transact((tx) => tx.put(kv, "a", "1"), { timeoutMs })).rejects.toThrow("must be a number");
   });
 
   scenario("refuses a tx whose function has returned or thrown", async ({ kv }) => {
