@@ -1,3 +1,7 @@
+/**
+ * Briefly connects to the cluster to refresh the stored views before a command contacts its members. Any replica can supply the view links,
+ * since each carries its proof. Can also check whether the cluster orders requests.
+ */
 import { dirname, join } from "node:path";
 import type { ChannelEvents, Transport } from "../../client/base/ports.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";

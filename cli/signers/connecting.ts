@@ -1,3 +1,4 @@
+/** Chooses the key with which an administrator's command connects. A signer cannot, so the key of a client or replica stands in for it. */
 import { dirname, join } from "node:path";
 import { areAdministrators } from "../../client/admin/statements.ts";
 import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
