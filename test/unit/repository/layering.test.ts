@@ -232,7 +232,7 @@ describe("source code layering", () => {
     expect(
       used.filter(
         (line) =>
-          !/ imports (?:quorate\/(?:client|verify|server|testing)|node:[a-z_]+|\.\/[a-z-]+\.(?:ts|mjs))$/.test(line),
+          !/ imports (?:quorate\/(?:client|verify|server|testing)|node:[a-z_/]+|\.\/[a-z-]+\.(?:ts|mjs))$/.test(line),
       ),
     ).toEqual([]);
   });
