@@ -89,6 +89,8 @@ function flagIn(text: string): boolean {
 export function takeEnvironment(program: Command, { env }: Pick<Io, "env">): void {
   for (const option of program.options) {
     const name = option.attributeName();
+    // `kv watch` sets KV_VERSION to a key's version, and its command may run `kv`.
+    if (name === "version") continue;
     const variable = variableOf(option);
     const text = readVariable(env, variable);
     if (!text || program.getOptionValueSource(name) === "cli") continue;

@@ -53,7 +53,7 @@ test.each([
   expect(readdirSync(TMPDIR)).toEqual([]);
 });
 
-test("the SDK and kv wait for a cluster that they know only from variables, which kv lock passes on", async () => {
+test("the SDK and kv wait for a cluster that they know only from variables, which kv lock and kv watch pass on", async () => {
   const cluster = await start({ replicas: 1, clients: "listed" });
   const env = {
     KV_CLUSTER_DATA: readFileSync(cluster.clusterFile, "utf8"),
@@ -79,5 +79,10 @@ test("the SDK and kv wait for a cluster that they know only from variables, whic
   const locked = await kv("lock", "job", "--", process.execPath, fileURLToPath(KV), "put", "color", "red");
   expect(locked).toMatchObject({ code: 0, stderr: "" });
   expect((await client.get("color", PATIENT))?.value).toBe("red");
+  // The command gets KV_VERSION=2, which must not be taken for the flag --version.
+  await client.put("color", "blue", PATIENT);
+  const get = [process.execPath, fileURLToPath(KV), "get", "color"];
+  const watched = await kv("watch", "color", "--initial", "--count", "0", "--", ...get);
+  expect(watched).toMatchObject({ code: 0, stdout: "blue\n", stderr: "" });
   expect(readdirSync(cwd)).toEqual([]);
 });
