@@ -13,7 +13,10 @@ const DEPTH_MAX = 100;
 /** @throws LineError */
 export function parseJsonSettings(text: string): Iterable<Setting> {
   const { syntax } = jsonFaults(text);
-  if (syntax !== null) throw new LineError(`not JSON (${syntax})`);
+  if (syntax !== null) {
+    const advice = /(^|\s)\/[/*]|,\s*\}/.test(text) ? "; JSON allows no comments or trailing commas" : "";
+    throw new LineError(`not JSON (${syntax})${advice}`);
+  }
   // In valid JSON, a tab is always whitespace; YAML forbids it in some places.
   return parseYamlSettings(text.replaceAll("\t", " "));
 }
@@ -40,6 +43,13 @@ function parseRoot(text: string): unknown {
       prettyErrors: false,
       uniqueKeys: false,
       lineCounter,
+    });
+    visit(document, {
+      Scalar(role, { type, source = "", range }) {
+        // Text from a web page. YAML takes such indentation as part of the name, and such a colon as no separator.
+        if (role !== "value" && type === "PLAIN" && /(^|:)\u00a0/.test(source))
+          refuse(range?.[0] ?? 0, "a no-break space (U+00A0) is next to a name; replace it with an ordinary space");
+      },
     });
     for (const { code, pos, message } of document.errors)
       refuse(

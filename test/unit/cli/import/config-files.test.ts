@@ -73,6 +73,7 @@ test.for<[ConfigFormat, string, object]>([
   ["yaml", "a: &a {x: 1, y: 2}\nb:\n  y: 3\n  <<: *a", { "a/x": "1", "a/y": "2", "b/x": "1", "b/y": "3" }],
   ["yaml", "%YAML 1.1\n---\nno: 010\n1.0: !!float 1.50", { no: "010", "1.0": "1.50" }],
   ["yaml", "# nothing", {}],
+  ["yaml", '"\u00a0a": b:\u00a0c', { "\u00a0a": "b:\u00a0c" }],
   [
     "env",
     'A=$B/c=d\nB="x\\ny#"\nC=C:\\new\nD= # note\nE=it\'s\nF=""',
@@ -99,6 +100,10 @@ test.for<[ConfigFormat, string, string]>([
   ["yaml", "a: &a\n  b: *a", "contains itself"],
   ["yaml", "a: *b", "cannot be expanded"],
   ["yaml", "a:\n\tb: 1", "line 2: not YAML"],
+  ["yaml", "a:\u00a01\nb: 2", "line 1: a no-break space"],
+  ["yaml", "a:\n\u00a0\u00a0b: 1", "line 2: a no-break space"],
+  ["json", '// note\n{"a":1}', "no comments"],
+  ["json", '{"a":1,\n}', "trailing commas"],
   ["env", "A=1\nA=2", '"A" appears twice'],
   ["env", "A='1\n2'\nB\nC=3", "line 3: expected NAME=VALUE"],
   ["env", "A=pass#word", "may begin a comment"],
