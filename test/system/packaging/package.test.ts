@@ -98,7 +98,7 @@ beforeAll(async () => {
 
 test("a TypeScript project that imports the package compiles and runs, and the documented examples compile", async () => {
   const examples = documented();
-  expect(examples).toHaveLength(6);
+  expect(examples).toHaveLength(7);
   const folder = project([PROGRAM, ...examples], { skipLibCheck: false });
   expect(await compile(folder)).toMatchObject({ code: 0, stdout: "" });
   const { code, stdout, stderr } = await run(pathToFileURL(join(folder, "program0.js")), [], { cwd: folder });
