@@ -11,7 +11,7 @@ import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { ImageRequest } from "../consensus/state/contract.ts";
 import type { HeldImage, HeldImages } from "./checkpoint-images.ts";
-import { Pacer, QUARTER_DUTY } from "./pacer.ts";
+import { type Duty, LIGHT_DUTY, Pacer, QUARTER_DUTY } from "./pacer.ts";
 import type { PaceClock } from "./pause.ts";
 
 const RATE_BYTES_PER_SECOND = 24 * 1024 * 1024;
@@ -46,6 +46,7 @@ export class ImageServer {
   readonly #rateBytesPerSecond: number;
   readonly #receivers: Receiver[] = [];
   #serving = 0;
+  #clientReads: Promise<unknown> = Promise.resolve();
   /** When the rate limit allows the next chunk. */
   #freeUs = 0;
   #timer: (() => void) | null = null;
@@ -77,7 +78,7 @@ export class ImageServer {
     this.#pump();
   }
 
-  /** Answers a client at once and without a rate limit, because the client sets the pace. */
+  /** Answers a client, outside the replicas' queue and rate limit. */
   read(request: ImageRequest): Promise<MessageOf<"MANIFEST"> | MessageOf<"CHUNK">> {
     return this.#answer(NO_REPLICA, request);
   }
@@ -149,10 +150,20 @@ export class ImageServer {
     const { index } = request;
     if (!held || index >= held.image.firstKeys.length) return { type: "CHUNK", ...place, index, chunk: EMPTY };
     this.#images.used(held, to, index);
-    const pace = { clock: this.#clock, busy: () => this.#port.hasRequests(), duty: QUARTER_DUTY };
+    return { type: "CHUNK", ...place, index, chunk: await held.reading(() => this.#readPaced(held, index, to)) };
+  }
+
+  #readPaced(held: HeldImage, index: number, to: ReplicaId): Promise<Uint8Array> {
+    const port = this.#port;
     // A chunk takes only a few milliseconds, so an idle replica reads it in one piece.
-    const pacer = this.#port.busy() ? new Pacer(pace) : null;
-    return { type: "CHUNK", ...place, index, chunk: await held.reading(() => readChunk(held, index, pacer)) };
+    if (!port.busy()) return readChunk(held, index, null);
+    const read = (duty: Duty, busy: () => boolean): Promise<Uint8Array> =>
+      readChunk(held, index, new Pacer({ clock: this.#clock, busy, duty }));
+    if (to !== NO_REPLICA) return read(QUARTER_DUTY, () => port.hasRequests());
+    // A backup is less urgent than a recovery. Its reads queue, because one would otherwise fill the other's pauses.
+    const chunk = this.#clientReads.then(() => read(LIGHT_DUTY, () => port.busy()));
+    this.#clientReads = chunk.catch(() => null);
+    return chunk;
   }
 }
 

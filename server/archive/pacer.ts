@@ -10,11 +10,11 @@ export interface Duty {
 /** For a checkpoint that one member computes while the others form a quorum. */
 const HALF_DUTY: Duty = { sliceUs: 4_000, pauseTimes: 1 };
 /**
- * For a recovery or backup, on which all members work at once. The slices are short, because a put passes each event
+ * For a checkpoint that all members compute or send at once. The slices are short, because a put passes each event
  * loop several times, and may wait for one each time.
  */
 export const QUARTER_DUTY: Duty = { sliceUs: 1_000, pauseTimes: 3 };
-/** For a root that all members compute at once, and that nobody waits for. */
+/** For such work if it is not urgent. */
 export const LIGHT_DUTY: Duty = { sliceUs: 1_000, pauseTimes: 7 };
 
 const SLICE_US_MAX = HALF_DUTY.sliceUs;
