@@ -237,7 +237,10 @@ export class CheckpointFetch {
     if (this.#fetched || endsSoon || gained >= REVIEW_BYTES) return;
     // A slow donor is compared at once, even with a member that was idle before.
     const restUs = this.#lacksComparison ? 0 : REST_US;
-    for (const source of this.#sources.values()) if (source !== this.#donor && source.idle) this.#remove(source);
+    // An idle source with the donor's checkpoint stays. Otherwise the donor would count as outpaced by it, merely because
+    // the receiver's own line delivered that source's chunk first.
+    for (const [member, source] of this.#sources)
+      if (source !== this.#donor && !this.#isHelping(member)) this.#remove(source);
     const addedUs = ({ member }: OfferedCheckpoint): number => this.#addedUs.get(member) ?? this.#startedUs - REST_US;
     const rested = others()
       .filter((other) => !this.#sources.has(other.member) && nowUs - addedUs(other) >= restUs)

@@ -69,19 +69,24 @@ it.each(["OFFER", "MANIFEST", "CHUNK"])(
   },
 );
 
-it("a backup on a slow line of its own keeps its donor, and reports its lag", async () => {
-  const { world, save } = await written({ count: 20, bytes: 400_000 });
-  let freeUs = 0;
-  const delayUs = (_: number, message: Message): number => {
-    freeUs = Math.max(freeUs, world.nowUs) + (message.type === "CHUNK" ? 10 * message.chunk.length : 1_000);
-    return freeUs - world.nowUs;
-  };
-  const { summary, troubles } = await save({ delayUs });
-  expect(summary.entries).toBe(20);
-  expect(troubles).toEqual([
-    expect.stringMatching(/^still downloading from replica \d: \d+% of the chunks after 60 s$/),
-  ]);
-});
+it.each([0, 3])(
+  "a backup on a slow line of its own keeps its donor, and reports its lag (%i s after the writes)",
+  async (seconds) => {
+    const { world, save } = await written({ count: 20, bytes: 400_000 });
+    // The pause changes the order in which the chunks enter the line.
+    await world.run({ untilUs: world.nowUs + seconds * SECOND_US });
+    let freeUs = 0;
+    const delayUs = (_: number, message: Message): number => {
+      freeUs = Math.max(freeUs, world.nowUs) + (message.type === "CHUNK" ? 10 * message.chunk.length : 1_000);
+      return freeUs - world.nowUs;
+    };
+    const { summary, troubles } = await save({ delayUs });
+    expect(summary.entries).toBe(20);
+    expect(troubles).toEqual([
+      expect.stringMatching(/^still downloading from replica \d: \d+% of the chunks after 60 s$/),
+    ]);
+  },
+);
 
 it("a member that trickles the log is asked only once", async () => {
   const { world, save } = await written({ lagging: 3 });
