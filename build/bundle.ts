@@ -10,9 +10,10 @@ import { join, relative, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type BuildOptions, build, type Plugin, transform } from "esbuild";
 import { commitOf } from "./commit.ts";
-import { declare, packageAt, packagesOf } from "./contents.ts";
+import { declare, findDependencies, packageAt, packagesOf } from "./contents.ts";
 import { writeDeclarations } from "./declarations.ts";
 import { withConstants, withPlainMembers } from "./faster-code.ts";
+import { describeDependency } from "./native-parts.ts";
 import { purePackages, withPureConstants } from "./smaller-code.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
@@ -264,4 +265,7 @@ removeOthers(new Set(built.flatMap(({ outputs }) => outputs.map((file) => join(R
 await writePrograms();
 // The bundler puts a few of its own helpers into the bundles.
 const inputs = [...built.flatMap((bundles) => bundles.inputs), "node_modules/esbuild/package.json"];
-declare(DIST, packageAt(ROOT), packagesOf(inputs.map((input) => join(ROOT, input))));
+declare(DIST, packageAt(ROOT), [
+  ...packagesOf(inputs.map((input) => join(ROOT, input))),
+  ...findDependencies(ROOT).map(describeDependency),
+]);

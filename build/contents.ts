@@ -1,5 +1,6 @@
 /** Declares the third-party code in a package: its notices in dist/LICENSES.txt, and a CycloneDX list in dist/sbom.cdx.json. */
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 
 const NOTICES = "LICENSES.txt";
@@ -33,6 +34,24 @@ export function packageAt(folder: string): Part {
   const notices = noticesIn(folder);
   if (notices.length === 0) throw new Error(`${folder} has no licence file: it cannot be bundled`);
   return { name, version, licence: license, purl: `pkg:npm/${name.replace("@", "%40")}@${version}`, notices };
+}
+
+/** The folders of all packages that npm installs with the one in `root`, directly or indirectly. */
+export function findDependencies(root: string): string[] {
+  const folders = new Set([root]);
+  // The loop also visits the folders that it adds.
+  for (const folder of folders) {
+    const manifest = join(folder, "package.json");
+    const { dependencies = {} } = JSON.parse(readFileSync(manifest, "utf8")) as { dependencies?: object };
+    for (const name of Object.keys(dependencies)) {
+      // Without the slash, "buffer" would mean the module of Node.js.
+      const candidates = createRequire(manifest).resolve.paths(`${name}/`) ?? [];
+      const found = candidates.map((modules) => join(modules, name)).find(existsSync);
+      if (!found) throw new Error(`${name} is not installed: run npm ci`);
+      folders.add(found);
+    }
+  }
+  return [...folders].slice(1).sort();
 }
 
 /** A folder inside a package may have a licence of its own. */

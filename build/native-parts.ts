@@ -1,6 +1,7 @@
-/** The libraries linked into the server package's binaries, which their npm packages do not declare. notices/ has the upstream texts. */
+/** The libraries linked into native binaries, which their npm packages do not declare. notices/ has the upstream texts. */
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import type { Part } from "./contents.ts";
+import { type Part, packageAt } from "./contents.ts";
 
 const APACHE = fileURLToPath(new URL("../LICENSE", import.meta.url));
 
@@ -33,3 +34,17 @@ export const IN_SODIUM: readonly Part[] = [
   part("libjstl", "holepunchto/libjstl", "Apache-2.0", [APACHE]),
   { name: "pbkdf2 of sodium-native", licence: "BSD-2-Clause", notices: [notice("sodium-native-pbkdf2")] },
 ];
+
+/** It is part of the path of the licence, so the build fails if classic-level moves to another version. */
+const LEVELDB_VERSION = "1.20";
+
+/** Describes a package that npm installs next to this one. */
+export function describeDependency(folder: string): Part {
+  const described = { ...packageAt(folder), properties: { source: "installed by npm, not bundled" } };
+  if (described.name !== "classic-level") return described;
+  const levelDb = part("LevelDB", `google/leveldb@v${LEVELDB_VERSION}`, "BSD-3-Clause", [
+    join(folder, `deps/leveldb/leveldb-${LEVELDB_VERSION}/LICENSE`),
+  ]);
+  const snappy = part("Snappy", "google/snappy", "BSD-3-Clause", [join(folder, "deps/snappy/snappy/COPYING")]);
+  return { ...described, parts: [{ ...levelDb, version: LEVELDB_VERSION }, snappy] };
+}

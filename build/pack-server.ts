@@ -2,7 +2,7 @@
  * `npm run pack:server` makes the package for servers: the files of `npm pack`, and the binaries of sodium-native and,
  * for each supported Node.js, of uWebSockets.js. They are for this system, or for a named one: `npm run pack:server --
  * linux-arm64`. With `--uws FOLDER`, uWebSockets.js comes from the upstream release in that directory, instead of the repackaging
- * that npm installs.
+ * that npm installs. `--without-uws` leaves it out.
  */
 import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";
@@ -35,28 +35,30 @@ function refuse(why: string): never {
   process.exit(2);
 }
 
-function readArguments(): { system: string; named: string | undefined } {
+function readArguments(): { system: string; named: string | undefined; withUws: boolean } {
   try {
-    const { values, positionals } = parseArgs({ options: { uws: { type: "string" } }, allowPositionals: true });
+    const options = { uws: { type: "string" }, "without-uws": { type: "boolean" } } as const;
+ const { values, positionals } = parseArgs({ options, allowPositionals: true });
     const [system = `${process.platform}-${process.arch}`, ...more] = positionals;
-    if (more.length === 0) return { system, named: values.uws };
+    const withUws = !values["without-uws"];
+if (more.length === 0 && (withUws || values.uws === undefined)) return { system, named: values.uws, withUws };
   } catch {
     // The usage message below is more helpful.
   }
-  return refuse("usage: npm run pack:server -- [SYSTEM] [--uws FOLDER]");
+  return refuse("usage: npm run pack:server -- [SYSTEM] [--uws FOLDER | --without-uws]");
 }
 
 function digestsOf(folder: string, files: readonly string[]): Record<string, string> {
   return Object.fromEntries(files.map((file) => [`sha256:${file}`, hash("sha256", readFileSync(join(folder, file)))]));
 }
 
-const { system, named } = readArguments();
+const { system, named, withUws } = readArguments();
 const installed = dirname(fileURLToPath(import.meta.resolve("uWebSockets.js")));
 // npm runs scripts in the root of the project, wherever the user is.
 const binaries = named === undefined ? installed : resolve(process.env.INIT_CWD ?? ".", named);
 const sodium = dirname(fileURLToPath(import.meta.resolve("sodium-native")));
 if (!existsSync(`${binaries}/`)) refuse(`the directory ${binaries} does not exist`);
-const wanted = NODE_MODULE_VERSIONS.map((version) => `uws_${system.replace("-", "_")}_${version}.node`);
+const wanted = (withUws ? NODE_MODULE_VERSIONS : []).map((version) => `uws_${system.replace("-", "_")}_${version}.node`);
 const there = readdirSync(binaries);
 const names = wanted.filter((name) => there.includes(name));
 if (names.length < (named === undefined ? wanted.length : 1)) {
@@ -65,6 +67,7 @@ if (names.length < (named === undefined ? wanted.length : 1)) {
     refuse(`${binaries} has no ${wanted.join(", ")}: specify an unpacked release of uWebSockets.js`);
   refuse(`uWebSockets.js has binaries for ${[...systems].join(", ")}, not for ${system}: use npm pack`);
 }
+if (!existsSync(join(sodium, "prebuilds", system))) refuse(`sodium-native has no binary for ${system}: use npm pack`);
 
 function uwsPart(): Part {
   const manifest = there.includes("package.json") ? readFileSync(join(binaries, "package.json"), "utf8") : "{}";
@@ -96,13 +99,13 @@ try {
   mkdirSync(join(staged, "dist/sodium"));
   const sodiumName = `sodium_${system.replace("-", "_")}.node`;
   copyFileSync(join(sodium, "prebuilds", system, "sodium-native.node"), join(staged, "dist/sodium", sodiumName));
-  const uws = uwsPart();
+  const uws = withUws ? uwsPart() : null;
   const properties = digestsOf(join(staged, "dist/sodium"), [sodiumName]);
-  declareAlso(join(staged, "dist"), [uws, { ...packageAt(sodium), properties, parts: IN_SODIUM }]);
+  declareAlso(join(staged, "dist"), [...(uws ? [uws] : []), { ...packageAt(sodium), properties, parts: IN_SODIUM }]);
   const { filename } = npmPack(staged, "--pack-destination", staged);
   const packed = filename.replace(/\.tgz$/, `-${system}.tgz`);
   copyFileSync(join(staged, filename), packed);
-  console.error(`uWebSockets.js: ${uws.properties?.source} (${binaries})`);
+  console.error(`uWebSockets.js: ${uws ? `${uws.properties?.source} (${binaries})` : "left out; replicas will use ws"}`);
   for (const name of wanted) if (!names.includes(name)) console.error(`${name} is missing: that Node.js will use ws`);
   console.log(packed);
 } finally {
