@@ -26,13 +26,13 @@ export class LogNames {
     this.#known = { names: new WeakRef(names), views };
   }
 
-  /** Wraps a logger so that its lines get the field `names`. */
+  /** Wraps a logger so that its lines above `trace` get the field `names`. */
   logger(inner: DriverLogger): DriverLogger {
     const at = (level: keyof DriverLogger) => (detail: Detail, message: string) => {
       const names = this.#namesIn(detail, message);
-      inner[level](names === "" ? detail : { ...detail, names }, message);
+      inner[level]?.(names === "" ? detail : { ...detail, names }, message);
     };
-    return { info: at("info"), warn: at("warn"), error: at("error") };
+    return { info: at("info"), warn: at("warn"), error: at("error"), ...(inner.debug && { debug: at("debug") }), ...(inner.trace && { trace: inner.trace.bind(inner) }) };
   }
 
   alarm(alarm: Alarm): Alarm {

@@ -2,7 +2,7 @@
  * Rate-limits repeated log lines, so that no peer or client can flood the log. Lines are grouped by message and replica. The last
  * suppressed line is written at the end of each period, so the log always shows the latest state.
  */
-import type { DriverLogger } from "./logger.ts";
+import type { DriverLogger, Log } from "./logger.ts";
 
 const PERIOD_MS = 60_000;
 const LINES_PER_PERIOD = 10;
@@ -16,6 +16,9 @@ interface Line {
 }
 
 export class ThrottledLogger implements DriverLogger {
+  readonly debug?: Log;
+  /** Not limited, because a trace with gaps would mislead. */
+  readonly trace?: Log;
   readonly #inner: DriverLogger;
   readonly #counts = new Map<string, number>();
   /** The last suppressed line of each kind, oldest first. */
@@ -24,6 +27,8 @@ export class ThrottledLogger implements DriverLogger {
 
   constructor(inner: DriverLogger) {
     this.#inner = inner;
+    if (inner.debug) this.debug = (detail, message) => this.#write({ level: "debug", detail, message });
+    if (inner.trace) this.trace = inner.trace.bind(inner);
   }
 
   readonly info = (detail: Detail, message: string): void => this.#write({ level: "info", detail, message });
@@ -35,7 +40,7 @@ export class ThrottledLogger implements DriverLogger {
     this.#timer = null;
     for (const [kind, { level, detail, message }] of this.#suppressed) {
       const suppressed = (this.#counts.get(kind) ?? 0) - LINES_PER_PERIOD - 1;
-      this.#inner[level]({ ...detail, suppressed }, message);
+      this.#inner[level]?.({ ...detail, suppressed }, message);
     }
     this.#suppressed.clear();
     this.#counts.clear();
@@ -48,7 +53,7 @@ export class ThrottledLogger implements DriverLogger {
     this.#counts.set(kind, count);
     this.#timer ??= setTimeout(() => this.flush(), PERIOD_MS).unref();
     if (count <= LINES_PER_PERIOD) {
-      this.#inner[level](detail, message);
+      this.#inner[level]?.(detail, message);
       return;
     }
     this.#suppressed.delete(kind);

@@ -16,7 +16,7 @@ import { Voters } from "../health/voters.ts";
 import { Metrics } from "../network/admin/metrics.ts";
 import { FaultLog } from "../network/base/fault-log.ts";
 import { Certificate } from "../network/gateway/certificate.ts";
-import type { DriverLogger } from "../ports/logger.ts";
+import { type DriverLogger, limitToLevel } from "../ports/logger.ts";
 import { ThrottledLogger } from "../ports/throttled-logger.ts";
 import { Heap, V8 } from "../replica/heap.ts";
 import { ProcessMemory } from "../replica/process-memory.ts";
@@ -29,7 +29,7 @@ export type ProcessParts = Readonly<Awaited<ReturnType<typeof openProcessParts>>
 export async function openProcessParts(config: ServerConfig, output: DriverLogger, fail: (error: unknown) => void) {
   const { replica: self, dataDir } = config;
   const logNames = new LogNames();
-  const logger = new ThrottledLogger(logNames.logger(output));
+  const logger = new ThrottledLogger(logNames.logger(limitToLevel(output, config.logLevel)));
   refuseUnusable(dataDir);
   const memory = new ProcessMemory();
   const heap = new Heap(V8, memory);

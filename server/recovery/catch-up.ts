@@ -15,6 +15,7 @@
  * 2. The bytes that wait to be learned are bounded.
  */
 
+import type { DebugLog } from "../../protocol/base/debug-log.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert, type Rejection, reject } from "../../protocol/base/errors.ts";
 import { FUTURE_BYTES_PER_SENDER_MAX, FUTURE_MESSAGES_PER_SENDER_MAX } from "../../protocol/base/limits.ts";
@@ -71,6 +72,7 @@ export interface CatchUpContext {
   readonly options: { readonly requestTimeoutMs: number; readonly emptyLagMax: number; readonly outOfReachMs?: number };
   readonly nowUs: number;
   readonly linkBytesPerSMin: number;
+  readonly debug?: DebugLog;
   send(to: ReplicaId, message: Message): void;
   verify(checks: readonly SignatureCheck[], then: (valid: readonly boolean[]) => void): void;
   emit(effect: CatchUpEffect): void;
@@ -134,6 +136,7 @@ export class CatchUp {
     this.#awaitsBatch = awaitsBatch;
     this.#requests = new LogRequests({
       linkBytesPerSMin: context.linkBytesPerSMin,
+      debug: context.debug,
       nowUs: () => context.nowUs,
       send: (to, message) => context.send(to, message),
     });
@@ -431,7 +434,7 @@ export class CatchUp {
     const about = proof !== null && proof.certificate.instance >= message.from;
     const checks = about ? certificateChecksAt(this.#context.viewAt, proof.certificate) : "unknown";
     if (count === "false" || checks === null) {
-      this.#requests.avoid(from);
+      this.#requests.avoid(from, "its proof is invalid");
       this.#ask();
       return reject("ignore", "HISTORY_PROOF");
     }
@@ -443,7 +446,7 @@ export class CatchUp {
     this.#context.verify(checks, (valid) => {
       this.#verifying.delete(segment);
       if (valid.includes(false)) {
-        this.#requests.avoid(from);
+        this.#requests.avoid(from, "its certificate is invalid");
         this.#context.emit({ type: "misbehaved", replica: from, code: "HISTORY_CERTIFICATE" });
         this.#ask();
         return;
@@ -491,7 +494,7 @@ export class CatchUp {
       // The sender lied about the history below the segment, or about batches that were decided here meanwhile.
       if (below) this.compared(source, { instance: position.instance, digest: below }, position.digest);
       this.#segments.delete(segment.from);
-      this.#requests.avoid(source);
+      this.#requests.avoid(source, "its history differs");
       this.#context.emit({ type: "misbehaved", replica: source, code: "HISTORY_DIVERGES" });
       return false;
     }
@@ -501,7 +504,7 @@ export class CatchUp {
     const batches = segment.batches.slice(skipped, proven);
     if (batches.length === 0) {
       this.#segments.delete(segment.from);
-      if (!this.#proveByStatus(segment)) this.#requests.avoid(source);
+      if (!this.#proveByStatus(segment)) this.#requests.avoid(source, "its batches have no proof");
       return false;
     }
     if (this.#course) for (const { bytes } of batches) this.#course.bytes += bytes.length;
@@ -533,7 +536,7 @@ export class CatchUp {
           if (!valid[at]) this.#context.emit({ type: "misbehaved", replica, code: "STATUS_SIGNATURE" });
         });
         if (valid.filter((ok) => ok).length < view.weakQuorum) {
-          this.#requests.avoid(segment.source);
+          this.#requests.avoid(segment.source, "too few replicas confirm its batches");
           this.#ask();
           return;
         }

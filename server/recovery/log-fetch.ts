@@ -175,11 +175,11 @@ export class LogFetch {
       port.verify(checks, (valid) => {
         this.#checking.delete(from);
         if (valid.filter((ok) => ok).length >= view.weakQuorum) this.#add(from, prefix(segment, usable));
-        else this.#requests.avoid(from, NOTHING_NEW_US);
+        else this.#requests.avoid(from, "too few replicas confirm its batches", NOTHING_NEW_US);
       });
       return;
     }
-    this.#requests.avoid(from, NOTHING_NEW_US);
+    this.#requests.avoid(from, "it sent no proven batch", NOTHING_NEW_US);
     const fits = certificate?.instance === segment.from;
     const checks = fits ? certificateChecksAt(this.#options.viewAt, certificate) : null;
     if (!checks || checks === "unknown" || this.#options.log.baseDigest !== null) return;
@@ -191,7 +191,7 @@ export class LogFetch {
   #add(from: ReplicaId, segment: Segment): void {
     const { log, proven } = this.#options;
     if (!log.add(segment)) {
-      this.#requests.avoid(from, NOTHING_NEW_US);
+      this.#requests.avoid(from, "it sent nothing new", NOTHING_NEW_US);
       return;
     }
     const { batches } = segment;

@@ -14,6 +14,7 @@
  * 6. An answer is still used after its request was abandoned, and its sender is not asked again while it arrives.
  */
 
+import type { DebugLog } from "../../protocol/base/debug-log.ts";
 import { HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
@@ -41,6 +42,7 @@ const ANSWER_US = 10_000;
 
 export interface LogRequestsPort extends AnswerClock {
   readonly linkBytesPerSMin: number;
+  readonly debug?: DebugLog;
   send(to: ReplicaId, message: Message): void;
 }
 
@@ -105,6 +107,7 @@ export class LogRequests {
     const period = { sinceUs: timeout.sinceUs, bytes: 0 };
     this.#givenUp.delete(member);
     this.#open.set(member, { asked: { from, to }, from, to, cededUs: null, timeout, period });
+    this.#port.debug?.({ peer: member, first: from, last: to }, "asking a peer for the log");
     this.#port.send(member, { type: "FETCH_HISTORY", ...place, from, to });
   }
 
@@ -120,6 +123,7 @@ export class LogRequests {
   answered(member: ReplicaId, { from, batches }: MessageOf<"HISTORY">): boolean {
     const request = this.#requestTo(member);
     if (request?.asked.from !== from) return false;
+    if (batches.length === 0) this.#port.debug?.({ peer: member, first: from }, "a peer lacks the requested log");
     const atUs = this.#port.nowUs();
     const tookUs = request.timeout.waitedUs;
     const bytes = batches.reduce((sum, { length }) => sum + length, 0);
@@ -139,14 +143,14 @@ export class LogRequests {
     return true;
   }
 
-  #giveUp(member: ReplicaId): void {
+  #giveUp(member: ReplicaId, why: string): void {
     const request = this.#open.get(member);
     if (!request) return;
     this.#open.delete(member);
     this.#givenUp.set(member, request);
     this.#rates.set(member, { rate: 0, atUs: this.#port.nowUs() });
     this.#samples.delete(member);
-    this.avoid(member);
+    this.avoid(member, why);
   }
 
   /** Which of `members` may be asked for a range now: unmeasured ones first, otherwise in the given order. */
@@ -161,7 +165,7 @@ export class LogRequests {
   }
 
   expire(): void {
-    for (const [member, { timeout }] of this.#open) if (timeout.silentUs >= SILENCE_US) this.#giveUp(member);
+    for (const [member, { timeout }] of this.#open) if (timeout.silentUs >= SILENCE_US) this.#giveUp(member, "it is silent");
   }
 
   /** Makes the request for `next`, the first missing instance, cede batches if it is slow. Call only while nothing else is being fetched. */
@@ -176,15 +180,16 @@ export class LogRequests {
       // The ceded batches may have arrived without a proof, which only a longer range has.
       const blocks = request.from <= next || (request.asked.from <= next && request.cededUs === null && !covered);
       if (request.timeout.waitedUs < SECOND_SOURCE_US) continue;
-      if (request.to < next || this.#isLeftAlone(request)) this.#giveUp(member);
+      if (request.to < next || this.#isLeftAlone(request)) this.#giveUp(member, "it is too slow");
       else if (blocks && sending.length < sourcesMax) {
         const count = this.#batchesToCede(member, request, sourcesMax - 1);
         if (count === 0) continue;
+        this.#port.debug?.({ peer: member, batches: count }, "a peer sends the log slowly; trying another one too");
         request.from = Math.max(request.from, next) + count;
         request.cededUs = this.#port.nowUs();
         // Reset this member's rate. Members that are far slower than the best rate are not asked, and now one of them is needed.
         this.#rates.set(member, { rate: 0, atUs: this.#port.nowUs() });
-        if (request.from > request.to) this.#giveUp(member);
+        if (request.from > request.to) this.#giveUp(member, "others may be faster");
       }
     }
   }
@@ -223,7 +228,8 @@ export class LogRequests {
     return 0;
   }
 
-  avoid(member: ReplicaId, forUs: number = BACK_OFF_US): void {
+  avoid(member: ReplicaId, why: string, forUs: number = BACK_OFF_US): void {
+    this.#port.debug?.({ peer: member, forMs: forUs / 1_000 }, `avoiding a peer as a source of the log: ${why}`);
     this.#avoidUntilUs.set(member, this.#port.nowUs() + forUs);
   }
 
@@ -241,7 +247,7 @@ export class LogRequests {
 
   /** Abandons the open request, and backs off. The next request is smaller, in case connections are too short-lived for this one. */
   disconnected(member: ReplicaId): void {
-    this.#giveUp(member);
+    this.#giveUp(member, "its connection was lost");
     const lost = this.#givenUp.get(member);
     if (lost && lost.timeout.bytes > 0) this.#fitting.set(member, Math.ceil((lost.to - lost.asked.from + 1) / 4));
     this.#givenUp.delete(member);

@@ -18,6 +18,7 @@
  * Invariant: a donor is excluded permanently only with proof against it: its bytes contradict themselves or the proven
  * history, or W others have different roots. attempt.ts has the invariants of steps 3 to 7.
  */
+import type { DebugLog } from "../../protocol/base/debug-log.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assertNever, type QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -49,6 +50,7 @@ export interface StateTransferOptions {
   readonly bandwidthMbitMin: number;
   readonly rendezvousBytesMin?: number | undefined;
   readonly logBufferBytesMax?: number;
+  readonly debug?: DebugLog;
 }
 
 export class StateTransfer {
@@ -78,6 +80,7 @@ export class StateTransfer {
     const { view, self, crypto } = options;
     this.#port = {
       linkBytesPerSMin: linkBytesPerSMin(options, view),
+      debug: options.debug,
       nowUs: () => this.#nowUs,
       send: (to, message) => this.#effects.push({ type: "send", to, message }),
       verify: (checks, then) => this.#verify(checks, then),

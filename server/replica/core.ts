@@ -115,7 +115,7 @@ export class Core {
     const { requestTimeoutMs } = context.options;
     const { f, rotation, faultModel } = context.view;
     const record = faultModel === "malicious" ? new LeaderRecord({ f, rotation, requestTimeoutMs }) : null;
-    const suspicion = new Suspicion({ ...context.options, self: context.self }, record);
+    const suspicion = new Suspicion({ ...context.options, self: context.self, debug: context.debug }, record);
     const regency = new Regency(start);
     const milestones = new Milestones(start);
     const voteRecovery = new VoteRecovery(context, milestones, regency, start);

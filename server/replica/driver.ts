@@ -8,6 +8,8 @@
  * Each part gets only the members and callbacks that its own interface names.
  */
 
+import { traceStep } from "../ports/step-trace.ts";
+import { explainEffects } from "./explain-effects.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError, type Rejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -115,6 +117,7 @@ export class Driver {
         wantsFirstBatch: isChartered(cluster),
         executedMs: () => executor.applied.timestampMs,
         foundingUpgrade,
+        debug: parts.logger.debug?.bind(parts.logger),
         links: () => this.#links,
       },
       start,
@@ -345,7 +348,10 @@ export class Driver {
   #step(input: Input): boolean {
     this.#recent.add(input);
     const effects = this.core.step(input);
+    const { logger } = this.#parts;
+    if (logger.trace) traceStep(logger, "core", input, effects);
     if (effects.length === 0) return false;
+    if (logger.debug) explainEffects(logger, this.core, effects);
     for (const effect of effects) this.#effects.perform(effect);
     return true;
   }

@@ -1,5 +1,6 @@
 /** What the intake (intake.ts) needs from its replica, and what it counts. */
 
+import type { DriverLogger } from "../ports/logger.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
@@ -31,6 +32,7 @@ export interface IntakeParts {
   readonly clock: Pick<Clock, "nowUs" | "wallMs">;
   readonly verifier: Verifier;
   readonly openIntakeStage: OpenIntakeStage;
+  readonly logger: Pick<DriverLogger, "debug">;
   readonly observer: Pick<DriverObserver, "clientFault">;
   /** Receives the size of each read's result (platform/gc-trigger.ts). */
   readonly garbage?: { read(bytes: number): void } | undefined;

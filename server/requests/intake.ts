@@ -53,6 +53,9 @@ const LOTS_MS = 1_000;
 /** Up to this size a request is not refused for lack of memory, so that large ones cannot crowd it out. */
 const SMALL_REQUEST_BYTES = 1_024;
 
+const NO_ROOM = "the queue has no room for this client";
+const DRAINING = "this replica is shutting down";
+
 export class Intake {
   readonly counts: IntakeCounts = { admitted: 0, unordered: 0, repeated: 0, busy: 0, shed: 0, refused: 0 };
   readonly replies: Replies;
@@ -89,7 +92,7 @@ export class Intake {
     const { crypto, cluster, verifier } = parts;
     const { authenticity } = replica;
     const { counts, replies, watches, pauses } = this;
-    this.#refusals = new Refusals(crypto, replies, counts);
+    this.#refusals = new Refusals(parts, replies, counts);
     this.#reads = new ReadScheduler(parts, replica, { counts, replies, refusals: this.#refusals, watches, pauses });
     this.#stage = parts.openIntakeStage({
       crypto,
@@ -151,7 +154,7 @@ export class Intake {
     if (seen && connection.uploadedBytes) this.grants.arrived(connection, requestKey(bytes));
     // Drop the request while catching up: the other replicas will order it.
     if (seen?.kind === "ordered" && this.#replica.core.behind) {
-      this.counts.shed++;
+      this.#refusals.shed(connection, "this replica is catching up");
       return;
     }
     const size = { bytes: bytes.length, cost: requestCost(bytes.length, 1) };
@@ -161,7 +164,7 @@ export class Intake {
     this.bodies.leavesStage(connection, bytes);
     connection.turnedAway(bytes.length);
     if (!this.#allowance.tryTake(connection.account, this.#parts.clock.nowUs())) {
-      this.counts.shed++;
+      this.#refusals.shed(connection, "the client got too many BUSY answers");
       return;
     }
     const request = decoded(() => decodeRequest(this.#parts.crypto, bytes));
@@ -205,7 +208,7 @@ export class Intake {
     if (!readiness.draining && seen && this.#room(connection, seen, { bytes, cost: requestCost(bytes, 1) }))
       return "missing";
     if (this.#allowance.tryTake(connection.account, this.#parts.clock.nowUs()))
-      this.#refusals.adviseBusy(connection, request);
+      this.#refusals.adviseBusy(connection, request, readiness.draining ? DRAINING : NO_ROOM);
     return "unwanted";
   }
 
@@ -237,8 +240,8 @@ export class Intake {
     const foreign = this.#foreign(connection, request);
     if (foreign) return foreign;
     if (!this.#hasRights(connection, request)) return this.#turnAway(connection, request);
-    if (this.#replica.readiness.draining) return this.#refusals.adviseBusy(connection, request);
-    if (envelope.view !== this.#parts.cluster.view.id) return this.#refusals.advise(connection, request, "NEWER_VIEW");
+    if (this.#replica.readiness.draining) return this.#refusals.adviseBusy(connection, request, DRAINING);
+    if (envelope.view !== this.#parts.cluster.view.id) return this.#refusals.advise(connection, request, "NEWER_VIEW", "it is for another view");
     if (this.#replica.authenticity.mustSign(request.client) && envelope.authenticator.type !== "signature") {
       return this.#demandSignature({ connection, request, envelope, envelopeBytes });
     }
@@ -261,7 +264,7 @@ export class Intake {
     const known = request.kind === "unordered" ? null : this.#lookup(request);
     if (known) this.#repeat(received, known);
     else this.#replica.core.queue.askedAgain(request);
-    return known ? null : this.#refusals.advise(connection, request, "MUST_SIGN");
+    return known ? null : this.#refusals.advise(connection, request, "MUST_SIGN", "the client must sign it");
   }
 
   #room({ client, account }: ClientConnection, { kind, nameHash, lone }: Glance, { bytes, cost }: Size): boolean {
@@ -293,7 +296,7 @@ export class Intake {
     }
     if (this.#replica.space.diskFull) {
       const full = this.#replica.space.refusesGrowth(request);
-      if (full === null) this.#refusals.adviseBusy(connection, request);
+      if (full === null) this.#refusals.adviseBusy(connection, request, "the disk is full");
       else this.#refusals.refuse(connection, request, full);
       return;
     }
@@ -310,7 +313,7 @@ export class Intake {
     if (request.kind !== "ordered" && !this.#takesRepeatable(received)) return;
     const seen = glance(request.bytes);
     if (seen && !this.#room(connection, seen, sizeOf(request))) {
-      this.#refusals.adviseBusy(connection, request);
+      this.#refusals.adviseBusy(connection, request, NO_ROOM);
       return;
     }
     this.counts.admitted++;
@@ -324,7 +327,7 @@ export class Intake {
     const repeated = executor.screening.isRepetition(request);
     if ((isStatement || repeated) && !this.#repetitions.allows(connection.account, clock.nowUs())) {
       connection.turnedAway(request.bytes.length);
-      this.#refusals.adviseBusy(connection, request);
+      this.#refusals.adviseBusy(connection, request, "the client repeats requests too often");
       return false;
     }
     const forged = isStatement && !executor.screening.takes(request);
@@ -363,7 +366,7 @@ export class Intake {
       this.replies.repeat(connection, known, EVERYBODY);
       return null;
     }
-    return this.#replica.core.queue.askedAgain(request) ? null : this.#refusals.adviseBusy(connection, request);
+    return this.#replica.core.queue.askedAgain(request) ? null : this.#refusals.adviseBusy(connection, request, NO_ROOM);
   }
 
   /** Serves watches and waiting reads, once per turn of the event loop. */

@@ -69,7 +69,7 @@ export class ReadScheduler {
     // Check again, because the queue may have filled while the read was being authenticated.
     if (!this.#reads.room(connection.account, request.bytes.length)) {
       connection.turnedAway(request.bytes.length);
-      this.#refusals.adviseBusy(connection, request);
+      this.#refusals.adviseBusy(connection, request, "too many reads are waiting");
       return;
     }
     this.#reads.add(connection.account, received, sizeOf(request));
@@ -128,8 +128,8 @@ export class ReadScheduler {
     this.#counts.unordered++;
     const watch = this.#watches.receive(connection, request, envelope);
     if (watch !== null) {
-      if (watch === "BUSY") this.#refusals.adviseBusy(connection, request);
-      else if (watch === "NOT_READY") this.#refusals.advise(connection, request, watch);
+      if (watch === "BUSY") this.#refusals.adviseBusy(connection, request, "a limit for watches is reached");
+      else if (watch === "NOT_READY") this.#refusals.advise(connection, request, watch, "watches cannot be served yet");
       return 0;
     }
     const { executor, clock } = this.#parts;
@@ -139,7 +139,7 @@ export class ReadScheduler {
       (request.ackedBelow === LOCAL_READ && this.#replica.readiness.answersLocalReads);
     const signed = this.#replica.notary.answer(request, envelope.replier);
     const answer = signed ?? (answersReads ? executor.query(request) : null);
-    if (!answer?.result) this.#refusals.advise(connection, request, "NOT_READY");
+    if (!answer?.result) this.#refusals.advise(connection, request, "NOT_READY", answersReads ? "this read cannot be answered from the current state" : "the state may be out of date");
     else {
       const { result, revision: position } = answer;
       const resultDigest = this.#parts.crypto.sha256(result);

@@ -4,6 +4,7 @@
  * journal and entries do not change.
  */
 
+import { traceStep } from "../ports/step-trace.ts";
 import { assertNever } from "../../protocol/base/errors.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -84,6 +85,7 @@ export class Transfer {
       view: cluster.view,
       viewAt,
       genesis,
+      debug: parts.logger.debug?.bind(parts.logger),
       self,
       crypto,
       bandwidthMbitMin,
@@ -172,7 +174,9 @@ export class Transfer {
     this.#stepping = true;
     try {
       for (let next = this.#inputs.shift(); next && this.#running; next = this.#inputs.shift()) {
-        for (const effect of this.#pure.step(next)) this.#perform(effect);
+        const effects = this.#pure.step(next);
+if (this.#parts.logger.trace) traceStep(this.#parts.logger, "transfer", next, effects);
+for (const effect of effects) this.#perform(effect);
       }
     } catch (error) {
       this.#end({ error });

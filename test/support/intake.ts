@@ -40,6 +40,7 @@ export function buildIntake(
       crypto: nodeCrypto,
       executor: IDLE_EXECUTOR,
       settledFrom: 0,
+      logger: {},
       hooks: { judgesReplies: false, maySend: () => true, refusal: () => null },
       clock: { nowUs: () => 0, wallMs: () => 0 },
       verifier: threadPoolVerifier,

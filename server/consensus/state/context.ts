@@ -5,6 +5,7 @@
  * - synchronous queries of the driver, which are not inputs: `authenticate`, `settled`, `wakeMs`, `executedMs`, `viewAt` and `links`.
  */
 
+import type { DebugLog } from "../../../protocol/base/debug-log.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import { linkBytesPerSMin } from "../../../protocol/ordering/progress.ts";
 import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
@@ -31,6 +32,7 @@ export interface ContextOptions extends AgreementOptions {
   readonly wantsFirstBatch: boolean;
   readonly executedMs: () => number;
   readonly links: () => LinkFacts | null;
+  readonly debug?: DebugLog;
 }
 
 export class CoreContext extends AgreementContext {
@@ -39,6 +41,7 @@ export class CoreContext extends AgreementContext {
   readonly options: ConsensusOptions;
   readonly viewAt: (instance: number) => View;
   readonly wakeMs: () => number | null;
+  readonly debug: DebugLog;
   readonly wantsFirstBatch: boolean;
   readonly executedMs: () => number;
   /** T as configured, without its doublings. */
@@ -66,6 +69,7 @@ export class CoreContext extends AgreementContext {
     super(options);
     const { requestTimeoutMs, batchBytesMax, clockDriftMs } = options.options;
     this.authenticate = options.authenticate;
+    this.debug = options.debug;
     this.settled = options.settled;
     this.options = options.options;
     this.viewAt = options.viewAt;

@@ -3,6 +3,7 @@
  * ("Early reasons" and "Rotating leaders"). The guarantees rest on the deadlines alone, so those are judged first.
  */
 
+import type { DebugLog } from "../../../protocol/base/debug-log.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { DecisionDeadline, type Waits } from "../deadlines/decision.ts";
 import { LeaderTimeout, type LeaderTimeoutOptions } from "../deadlines/leader-timeout.ts";
@@ -29,12 +30,14 @@ export class Suspicion {
   readonly #decision: DecisionDeadline;
   readonly #monitor: LeaderMonitor;
   readonly #record: LeaderRecord | null;
+  readonly #debug: DebugLog;
 
-  constructor(options: LeaderTimeoutOptions, record: LeaderRecord | null) {
+  constructor(options: LeaderTimeoutOptions & { readonly debug?: DebugLog }, record: LeaderRecord | null) {
     this.timeout = new LeaderTimeout(options);
     this.#decision = new DecisionDeadline(this.timeout);
     this.#monitor = new LeaderMonitor(options.requestTimeoutMs);
     this.#record = record;
+    this.#debug = options.debug;
   }
 
   get onProbation(): readonly ReplicaId[] {
@@ -69,6 +72,27 @@ export class Suspicion {
   }
 
   verdict(waiting: Waiting): Reason | null {
+    const reason = this.#findReason(waiting);
+    if (reason) this.#debug?.({ reason, ...this.#describe(waiting) }, "the leader missed a deadline");
+    return reason;
+  }
+
+  #describe({ nowUs, acting, requestSinceUs, proposedSinceUs, wantedSinceUs, allowance }: Waiting): object {
+    const toMs = (us: number): number => Math.round(us / 1_000);
+    const ageMs = (sinceUs: number | null): number | null => (sinceUs === null ? null : toMs(nowUs - sinceUs));
+    return {
+      leader: acting,
+      timeoutMs: toMs(this.timeout.doubledUs),
+      waitedMs: { request: ageMs(requestSinceUs), proposal: ageMs(proposedSinceUs), batch: ageMs(wantedSinceUs) },
+      allowanceMs: {
+        transfer: toMs(overlapUs(allowance.transfer, 0, nowUs)),
+        disk: toMs(allowance.diskUs),
+        distance: toMs(allowance.distanceUs),
+      },
+    };
+  }
+
+  #findReason(waiting: Waiting): Reason | null {
     // A leader that is merely slow does not resign, because the next one would be no faster.
     if (waiting.backstopExpired && !waiting.leading) return "BACKSTOP_OVERDUE";
     const overdue = this.#decision.missed(waiting, { onProbation: this.isOnProbation(waiting.acting) });

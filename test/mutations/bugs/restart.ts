@@ -128,7 +128,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "4.7: history is learned only with a proof",
     search: "targeted",
     file: "server/recovery/catch-up.ts",
-    find: "if (!this.#proveByStatus(segment)) this.#requests.avoid(source);",
+    find: 'if (!this.#proveByStatus(segment)) this.#requests.avoid(source, "its batches have no proof");',
     replace: "this.#chain.learn(segment.batches.slice(skipped), null);",
   },
   {

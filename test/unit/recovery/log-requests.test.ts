@@ -52,7 +52,7 @@ function fetchLog({ batches, batchBytes, bytesPerS, faulty = 0, provenFrom = 1, 
       }
       sending.delete(member);
       if (!requests.answered(member, answer)) continue;
-      if (answer.batches.length < provenFrom) requests.avoid(member);
+      if (answer.batches.length < provenFrom) requests.avoid(member, "its batches have no proof");
       else for (const at of answer.batches.keys()) arrived.add(answer.from + at);
     }
   };
