@@ -186,7 +186,7 @@ const AS_SCRIPT: BuildOptions = {
   target: "node20",
   format: "cjs",
   outExtension: { ".js": ".cjs" },
-  minifyWhitespace: true,
+  // Whitespace and comments stay, because platform/stack-sources.ts needs them.
   minifySyntax: true,
   external: NATIVE,
   plugins: [sources("bundleUrl", withPlainMembers), loadedOnUse],

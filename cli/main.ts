@@ -1,5 +1,6 @@
 /** The entry point of `kv`. If the reader of stdout closes the pipe, a service keeps running, and any other command exits without an error. */
 
+import { addSources } from "../platform/stack-sources.ts";
 import { fstatSync } from "node:fs";
 import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
 import { isolateLookups } from "../platform/dial-options.ts";
@@ -24,6 +25,7 @@ function onStdoutError(error: NodeJS.ErrnoException): void {
   process.exit(EXIT.USAGE);
 }
 
+process.on("uncaughtExceptionMonitor", addSources);
 completeStdoutWrites(onStdoutError);
 process.stdout.on("error", onStdoutError);
 process.stderr.on("error", () => {});

@@ -5,6 +5,7 @@
  * - Without a quorum, stderr also gets a line for each alarm that the replicas report.
  */
 
+import { addSources } from "../platform/stack-sources.ts";
 import { Command } from "commander";
 import { setSecure } from "../client/admin/network.ts";
 import { knownView } from "../client/files/known-cluster.ts";
@@ -199,7 +200,7 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
     if (!io.network)
       for (const line of await alarmsBehind(error, program.opts())) writeErr(io, `kv: ${oneLine(line)}\n`);
     if (ending.exitCode === EXIT.DEFECT && readVariable(io.env, "KV_DEBUG"))
-      writeErr(io, `${(error as Error).stack}\n`);
+      writeErr(io, `${addSources(error as Error).stack}\n`);
     return ending.exitCode;
   }
 }

@@ -3,6 +3,7 @@
  * does so as the process's main task, with signals, logs and an exit code. `kv-server` is `serve` with the
  * key-value service.
  */
+import { addSources, listFrames } from "../platform/stack-sources.ts";
 import { QuorateError } from "../protocol/base/errors.ts";
 import { isLevelUnknown } from "../protocol/base/levels.ts";
 import type { ReplicaStatus } from "../protocol/status.ts";
@@ -62,7 +63,7 @@ export class Replica implements AsyncDisposable {
     this.#server = server;
     this.#config = config;
     void server.failed.then((error) => {
-      this.#failure = { error };
+      this.#failure = { error: addSources(error) };
     });
   }
 
@@ -185,7 +186,7 @@ async function run(options: ReplicaOptions): Promise<number> {
   if (typeof ended === "object" && "error" in ended) {
     const { error } = ended;
     const code = error instanceof QuorateError ? { code: error.code } : {};
-    logger.error({ ...code, error: String(error) }, "halted: this replica cannot continue safely");
+    logger.error({ ...code, error: String(error), stack: listFrames(error) }, "halted: this replica cannot continue safely");
     return isLevelUnknown(error) || code.code === "CLUSTER_MISMATCH" ? EXIT_NEEDS_OPERATOR : EXIT_FAILED;
   }
   logger.info({ signal: typeof ended === "string" ? ended : "retired" }, "stopping");

@@ -8,6 +8,7 @@
  * - 2 when an operator must change something first.
  */
 
+import { addSources } from "../platform/stack-sources.ts";
 import { Command, CommanderError } from "commander";
 import { collectLessOften } from "../platform/garbage-limit.ts";
 import { systemCause } from "../platform/system-cause.ts";
@@ -31,7 +32,7 @@ const CONFIG_HELP = "the replica's node.yaml (default: $QUORATE_CONFIG, or only 
 let served = false;
 
 function complain(error: unknown): number {
-  const why = error instanceof Error ? (error.stack ?? error.message) : String(error);
+  const why = error instanceof Error ? (addSources(error).stack ?? error.message) : String(error);
   process.stderr.write(`kv-server: ${error instanceof QuorateError ? `${error.message} [${error.code}]` : why}\n`);
   return exitCodeOf(error);
 }
@@ -144,6 +145,7 @@ async function main(argv: readonly string[]): Promise<number> {
   }
 }
 
+process.on("uncaughtExceptionMonitor", addSources);
 let lostOutput = false;
 completeStdoutWrites((error) => {
   if (!lostOutput) process.stderr.write(`kv-server: cannot write to stdout ${systemCause(error)}\n`);

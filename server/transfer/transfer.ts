@@ -4,6 +4,7 @@
  * journal and entries do not change.
  */
 
+import { addSources } from "../../platform/stack-sources.ts";
 import { traceStep } from "../ports/step-trace.ts";
 import { assertNever } from "../../protocol/base/errors.ts";
 import type { Position } from "../../protocol/base/position.ts";
@@ -243,7 +244,7 @@ for (const effect of effects) this.#perform(effect);
       for (let effect = this.#toDo.shift(); effect && this.#running; effect = this.#toDo.shift()) {
         const report = await this.#carryOut(effect);
         if (report?.type === "unusable" && report.error) {
-          this.#parts.logger.warn({ err: report.error }, "the fetched state is unusable");
+          this.#parts.logger.warn({ err: addSources(report.error) }, "the fetched state is unusable");
         }
         if (report) this.#input(report);
       }
