@@ -38,10 +38,10 @@ function refuse(why: string): never {
 function readArguments(): { system: string; named: string | undefined; withUws: boolean } {
   try {
     const options = { uws: { type: "string" }, "without-uws": { type: "boolean" } } as const;
- const { values, positionals } = parseArgs({ options, allowPositionals: true });
+    const { values, positionals } = parseArgs({ options, allowPositionals: true });
     const [system = `${process.platform}-${process.arch}`, ...more] = positionals;
     const withUws = !values["without-uws"];
-if (more.length === 0 && (withUws || values.uws === undefined)) return { system, named: values.uws, withUws };
+    if (more.length === 0 && (withUws || values.uws === undefined)) return { system, named: values.uws, withUws };
   } catch {
     // The usage message below is more helpful.
   }
@@ -58,7 +58,9 @@ const installed = dirname(fileURLToPath(import.meta.resolve("uWebSockets.js")));
 const binaries = named === undefined ? installed : resolve(process.env.INIT_CWD ?? ".", named);
 const sodium = dirname(fileURLToPath(import.meta.resolve("sodium-native")));
 if (!existsSync(`${binaries}/`)) refuse(`the directory ${binaries} does not exist`);
-const wanted = (withUws ? NODE_MODULE_VERSIONS : []).map((version) => `uws_${system.replace("-", "_")}_${version}.node`);
+const wanted = (withUws ? NODE_MODULE_VERSIONS : []).map(
+  (version) => `uws_${system.replace("-", "_")}_${version}.node`,
+);
 const there = readdirSync(binaries);
 const names = wanted.filter((name) => there.includes(name));
 if (names.length < (named === undefined ? wanted.length : 1)) {
@@ -105,7 +107,9 @@ try {
   const { filename } = npmPack(staged, "--pack-destination", staged);
   const packed = filename.replace(/\.tgz$/, `-${system}.tgz`);
   copyFileSync(join(staged, filename), packed);
-  console.error(`uWebSockets.js: ${uws ? `${uws.properties?.source} (${binaries})` : "left out; replicas will use ws"}`);
+  console.error(
+    `uWebSockets.js: ${uws ? `${uws.properties?.source} (${binaries})` : "left out; replicas will use ws"}`,
+  );
   for (const name of wanted) if (!names.includes(name)) console.error(`${name} is missing: that Node.js will use ws`);
   console.log(packed);
 } finally {

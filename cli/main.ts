@@ -1,9 +1,9 @@
 /** The entry point of `kv`. If the reader of stdout closes the pipe, a service keeps running, and any other command exits without an error. */
 
-import { addSources } from "../platform/stack-sources.ts";
 import { fstatSync } from "node:fs";
 import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
 import { isolateLookups } from "../platform/dial-options.ts";
+import { addSources } from "../platform/stack-sources.ts";
 import { systemCause } from "../platform/system-cause.ts";
 import { completeStdoutWrites } from "../platform/whole-stdout.ts";
 import { DIAL_EACH_ADDRESS } from "../protocol/gateway/dialling.ts";

@@ -5,11 +5,11 @@
  * - Without a quorum, stderr also gets a line for each alarm that the replicas report.
  */
 
-import { addSources } from "../platform/stack-sources.ts";
 import { Command } from "commander";
 import { setSecure } from "../client/admin/network.ts";
 import { knownView } from "../client/files/known-cluster.ts";
 import { readVariable } from "../platform/environment.ts";
+import { addSources } from "../platform/stack-sources.ts";
 import { BUILD, versionText } from "../platform/version.ts";
 import { alarmsBehind } from "./cluster/alarms-behind.ts";
 import { auditCommand } from "./commands/audit.ts";

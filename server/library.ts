@@ -186,7 +186,10 @@ async function run(options: ReplicaOptions): Promise<number> {
   if (typeof ended === "object" && "error" in ended) {
     const { error } = ended;
     const code = error instanceof QuorateError ? { code: error.code } : {};
-    logger.error({ ...code, error: String(error), stack: listFrames(error) }, "halted: this replica cannot continue safely");
+    logger.error(
+      { ...code, error: String(error), stack: listFrames(error) },
+      "halted: this replica cannot continue safely",
+    );
     return isLevelUnknown(error) || code.code === "CLUSTER_MISMATCH" ? EXIT_NEEDS_OPERATOR : EXIT_FAILED;
   }
   logger.info({ signal: typeof ended === "string" ? ended : "retired" }, "stopping");

@@ -8,9 +8,9 @@
  * - 2 when an operator must change something first.
  */
 
-import { addSources } from "../platform/stack-sources.ts";
 import { Command, CommanderError } from "commander";
 import { collectLessOften } from "../platform/garbage-limit.ts";
+import { addSources } from "../platform/stack-sources.ts";
 import { systemCause } from "../platform/system-cause.ts";
 import { BUILD, versionText } from "../platform/version.ts";
 import { completeStdoutWrites } from "../platform/whole-stdout.ts";

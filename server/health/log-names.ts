@@ -32,7 +32,13 @@ export class LogNames {
       const names = this.#namesIn(detail, message);
       inner[level]?.(names === "" ? detail : { ...detail, names }, message);
     };
-    return { info: at("info"), warn: at("warn"), error: at("error"), ...(inner.debug && { debug: at("debug") }), ...(inner.trace && { trace: inner.trace.bind(inner) }) };
+    return {
+      info: at("info"),
+      warn: at("warn"),
+      error: at("error"),
+      ...(inner.debug && { debug: at("debug") }),
+      ...(inner.trace && { trace: inner.trace.bind(inner) }),
+    };
   }
 
   alarm(alarm: Alarm): Alarm {

@@ -4,8 +4,9 @@
  * No key, value or secret gets into it, whatever fields a message gains. Bytes and lists are reduced to their lengths,
  * and only the strings in `CODES` are kept. Digests are left out too, because they would confirm a guessed value.
  */
-import { shortId } from "../../protocol/membership/cluster.ts";
+
 import type { Digest } from "../../protocol/base/bytes.ts";
+import { shortId } from "../../protocol/membership/cluster.ts";
 import type { DriverLogger } from "./logger.ts";
 
 /** Fields whose text comes from this program, never from a peer or a client. */
@@ -16,7 +17,12 @@ interface Typed {
   readonly type: string;
 }
 
-export function traceStep(logger: DriverLogger, machine: "core" | "transfer", input: Typed, effects: readonly Typed[]): void {
+export function traceStep(
+  logger: DriverLogger,
+  machine: "core" | "transfer",
+  input: Typed,
+  effects: readonly Typed[],
+): void {
   // Most steps only pass the time, and would bury the others.
   if ((input.type === "tick" || input.type === "time") && effects.every(({ type }) => type === "wake")) return;
   logger.trace?.({ input: summarize(input), effects: effects.map(summarize) }, `${machine} step`);

@@ -15,8 +15,8 @@
  * 2. The bytes that wait to be learned are bounded.
  */
 
-import type { DebugLog } from "../../protocol/base/debug-log.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
+import type { DebugLog } from "../../protocol/base/debug-log.ts";
 import { assert, type Rejection, reject } from "../../protocol/base/errors.ts";
 import { FUTURE_BYTES_PER_SENDER_MAX, FUTURE_MESSAGES_PER_SENDER_MAX } from "../../protocol/base/limits.ts";
 import type { HistoryPoint } from "../../protocol/base/position.ts";

@@ -165,7 +165,8 @@ export class LogRequests {
   }
 
   expire(): void {
-    for (const [member, { timeout }] of this.#open) if (timeout.silentUs >= SILENCE_US) this.#giveUp(member, "it is silent");
+    for (const [member, { timeout }] of this.#open)
+      if (timeout.silentUs >= SILENCE_US) this.#giveUp(member, "it is silent");
   }
 
   /** Makes the request for `next`, the first missing instance, cede batches if it is slow. Call only while nothing else is being fetched. */

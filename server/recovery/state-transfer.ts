@@ -18,8 +18,9 @@
  * Invariant: a donor is excluded permanently only with proof against it: its bytes contradict themselves or the proven
  * history, or W others have different roots. attempt.ts has the invariants of steps 3 to 7.
  */
-import type { DebugLog } from "../../protocol/base/debug-log.ts";
+
 import type { Digest } from "../../protocol/base/bytes.ts";
+import type { DebugLog } from "../../protocol/base/debug-log.ts";
 import { assertNever, type QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { SignatureCheck, ViewAt } from "../../protocol/ordering/certificate.ts";

@@ -8,8 +8,6 @@
  * Each part gets only the members and callbacks that its own interface names.
  */
 
-import { traceStep } from "../ports/step-trace.ts";
-import { explainEffects } from "./explain-effects.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError, type Rejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -24,6 +22,7 @@ import type { Authenticate, Input } from "../consensus/state/contract.ts";
 import { Audience } from "../membership/audience.ts";
 import { ViewTransition } from "../membership/view-transition.ts";
 import type { ClientConnection, Gateway, TimedLinks } from "../network/base/contract.ts";
+import { traceStep } from "../ports/step-trace.ts";
 import { Notary } from "../proofs/notary.ts";
 import type { Trees } from "../proofs/trees.ts";
 import { Authenticity } from "../requests/authenticity.ts";
@@ -35,6 +34,7 @@ import { Core } from "./core.ts";
 import { CrashProbe } from "./crash-probe.ts";
 import { Effects } from "./effects.ts";
 import { type Executed, Execution } from "./execution.ts";
+import { explainEffects } from "./explain-effects.ts";
 import { followFounding } from "./founding.ts";
 import { StepRecorder } from "./instance-steps.ts";
 import { LeaderHint } from "./leader-hint.ts";

@@ -1,6 +1,5 @@
 /** What the intake (intake.ts) needs from its replica, and what it counts. */
 
-import type { DriverLogger } from "../ports/logger.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
@@ -9,6 +8,7 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { RequestQueue } from "../consensus/queue/request-queue.ts";
 import type { InputOf } from "../consensus/state/contract.ts";
 import type { Clock } from "../ports/clock.ts";
+import type { DriverLogger } from "../ports/logger.ts";
 import type { DriverObserver } from "../ports/observer.ts";
 import type { Verifier } from "../ports/verifier.ts";
 import type { Executor } from "../service/executor.ts";

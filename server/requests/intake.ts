@@ -241,7 +241,8 @@ export class Intake {
     if (foreign) return foreign;
     if (!this.#hasRights(connection, request)) return this.#turnAway(connection, request);
     if (this.#replica.readiness.draining) return this.#refusals.adviseBusy(connection, request, DRAINING);
-    if (envelope.view !== this.#parts.cluster.view.id) return this.#refusals.advise(connection, request, "NEWER_VIEW", "it is for another view");
+    if (envelope.view !== this.#parts.cluster.view.id)
+      return this.#refusals.advise(connection, request, "NEWER_VIEW", "it is for another view");
     if (this.#replica.authenticity.mustSign(request.client) && envelope.authenticator.type !== "signature") {
       return this.#demandSignature({ connection, request, envelope, envelopeBytes });
     }
@@ -366,7 +367,9 @@ export class Intake {
       this.replies.repeat(connection, known, EVERYBODY);
       return null;
     }
-    return this.#replica.core.queue.askedAgain(request) ? null : this.#refusals.adviseBusy(connection, request, NO_ROOM);
+    return this.#replica.core.queue.askedAgain(request)
+      ? null
+      : this.#refusals.adviseBusy(connection, request, NO_ROOM);
   }
 
   /** Serves watches and waiting reads, once per turn of the event loop. */

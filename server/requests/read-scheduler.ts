@@ -139,7 +139,13 @@ export class ReadScheduler {
       (request.ackedBelow === LOCAL_READ && this.#replica.readiness.answersLocalReads);
     const signed = this.#replica.notary.answer(request, envelope.replier);
     const answer = signed ?? (answersReads ? executor.query(request) : null);
-    if (!answer?.result) this.#refusals.advise(connection, request, "NOT_READY", answersReads ? "this read cannot be answered from the current state" : "the state may be out of date");
+    if (!answer?.result)
+      this.#refusals.advise(
+        connection,
+        request,
+        "NOT_READY",
+        answersReads ? "this read cannot be answered from the current state" : "the state may be out of date",
+      );
     else {
       const { result, revision: position } = answer;
       const resultDigest = this.#parts.crypto.sha256(result);

@@ -65,6 +65,9 @@ export class Refusals {
   }
 
   #explain({ client, session, sequence, kind, bytes }: Request, status: ReplyStatus, why: string): void {
-    this.#logger.debug?.({ client: hex(client), session, sequence, kind, bytes: bytes.length, status }, `refusing a request: ${why}`);
+    this.#logger.debug?.(
+      { client: hex(client), session, sequence, kind, bytes: bytes.length, status },
+      `refusing a request: ${why}`,
+    );
   }
 }

@@ -5,7 +5,6 @@
  */
 
 import { addSources } from "../../platform/stack-sources.ts";
-import { traceStep } from "../ports/step-trace.ts";
 import { assertNever } from "../../protocol/base/errors.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -18,6 +17,7 @@ import type { Storage } from "../../storage/base/contract.ts";
 import type { Views } from "../membership/views.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
+import { traceStep } from "../ports/step-trace.ts";
 import type { Verifier } from "../ports/verifier.ts";
 import { reasonOf } from "../recovery/reasons.ts";
 import { StateTransfer } from "../recovery/state-transfer.ts";
@@ -176,8 +176,8 @@ export class Transfer {
     try {
       for (let next = this.#inputs.shift(); next && this.#running; next = this.#inputs.shift()) {
         const effects = this.#pure.step(next);
-if (this.#parts.logger.trace) traceStep(this.#parts.logger, "transfer", next, effects);
-for (const effect of effects) this.#perform(effect);
+        if (this.#parts.logger.trace) traceStep(this.#parts.logger, "transfer", next, effects);
+        for (const effect of effects) this.#perform(effect);
       }
     } catch (error) {
       this.#end({ error });

@@ -1,6 +1,5 @@
 // Tier: system
 /** What real replicas log at level `trace` (docs/operating/monitoring.md, "Debug a replica"). */
-import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { newIdentity } from "../../../client/index.ts";
@@ -38,9 +37,8 @@ test("the log explains a leader change and a recovery, without keys, values or s
   cluster.signal(leader, "SIGSTOP");
   await kv.put(KEY, VALUE);
   expect(await kv.get(KEY)).toMatchObject({ value: VALUE });
-  await cluster.kill(leader);
+  await cluster.wipe(leader);
   const earlier = cluster.log(leader);
-  rmSync(join(cluster.home(leader), "data"), { recursive: true });
   await cluster.startOne(leader);
   await cluster.isBack(leader);
   const readLines = () => [...earlier, ...cluster.ids.flatMap((id) => cluster.log(id))];

@@ -225,14 +225,20 @@ test("the package's SBOM lists LevelDB, Snappy and every package that npm instal
   for (const [path, { version, dev }] of Object.entries(packages)) {
     if (path !== "" && !dev) expect(parts.get(path.replace(/^.*node_modules\//, "")), path).toMatchObject({ version });
   }
-  expect(parts.get("classic-level")?.components).toMatchObject([{ name: "LevelDB", version: "1.20" }, { name: "Snappy" }]);
+  expect(parts.get("classic-level")?.components).toMatchObject([
+    { name: "LevelDB", version: "1.20" },
+    { name: "Snappy" },
+  ]);
 });
 
 test("the server package built with --without-uws has libsodium, but no uWebSockets.js", async () => {
   const cwd = temporaryFolder();
   const script = pathToFileURL(join(root, "build/pack-server.ts"));
   expect(await run(script, ["--without-uws", "--uws", "."], { cwd })).toMatchObject({ code: 2 });
-  const { code, stdout, stderr } = await run(script, ["linux-x64", "--without-uws"], { cwd, timeoutMs: COMPILE_MS_MAX });
+  const { code, stdout, stderr } = await run(script, ["linux-x64", "--without-uws"], {
+    cwd,
+    timeoutMs: COMPILE_MS_MAX,
+  });
   expect(code, stderr).toBe(0);
   const files = execFileSync("tar", ["-xvzf", stdout.trim()], { cwd, encoding: "utf8" });
   expect(files.match(/\w+\.node$/gm)).toEqual(["sodium_linux_x64.node"]);

@@ -22,7 +22,7 @@ test("a replica that halts logs the functions and source files of its stack", as
     file,
     `import { serve } from "${new URL("./index.js", compiled("server/main"))}";
     const quiet = () => {};
-    const trace = ({ input }) => { if (input.type === "tick") throw new Error("a bug"); };
+    const trace = () => { if (process.stdout.bytesWritten > 0) throw new Error("a bug after the ready line"); };
     const logger = { trace, info: quiet, warn: quiet, error: ({ stack = [] }) => console.error(stack.join("\\n")) };
     const service = () => ({ load: quiet, execute: (command) => command, query: () => null });
     process.exit(await serve({ config: process.argv[2], service, logger }));`,
