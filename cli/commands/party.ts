@@ -132,6 +132,7 @@ async function initParty(io: Io, globals: Globals, name: string, options: PartyI
   }
   const { writeParty } = await import("../party/write-party.ts");
   const { PARTY_FILE_SUFFIX, partyNamedKeys } = await import("../../protocol/governance/party-file.ts");
+  const { keyLines } = await import("../../client/governance/review/screen.ts");
   const party = await writeParty({ directory: dir, name, address, joins, mirrored, signer });
   const partyFile = join(dir, name + PARTY_FILE_SUFFIX);
   const [replica, admin, client] = partyNamedKeys(nodeCrypto, party).map(hex);
@@ -151,9 +152,12 @@ async function initParty(io: Io, globals: Globals, name: string, options: PartyI
         `  kv party add ${sent} --propose`,
         `  kv party replace NAME ${sent} --propose`,
         "ask each approving party to check that the proposal contains these values:",
-        `  replica key  ${replica}`,
-        `  admin key    ${admin}`,
-        `  client id    ${client}`,
+        ...keyLines([
+          { label: `replica ${joined.replica} of ${name}`, value: `${replica}` },
+          { label: `administrator of ${name}`, value: `${admin}` },
+          { label: `box key of replica ${joined.replica}`, value: hex(party.replica.boxKey) },
+          { label: `client of ${name}`, value: `${client}` },
+        ]),
       ]
     : [
         `send ${partyFile} to each other party; it contains no secrets. When you have their files:`,

@@ -2,6 +2,7 @@
 
 import { isOpen } from "../../client/governance/ballots/progress.ts";
 import type { ProposalInfo, Voter } from "../../client/governance/ballots/proposal-info.ts";
+import { isAbridged } from "../../client/governance/review/effects/phrases.ts";
 import { isStandard } from "../../client/governance/review/finding.ts";
 import { type Finding, type Review, reviewLines } from "../../client/governance/review/review.ts";
 import { SHORT_ID_DIGITS } from "../../client/governance/review/rivals.ts";
@@ -18,16 +19,17 @@ export const warningsText = (warnings: readonly Finding[]): string =>
   linesText(warnings.map(({ text }) => `warning: ${text}`));
 
 /**
- * What an approver sees before the prompt. The signed `fields` come first, and only with `--steps` or if the steps are not standard.
- * `above` are lines that belong to the screen.
+ * What an approver sees before the prompt. The signed `fields` come first: with `--steps`, if the steps are not
+ * standard, or if the screen omits anything. `above` are lines that belong to the screen.
  */
 export function screenText(
-  { options }: Command,
+  { options }: { readonly options: Pick<Command["options"], "steps"> },
   review: Review,
   { fields = reviewLines(review), above = [`proposal ${review.id}`], validity = true } = {},
 ): string {
-  const all = options.steps || !isStandard(review) ? [...fields, ""] : [];
-  return linesText([...all, ...above, ...screenLines(review, { validity })]);
+  const screen = screenLines(review, { validity });
+  const all = options.steps || !isStandard(review) || screen.some(isAbridged) ? [...fields, ""] : [];
+  return linesText([...all, ...above, ...screen]);
 }
 
 /** A command's result in both formats. */

@@ -40,6 +40,12 @@ export function seatsOf({ members, administrators }: View): { role: string; key:
 
 export const seatKeysOf = (view: View): string[] => seatsOf(view).map(({ key }) => key);
 
+/** A key that takes another role counts too, such as a replica's key that becomes an administrator's. */
+export function listNewSeats(before: View, after: View): ReturnType<typeof seatsOf> {
+  const held = new Set(seatsOf(before).map(({ role, key }) => role + key));
+  return seatsOf(after).filter(({ role, key }) => !held.has(role + key));
+}
+
 /** Sorted by name; keys without a name come last. */
 export function sharesOf({ view, names }: NamedView): PartyShare[] {
   const replicas = view.members.map(({ signKey }) => partyOfKey(names, hex(signKey)));
@@ -101,8 +107,7 @@ export function newlyUnnamed(before: NamedView, after: NamedView): string[] {
 
 /** Warns of new keys, whose file could have been swapped in transit. */
 export function newKeys(before: NamedView, after: NamedView): string[] {
-  const known = new Set(seatKeysOf(before.view));
-  if (seatKeysOf(after.view).every((key) => known.has(key))) return [];
+  if (listNewSeats(before.view, after.view).length === 0) return [];
   return ["confirm the new keys with their owner, over a channel that the proposer does not control"];
 }
 

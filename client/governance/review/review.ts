@@ -52,6 +52,7 @@ import { type PendingProposal, proposalText, rivalries } from "./rivals.ts";
 import { titleOf } from "./shape-words.ts";
 import { type Shape, shapeOf } from "./standard.ts";
 import { starFindings } from "./star-findings.ts";
+import { warnWithoutNames } from "./unverified-names.ts";
 
 export type { Finding } from "./finding.ts";
 export type { PendingProposal } from "./rivals.ts";
@@ -120,10 +121,14 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
     step.type === "apply" && shape?.type !== "single" ? { ...step, warnings: [] } : step,
   );
   const pending = context.pending.filter((other) => other.id !== id);
+  // A false name can make a membership change look non-standard. That must not remove its keys and warnings.
+  const mayBeStandard = context.namesUnverified && dryRun.later.length > 0 && dryRun.refusals.length === 0;
+  const explained: Explanation =
+    shape || mayBeStandard
+      ? explain(proposal, { ...context, pending }, { shape: shape ?? { type: "member" }, dryRun, described: steps })
+      : { effects: [], mainEffects: [], keysToConfirm: [], risks: [], warnings: [] };
   const found =
-    "type" in recognized
-      ? explain(proposal, { ...context, pending }, { shape: recognized, dryRun, described: steps })
-      : { effects: [], mainEffects: [], keysToConfirm: [], risks: [recognized], warnings: [] };
+    "type" in recognized ? explained : { ...explained, effects: [], mainEffects: [], risks: [recognized, ...explained.risks] };
   return {
     id,
     number,
@@ -168,7 +173,7 @@ function explain(
   const shown = context.namesUnverified ? withoutCancellingNames(crypto, proposed) : proposed;
   const { effects, warnings } = effectsOf(crypto, shown, dryRun.remaining);
   const parties = [before, dryRun].flatMap((each) => administeringParties(each.view, each.names));
-  return {
+  const found: Explanation = {
     ...rankEffects(
       [...unread, ...effects, ...(proposal.steps.some(concernsAccess) ? otherSteps(context) : [])],
       parties,
@@ -195,6 +200,10 @@ function explain(
       ...rivalries(crypto, { proposal, others, level, before: before.view, later: dryRun.later }),
     ],
   };
+  if (!context.namesUnverified) return found;
+  const said = new Set([...found.risks, ...found.warnings].map(({ text }) => text));
+  const certain = warnWithoutNames(crypto, proposed).filter(({ text }) => !said.has(text));
+  return { ...found, warnings: [...certain, ...found.warnings] };
 }
 
 /** A false claim that a key belongs to its new party already must not hide the step that gives it. */

@@ -4,10 +4,12 @@
  * Invariants:
  * 1. The order is fixed: title, effects by rank, keys, warnings, and last whether one party gains control.
  * 2. No input makes it longer than a fixed number of rows. What does not fit is merged or counted, never dropped silently.
+ * 3. Each line that omits something is `isAbridged`, and the caller then prints the whole review above the screen.
  */
+import { shownName } from "../../../protocol/governance/names.ts";
 import { counted, timeText } from "../../base/text.ts";
 import type { Field } from "./description.ts";
-import { rowsOf, shortened } from "./effects/phrases.ts";
+import { isAbridged, rowsOf, shortened } from "./effects/phrases.ts";
 import { type Finding, isStandard, SOLE_CONTROL, STOPS_CLUSTER } from "./finding.ts";
 import type { Review } from "./review.ts";
 
@@ -21,27 +23,35 @@ export function screenLines(review: Review, { validity = true } = {}): string[] 
   const { mainEffects = [], keysToConfirm: keys = [], warnings, note } = review;
   const hasKeys = keys.length > 0;
   const others = warnings.filter(({ code }) => code !== SOLE_CONTROL && !(hasKeys && code === "NEW_KEYS"));
-  const width = Math.max(...keys.slice(0, KEYS_MAX).map(({ label }) => label.length + 1));
   const until = validity ? `valid until ${timeText(review.notAfterMs).replace(/:\d\d\.\d+Z$/, "Z")}; ` : "";
-  return [
+  const summary = [
     shortened(review.title.replace(/: view \d+ -> \d+(?=$|; also name [^"]*$)/, ""), 2),
     ...mainEffects.filter(({ text }) => !others.some((each) => each.text === text)).map(({ text }) => `  ${text}`),
     ...(isStandard(review) ? detailLines(review).map((line) => `  ${line}`) : []),
     ...(hasKeys ? ["confirm each key with its owner, over a channel that the proposer does not control:"] : []),
-    ...keys.slice(0, KEYS_MAX).map(({ label, value }) => `  ${`${label}:`.padEnd(width)} ${value}`),
+    ...keyLines(keys.slice(0, KEYS_MAX)),
     ...(keys.length > KEYS_MAX ? [`  and ${counted(keys.length - KEYS_MAX, "more key")}; see --steps`] : []),
     ...(note === "" ? [] : [shortened(`the proposer says: ${note}`, 1)]),
-    `${until}${review.dropsOldClients ? "drops clients of release 0.1.0; " : ""}--steps shows every signed field`,
+  ];
+  const findings = [
     ...findingLines("warning", others),
     ...findingLines("needs --force", review.risks),
     ...findingLines("cannot be approved", review.refusals),
     ...(warnings.some(({ code }) => code === STOPS_CLUSTER) ? [STOPS] : []),
     ...warnings.filter(({ code }) => code === SOLE_CONTROL).map(({ text }) => text),
   ];
+  const rest = [...summary, ...findings].some(isAbridged) ? "READ THE REST ABOVE" : "--steps shows every signed field";
+  return [...summary, `${until}${review.dropsOldClients ? "drops clients of release 0.1.0; " : ""}${rest}`, ...findings];
+}
+
+export function keyLines(keys: readonly Field[]): string[] {
+  const width = Math.max(...keys.map(({ label }) => label.length + 1));
+  return keys.map(({ label, value }) => `  ${`${label}:`.padEnd(width)} ${value}`);
 }
 
 /** The values of a joint write or of a lone invitation, and the notes on the main steps. Of several changes, only the last view stays. */
-function detailLines({ steps, effects = [], warnings }: Review): string[] {
+function detailLines(review: Review): string[] {
+  const { steps, effects = [], warnings } = review;
   const main = steps.filter(({ type }) => !["name", "invite"].includes(type));
   const lastView = main.findLast(({ type }) => type === "reconfigure");
   const noted = new Set((lastView ? [lastView] : main).flatMap((step) => step.notes));
@@ -49,14 +59,33 @@ function detailLines({ steps, effects = [], warnings }: Review): string[] {
   const invited = steps.filter(({ type }) => type === "invite" && !lastView).flatMap((step) => step.fields);
   const written = effects.some(({ code }) => code === "DATA") ? main.flatMap((step) => step.fields) : [];
   const bounded = (all: string[], what: string): string[] =>
-    rowsOf(all) <= DETAIL_ROWS_MAX ? all : [`${what} are NOT SHOWN; see --steps`];
+    rowsOf(all) <= DETAIL_ROWS_MAX ? all : [`${what} are NOT SHOWN here`];
   return [
     ...bounded([...invited.map(({ label, value }) => `${label}: ${value}`), ...operationLines(written)], "the values"),
+    ...bounded(conditionLines(main.flatMap((step) => step.fields)), "the conditions"),
+    ...bounded(listUnmentionedSteps(review), "some steps"),
     ...bounded(
       notes.map((note) => shortened(`note: ${note}`, 2)),
       counted(notes.length, "note"),
     ),
   ];
+}
+
+/** Omits the usual condition that a written key is unchanged, because the review warns if it is weak or outdated. */
+function conditionLines(fields: readonly Field[]): string[] {
+  const written = new Set(fields.flatMap(({ label, value }) => (label === "put" || label === "delete" ? value : [])));
+  return fields
+    .filter(({ label, value }) => label === "only if" && !written.has(value.replace(/: modRevision = \d+$/, "")))
+    .map(({ value }) => `only if ${value}`);
+}
+
+/** A name or revocation that changes nothing today is not among the effects, but it can void or undo another change. */
+function listUnmentionedSteps({ title, steps, effects = [] }: Review): string[] {
+  const said = [title, ...effects.map(({ text }) => text)].join("\n");
+  const isMentioned = ({ value }: Field): boolean => said.includes(shownName(null, value));
+  return steps
+    .filter(({ type, fields }) => (type === "name" || type === "revoke") && !fields.some(isMentioned))
+    .map((step) => `also ${step.title}`);
 }
 
 /** One line for each operation. The present value is not the proposer's text, so it may be cut. */

@@ -14,7 +14,7 @@ import { permissionsIn } from "../access-state.ts";
 import { type Transition, transitionOf } from "../after-steps.ts";
 import type { Description, Field } from "../description.ts";
 import type { Finding } from "../finding.ts";
-import { partyOfKey, seatKeysOf, seatsOf } from "../parties.ts";
+import { listNewSeats, partyOfKey, seatKeysOf } from "../parties.ts";
 import { concernsAccess, concernsHistory, jointWriteIn, operationsIn, type Present } from "../present.ts";
 import { halfwayText } from "../shape-words.ts";
 import type { Shape } from "../standard.ts";
@@ -136,11 +136,13 @@ function signedGrant(crypto: Crypto, proposed: Proposed, { body }: Step): { id: 
 }
 
 /** The gains leave out what a client may do already. But it may owe that to a shared rule or a parent, which a grant of its own outlasts. */
-function replacedGrants(crypto: Crypto, proposed: Proposed, { before }: Transition): Effect[] {
-  const had = permissionsIn(before);
+function replacedGrants(crypto: Crypto, proposed: Proposed, { before, after }: Transition): Effect[] {
+  const [had, has] = [permissionsIn(before), permissionsIn(after)];
+  // A main client's gains include the shared prefixes, signed or not. A joining party's grant has a fixed form.
+  const mixesShared = proposed.shape.type !== "party" && after.rules.some(({ shared }) => shared);
   return proposed.steps
     .flatMap((step) => (step.type === "grant" ? [signedGrant(crypto, proposed, step)] : []))
-    .filter(({ id }) => had(id).rights !== null)
+    .filter(({ id }) => had(id).rights !== null || has(id).rights === null || (mixesShared && has(id).isMain))
     .map(({ effect }) => ({ ...effect, code: "GRANT", text: `by its own grant, ${effect.text}` }));
 }
 
@@ -158,24 +160,24 @@ function signedNames(crypto: Crypto, { steps, before, after }: Proposed): Effect
     });
 }
 
-/** The keys that the proposal would trust for the first time, or as a client with another name. */
+/** The keys that the proposal would trust for the first time, in another role, or as a client with another name. */
 export function keysToConfirm(crypto: Crypto, proposed: Proposed): Field[] {
   const { shape, steps, described, before, after, present } = proposed;
   const { view, names } = after;
   const staying = (present?.clients ?? []).filter(({ id }) => before.names.get(id) === names.get(id));
-  const known = new Set([...seatKeysOf(before.view), ...staying.map(({ id }) => id)]);
+  const seats = [before.view, view].flatMap(seatKeysOf);
   const granted = described.flatMap(({ access }) =>
     access && "client" in access && access.rights ? access.client : [],
   );
   const renamed = [...namesGivenBy(crypto, steps)]
-    .filter(([key, name]) => name !== "" && name !== before.names.get(key) && !seatKeysOf(view).includes(key))
+    .filter(([key, name]) => name !== "" && name !== before.names.get(key) && !seats.includes(key))
     .map(([key]) => key);
   const clients = shape.type === "party" && shape.joins ? [hex(shape.joins.client)] : new Set([...granted, ...renamed]);
-  // The box key fetches the data. A party file signs it, but the file of a single replica does not.
+  // The box key fetches the data. A party file signs it, but approvers do not see that file.
   const boxKeys = view.members
-    .filter(({ id, boxKey }) => shape.type !== "party" && hex(memberOf(before.view, id)?.boxKey ?? "") !== hex(boxKey))
+    .filter(({ id, boxKey }) => hex(memberOf(before.view, id)?.boxKey ?? "") !== hex(boxKey))
     .map(({ id, boxKey }) => ({ role: `box key of replica ${id}`, key: hex(boxKey) }));
-  return [...seatsOf(view), ...boxKeys, ...[...clients].map((key) => ({ role: "client", key }))]
-    .filter(({ key }) => !known.has(key))
+  const newClients = [...clients].filter((key) => !staying.some(({ id }) => id === key));
+  return [...listNewSeats(before.view, view), ...boxKeys, ...newClients.map((key) => ({ role: "client", key }))]
     .map(({ role, key }) => ({ label: names.has(key) ? `${role} of ${names.get(key)}` : role, value: key }));
 }

@@ -10,7 +10,10 @@ export function append<K, V>(groups: Map<K, V[]>, key: K, value: V): void {
 
 /** The characters in a row of 100 columns, after the indentation. */
 const ROW_LENGTH = 96;
-const CUT = "... (the rest is NOT SHOWN)";
+const CUT = "... (the rest is NOT SHOWN here)";
+
+/** Whether a line says that it omits something. A proposer who imitates these words only makes `kv` print more. */
+export const isAbridged = (line: string): boolean => /NOT SHOWN here|see --steps/.test(line);
 
 export function rowsOf(lines: readonly string[]): number {
   return lines.reduce((rows, { length }) => rows + Math.ceil(length / ROW_LENGTH), 0);

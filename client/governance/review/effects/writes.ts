@@ -111,10 +111,17 @@ function mayEndPolicy(operations: readonly JointOperation[], known: Known | null
   return operations.some((operation) => operation.type !== "put" && reachesPolicy(rangeOf(operation)));
 }
 
+/** Rounding alone would give different quotas the same text. */
+function formatExactly(bytes: number): string {
+  const rounded = formatBytes(bytes);
+  const isExact = [0, 1, 2, 3, 4].some((power) => Number.parseFloat(rounded) * 1024 ** power === bytes);
+  return isExact ? rounded : `${rounded} (${bytes} bytes)`;
+}
+
 function quotaEffects(party: string, value: string | null): Finding[] {
   const isDefault = party === EVERY_PARTY;
   const which = isDefault ? "the default quota" : `the quota of ${partyText(party)}`;
-  const size = value === null ? "deleted" : /^\d+$/.test(value) ? formatBytes(Number(value)) : quotedKey(value);
+  const size = value === null ? "deleted" : /^\d+$/.test(value) ? formatExactly(Number(value)) : quotedKey(value);
   return [
     { code: "QUOTA", text: `${which} will be ${size}` },
     ...(isDefault && value === null ? [UNPROTECTED_HISTORY] : []),

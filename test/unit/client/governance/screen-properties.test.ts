@@ -1,0 +1,187 @@
+// Tier: slow-unit
+/** What `kv` prints before the prompt depends on every signed field, and no unsigned name hides any of it. */
+import { expect, test } from "vitest";
+import { screenText } from "../../../../cli/proposal/text.ts";
+import { readPresent } from "../../../../client/governance/reads/read-present.ts";
+import { planOf } from "../../../../client/governance/review/plan.ts";
+import type { Review } from "../../../../client/governance/review/review.ts";
+import type { ProposedChange } from "../../../../client/governance/steps.ts";
+import { compare, op } from "../../../../client/index.ts";
+import { bytesOf, hex, latin1 } from "../../../../protocol/base/bytes.ts";
+import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
+import { encodeNamedGrant, encodePartyRevocation, partyRevocationIn, splitGrant } from "../../../../protocol/governance/party-access.ts";
+import type { Proposal, Step } from "../../../../protocol/governance/proposal.ts";
+import { STATEMENTS } from "../../../../protocol/governance/statements.ts";
+import { crypto } from "../../protocol/view-fixture.ts";
+import { id, keyOf, only } from "../../service/rules/fixture.ts";
+import { ADMINISTRATORS, EVERYDAY, party, parties, proposed, rotation, VIEW } from "./everyday.ts";
+import { proposalOf, reviewed } from "./named-parties.ts";
+import { readsOf, withStatus } from "./party-reads.ts";
+
+const cluster = parties();
+const sources = readsOf(cluster, withStatus(cluster), VIEW);
+const known = { level: cluster.executor.level, chain: sources.chain, names: await sources.reads.names() };
+const OFFLINE = { ...known, level: null, pendingUnread: true, namesUnverified: true };
+
+/** Without the id, which differs for any two proposals but tells an approver nothing. */
+const print = (review: Review): string => screenText({ options: {} }, { ...review, id: "" });
+
+const grant = (...prefixes: string[]): ProposedChange => ({ type: "grant", keys: publicKeysBytes(keyOf("spare")), name: "bob", ...only(...prefixes) });
+const SEVEN = [..."0123456"];
+const CHANGES: Record<string, ProposedChange> = {
+  ...EVERYDAY,
+  "a main client": grant("bob/"),
+  "a long grant": grant(...SEVEN.map((at) => `shared/customers/europe/region-${at}/`)),
+  "a revocation of unknown clients": { type: "revoke", id: hex(id("x")), others: [hex(id("y"))] },
+  "a long value": { type: "write", do: [op.put("fees/basic", "1".repeat(600))] },
+  "seven values": { type: "write", do: SEVEN.map((at) => op.put(`fees/${at}`, at)) },
+  "a condition": { type: "write", if: [compare("dave/veto").modRevision("=", 0n)], do: [op.put("fees/basic", "12")] },
+  "a deletion": { type: "write", do: [{ type: "deleteRange", prefix: "names/" }] },
+  "an offer": { type: "write", do: [op.put(".quorate/offer/names/elm", "bob")] },
+  "a compaction": { type: "compact", revision: 2n },
+  "a retention": { type: "limitHistory", limits: { seconds: 7200, changes: 1e6, bytes: 2 ** 30 } },
+  "required encryption": { type: "requireEncryption", required: true },
+};
+
+/** Leaves out the digests of a reconfiguration, which follow from its change. */
+function decode(step: Step): unknown {
+  if (step.type === "reconfigure") return STATEMENTS.reconfigure.decode(step.body).change;
+  if (step.type !== "grant") return partyRevocationIn(step) ?? STATEMENTS[step.type].decode(step.body);
+  const { grant, name } = splitGrant(step.body);
+  return { ...STATEMENTS.grant.decode(grant), name };
+}
+
+/** Null if `tree` does not have valid values for steps like these. */
+function encode(like: readonly Step[], tree: unknown): Proposal | null {
+  const { steps, ...header } = tree as Proposal;
+  let view = VIEW;
+  const bodyOf = (step: Step, value: never): Uint8Array => {
+    const { member, name, view: during } = value as Record<"member" | "name" | "view", never>;
+    if (step.type === "invite") return STATEMENTS.invite.encode(member, during);
+    if (step.type === "grant") return encodeNamedGrant(STATEMENTS.grant.encode(value), name);
+    if (partyRevocationIn(step)) return encodePartyRevocation(value);
+    if (step.type !== "reconfigure") return STATEMENTS[step.type].encode(value);
+    const expected = view.digest;
+    view = planOf(crypto, view, value).next;
+    return STATEMENTS.reconfigure.encode({ expected, resulting: view.digest, change: value });
+  };
+  try {
+    return { ...header, steps: like.map((step, at) => ({ ...step, body: bodyOf(step, steps[at] as never) })) };
+  } catch {
+    return null;
+  }
+}
+
+const isTree = (value: unknown): value is object => typeof value === "object" && value !== null && !(value instanceof Uint8Array);
+const serialize = (value: unknown): string => JSON.stringify(value, (_, each) => (each instanceof Uint8Array ? hex(each) : each));
+
+function listFields(value: unknown, path = ""): [path: string, value: unknown][] {
+  const below = isTree(value) ? Object.entries(value) : [];
+  return [[path, value], ...below.flatMap(([key, each]) => listFields(each, `${path}.${key}`))];
+}
+
+function replace(value: unknown, paths: readonly string[], other: unknown, path = ""): unknown {
+  if (paths.includes(path)) return other;
+  if (!isTree(value)) return value;
+  const entries = Object.entries(value).map(([key, each]) => [key, replace(each, paths, other, `${path}.${key}`)]);
+  return Array.isArray(value) ? entries.map(([, each]) => each) : Object.fromEntries(entries);
+}
+
+const OTHER = keyOf("other");
+const VETO = { from: bytesOf("go"), to: bytesOf("go\0"), target: 1, relation: 0, number: 1, bytes: bytesOf("") };
+
+function vary(path: string, value: unknown): unknown[] {
+  if (Array.isArray(value)) {
+    const added = path.endsWith("conditions") ? [VETO] : /(read|write)$/.test(path) ? ["names/", "z/"] : [];
+    return [...value.map((_, at) => value.toSpliced(at, 1)), ...added.map((each) => [...value, each])];
+  }
+  if (typeof value === "number") return path === ".notAfterMs" ? [value + 60_000] : [value + 1, value - 1];
+  if (typeof value === "string") return value.length === 32 ? [latin1(OTHER.signKey)] : [`${value}0`, "alice"];
+  if (!(value instanceof Uint8Array)) return typeof value === "boolean" ? [!value] : [];
+  if (value.length === 32 || value.length === 64) return [publicKeysBytes(OTHER).slice(0, value.length)];
+  return [Uint8Array.of(...value, 48), Uint8Array.of(...value.slice(0, -1), 57)];
+}
+
+/** The review warns where the date matters, and a joiner signs its own ports. */
+const HARMLESS = /^\.number$|member\.(peer|admin)Port$/;
+
+async function printBoth(proposal: Proposal): Promise<string[]> {
+  const offline = reviewed(proposal, OFFLINE);
+  if (offline.refusals.length > 0) return [print(offline)];
+  const present = await readPresent(sources, { ...known, steps: proposal.steps }, {});
+  return [offline, reviewed(proposal, { ...known, present })].map(print);
+}
+
+test.each(Object.entries(CHANGES))("every signed field of %s changes the screen, online and offline", async (_, change) => {
+  const { signed } = await proposed(cluster, change);
+  const original = proposalOf(signed);
+  const tree = { ...original, steps: signed.map(decode) };
+  const [fields, screens, seen] = [listFields(tree), await printBoth(original), new Set([serialize(original)])];
+  expect(serialize(encode(signed, tree))).toBe(serialize(original));
+  expect(screens.join()).not.toMatch(/needs --force|cannot be approved/);
+  const pathsOf = (value: unknown): string[] => fields.flatMap(([path, each]) => (serialize(each) === serialize(value) ? path : []));
+  const written = fields.filter(([path]) => /operations\.\d+\.key$/.test(path)).flatMap(([, key]) => pathsOf(key));
+  const ownRevisions = written.filter((path) => path.endsWith(".from")).map((path) => path.replace(/from$/, "number"));
+  const silent: string[] = [];
+  for (const [path, value] of fields.filter(([path]) => !HARMLESS.test(path) && !ownRevisions.includes(path))) {
+    // A value that several steps repeat must change in all of them, or the proposal is no longer standard.
+    const variants = vary(path, value).flatMap((other) => [[path], pathsOf(value)].map((paths) => replace(tree, paths, other)));
+    for (const proposal of variants.flatMap((each) => encode(signed, each) ?? [])) {
+      if (seen.has(serialize(proposal))) continue;
+      seen.add(serialize(proposal));
+      if ((await printBoth(proposal)).some((screen, at) => screen === screens[at])) silent.push(path);
+    }
+  }
+  expect(seen.size).toBeGreaterThan(5);
+  expect(silent).toEqual([]);
+});
+
+test("a value that does not fit is printed above the screen, which says so", async () => {
+  const { review } = await proposed(cluster, CHANGES["a long value"] as ProposedChange);
+  expect(print(review)).toMatch(/new: +"1{600}"\n.*\n\nproposal .*READ THE REST ABOVE/s);
+});
+
+const REPLICA_KEY = VIEW.members[3]?.signKey as Uint8Array;
+const SECOND_SEAT: ProposedChange = { type: "administrators", keys: [REPLICA_KEY, ...ADMINISTRATORS.slice(1)] };
+const rename = (name: string, count: number): ProposedChange => ({ type: "name", names: ADMINISTRATORS.slice(0, count).map((key) => ({ key: hex(key), name })) });
+const RISKY: Record<string, ProposedChange> = {
+  "a replica's key as an administrator": SECOND_SEAT,
+  "a party's second administrator key": rotation("bob"),
+  "names that give sole control": rename("dave", 3),
+  "a deleted name": rename("", 1),
+  "a join with a threshold of one": { type: "addParty", party: party("erin"), threshold: 1 },
+  "a removed party": { type: "removeParty", name: "dave" },
+};
+/** These need the true names. Offline, one warning that lists their dangers stands for them. */
+const OF_HOLDERS = ["PARTY_POWER", "PARTY_ACCESS", "SOLE_CONTROL", "UNNAMED_KEY"];
+
+test.each(Object.entries({ ...EVERYDAY, ...RISKY }))("no name in the file of %s hides a key or a warning", async (_, change) => {
+  const { signed, review: online } = await proposed(cluster, change);
+  const honest = reviewed(signed, OFFLINE);
+  const confirmed = [online, honest].flatMap(({ keysToConfirm = [] }) => keysToConfirm.map(({ value }) => value));
+  const findings = [...honest.warnings, ...honest.risks].filter(({ code }) => code !== "NEW_KEYS");
+  const keys = [...new Set([...known.names.keys(), ...confirmed])];
+  for (const forged of [...keys.map((key) => [key]), keys]) {
+    for (const name of ["alice", "dave", "erin", "bob/app", null]) {
+      const names = new Map([...known.names].filter(([key]) => !forged.includes(key)));
+      if (name) for (const key of forged) names.set(key, name);
+      const screen = print(reviewed(signed, { ...OFFLINE, names }));
+      const isCovered = (code: string): boolean => OF_HOLDERS.includes(code) && screen.includes("if the file's names are false");
+      expect(confirmed.filter((key) => !screen.split("confirm each key")[1]?.includes(key)), screen).toEqual([]);
+      expect(findings.filter(({ code, text }) => !screen.includes(text) && !isCovered(code)), screen).toEqual([]);
+    }
+  }
+});
+
+test("a replica's key that becomes an administrator's under a forged name is pointed out, and must be confirmed", async () => {
+  const names = new Map([...known.names, [hex(REPLICA_KEY), "alice"]]);
+  const screen = print(reviewed((await proposed(cluster, SECOND_SEAT)).signed, { ...OFFLINE, names }));
+  expect(screen).toContain(`administrator of alice: ${hex(REPLICA_KEY)}`);
+  expect(screen).toMatch(/warning: no signed step says which party holds .* already in use \(replica 3\)/);
+});
+
+test("a file that claims that one party has all keys already does not hide that it gets them", async () => {
+  const names = new Map(ADMINISTRATORS.map((key) => [hex(key), "dave"]));
+  const screen = print(reviewed((await proposed(cluster, rename("dave", 3))).signed, { ...OFFLINE, names }));
+  expect(screen).toMatch(/dave would have 3 administrators' keys.*ONE PARTY CAN CHANGE EVERYTHING ALONE: dave/s);
+});
