@@ -8,6 +8,7 @@ import type { ProposedChange } from "../../client/governance/steps.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import type { View } from "../../protocol/ordering/view.ts";
+import { endsAccess } from "../signers/connecting.ts";
 import { APPROVE } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
 import { writeErr } from "../terminal/io.ts";
@@ -15,7 +16,7 @@ import { waitingLines } from "../terminal/progress.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { type Command, governed, reading } from "./connection.ts";
 import { reviewedFile, signedFileBytes } from "./file.ts";
-import { type Check, requireReleases, runSequence, type Signed } from "./sequence.ts";
+import { type Check, type Contact, requireReleases, runSequence, type Signed } from "./sequence.ts";
 import { ownCommand, printStanding, screenText, shortId } from "./text.ts";
 
 /** Without a terminal, confirmation is needed only for a serious change that takes effect at once. */
@@ -38,7 +39,7 @@ export async function propose(
     await runSequence(command, {
       contact,
       review: () => ({ ...draft, ...words, asks, protectsClient: decides }),
-      sign: async () => finishIfApproved(command, connection, await draft.approve(), steps),
+      sign: async () => finishIfApproved(command, contact, await draft.approve(), draft),
     });
   });
 }
@@ -67,7 +68,7 @@ export async function approveProposal(command: Command, id: string): Promise<voi
         otherwise,
       }),
       sign: async () =>
-        finishIfApproved(command, connection, await connection.approve(info.id, { force, finish: false }), steps),
+        finishIfApproved(command, { connection, identity }, await connection.approve(info.id, { force, finish: false }), { steps, names }),
     });
   });
 }
@@ -80,7 +81,10 @@ export function finishProposal(command: Command, id: string): Promise<void> {
     await runSequence(command, {
       contact: { connection, identity },
       review: () => ({ asks: false, ...(isDue && { steps, names, raisesLevelTo: info.review.raisesLevelTo }) }),
-      sign: () => ({ steps: isDue ? steps : [], deliver: (check) => finish(command, connection, info.id, check) }),
+      sign() {
+        if (isDue) requireLastingKey({ connection, identity }, info, { steps, names });
+        return { steps: isDue ? steps : [], deliver: (check) => finish(command, connection, info.id, check) };
+      },
     });
   });
 }
@@ -89,30 +93,40 @@ export async function importProposal(command: Command, path: string): Promise<vo
   const bytes = signedFileBytes(path);
   const { file, review } = await reviewedFile(command, path, bytes);
   const { steps } = file.proposal;
-  await reading(command, command.options, (connection, identity) =>
-    runSequence(command, {
-      contact: { connection, identity },
-      async review() {
-        // The file has only the names that its steps mention, and so may lack that of this client.
-        const names = await connection.names().catch(() => file.names);
-        return { steps, names, raisesLevelTo: review.raisesLevelTo, asks: false };
-      },
+  await reading(command, command.options, async (connection, identity) => {
+    const contact = { connection, identity };
+    // The file has only the names that its steps mention, and so may lack that of this client.
+    const names = await connection.names().catch(() => file.names);
+    await runSequence(command, {
+      contact,
+      review: () => ({ steps, names, raisesLevelTo: review.raisesLevelTo, asks: false }),
       sign: async () =>
-        finishIfApproved(command, connection, await connection.import(bytes, { name: path, finish: false }), steps),
-    }),
-  );
+        finishIfApproved(command, contact, await connection.import(bytes, { name: path, finish: false }), { steps, names }),
+    });
+  });
 }
 
-function finishIfApproved(
-  command: Command,
-  governance: Governance,
-  info: ProposalInfo,
-  steps: readonly Step[],
-): Signed {
+type Sender = Contact & { readonly connection: Governance };
+
+interface Content {
+  readonly steps: readonly Step[];
+  readonly names: ReadonlyMap<string, string>;
+}
+
+/** A key that loses its access before the last step would leave the proposal half done. @throws QuorateError REFUSED */
+function requireLastingKey({ connection, identity }: Sender, info: ProposalInfo, { steps, names }: Content): void {
+  const waiting = steps.filter((_, at) => info.steps[at]?.state !== "done");
+  if (!endsAccess(connection.view, identity, { steps: waiting.slice(0, -1), names })) return;
+  const message = `the approvals are recorded, but no step was sent, because the key in use would lose its access halfway; with another key, any party can run: kv proposal finish ${shortId(info.id)}`;
+  throw new QuorateError("REFUSED", message, { reason: "OWN_REVOCATION", proposal: info.id });
+}
+
+function finishIfApproved(command: Command, sender: Sender, info: ProposalInfo, content: Content): Signed {
   const { approvals, needed } = info;
   if (!isOpen(info) || approvals.length < needed) return { deliver: () => printStanding(command, info) };
+  requireLastingKey(sender, info, content);
   writeErr(command.io, `kv: ${approvals.length} of ${needed} approvals; submitting the steps\n`);
-  return { steps, deliver: (check) => finish(command, governance, info.id, check) };
+  return { steps: content.steps, deliver: (check) => finish(command, sender.connection, info.id, check) };
 }
 
 async function finish(command: Command, governance: Governance, id: string, check: Check): Promise<void> {

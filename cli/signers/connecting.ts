@@ -69,12 +69,18 @@ export async function withConnection<C extends { close(): Promise<unknown> }, T>
   }
 }
 
+interface NamedSteps {
+  readonly steps?: readonly Step[];
+  readonly names?: ReadonlyMap<string, string> | undefined;
+}
+
 /** Whether the steps revoke the client that connects in place of an administrator, or remove such a replica before the last step. */
-export function revokesClient(
-  view: View,
-  identity: Identity,
-  { steps = [], names }: { readonly steps?: readonly Step[]; readonly names?: ReadonlyMap<string, string> },
-): boolean {
+export function revokesClient(view: View, identity: Identity, { steps = [], names }: NamedSteps): boolean {
+  return endsAccess(view, identity, { steps: steps.at(-1)?.type === "revoke" ? steps : steps.slice(0, -1), names });
+}
+
+/** Whether a key that connects in place of an administrator can send nothing after these steps. */
+export function endsAccess(view: View, identity: Identity, { steps = [], names }: NamedSteps): boolean {
   const id = clientIdOf(nodeCrypto, identity);
   const party = partyOf(names?.get(hex(id)) ?? "");
   const revokes = (step: Step): boolean => {
@@ -82,7 +88,7 @@ export function revokesClient(
     return revocation ? revocation.party === party && revocation.except !== id : hex(step.body) === hex(id);
   };
   const own = view.members.find(({ signKey }) => sameBytes(signKey, identity.signKey));
-  const leaves = reconfigurationsIn(steps.slice(0, -1)).some(
+  const leaves = reconfigurationsIn(steps).some(
     ({ change }) => "id" in change && change.type !== "setAddress" && change.id === own?.id,
   );
   return (

@@ -4,6 +4,7 @@ import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { connectGovernance } from "../../../client/index.ts";
 import { TestCluster } from "../../support/cluster.ts";
 
 const SIGN = `const { readFileSync: read } = require("fs");
@@ -46,4 +47,29 @@ test("after its last client is revoked, an administrator with a signer proposes 
   await json(`client limit 50 --sign-only ${at("limit.json")}`);
   expect(await json(`sign ${at("limit.json")} --yes ${asReplica}`)).toEqual({ done: true });
   expect(await kv(`get a --identity ${at("replica-0/replica.key")}`)).toMatchObject({ code: 2 });
+});
+
+test("a client that a proposal revokes halfway records the last approval, and sends no step", async () => {
+  const cluster = await TestCluster.start({ replicas: 1, clients: "listed" });
+  const at = (name: string): string => join(cluster.directory, name);
+  const kv = (line: string) => cluster.kv([...line.split(" "), "--timeout", "60s", "-o", "json"]);
+  const json = async (line: string) => JSON.parse((await kv(line)).stdout);
+  const other = await json(`client-key ${at("other.key")}`);
+  await json(`client grant --keys ${other.keys} --read a`);
+  await json(`admin-key ${at("second.key")}`);
+  await json(`view set-administrators ${at("second.key")} ${at("admin.key")} --threshold 2 --yes`);
+  const governance = await connectGovernance({ cluster: cluster.clusterPath, identity: at("admin.key"), timeoutMs: 60_000 });
+  try {
+    const { id } = await governance.propose({ type: "revoke", id: (await json("id")).id, others: [other.id] });
+    writeFileSync(at("p.json"), await governance.export(id));
+    await json(`sign ${at("p.json")} --admin-key ${at("second.key")} --yes`);
+    for (const line of [`import ${at("p.json")}`, `finish ${id}`]) {
+      const { code, stderr } = await kv(`proposal ${line} --identity ${at("client.key")}`);
+      expect([code, stderr]).toEqual([4, expect.stringContaining("no step was sent")]);
+      expect(await governance.get(id)).toMatchObject({ state: "approved" });
+    }
+    expect(await json(`proposal finish ${id}`)).toMatchObject({ state: "done" });
+  } finally {
+    await governance.close();
+  }
 });
