@@ -102,7 +102,6 @@ export class Finisher {
       throw new QuorateError(error.code, `${title}: ${error.message}`, error.detail, error);
     }
     this.#note(index);
-    this.#report(index, `${title} is done`);
     const more = this.#steps.some(({ state }) => state === "waiting");
     if (more && signed.type === "reconfigure") await this.#leave(decodeReconfiguration(signed.body).expected);
   }
@@ -219,6 +218,9 @@ export class Finisher {
 
   #note(done: number): void {
     this.#steps = withInvitations(this.#statements, this.#steps.with(done, DONE));
+    // An invitation is sent as part of the join that follows it.
+    const finished = this.#statements[done - 1]?.type === "invite" ? [done - 1, done] : [done];
+    for (const at of finished) this.#report(at, `step ${at + 1} of ${this.#statements.length} is done`);
   }
 
   #report(step: number, text: string): void {

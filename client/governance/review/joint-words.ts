@@ -193,7 +193,8 @@ function quotaWords(context: DescriptionContext, party: string, value: string | 
     present?.open && "quotas have no effect in an open cluster",
     party !== EVERY_PARTY && !namesUnread && !parties.includes(party) && `there is no party ${party} now`,
     party === EVERY_PARTY &&
-      "history is then kept for 5 minutes, and compaction needs a proposal; the default retention sustains about 3,300 changes or 3.4 MiB a second",
+      !present?.usage?.quotas.has(EVERY_PARTY) &&
+      "with a default quota, history is kept for at least 5 minutes, and compaction needs a proposal; the default retention sustains about 3,300 changes or 3.4 MiB a second",
     party === EVERY_PARTY &&
       strangers.length > 0 &&
       `these clients have no party, so they will be unable to add data: ${listed(strangers)}`,

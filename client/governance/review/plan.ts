@@ -126,6 +126,9 @@ function moveNote(
   const reached = members.find((member) => member.id === id);
   if (reached && sameAddress(reached, address)) return "the list of addresses already contains this address";
   if (memberOf(view, id)?.host === address.host) return "the replica moves to the new ports by itself";
+  // The only member keeps its old address open, because nobody else could tell clients the new one.
+  if (view.n === 1)
+    return "if this is another machine, the replica keeps accepting writes at its old address; stop it before you copy its directory, and then start it there";
   return "if this is another machine, start the replica there first, with listen.host in its node.yaml; otherwise it stops answering until you start it there";
 }
 

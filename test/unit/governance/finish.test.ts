@@ -184,7 +184,7 @@ describe("executing an approved governance proposal", () => {
     const progress: string[] = [];
     await parties.finish(proposal, { onProgress: ({ text }) => progress.push(text) === 2 && parties.joining.add(4) });
     const waiting = "waiting for replica 4: it is fetching the state";
-    expect(progress).toEqual([waiting, waiting, ...[2, 3, 4, 5, 6].map((step) => `step ${step} of 6 is done`)]);
+    expect(progress).toEqual([waiting, waiting, ...[1, 2, 3, 4, 5, 6].map((step) => `step ${step} of 6 is done`)]);
     expect(parties.view.members.map(({ id }) => id)).toEqual([0, 1, 2, 4]);
   });
 

@@ -295,7 +295,7 @@ describe("the effects listed in a proposal's review", () => {
     const { effects } = await proposed(cluster, { type: "name", names: [{ key: hex(id(LONER)), name: "bob" }] });
     expect(effects).toEqual([
       'bob gains: read "names/"; write "names/"; act for bob; add and revoke the clients of bob (without expiry)',
-      expect.stringMatching(/^all data written by \w+ until this runs passes to bob/),
+      expect.stringMatching(/^if \w+ has written any data, it passes to bob/),
     ]);
   });
 

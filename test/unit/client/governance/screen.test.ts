@@ -4,6 +4,7 @@
 import { expect, test } from "vitest";
 import { folded } from "../../../../cli/terminal/folding.ts";
 import type { Review } from "../../../../client/governance/review/review.ts";
+import { planOf } from "../../../../client/governance/review/plan.ts";
 import { screenLines } from "../../../../client/governance/review/screen.ts";
 import type { ProposedChange } from "../../../../client/governance/steps.ts";
 import { op } from "../../../../client/kv/operations.ts";
@@ -11,12 +12,13 @@ import { hex } from "../../../../protocol/base/bytes.ts";
 import { REPLICA_ID_MAX } from "../../../../protocol/base/limits.ts";
 import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { encodeStep } from "../../../../protocol/governance/statements.ts";
-import { addressOf, memberFrom } from "../../protocol/view-fixture.ts";
+import { viewOf } from "../../../../protocol/ordering/view.ts";
+import { addressOf, crypto, memberFrom } from "../../protocol/view-fixture.ts";
 import { CLUSTER } from "../../service/fixtures.ts";
 import { adding, id, keyOf, only } from "../../service/rules/fixture.ts";
 import { put } from "../../service/store/fixture.ts";
 import { administrators, joiningParty, names as NAMES, reviewed, steps } from "./named-parties.ts";
-import { EVERYDAY, NEW_KEY, parties, proposed, rotation } from "./everyday.ts";
+import { EVERYDAY, NEW_KEY, parties, proposed, rotation, VIEW } from "./everyday.ts";
 
 /** The id above the screen, and the prompt below it. */
 const OTHER_ROWS = 2;
@@ -146,6 +148,12 @@ test("a few small writes show their values, even over a long one", async () => {
 test("a move shows a peer port that does not follow the client port", async () => {
   const address = { ...addressOf(9), peerPort: 1 };
   expect(await screenOf({ type: "setAddress", id: 2, address })).toContain(`${address.clientPort},1,`);
+});
+
+test("a move of the only member to another host says that it keeps accepting writes", () => {
+  const alone = viewOf(crypto, { ...VIEW, f: 0, members: VIEW.members.slice(0, 1) });
+  const { notes } = planOf(crypto, alone, { type: "setAddress", id: 0, address: { ...addressOf(0), host: "other" } });
+  expect(notes.at(-1)).toMatch(/keeps accepting writes.*stop it before you copy/);
 });
 
 test("a file that claims that a key has its new name already hides neither the name nor the key", () => {
