@@ -68,7 +68,12 @@ export async function approveProposal(command: Command, id: string): Promise<voi
         otherwise,
       }),
       sign: async () =>
-        finishIfApproved(command, { connection, identity }, await connection.approve(info.id, { force, finish: false }), { steps, names }),
+        finishIfApproved(
+          command,
+          { connection, identity },
+          await connection.approve(info.id, { force, finish: false }),
+          { steps, names },
+        ),
     });
   });
 }
@@ -101,7 +106,10 @@ export async function importProposal(command: Command, path: string): Promise<vo
       contact,
       review: () => ({ steps, names, raisesLevelTo: review.raisesLevelTo, asks: false }),
       sign: async () =>
-        finishIfApproved(command, contact, await connection.import(bytes, { name: path, finish: false }), { steps, names }),
+        finishIfApproved(command, contact, await connection.import(bytes, { name: path, finish: false }), {
+          steps,
+          names,
+        }),
     });
   });
 }

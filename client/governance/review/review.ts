@@ -128,7 +128,9 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
       ? explain(proposal, { ...context, pending }, { shape: shape ?? { type: "member" }, dryRun, described: steps })
       : { effects: [], mainEffects: [], keysToConfirm: [], risks: [], warnings: [] };
   const found =
-    "type" in recognized ? explained : { ...explained, effects: [], mainEffects: [], risks: [recognized, ...explained.risks] };
+    "type" in recognized
+      ? explained
+      : { ...explained, effects: [], mainEffects: [], risks: [recognized, ...explained.risks] };
   return {
     id,
     number,

@@ -41,7 +41,11 @@ export function screenLines(review: Review, { validity = true } = {}): string[] 
     ...warnings.filter(({ code }) => code === SOLE_CONTROL).map(({ text }) => text),
   ];
   const rest = [...summary, ...findings].some(isAbridged) ? "READ THE REST ABOVE" : "--steps shows every signed field";
-  return [...summary, `${until}${review.dropsOldClients ? "drops clients of release 0.1.0; " : ""}${rest}`, ...findings];
+  return [
+    ...summary,
+    `${until}${review.dropsOldClients ? "drops clients of release 0.1.0; " : ""}${rest}`,
+    ...findings,
+  ];
 }
 
 export function keyLines(keys: readonly Field[]): string[] {

@@ -58,7 +58,11 @@ test("a client that a proposal revokes halfway records the last approval, and se
   await json(`client grant --keys ${other.keys} --read a`);
   await json(`admin-key ${at("second.key")}`);
   await json(`view set-administrators ${at("second.key")} ${at("admin.key")} --threshold 2 --yes`);
-  const governance = await connectGovernance({ cluster: cluster.clusterPath, identity: at("admin.key"), timeoutMs: 60_000 });
+  const governance = await connectGovernance({
+    cluster: cluster.clusterPath,
+    identity: at("admin.key"),
+    timeoutMs: 60_000,
+  });
   try {
     const { id } = await governance.propose({ type: "revoke", id: (await json("id")).id, others: [other.id] });
     writeFileSync(at("p.json"), await governance.export(id));

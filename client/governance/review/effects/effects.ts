@@ -178,6 +178,7 @@ export function keysToConfirm(crypto: Crypto, proposed: Proposed): Field[] {
     .filter(({ id, boxKey }) => hex(memberOf(before.view, id)?.boxKey ?? "") !== hex(boxKey))
     .map(({ id, boxKey }) => ({ role: `box key of replica ${id}`, key: hex(boxKey) }));
   const newClients = [...clients].filter((key) => !staying.some(({ id }) => id === key));
-  return [...listNewSeats(before.view, view), ...boxKeys, ...newClients.map((key) => ({ role: "client", key }))]
-    .map(({ role, key }) => ({ label: names.has(key) ? `${role} of ${names.get(key)}` : role, value: key }));
+  return [...listNewSeats(before.view, view), ...boxKeys, ...newClients.map((key) => ({ role: "client", key }))].map(
+    ({ role, key }) => ({ label: names.has(key) ? `${role} of ${names.get(key)}` : role, value: key }),
+  );
 }

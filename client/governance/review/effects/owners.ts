@@ -170,7 +170,10 @@ export function movedUsage(
   return [...keysByParty].map(([party, keys]) => {
     const now = keys.reduce((sum, key) => sum + (known?.contents.keysOf(key) ?? 0), 0);
     const who = keys.map((key) => shownName(before.names.get(key), key));
-    const data = now > 0 ? `all data written by ${who.join(", ")} until this runs (now ${counted(now, "key")})` : `if ${who.join(" or ")} has written any data, it`;
+    const data =
+      now > 0
+        ? `all data written by ${who.join(", ")} until this runs (now ${counted(now, "key")})`
+        : `if ${who.join(" or ")} has written any data, it`;
     const owner = known && ownerNamed(successionOf(known.after), party);
     const text = `${data} passes to ${fateOf(party, owner)}`;
     return { code: "USAGE_MOVED", text, count: keys.length, facts: [["to", owner ?? party ?? "no party"]] };

@@ -62,4 +62,3 @@ export const EVERYDAY: Record<string, ProposedChange> = {
   "a replaced party": { type: "replaceParty", name: "dave", party: party("erin"), successor: "erin" },
   "a party's new keys": { type: "replaceParty", name: "dave", party: party("dave") },
 };
-

@@ -9,12 +9,17 @@ import type { ProposedChange } from "../../../../client/governance/steps.ts";
 import { compare, op } from "../../../../client/index.ts";
 import { bytesOf, hex, latin1 } from "../../../../protocol/base/bytes.ts";
 import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
-import { encodeNamedGrant, encodePartyRevocation, partyRevocationIn, splitGrant } from "../../../../protocol/governance/party-access.ts";
+import {
+  encodeNamedGrant,
+  encodePartyRevocation,
+  partyRevocationIn,
+  splitGrant,
+} from "../../../../protocol/governance/party-access.ts";
 import type { Proposal, Step } from "../../../../protocol/governance/proposal.ts";
 import { STATEMENTS } from "../../../../protocol/governance/statements.ts";
 import { crypto } from "../../protocol/view-fixture.ts";
 import { id, keyOf, only } from "../../service/rules/fixture.ts";
-import { ADMINISTRATORS, EVERYDAY, party, parties, proposed, rotation, VIEW } from "./everyday.ts";
+import { ADMINISTRATORS, EVERYDAY, parties, party, proposed, rotation, VIEW } from "./everyday.ts";
 import { proposalOf, reviewed } from "./named-parties.ts";
 import { readsOf, withStatus } from "./party-reads.ts";
 
@@ -26,7 +31,12 @@ const OFFLINE = { ...known, level: null, pendingUnread: true, namesUnverified: t
 /** Without the id, which differs for any two proposals but tells an approver nothing. */
 const print = (review: Review): string => screenText({ options: {} }, { ...review, id: "" });
 
-const grant = (...prefixes: string[]): ProposedChange => ({ type: "grant", keys: publicKeysBytes(keyOf("spare")), name: "bob", ...only(...prefixes) });
+const grant = (...prefixes: string[]): ProposedChange => ({
+  type: "grant",
+  keys: publicKeysBytes(keyOf("spare")),
+  name: "bob",
+  ...only(...prefixes),
+});
 const SEVEN = [..."0123456"];
 const CHANGES: Record<string, ProposedChange> = {
   ...EVERYDAY,
@@ -72,8 +82,10 @@ function encode(like: readonly Step[], tree: unknown): Proposal | null {
   }
 }
 
-const isTree = (value: unknown): value is object => typeof value === "object" && value !== null && !(value instanceof Uint8Array);
-const serialize = (value: unknown): string => JSON.stringify(value, (_, each) => (each instanceof Uint8Array ? hex(each) : each));
+const isTree = (value: unknown): value is object =>
+  typeof value === "object" && value !== null && !(value instanceof Uint8Array);
+const serialize = (value: unknown): string =>
+  JSON.stringify(value, (_, each) => (each instanceof Uint8Array ? `0x${hex(each)}` : each));
 
 function listFields(value: unknown, path = ""): [path: string, value: unknown][] {
   const below = isTree(value) ? Object.entries(value) : [];
@@ -112,29 +124,37 @@ async function printBoth(proposal: Proposal): Promise<string[]> {
   return [offline, reviewed(proposal, { ...known, present })].map(print);
 }
 
-test.each(Object.entries(CHANGES))("every signed field of %s changes the screen, online and offline", async (_, change) => {
-  const { signed } = await proposed(cluster, change);
-  const original = proposalOf(signed);
-  const tree = { ...original, steps: signed.map(decode) };
-  const [fields, screens, seen] = [listFields(tree), await printBoth(original), new Set([serialize(original)])];
-  expect(serialize(encode(signed, tree))).toBe(serialize(original));
-  expect(screens.join()).not.toMatch(/needs --force|cannot be approved/);
-  const pathsOf = (value: unknown): string[] => fields.flatMap(([path, each]) => (serialize(each) === serialize(value) ? path : []));
-  const written = fields.filter(([path]) => /operations\.\d+\.key$/.test(path)).flatMap(([, key]) => pathsOf(key));
-  const ownRevisions = written.filter((path) => path.endsWith(".from")).map((path) => path.replace(/from$/, "number"));
-  const silent: string[] = [];
-  for (const [path, value] of fields.filter(([path]) => !HARMLESS.test(path) && !ownRevisions.includes(path))) {
-    // A value that several steps repeat must change in all of them, or the proposal is no longer standard.
-    const variants = vary(path, value).flatMap((other) => [[path], pathsOf(value)].map((paths) => replace(tree, paths, other)));
-    for (const proposal of variants.flatMap((each) => encode(signed, each) ?? [])) {
-      if (seen.has(serialize(proposal))) continue;
-      seen.add(serialize(proposal));
-      if ((await printBoth(proposal)).some((screen, at) => screen === screens[at])) silent.push(path);
+test.each(Object.entries(CHANGES))(
+  "every signed field of %s changes the screen, online and offline",
+  async (_, change) => {
+    const { signed } = await proposed(cluster, change);
+    const original = proposalOf(signed);
+    const tree = { ...original, steps: signed.map(decode) };
+    const [fields, screens, seen] = [listFields(tree), await printBoth(original), new Set([serialize(original)])];
+    expect(serialize(encode(signed, tree))).toBe(serialize(original));
+    expect(screens.join()).not.toMatch(/needs --force|cannot be approved/);
+    const pathsOf = (value: unknown): string[] =>
+      fields.flatMap(([path, each]) => (serialize(each) === serialize(value) ? path : []));
+    const written = fields.filter(([path]) => /operations\.\d+\.key$/.test(path)).flatMap(([, key]) => pathsOf(key));
+    const ownRevisions = written
+      .filter((path) => path.endsWith(".from"))
+      .map((path) => path.replace(/from$/, "number"));
+    const silent: string[] = [];
+    for (const [path, value] of fields.filter(([path]) => !HARMLESS.test(path) && !ownRevisions.includes(path))) {
+      // A value that several steps repeat must change in all of them, or the proposal is no longer standard.
+      const variants = vary(path, value).flatMap((other) =>
+        [[path], pathsOf(value)].map((paths) => replace(tree, paths, other)),
+      );
+      for (const proposal of variants.flatMap((each) => encode(signed, each) ?? [])) {
+        if (seen.has(serialize(proposal))) continue;
+        seen.add(serialize(proposal));
+        if ((await printBoth(proposal)).some((screen, at) => screen === screens[at])) silent.push(path);
+      }
     }
-  }
-  expect(seen.size).toBeGreaterThan(5);
-  expect(silent).toEqual([]);
-});
+    expect(seen.size).toBeGreaterThan(5);
+    expect(silent).toEqual([]);
+  },
+);
 
 test("a value that does not fit is printed above the screen, which says so", async () => {
   const { review } = await proposed(cluster, CHANGES["a long value"] as ProposedChange);
@@ -143,7 +163,10 @@ test("a value that does not fit is printed above the screen, which says so", asy
 
 const REPLICA_KEY = VIEW.members[3]?.signKey as Uint8Array;
 const SECOND_SEAT: ProposedChange = { type: "administrators", keys: [REPLICA_KEY, ...ADMINISTRATORS.slice(1)] };
-const rename = (name: string, count: number): ProposedChange => ({ type: "name", names: ADMINISTRATORS.slice(0, count).map((key) => ({ key: hex(key), name })) });
+const rename = (name: string, count: number): ProposedChange => ({
+  type: "name",
+  names: ADMINISTRATORS.slice(0, count).map((key) => ({ key: hex(key), name })),
+});
 const RISKY: Record<string, ProposedChange> = {
   "a replica's key as an administrator": SECOND_SEAT,
   "a party's second administrator key": rotation("bob"),
@@ -155,23 +178,33 @@ const RISKY: Record<string, ProposedChange> = {
 /** These need the true names. Offline, one warning that lists their dangers stands for them. */
 const OF_HOLDERS = ["PARTY_POWER", "PARTY_ACCESS", "SOLE_CONTROL", "UNNAMED_KEY"];
 
-test.each(Object.entries({ ...EVERYDAY, ...RISKY }))("no name in the file of %s hides a key or a warning", async (_, change) => {
-  const { signed, review: online } = await proposed(cluster, change);
-  const honest = reviewed(signed, OFFLINE);
-  const confirmed = [online, honest].flatMap(({ keysToConfirm = [] }) => keysToConfirm.map(({ value }) => value));
-  const findings = [...honest.warnings, ...honest.risks].filter(({ code }) => code !== "NEW_KEYS");
-  const keys = [...new Set([...known.names.keys(), ...confirmed])];
-  for (const forged of [...keys.map((key) => [key]), keys]) {
-    for (const name of ["alice", "dave", "erin", "bob/app", null]) {
-      const names = new Map([...known.names].filter(([key]) => !forged.includes(key)));
-      if (name) for (const key of forged) names.set(key, name);
-      const screen = print(reviewed(signed, { ...OFFLINE, names }));
-      const isCovered = (code: string): boolean => OF_HOLDERS.includes(code) && screen.includes("if the file's names are false");
-      expect(confirmed.filter((key) => !screen.split("confirm each key")[1]?.includes(key)), screen).toEqual([]);
-      expect(findings.filter(({ code, text }) => !screen.includes(text) && !isCovered(code)), screen).toEqual([]);
+test.each(Object.entries({ ...EVERYDAY, ...RISKY }))(
+  "no name in the file of %s hides a key or a warning",
+  async (_, change) => {
+    const { signed, review: online } = await proposed(cluster, change);
+    const honest = reviewed(signed, OFFLINE);
+    const confirmed = [online, honest].flatMap(({ keysToConfirm = [] }) => keysToConfirm.map(({ value }) => value));
+    const findings = [...honest.warnings, ...honest.risks].filter(({ code }) => code !== "NEW_KEYS");
+    const keys = [...new Set([...known.names.keys(), ...confirmed])];
+    for (const forged of [...keys.map((key) => [key]), keys]) {
+      for (const name of ["alice", "dave", "erin", "bob/app", null]) {
+        const names = new Map([...known.names].filter(([key]) => !forged.includes(key)));
+        if (name) for (const key of forged) names.set(key, name);
+        const screen = print(reviewed(signed, { ...OFFLINE, names }));
+        const isCovered = (code: string): boolean =>
+          OF_HOLDERS.includes(code) && screen.includes("if the file's names are false");
+        expect(
+          confirmed.filter((key) => !screen.split("confirm each key")[1]?.includes(key)),
+          screen,
+        ).toEqual([]);
+        expect(
+          findings.filter(({ code, text }) => !screen.includes(text) && !isCovered(code)),
+          screen,
+        ).toEqual([]);
+      }
     }
-  }
-});
+  },
+);
 
 test("a replica's key that becomes an administrator's under a forged name is pointed out, and must be confirmed", async () => {
   const names = new Map([...known.names, [hex(REPLICA_KEY), "alice"]]);

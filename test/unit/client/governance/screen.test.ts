@@ -3,8 +3,8 @@
 
 import { expect, test } from "vitest";
 import { folded } from "../../../../cli/terminal/folding.ts";
-import type { Review } from "../../../../client/governance/review/review.ts";
 import { planOf } from "../../../../client/governance/review/plan.ts";
+import type { Review } from "../../../../client/governance/review/review.ts";
 import { screenLines } from "../../../../client/governance/review/screen.ts";
 import type { ProposedChange } from "../../../../client/governance/steps.ts";
 import { op } from "../../../../client/kv/operations.ts";
@@ -17,8 +17,8 @@ import { addressOf, crypto, memberFrom } from "../../protocol/view-fixture.ts";
 import { CLUSTER } from "../../service/fixtures.ts";
 import { adding, id, keyOf, only } from "../../service/rules/fixture.ts";
 import { put } from "../../service/store/fixture.ts";
-import { administrators, joiningParty, names as NAMES, reviewed, steps } from "./named-parties.ts";
 import { EVERYDAY, NEW_KEY, parties, proposed, rotation, VIEW } from "./everyday.ts";
+import { administrators, joiningParty, names as NAMES, reviewed, steps } from "./named-parties.ts";
 
 /** The id above the screen, and the prompt below it. */
 const OTHER_ROWS = 2;
