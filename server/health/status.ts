@@ -41,6 +41,7 @@ import type { LogNames } from "./log-names.ts";
 import type { Monitor } from "./monitor.ts";
 import type { Observations } from "./observations.ts";
 import type { PlainClients } from "./plain-clients.ts";
+import type { PortAlarm } from "./port-alarm.ts";
 import { stateOf } from "./replica-state.ts";
 import type { Settings } from "./settings.ts";
 import type { Voters } from "./voters.ts";
@@ -63,6 +64,7 @@ export interface HealthParts {
   readonly countProposals: (executor: Executor) => Promise<number>;
   /** Other parts of the process that may raise an alarm. */
   readonly alarming: readonly { readonly alarm: Alarm | null }[];
+  readonly portAlarm: PortAlarm;
   readonly plainClients: PlainClients;
   readonly logNames: LogNames;
 }
@@ -247,8 +249,8 @@ export class Health implements AdminRoutes {
   }
 
   get #alarms(): readonly Alarm[] {
-    const { host, monitor, alarming, logNames } = this.#parts;
-    const alarms = [...host.alarms, ...monitor.alarms, ...alarming.flatMap(({ alarm }) => alarm ?? [])];
+    const { host, monitor, alarming, portAlarm, logNames } = this.#parts;
+    const alarms = [...host.alarms, ...monitor.alarms, ...portAlarm.list, ...alarming.flatMap(({ alarm }) => alarm ?? [])];
     return alarms.map((alarm) => logNames.alarm(alarm));
   }
 

@@ -6,6 +6,7 @@
  */
 
 import { hostPort } from "../../protocol/config/host-name.ts";
+import type { PortAlarm } from "../health/port-alarm.ts";
 import { type Admin, type AdminOptions, openAdmin } from "../network/admin/admin.ts";
 import { isAwaited } from "../network/base/address-wait.ts";
 import type { DriverLogger } from "../ports/logger.ts";
@@ -16,6 +17,7 @@ const RETRY_MS = 5_000;
 
 export interface AdminEndpointOptions extends Omit<AdminOptions, "listen"> {
   readonly logger: DriverLogger;
+  readonly portAlarm: PortAlarm;
 }
 
 export class AdminEndpoint {
@@ -64,12 +66,15 @@ export class AdminEndpoint {
     if (this.#retry) clearTimeout(this.#retry);
     const listen = this.#wanted;
     const before = this.#open;
-    if (this.#closed || (listen.host === before?.listen.host && listen.port === before.listen.port)) return;
-    const { logger } = this.#options;
+    const { logger, portAlarm } = this.#options;
+    if (this.#closed) return;
+    // A move that failed may have been taken back.
+    if (listen.host === before?.listen.host && listen.port === before.listen.port) return portAlarm.clear("admin");
     let next: Admin;
     try {
       next = await openAt(this.#options, listen);
     } catch (error) {
+      portAlarm.raise("admin", error as Error);
       if (first)
         logger.error(
           { error: String(error), ...listen },
@@ -79,6 +84,7 @@ export class AdminEndpoint {
       return;
     }
     this.#open = { admin: next, listen };
+    portAlarm.clear("admin");
     await before?.admin.close();
     logger.info({ ...listen }, before ? "admin port moved" : "admin port opened");
   }
@@ -96,6 +102,6 @@ export class AdminEndpoint {
 }
 
 function openAt(options: AdminEndpointOptions, listen: Listen): Promise<Admin> {
-  const { logger: _logger, ...rest } = options;
+  const { logger: _logger, portAlarm: _portAlarm, ...rest } = options;
   return openAdmin({ ...rest, listen });
 }

@@ -5,13 +5,14 @@
  * 1. A port is opened at an address that a proven view, or a signed list, has given to this replica.
  * 2. The view's address is tried first. If it fails, the newest address that the members know follows, and then those before a move.
  * 3. The only member also serves clients at the address that it has just left, because nobody else can tell them the new one.
+ * 4. A port that stays at an earlier address has an alarm.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { earlierAddresses } from "../../protocol/membership/address-list.ts";
-import { sameAddress } from "../../protocol/membership/reconfiguration.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { type Member, memberOf, type View } from "../../protocol/ordering/view.ts";
 import type { ListenAddresses, ServerConfig } from "../config.ts";
+import type { PortAlarm, PortKind } from "../health/port-alarm.ts";
 import { isAwaited } from "../network/base/address-wait.ts";
 import { askForViews } from "../network/gateway/ask-for-views.ts";
 import type { DriverLogger } from "../ports/logger.ts";
@@ -24,13 +25,15 @@ const STAYS =
 export class OwnPorts {
   readonly #config: ServerConfig;
   readonly #logger: DriverLogger;
+  readonly #alarm: PortAlarm;
   readonly #chain: () => ViewChain;
   /** Where clients were served last. */
   #served: ListenAddresses | null = null;
 
-  constructor(config: ServerConfig, logger: DriverLogger, chain: () => ViewChain) {
+  constructor(config: ServerConfig, logger: DriverLogger, alarm: PortAlarm, chain: () => ViewChain) {
     this.#config = config;
     this.#logger = logger;
+    this.#alarm = alarm;
     this.#chain = chain;
   }
 
@@ -40,7 +43,7 @@ export class OwnPorts {
     open: (listen: ListenAddresses, second: ListenAddresses | null) => Promise<T>,
   ): Promise<T> {
     const [wanted, left] = [listenAt(this.#config, this.#chain(), view), view.n === 1 ? this.#served : null];
-    return this.open(view, async (listen) => {
+    return this.open("client", view, async (listen) => {
       const others = [wanted, left].filter(
         (at) => at && (at.host !== listen.host || at.clientPort !== listen.clientPort),
       );
@@ -51,16 +54,22 @@ export class OwnPorts {
   }
 
   /** @throws the error of `open` at the view's address */
-  async open<T>(view: View, open: (listen: ListenAddresses) => Promise<T>): Promise<T> {
+  async open<T>(port: PortKind, view: View, open: (listen: ListenAddresses) => Promise<T>): Promise<T> {
     const [config, chain] = [this.#config, this.#chain()];
     try {
-      return await open(listenAt(config, chain, view));
+      const opened = await open(listenAt(config, chain, view));
+      this.#alarm.clear(port);
+      return opened;
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       const newer = await this.#askMembers();
       const atNewer =
         newer.newest.id > view.id && (await open(listenAt(config, newer, newer.newest)).catch(() => null));
-      if (atNewer) return atNewer;
+      if (atNewer) {
+        this.#alarm.clear(port);
+        return atNewer;
+      }
+      this.#alarm.raise(port, error);
       for (const member of this.#listFallbacks(view, error)) {
         const opened = await open(listenAs(config, member)).catch(() => null);
         if (!opened) continue;
@@ -71,13 +80,15 @@ export class OwnPorts {
     }
   }
 
-  /** The others cannot reach one of several members at an earlier address. So it waits for a host, and stays only right after a move. */
+  /**
+   * One of several members waits for a missing host, which usually appears soon. With a taken port it keeps running, in
+   * later views too: it still dials the members with higher ids, and the correction may need its vote.
+   */
   #listFallbacks(view: View, error: QuorateError): Member[] {
-    const [{ replica, addresses }, chain] = [this.#config, this.#chain()];
-    const [own, before] = [view, chain.of(view.id - 1) ?? view].map((each) => memberOf(each, replica));
-    if (!own || !before) return [];
-    const earlier = earlierAddresses({ chain, list: addresses?.list ?? null }, view, own);
-    return view.n === 1 || !(isAwaited(error) || sameAddress(own, before)) ? earlier : [];
+    const { replica, addresses } = this.#config;
+    const own = memberOf(view, replica);
+    if (!own || (view.n > 1 && isAwaited(error))) return [];
+    return earlierAddresses({ chain: this.#chain(), list: addresses?.list ?? null }, view, own);
   }
 
   /** The longest chain that any member proves. */

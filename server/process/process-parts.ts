@@ -10,6 +10,7 @@ import { FoundingWatch } from "../health/founding-watch.ts";
 import { LogNames } from "../health/log-names.ts";
 import { Observations } from "../health/observations.ts";
 import { PlainClients } from "../health/plain-clients.ts";
+import { PortAlarm } from "../health/port-alarm.ts";
 import { Reachability } from "../health/reachability.ts";
 import { Settings, surroundingsOf } from "../health/settings.ts";
 import { Voters } from "../health/voters.ts";
@@ -54,6 +55,7 @@ export async function openProcessParts(config: ServerConfig, output: DriverLogge
     keys: new ReplicaKeys(config, logger),
     duplicates: new DuplicateReplicas(self, logger),
     reachability: new Reachability(logger),
+    portAlarm: new PortAlarm(),
     founding: new FoundingWatch(self, fail),
     voters: new Voters(config, contact),
     connections: new ConnectionAlarm(logger, socketBudget(), () => Date.now()),

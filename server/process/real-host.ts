@@ -63,7 +63,7 @@ export function createHost(config: ServerConfig, parts: ProcessParts, wiring: Wi
       await wiring.moveAdminPort(listenAt(config, host.views.chain, peers.view));
       const open = (listen: ListenAddresses): ReturnType<ServerParts["openLinks"]> =>
         wiring.openLinks(linksOptions(config, listener, { ...parts, ...peers, views: host.views, listen }));
-      const links = await waiting.until(() => ports.open(peers.view, open));
+      const links = await waiting.until(() => ports.open("peer", peers.view, open));
       return Object.assign(links, { roundTripMs: (peer: number) => parts.voters.roundTrips.leastMs(peer) });
     },
     openGateway: (replica, view) => {
@@ -73,7 +73,9 @@ export function createHost(config: ServerConfig, parts: ProcessParts, wiring: Wi
       const at = { ...parts, executor, view, views: host.views, peers, sealed };
       const open = (listen: ListenAddresses, also: ListenAddresses | null): Promise<Gateway> => {
         const second = also ? { host: also.host, port: also.clientPort } : undefined;
-        return wiring.openGateway({ ...gatewayOptions(config, replica, { ...at, listen }), limits, second });
+        // While the port stays at an earlier address, the second one is that of the view.
+        const onSecondOpen = (): void => parts.portAlarm.clear("client");
+        return wiring.openGateway({ ...gatewayOptions(config, replica, { ...at, listen }), limits, second, onSecondOpen });
       };
       return waiting.until(() => ports.openForClients(view, open));
     },

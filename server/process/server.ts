@@ -76,9 +76,9 @@ export async function startServer(
   // The client port opens before the routes exist.
   const routed = withResolver<Answering>();
   const shared = await openProcessParts(config, output, failed.resolve);
-  const { logger, heap, metrics, founding, connections, evidence, certificate, disk } = shared;
+  const { logger, heap, metrics, founding, connections, evidence, certificate, disk, portAlarm } = shared;
   let admin: AdminEndpoint | null = null;
-  const ports = new OwnPorts(config, logger, () => host.views.chain);
+  const ports = new OwnPorts(config, logger, portAlarm, () => host.views.chain);
   const host: Host = createHost(config, shared, {
     ...REAL_PARTS,
     ...parts,
@@ -111,8 +111,8 @@ export async function startServer(
     if (!config.admin && !isLoopback(adminAt.host)) logger.warn({}, OPEN_TO_ALL);
     routed.resolve(answering);
     const setting = `adminPort of replica ${self}`;
-    const options = { ...answering, setting, logger, onFull: () => connections.turnedAway("admin") };
-    const endpoint = await ports.open(host.views.chain.newest, (listen) =>
+    const options = { ...answering, setting, logger, portAlarm, onFull: () => connections.turnedAway("admin") };
+    const endpoint = await ports.open("admin", host.views.chain.newest, (listen) =>
       AdminEndpoint.open(options, adminOf(listen)),
     );
     admin = endpoint;

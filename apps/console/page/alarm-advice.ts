@@ -20,6 +20,7 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   NOT_VOTING:
     "if it is fetching a large checkpoint, wait, and follow its progress in `recovery`; otherwise check its log, links and clock",
   OTHER_HISTORY: "see docs/operating/recovery.md",
+  PORT_UNAVAILABLE: "correct the address with `kv view set-address`, or free the port and restart the replica",
   QUOTAS_TOO_LARGE: "give the replica more disk or memory, or lower the quotas with `kv rule quota`",
   REPAIRED: "check the disk, unless you ran `kv recover`; delete the old store when you know the cause",
   ROLLED_BACK: "find out whether an old copy was restored, or the disk lost writes",

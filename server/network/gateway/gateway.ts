@@ -32,6 +32,7 @@ export interface GatewayOptions {
   readonly listen: ListenAddress;
   /** Another address to serve, as soon as it can be opened. */
   readonly second?: ListenAddress | undefined;
+  readonly onSecondOpen?: () => void;
   readonly events: GatewayEvents;
   /** "auto" by default. */
   readonly implementation?: Implementation;
@@ -62,6 +63,7 @@ export async function openGateway(options: GatewayOptions): Promise<Gateway> {
     const { second: also } = options;
     const second =
       also && keepOpening(() => openServer({ sessions, listen: also, setting, socketsMax }, options), ending.signal);
+    void second?.then((opened) => opened && options.onSecondOpen?.());
     let closing: Promise<void> | null = null;
     return {
       port: server.port,

@@ -3,6 +3,7 @@
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { beforeEach, expect, test, vi } from "vitest";
 import type { AdminOptions } from "../../../server/network/admin/admin.ts";
+import { PortAlarm } from "../../../server/health/port-alarm.ts";
 import { AdminEndpoint } from "../../../server/process/admin-endpoint.ts";
 import { fakeTimers } from "../../support/virtual-time.ts";
 import { until } from "../network/links/tcp-harness.ts";
@@ -26,6 +27,10 @@ async function takenPort(): Promise<{ taken: Server; port: number }> {
   return { taken, port: (taken.address() as AddressInfo).port };
 }
 
+let portAlarm: PortAlarm;
+beforeEach(() => {
+  portAlarm = new PortAlarm();
+});
 beforeEach(() => fakeTimers("Timeout"));
 
 test("when its new port is busy, the admin HTTP endpoint retries, logs that once, and serves on the old port meanwhile", async () => {
@@ -33,7 +38,7 @@ test("when its new port is busy, the admin HTTP endpoint retries, logs that once
   const lines: string[] = [];
   const say = (_detail: object, message: string) => lines.push(message);
   const logger = { info: say, warn: say, error: say };
-  const endpoint = await AdminEndpoint.open({ access: null, routes, logger }, { host, port: 0 });
+  const endpoint = await AdminEndpoint.open({ access: null, routes, portAlarm, logger }, { host, port: 0 });
   try {
     const before = Number(new URL(endpoint.url).port);
     await endpoint.move({ host, port });
@@ -43,9 +48,11 @@ test("when its new port is busy, the admin HTTP endpoint retries, logs that once
     ]);
     await vi.advanceTimersByTimeAsync(5_000);
     expect([await answers(before), lines.length]).toEqual([true, 1]);
+    expect(portAlarm.list).toMatchObject([{ detail: expect.stringContaining(`port ${port} is in use`) }]);
     await new Promise((resolve) => taken.close(resolve));
     await vi.advanceTimersByTimeAsync(5_000);
     await until(() => lines.at(-1) === "admin port moved", "the move");
+    expect(portAlarm.list).toEqual([]);
     expect([await answers(port), await answers(before)]).toEqual([true, false]);
   } finally {
     taken.close();
@@ -55,7 +62,7 @@ test("when its new port is busy, the admin HTTP endpoint retries, logs that once
 
 test("the admin endpoint stops retrying a busy port when it is given another port", async () => {
   const { taken, port } = await takenPort();
-  const endpoint = await AdminEndpoint.open({ access: null, routes, logger: SILENT }, { host, port: 0 });
+  const endpoint = await AdminEndpoint.open({ access: null, routes, portAlarm, logger: SILENT }, { host, port: 0 });
   try {
     const { url } = endpoint;
     await Promise.all([endpoint.move({ host, port }), endpoint.move({ host, port: 0 })]);
@@ -70,7 +77,7 @@ test("the admin endpoint stops retrying a busy port when it is given another por
 
 test("the admin endpoint stops retrying a busy port when it is closed", async () => {
   const { taken, port } = await takenPort();
-  const endpoint = await AdminEndpoint.open({ access: null, routes, logger: SILENT }, { host, port: 0 });
+  const endpoint = await AdminEndpoint.open({ access: null, routes, portAlarm, logger: SILENT }, { host, port: 0 });
   await endpoint.move({ host, port });
   await endpoint.close();
   await new Promise((resolve) => taken.close(resolve));
@@ -83,7 +90,7 @@ test("the admin endpoint does not block startup on an address that is not availa
   const say = (_detail: object, message: string) => lines.push(message);
   const logger = { info: say, warn: say, error: say };
   // Reserved for documentation: no machine has it.
-  const endpoint = await AdminEndpoint.open({ access: null, routes, logger }, { host: "192.0.2.9", port: 7002 });
+  const endpoint = await AdminEndpoint.open({ access: null, routes, portAlarm, logger }, { host: "192.0.2.9", port: 7002 });
   try {
     expect([endpoint.url, lines]).toEqual([
       "http://192.0.2.9:7002/",

@@ -1,8 +1,9 @@
 // Tier: system
 /** The procedures of docs/operating/members.md, and the correction of wrong addresses, while a client writes without a pause. */
 import { rmSync } from "node:fs";
+import { createServer } from "node:net";
 import { join } from "node:path";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { type NewCluster, occupy, TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { prepared } from "../../support/joining.ts";
@@ -83,6 +84,36 @@ test.each([0, 1])(
     await conclude();
   },
 );
+
+test("a member whose new peer port is taken raises an alarm, and survives later views and a restart", async () => {
+  const { cluster, view, conclude } = await writing({ replicas: 2 });
+  const taken = await freeBasePort(1);
+  const expectAlarms = (...codes: string[]) =>
+    eventually(async () => expect((await cluster.status(0)).alarms.map(({ code }) => code)).toEqual(codes));
+  await occupy(taken);
+  await view(`set-address 0 --peer-port ${taken}`);
+  await expectAlarms("PORT_UNAVAILABLE");
+  await view(`set-address 1 --peer-port ${taken + 1}`);
+  await cluster.kill(0, "SIGTERM");
+  await cluster.startOne(0);
+  await cluster.votes(0);
+  await expectAlarms("PORT_UNAVAILABLE");
+  await view(`set-address 0 --peer-port ${taken + 2}`);
+  await expectAlarms();
+  await conclude();
+});
+
+test("the alarm for a taken client port clears when the port becomes free", async () => {
+  const { cluster, view, conclude } = await writing({ replicas: 1 });
+  const port = await freeBasePort(1);
+  const other = createServer((socket) => socket.destroy()).listen(port, "127.0.0.1");
+  onTestFinished(() => void other.close());
+  await view(`set-address 0 --client-port ${port}`);
+  await eventually(async () => expect((await cluster.status(0)).alarms).toMatchObject([{ code: "PORT_UNAVAILABLE" }]));
+  other.close();
+  await eventually(async () => expect((await cluster.status(0)).alarms).toEqual([]));
+  await conclude();
+});
 
 test("clients of the only member find it although another cluster has its new port", async () => {
   const { cluster, view, conclude } = await writing({ replicas: 1 });
