@@ -17,6 +17,8 @@ export interface HostView {
   diskLow: boolean;
   lookAtHeap(): void;
   lookAtInvitations(): void;
+  /** Reports, in the alarm and the log, that the replica votes again after a repair or a rollback. */
+  checkRecovery(): void;
   /** Halts the replica if its stores were deleted from the disk, and flushes a store that has lost its log file. */
   lookAtStores(): Promise<void>;
   diskUse(): Promise<DiskUse>;

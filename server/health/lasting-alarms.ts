@@ -8,6 +8,7 @@ import type { OtherHistory } from "../recovery/other-histories.ts";
 const MANUAL = 'see "Handle different histories" in docs/operating/recovery.md';
 const VIEWS_MISSING =
   "the proofs of the membership changes were lost with the state; wait until another member sends them, or copy an administrator's cluster.json.views to data/journal/VIEWS and restart";
+const RECOVERED = "recovery is complete, and a restart clears this alarm";
 
 export class LastingAlarms {
   readonly #wallMs: () => number;
@@ -15,6 +16,8 @@ export class LastingAlarms {
   readonly #repairs = new Map<Repair["store"], Alarm>();
   readonly #lostLogs = new Map<Repair["store"], Alarm>();
   #rollback: Alarm | null = null;
+  /** The repair and rollback alarms after which the replica has voted again. */
+  readonly #recovered = new WeakSet<Alarm>();
   #unfounded: Alarm | null = null;
   #views: Alarm | null = null;
   /** The alarm for a diverged history. It is read from a file in `aside/`, so it survives a restart. */
@@ -28,7 +31,9 @@ export class LastingAlarms {
 
   get list(): readonly Alarm[] {
     const others = [this.#rollback, this.#unfounded, this.#views, this.#otherHistory].filter((alarm) => alarm !== null);
-    return [...this.#repairs.values(), ...this.#lostLogs.values(), ...others];
+    return [...this.#repairs.values(), ...this.#lostLogs.values(), ...others].map((alarm) =>
+      this.#recovered.has(alarm) ? { ...alarm, detail: `${alarm.detail}; ${RECOVERED}` } : alarm,
+    );
   }
 
   /** Why the snapshot that the cluster starts from is missing; null if it is present or not needed. */
@@ -47,6 +52,14 @@ export class LastingAlarms {
   repaired({ store, reason, setAside }: Repair): void {
     const where = setAside === null ? "" : `; the old files are in ${setAside}`;
     this.#repairs.set(store, this.#alarm("REPAIRED", `the ${store} store was reset: ${reason}${where}`));
+  }
+
+  /** Marks all repairs and rollbacks so far as overcome. False if there was no new one. */
+  completeRecovery(): boolean {
+    const losses = [...this.#repairs.values(), this.#rollback].filter((alarm) => alarm !== null);
+    const open = losses.filter((alarm) => !this.#recovered.has(alarm));
+    for (const alarm of open) this.#recovered.add(alarm);
+    return open.length > 0;
   }
 
   /** The alarm for a replica that has stopped because other members have a different history. */

@@ -121,6 +121,7 @@ export class Monitor {
     const sinceMs = this.#quotas?.sinceMs ?? wallMs;
     if (stage.type === "replica") this.#quotas = quotaAlarm(stage.executor, { sinceMs, ...sizes });
     if (stage.type === "replica") this.#settings.look({ level: stage.executor.level, diskBytes: sizes.diskBytes });
+    this.#host.checkRecovery();
     this.#catchingUp.look(replica ? recovery : null);
     replica?.archive.lookAtSpace(this.#host.diskLow);
     void this.#lookAtStores();

@@ -25,6 +25,7 @@ import { DiskWatch, SPACE_INTERVAL_US } from "../health/disk-watch.ts";
 import type { HostView, Stage } from "../health/host-view.ts";
 import { LastingAlarms, otherHistoryText } from "../health/lasting-alarms.ts";
 import { byLog } from "../health/recovery-report.ts";
+import { stateOf } from "../health/replica-state.ts";
 import { Invitations } from "../membership/invitations.ts";
 import { formerMembers } from "../membership/retirement.ts";
 import { Views } from "../membership/views.ts";
@@ -167,6 +168,11 @@ export class Host implements HostView {
     for (const alarm of [this.#disk.alarm(this.#diskFull), this.#parts.heap?.alarm]) if (alarm) alarms.push(alarm);
     const other = this.#lasting.differing(this.replica?.core.otherHistory ?? null);
     return [...alarms, ...other, ...this.#lasting.list];
+  }
+
+  checkRecovery(): void {
+    if (stateOf(this.#stage) !== "voting" || !this.#lasting.completeRecovery()) return;
+    this.#parts.logger.info({}, "the lost data is recovered; a restart clears the alarm");
   }
 
   get lastDiskUse(): DiskUse {

@@ -215,7 +215,7 @@ class Opening {
     const repaired = this.repairs.some(({ store }) => store === "journal");
     const unused = this.#marked && instance === 0 && this.repairs.length === 0;
     if (!unused && !repaired) {
-      this.#missing("journal", "the journal is missing: this replica's earlier votes are unknown");
+      this.#missing("journal", "the journal was missing");
     }
     const base: JournalBase = { instance, digest };
     const forgotten = unused ? null : { until: null, regency: 0 };

@@ -183,6 +183,8 @@ describe("a simulated replica", () => {
     await world.run({ untilUs: 10 * SECOND_US });
     expect(machine.replica?.core.state).toMatchObject({ forgotten: false, heard: true });
     expect(machine.host?.alarms.map(({ code }) => code)).toEqual(["ROLLED_BACK"]);
+    machine.host?.checkRecovery();
+    expect(machine.host?.alarms[0]?.detail).toContain("recovery is complete");
   });
 
   it("raises OTHER_HISTORY if its peers were rolled back, keeps its own history as evidence, and adopts theirs", async () => {

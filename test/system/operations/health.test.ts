@@ -45,6 +45,8 @@ test.each(variants(["bft"], ["cft"]))(
     await cluster.startOne(1);
     await allReady(cluster);
     expect(await cluster.kv(["status"])).toMatchObject({ code: 0, stderr: "" });
+    const recovered = { code: "REPAIRED", detail: expect.stringContaining("recovery is complete") };
+    await eventually(async () => expect((await cluster.status(1)).alarms).toMatchObject([recovered]));
   },
   300_000,
 );

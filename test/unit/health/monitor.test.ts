@@ -21,6 +21,7 @@ function monitored() {
     set diskLow(_low: boolean) {
       seen.disk++;
     },
+    checkRecovery: () => undefined,
   } as unknown as HostView;
   const logger = { info: () => undefined, warn: () => undefined, error: () => undefined };
   const founding = new FoundingWatch(0, () => undefined);

@@ -386,8 +386,10 @@ describe("store damage found at startup", () => {
     await world.stop();
     world.disk.lose();
     await world.restart();
+    // The peers are silent, so the recovery cannot complete.
+    world.host.checkRecovery();
     expect(world.alarms).toEqual([
-      "REPAIRED: the journal store was reset: the journal is missing: this replica's earlier votes are unknown",
+      "REPAIRED: the journal store was reset: the journal was missing",
     ]);
     expect(world.repairs).toBe(1);
   });

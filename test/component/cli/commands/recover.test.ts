@@ -101,7 +101,7 @@ test("a replica's first start after kv recover reports where the journal was mov
     expect(await repairs()).toEqual([]);
   }
   rmSync(data("journal"), { recursive: true });
-  const missing = "the journal is missing: this replica's earlier votes are unknown";
+  const missing = "the journal was missing";
   expect(await repairs()).toEqual([{ store: "journal", reason: missing, setAside: null }]);
 });
 
