@@ -1,9 +1,21 @@
-# Alert rules for Prometheus (rule_files). They expect that Prometheus reads /metrics on the admin port of each replica in a job whose name
-# begins with "quorate". docs/operating/troubleshooting.md explains the alarms, and what to do.
+# Alert rules for Prometheus (rule_files). They expect that Prometheus reads /metrics of one, several or all replicas, at
+# least once a minute, in a job whose name begins with "quorate". docs/operating/troubleshooting.md explains the alarms.
 # Each cluster needs a job of its own. Take a member out of the job when you remove it from the cluster.
 groups:
   - name: quorate
     rules:
+      # The size of the cluster, remembered while its replicas are down. Releases up to 0.7.0 do not report it; then
+      # several targets count as the whole cluster, and so does one that is a quorum by itself.
+      - record: job:quorate_members:median
+        expr: |
+          quantile by (job) (0.5, last_over_time(quorate_members[1w]) and on (job, instance) up)
+          or count by (job) (up{job=~"quorate.*"}) > 1
+          or max by (job) (last_over_time(quorate_quorum[1w])) == 1
+
+      # Exists only for a job that scrapes every member. In other jobs, the rest of the cluster may be working.
+      - record: job:quorate_members:all_scraped
+        expr: count by (job) (up) >= job:quorate_members:median
+
       - alert: QuorateReplicaDown
         expr: up{job=~"quorate.*"} == 0
         for: 1m
@@ -12,19 +24,41 @@ groups:
           summary: "{{ $labels.instance }} is not responding"
           todo: Start the replica again. Until then, the cluster tolerates one fault less.
 
-      # Any of: most replicas are down, and none is ready; some are not ready, and the ready ones may all be faulty; no replica
-      # has links to a majority, which earlier releases also report.
+      # Any of: half of the members are down, and none is ready; some are not ready, and the ready ones may all be faulty;
+      # no replica has links to a majority, which earlier releases also report.
       - alert: QuorateNoQuorum
         expr: |
-          (2 * sum by (job) (up{job=~"quorate.*"}) <= count by (job) (up) unless max by (job) (quorate_ready) == 1)
-          or (sum by (job) (quorate_ready) < min by (job) (quorate_weak_quorum) and min by (job) (quorate_ready) == 0)
-          or 2 * (1 + max by (job) (sum by (job, instance) (quorate_replica_connected)))
-            <= 1 + max by (job) (count by (job, instance) (quorate_replica_connected))
+          (2 * count by (job) (up == 0) >= job:quorate_members:median unless max by (job) (quorate_ready) == 1)
+          or job:quorate_members:all_scraped and (
+            (sum by (job) (quorate_ready) < min by (job) (quorate_weak_quorum) and min by (job) (quorate_ready) == 0)
+            or 2 * (1 + max by (job) (sum by (job, instance) (quorate_replica_connected)))
+              <= 1 + max by (job) (count by (job, instance) (quorate_replica_connected))
+          )
         for: 30s
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }} has no quorum, so reads and writes are stalled"
           todo: Check kv status. At least n-f replicas must be running, connected and voting.
+
+      # One replica cannot tell a stalled cluster from its own isolation. Members without a working leader do not vote.
+      - alert: QuorateQuorumNotSeen
+        expr: max by (job) (quorate_voting_members - quorate_quorum) < 0 unless job:quorate_members:all_scraped
+        for: 90s
+        labels: { severity: critical }
+        annotations:
+          summary: "Your replica sees no quorum in {{ $labels.job }}: the cluster is stalled, or the replica is cut off"
+          todo: Check kv status. If the other members vote, check your network; otherwise contact their operators.
+
+      # Where all members are scraped, QuorateReplicaNotReady names the member instead.
+      - alert: QuorateMemberNotVoting
+        expr: |
+          quorate_voting_members < 1 + sum without (replica) (quorate_replica_connected) and quorate_ready == 1
+          unless on (job) job:quorate_members:all_scraped
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "A member is connected to {{ $labels.instance }}, but does not vote"
+          todo: See which with kv status, and tell its operator. Until it votes, the cluster tolerates one fault less.
 
       - alert: QuorateTargetsGone
         expr: group by (job) (last_over_time(up{job=~"quorate.*"}[1d])) unless group by (job) (up)
@@ -36,26 +70,33 @@ groups:
 
       # An idle cluster replaces a dead leader only at the next write, and its replicas stay ready.
       - alert: QuorateNoLeader
-        expr: sum by (job) (quorate_is_leader) == 0 unless max by (job) (quorate_ready) == 1
+        expr: |
+          sum by (job) (quorate_is_leader) == 0 and job:quorate_members:all_scraped
+          unless max by (job) (quorate_ready) == 1
         for: 30s
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }} has no leader, so writes are stalled"
           todo: Check kv status. Most likely too few replicas are running, or they cannot reach each other.
 
-      # A partitioned replica may still consider itself the leader, so no replica of the job may have advanced.
+      # A partitioned replica may still consider itself the leader, so no replica of the job may have advanced; if some
+      # are not scraped, it must be ready. The offset exceeds the scrape interval, so that two samples are compared.
       - alert: QuorateWritesStopped
         expr: |
-          quorate_is_leader == 1 and quorate_pending_requests > 0 and quorate_pending_requests offset 1m > 0
-          unless on (job) (quorate_instances_decided != quorate_instances_decided offset 1m)
+          quorate_is_leader == 1 and quorate_pending_requests > 0 and quorate_pending_requests offset 90s > 0
+          and (quorate_ready == 1 or up and on (job) job:quorate_members:all_scraped)
+          unless on (job) (quorate_instances_decided != quorate_instances_decided offset 90s)
         for: 10s
         labels: { severity: critical }
         annotations:
           summary: "Requests are queued at the leader {{ $labels.instance }}, but nothing is decided"
           todo: Check kv status. At least n-f replicas must be running and connected.
 
+      # A quorum refuses, or most scraped replicas say that the cluster does.
       - alert: QuoratePutsRefused
-        expr: sum by (job) (quorate_refuses_puts) >= min by (job) (quorate_quorum)
+        expr: |
+          sum by (job) (quorate_refuses_puts) >= min by (job) (quorate_quorum)
+          or quantile by (job) (0.5, quorate_cluster_refuses_puts) == 1
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -79,7 +120,9 @@ groups:
           todo: Check that this replica is running, and that the network between the two machines works.
 
       - alert: QuorateReplicaBehind
-        expr: quantile by (job) (0.5, quorate_instances_executed) - on (job) group_right () quorate_instances_executed > 1000
+        expr: |
+          quantile by (job) (0.5, quorate_instances_executed) - on (job) group_right () quorate_instances_executed > 1000
+          or quorate_instances_behind > 1000
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -108,6 +151,7 @@ groups:
 
       # The listed codes fire at once: no correct replica earns them, and releases up to 0.6.0 have no quorate_lies_total. Other codes also
       # count delays, crashes and the faults of others, so they must be frequent. A counter starts at its first value, which increase() misses.
+      # Fewer scraped replicas count fewer rejections, so the threshold is lower for them.
       - alert: QuorateReplicaMisbehaves
         expr: |
           sum by (job, from, code) (
@@ -117,7 +161,8 @@ groups:
             )
             and quorate_rejected_total{code=~"ACCEPT_CONFLICT|WRITE_SIGNATURE|ACCEPT_SIGNATURE|STATUS_SIGNATURE|ROOT_SIGNATURE|STOPDATA_SIGNATURE|STOPDATA_INVALID|SYNC_INVALID|HISTORY_CERTIFICATE|PROPOSE_NOT_LEADER|SYNC_NOT_SYNCHRONIZER|PROPOSE_ENVELOPES|PROPOSE_CLUSTER"}
           )
-          or sum by (job, from, code) (increase(quorate_rejected_total{source="message", from!="unknown"}[10m])) > 20
+          or sum by (job, from, code) (increase(quorate_rejected_total{source="message", from!="unknown"}[10m]))
+            > on (job) group_left () clamp_max(5 * count by (job) (up), 20)
         labels: { severity: warning }
         annotations:
           summary: "Other replicas reject messages from replica {{ $labels.from }} ({{ $labels.code }})"

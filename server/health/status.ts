@@ -123,6 +123,12 @@ export class Health implements AdminRoutes {
     return Math.max(0, credible - (this.#running?.replica.core.lastDecided ?? 0));
   }
 
+  get #votingMembers(): number {
+    const { config, host, voters } = this.#parts;
+    const votes = memberOf(this.#view, config.replica) !== undefined && voters.hindrance(host.stage) === null;
+    return this.#peers().filter((peer) => peer.votes).length + Number(votes);
+  }
+
   get #links(): Links | null {
     const { stage } = this.#parts.host;
     return stage.type === "replica" || stage.type === "transfer" ? stage.links : null;
@@ -151,7 +157,7 @@ export class Health implements AdminRoutes {
     const peers = this.#peers();
     const self = memberOf(view, this.#parts.config.replica) ? 1 : 0;
     const connected = peers.filter((peer) => peer.connected).length + self;
-    const voting = peers.filter((peer) => peer.votes).length + (hindrance === null ? self : 0);
+    const voting = this.#votingMembers;
     const lag = this.#lag;
     return report([
       { name: "running", ok: replica !== undefined && !replica.halted },
@@ -186,6 +192,13 @@ export class Health implements AdminRoutes {
     metrics.peers = this.#peers().map((peer) => ({ ...peer, ...this.#links?.traffic(peer.replica) }));
     metrics.ready = this.readyz().ok;
     metrics.refusesPuts = running?.replica.space.refusesSome ?? host.diskLow;
+    metrics.clusterRefusesPuts = running && Number(running.executor.spaceReports.isShort());
+    metrics.members = this.#view.n;
+    // Nobody reports to a replica that has no links, or that still waits for its invitation.
+    const hearsMembers = this.#links !== null && memberOf(this.#view, this.#parts.config.replica) !== undefined;
+    metrics.votingMembers = hearsMembers ? this.#votingMembers : null;
+    metrics.leader = running?.replica.core.leader ?? null;
+    metrics.instancesBehind = running && this.#lag;
     metrics.quorum = this.#view.quorum;
     metrics.weakQuorum = this.#view.weakQuorum;
     metrics.stateConfirmedSeconds = (running?.replica.archive.status.checkpoints.confirmed?.timeMs ?? 0) / 1_000;

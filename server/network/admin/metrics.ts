@@ -56,6 +56,12 @@ export class Metrics {
   isLeader = false;
   ready = false;
   refusesPuts = false;
+  members = 0;
+  /** These four describe the cluster as this replica sees it. Null while it cannot tell, which omits the sample. */
+  votingMembers: number | null = null;
+  leader: number | null = null;
+  instancesBehind: number | null = null;
+  clusterRefusesPuts: number | null = null;
   quorum = 0;
   weakQuorum = 0;
   peers: readonly PeerGauges[] = [];
@@ -210,12 +216,21 @@ export class Metrics {
   }
 
   #publishNumbers(): void {
-    const gauges: readonly (readonly [name: string, help: string, read: () => number])[] = [
+    const gauges: readonly (readonly [name: string, help: string, read: () => number | null])[] = [
       ["quorate_view", "Id of the installed view", () => this.view],
       ["quorate_regency", "Installed regency", () => this.regency],
       ["quorate_is_leader", "1 while this replica leads", () => (this.isLeader ? 1 : 0)],
       ["quorate_ready", "1 while /readyz passes", () => (this.ready ? 1 : 0)],
       ["quorate_refuses_puts", "1 while disk or memory is too low for new data", () => (this.refusesPuts ? 1 : 0)],
+      [
+        "quorate_cluster_refuses_puts",
+        "1 while more than f members have reported that their disk or memory is low",
+        () => this.clusterRefusesPuts,
+      ],
+      ["quorate_members", "Members of the view", () => this.members],
+      ["quorate_voting_members", "Members that this replica knows to vote, including itself", () => this.votingMembers],
+      ["quorate_leader", "Id of the leader that this replica follows", () => this.leader],
+      ["quorate_instances_behind", "Lag behind what a weak quorum has decided", () => this.instancesBehind],
       ["quorate_quorum", "Replicas in a quorum", () => this.quorum],
       [
         "quorate_weak_quorum",
@@ -283,7 +298,9 @@ export class Metrics {
         help,
         registers: [this.registry],
         collect() {
-          this.set(read());
+          const value = read();
+          if (value === null) this.remove();
+          else this.set(value);
         },
       });
     }

@@ -1,7 +1,7 @@
 // Tier: external
-/** docs/monitoring/alerts.yml under promtool: which alerts fire in each situation, and that no others do. */
+/** docs/monitoring/ under promtool: exactly which alerts fire in each situation, and that the panels have data. */
 import { spawnSync } from "node:child_process";
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
 import { SOAK } from "../../support/soak.ts";
@@ -29,6 +29,11 @@ function healthy(id: number): Replica {
   return {
     up: always(1),
     ready: always(1),
+    members: always(4),
+    voting_members: always(4),
+    leader: always(0),
+    instances_behind: always(0),
+    cluster_refuses_puts: always(0),
     quorum: always(3),
     weak_quorum: always(2),
     refuses_puts: always(0),
@@ -83,7 +88,7 @@ const SITUATIONS: Readonly<Record<string, readonly [(id: number) => Replica, str
   "two disks are lost": [() => UNREADY, "NoQuorum ReplicaNotReady"],
   "one faulty replica claims to be ready": [(id) => (id === 3 ? IDLE : UNREADY), "NoQuorum ReplicaNotReady"],
   "a cluster on an earlier release is partitioned in halves": [
-    (id) => ({ ...IDLE, ready: "_", ...(id < 2 ? without(2, 3) : without(0, 1)) }),
+    (id) => ({ ...IDLE, ready: "_", members: "_", voting_members: "_", ...(id < 2 ? without(2, 3) : without(0, 1)) }),
     "NoQuorum ReplicaDisconnected",
   ],
   "there is no leader": [() => ({ ...UNREADY, is_leader: always(0) }), "NoLeader NoQuorum ReplicaNotReady"],
@@ -98,6 +103,7 @@ const SITUATIONS: Readonly<Record<string, readonly [(id: number) => Replica, str
   "a member is removed": [() => ({ 'replica_connected replica="4"': changesTo(1, "stale") }), ""],
   "one replica claims to be far ahead": [onReplica0({ instances_executed: always(1e9) }), ""],
   "one disk is low": [onReplica0({ refuses_puts: changesTo(0, 1), alarms: changesTo(0, 1) }), "Alarm"],
+  "one replica claims that puts are refused": [onReplica0({ cluster_refuses_puts: always(1) }), ""],
   "all disks are low": [() => ({ refuses_puts: changesTo(0, 1) }), "PutsRefused"],
   "the first invalid signature is seen": [onReplica0(fault("WRITE_SIGNATURE", "_x4 1x30")), "ReplicaMisbehaves"],
   "a correct replica earns one vote conflict": [() => fault("VOTE_CONFLICT", "_x4 1x30"), ""],
@@ -140,6 +146,35 @@ const SITUATIONS: Readonly<Record<string, readonly [(id: number) => Replica, str
   "log lines are lost": [onReplica0({ log_lines_lost_total: changesTo(0, 9) }), "LogLinesLost"],
 };
 
+const voting = (members: number): Replica => ({ voting_members: changesTo(4, members) });
+const STUCK_LEADER: Replica = { is_leader: always(1), pending_requests: always(3) };
+
+/** The same for a party that scrapes only replica 1. */
+const PARTY_SITUATIONS: Readonly<Record<string, readonly [Replica, string]>> = {
+  "all are healthy": [{}, ""],
+  "its replica is down": [down(1), "ReplicaDown"],
+  "its replica has never answered": [
+    { ...Object.fromEntries(Object.keys(healthy(1)).map((name) => [name, "_"])), up: always(0) },
+    "ReplicaDown",
+  ],
+  "its replica is down, and is the only member": [{ ...down(1), members: changesTo(1, "stale") }, "NoQuorum ReplicaDown"],
+  "its replica recovers": [{ ...UNREADY, ...voting(3) }, "ReplicaNotReady"],
+  "its replica lags": [{ instances_behind: changesTo(0, 5_000) }, "ReplicaBehind"],
+  "its disk is full": [{ ...UNREADY, ...voting(3), refuses_puts: changesTo(0, 1) }, "ReplicaNotReady"],
+  "its replica led, and is cut off": [
+    { ...UNREADY, ...STUCK_LEADER, ...without(0, 2, 3), ...voting(0) },
+    "QuorumNotSeen ReplicaDisconnected ReplicaNotReady",
+  ],
+  "its replica leads, and decides nothing": [{ ...IDLE, ...STUCK_LEADER }, "WritesStopped"],
+  "another member is down": [{ ...without(3), ...voting(3) }, "ReplicaDisconnected"],
+  "another member does not vote": [voting(3), "MemberNotVoting"],
+  "two others are down": [{ ...UNREADY, ...without(2, 3), ...voting(2) }, "QuorumNotSeen ReplicaDisconnected ReplicaNotReady"],
+  "there is no leader": [{ ...UNREADY, ...voting(0) }, "QuorumNotSeen ReplicaNotReady"],
+  "the cluster refuses puts": [{ refuses_puts: changesTo(0, 1), cluster_refuses_puts: changesTo(0, 1) }, "PutsRefused"],
+  "a leader has crashed once": [fault("LEADER_DOWN", "_x4 1x30"), ""],
+  "a leader is repeatedly slow": [fault("SLOW_LEADER", "0+2x35"), "ReplicaMisbehaves"],
+};
+
 function seriesOf(id: number, replica: Replica): object[] {
   return Object.entries(replica).flatMap(([key, values]) => {
     const [name, labels = ""] = key.split(" ");
@@ -148,23 +183,17 @@ function seriesOf(id: number, replica: Replica): object[] {
   });
 }
 
-test("the Prometheus rules fire exactly the expected alerts in each scenario", ({ skip }) => {
-  skip(MISSING !== null, MISSING ?? "");
-  const tests = Object.entries(SITUATIONS).map(([name, [changes, alerts]]) => ({
-    name,
-    interval: "1m",
-    input_series: [0, 1, 2, 3].flatMap((id) => seriesOf(id, { ...healthy(id), ...changes(id) })),
-    promql_expr_test: [
-      {
-        expr: 'group by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))',
-        eval_time: "20m",
-        exp_samples: (alerts.match(/\w+/g) ?? []).map((alert) => ({
-          labels: `{alertname="Quorate${alert}"}`,
-          value: 1,
-        })),
-      },
-    ],
-  }));
+function scrape(ids: readonly number[], changes: (id: number) => Replica): object {
+  return { interval: "1m", input_series: ids.flatMap((id) => seriesOf(id, { ...healthy(id), ...changes(id) })) };
+}
+
+function expectFiring(alerts: string): object {
+  const expr = 'group by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))';
+  const samples = (alerts.match(/\w+/g) ?? []).map((alert) => ({ labels: `{alertname="Quorate${alert}"}`, value: 1 }));
+  return { promql_expr_test: [{ expr, eval_time: "20m", exp_samples: samples }] };
+}
+
+function runPromtool(tests: readonly object[]): void {
   const folder = temporaryFolder();
   onTestFinished(folder.remove);
   writeFileSync(
@@ -175,4 +204,38 @@ test("the Prometheus rules fire exactly the expected alerts in each scenario", (
     encoding: "utf8",
   });
   expect(status, stdout + stderr).toBe(0);
+}
+
+test("the Prometheus rules fire exactly the expected alerts in each scenario", ({ skip }) => {
+  skip(MISSING !== null, MISSING ?? "");
+  runPromtool(Object.entries(SITUATIONS).map(([name, [changes, alerts]]) => ({ name, ...scrape([0, 1, 2, 3], changes), ...expectFiring(alerts) })));
+});
+
+test("the Prometheus rules fire exactly the expected alerts for a party that scrapes only its replica", ({ skip }) => {
+  skip(MISSING !== null, MISSING ?? "");
+  runPromtool(Object.entries(PARTY_SITUATIONS).map(([name, [changes, alerts]]) => ({ name, ...scrape([1], () => changes), ...expectFiring(alerts) })));
+});
+
+test("every dashboard panel has data at one scrape a minute, of one follower or of all replicas", ({ skip }) => {
+  skip(MISSING !== null, MISSING ?? "");
+  const dashboard = readFileSync(new URL("../../../docs/monitoring/grafana.json", import.meta.url), "utf8");
+  const { panels } = JSON.parse(dashboard.replaceAll("$job", "quorate")) as {
+    panels: { title: string; targets: { expr: string }[] }[];
+  };
+  const others = [...dashboard.matchAll(/quorate_(\w+)/g)].map(([, name = ""]) => name).filter((name) => !(name in healthy(1)));
+  const rising: Replica = Object.fromEntries(others.map((name) => [`${name} source="message",phase="journal",le="+Inf"`, RISES]));
+  const values: Readonly<Record<string, string>> = {
+    "Members that vote": "== 4",
+    Leader: 'and on (replica) label_replace(vector(1), "replica", "0", "", "")',
+    "Changes per second": "> 33 < 34",
+  };
+  const queries = panels.flatMap(({ title, targets }) =>
+    targets.map(({ expr }) => ({
+      expr: `group((${expr}) ${values[title] ?? ""})`,
+      // Between two scrapes, where a range of one minute has a single sample.
+      eval_time: "10m30s",
+      exp_samples: [{ labels: "{}", value: 1 }],
+    })),
+  );
+  runPromtool([[1], [0, 1, 2, 3]].map((ids) => ({ ...scrape(ids, () => rising), promql_expr_test: queries })));
 });

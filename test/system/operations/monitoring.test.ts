@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { parse } from "yaml";
 import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 
 const read = (name: string): string =>
   readFileSync(new URL(`../../../docs/monitoring/${name}`, import.meta.url), "utf8");
@@ -38,6 +39,9 @@ test("every metric and label of the dashboard and of the alert rules exists in a
   const cluster = await TestCluster.start();
   const kv = await cluster.connect();
   await kv.put("a", "1");
+  const seenByFollower = { members: 4, voting_members: 4, leader: 0, instances_behind: 0, cluster_refuses_puts: 0 };
+  for (const [name, value] of Object.entries(seenByFollower))
+    await eventually(async () => expect((await cluster.http(1, "/metrics")).text).toContain(`\nquorate_${name} ${value}\n`));
   const { text } = await cluster.http(0, "/metrics");
   for (const way of ["sent", "received"])
     expect(text).toMatch(new RegExp(`replica_${way}_bytes_total{replica="1"} [1-9]`));
@@ -57,8 +61,9 @@ test("every metric and label of the dashboard and of the alert rules exists in a
 });
 
 test("every alert rule has a unique name, a severity, a summary and a remedy", () => {
-  expect(new Set(rules.map(({ alert }) => alert)).size).toBe(rules.length);
-  for (const { alert, labels, annotations } of rules) {
+  const alerts = rules.filter((rule) => !("record" in rule));
+  expect(new Set(alerts.map(({ alert }) => alert)).size).toBe(alerts.length);
+  for (const { alert, labels, annotations } of alerts) {
     expect(["warning", "critical"], alert).toContain(labels.severity);
     expect(annotations.summary.length, alert).toBeGreaterThan(10);
     expect(annotations.todo, alert).toMatch(/^\S.*\.$/);

@@ -13,6 +13,13 @@ describe("a replica's Prometheus exporter", () => {
   const lines = async (): Promise<string[]> =>
     (await metrics.text()).split("\n").filter((line) => line !== "" && !line.startsWith("#"));
 
+  test("omits a gauge while its value is unknown", async () => {
+    metrics.leader = 0;
+    expect(await lines()).toContain("quorate_leader 0");
+    metrics.leader = null;
+    expect((await lines()).filter((line) => line.startsWith("quorate_leader "))).toEqual([]);
+  });
+
   test("publishes the current values of the replica's gauges and counters", async () => {
     Object.assign(metrics, { view: 2, regency: 3, isLeader: true, instancesDecided: 10, instancesExecuted: 9 });
     Object.assign(metrics, { storeRevision: 77, pendingRequests: 4, pendingBytes: 400, clientConnections: 6 });
