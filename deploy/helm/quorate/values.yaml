@@ -41,6 +41,9 @@ startSecondsMax: 86400
 service:
   type: LoadBalancer
   annotations: {}
+  # With the type NodePort, the nodes open the ports in cluster.json, which Kubernetes by default allows only from 30000
+  # to 32767. If a router forwards those ports, name its targets here, as in { client: 30000, peer: 30001 }.
+  nodePorts: {}
   # "Local" keeps the callers' addresses, by which the replica limits connections fairly.
   externalTrafficPolicy: Local
   loadBalancerSourceRanges: []
@@ -48,7 +51,8 @@ service:
 disruptionBudget:
   # At most f, so it becomes 0 if f is 0. With 0, a node is not drained until you delete the pod yourself.
   maxUnavailable: 1
-# Lets helm upgrade restart a whole cluster although one of its replicas is not ready.
+# Lets helm upgrade restart a whole cluster although one of its replicas is not ready. A number allows that for one
+# revision of the release, which the refusal names; true turns the check off until you set false.
 upgradeWhileDown: false
 
 monitoring:

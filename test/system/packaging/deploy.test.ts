@@ -29,6 +29,7 @@ const MODES = {
   party: [...ELSEWHERE, "--set=replica=0"],
   "party with everything": [...ELSEWHERE, "--set=replica=2", ...EVERYTHING],
   "with assigned ids": [...WHOLE, ...EVERYTHING, "--set=platformAssignsIds=true"],
+  "with forwarded node ports": [...ELSEWHERE, "--set=replica=0,service.type=NodePort,service.nodePorts.client=30010,service.nodePorts.peer=30011"],
   joining: [...ELSEWHERE, "--set-file", `join=${folder}/joins/join.json`, "--set=service.type=NodePort"],
 };
 
@@ -181,6 +182,20 @@ describe.skipIf(lacks("the chart", "helm"))("the Helm chart", () => {
       }
       const asRoot = rendered([...WHOLE, "--set=podSecurityContext.runAsUser=0"]);
       expect((await Promise.all(asRoot.map(validate))).map(({ warning }) => warning).join()).toContain("restricted");
+    },
+  );
+
+  test.skipIf(lacks("the validation of the chart", "kube-apiserver", "etcd"))(
+    "refuses to upgrade while replicas are down, and names an override that counts once",
+    async () => {
+      const { kubeconfig } = await ControlPlane.start();
+      const helm = (verb: string, ...args: string[]) => tool("helm", verb, "quorate", CHART, "--kubeconfig", kubeconfig, ...args);
+      const upgrade = (...args: string[]) => helm("upgrade", "--reset-then-reuse-values", ...args);
+      expect(helm("install", ...WHOLE)).toMatchObject({ status: 0 });
+      expect(upgrade().stderr).toContain("--set upgradeWhileDown=2");
+      expect(upgrade("--set=upgradeWhileDown=2")).toMatchObject({ status: 0 });
+      expect(upgrade().stderr).toContain("--set upgradeWhileDown=3");
+      expect(upgrade("--set=upgradeWhileDown=true")).toMatchObject({ status: 0, stdout: expect.stringContaining("Warning") });
     },
   );
 });

@@ -42,8 +42,8 @@ spec:
       port: {{ $number }}
       targetPort: {{ $port }}
       {{- if eq $.Values.service.type "NodePort" }}
-      # Others know only the port in cluster.json.
-      nodePort: {{ $number }}
+      # Others know only the port in cluster.json, so a different one needs forwarding.
+      nodePort: {{ get ($.Values.service.nodePorts | default dict) $port | default $number | int }}
       {{- end }}
     {{- end }}
 {{- end }}

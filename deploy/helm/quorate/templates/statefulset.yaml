@@ -8,12 +8,14 @@
   {{- fail "firstStartUntil is more than a day ahead; until then, a replica that loses its volume could vote twice" }}
 {{- end }}
 
+{{- /* Later upgrades reuse the values, so the override names the one revision for which it counts. */}}
+{{- $overridden := has (toString .Values.upgradeWhileDown) (list "true" (toString .Release.Revision)) }}
 {{- /* A rolling update waits for the pods that it has restarted, but not for one that was down before. */}}
-{{- if and $members.whole .Release.IsUpgrade (not .Values.upgradeWhileDown) }}
+{{- if and $members.whole .Release.IsUpgrade (not $overridden) }}
   {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
     {{- $ready := dig "status" "readyReplicas" 0 . | int }}
     {{- if lt $ready (len $members.ids) }}
-      {{- fail (printf "only %d of %d replicas are ready, so a restart could stop the cluster; wait, or add --set upgradeWhileDown=true" $ready (len $members.ids)) }}
+      {{- fail (printf "only %d of %d replicas are ready, so a restart could stop the cluster; wait, or add --set upgradeWhileDown=%d" $ready (len $members.ids) $.Release.Revision) }}
     {{- end }}
   {{- end }}
 {{- end }}
