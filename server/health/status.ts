@@ -263,7 +263,12 @@ export class Health implements AdminRoutes {
 
   get #alarms(): readonly Alarm[] {
     const { host, monitor, alarming, portAlarm, logNames } = this.#parts;
-    const alarms = [...host.alarms, ...monitor.alarms, ...portAlarm.list, ...alarming.flatMap(({ alarm }) => alarm ?? [])];
+    const alarms = [
+      ...host.alarms,
+      ...monitor.alarms,
+      ...portAlarm.list,
+      ...alarming.flatMap(({ alarm }) => alarm ?? []),
+    ];
     return alarms.map((alarm) => logNames.alarm(alarm));
   }
 

@@ -75,7 +75,12 @@ export function createHost(config: ServerConfig, parts: ProcessParts, wiring: Wi
         const second = also ? { host: also.host, port: also.clientPort } : undefined;
         // While the port stays at an earlier address, the second one is that of the view.
         const onSecondOpen = (): void => parts.portAlarm.clear("client");
-        return wiring.openGateway({ ...gatewayOptions(config, replica, { ...at, listen }), limits, second, onSecondOpen });
+        return wiring.openGateway({
+          ...gatewayOptions(config, replica, { ...at, listen }),
+          limits,
+          second,
+          onSecondOpen,
+        });
       };
       return waiting.until(() => ports.openForClients(view, open));
     },

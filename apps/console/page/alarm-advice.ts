@@ -22,8 +22,10 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   OTHER_HISTORY: "see docs/operating/recovery.md",
   PORT_UNAVAILABLE: "correct the address with `kv view set-address`, or free the port and restart the replica",
   QUOTAS_TOO_LARGE: "give the replica more disk or memory, or lower the quotas with `kv rule quota`",
-  REPAIRED: "check the disk, unless you ran `kv recover`. If the alarm names old files, delete them when you know the cause. Once it says that recovery is complete, restart the replica to clear it",
-  ROLLED_BACK: "find out whether an old copy was restored, or the disk lost writes. Once the alarm says that recovery is complete, restart the replica to clear it",
+  REPAIRED:
+    "check the disk, unless you ran `kv recover`. If the alarm names old files, delete them when you know the cause. Once it says that recovery is complete, restart the replica to clear it",
+  ROLLED_BACK:
+    "find out whether an old copy was restored, or the disk lost writes. Once the alarm says that recovery is complete, restart the replica to clear it",
   ROOT_MISMATCH:
     "check the disk of the replica that differs from the others. A replica that differs from a quorum repairs itself",
   VIEWS_MISSING: "wait, or copy an administrator's `cluster.json.views` to `data/journal/VIEWS` and restart",

@@ -2,8 +2,8 @@
 /** The admin port of a replica that moves (docs/operating/members.md, `kv view set-address`). */
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { beforeEach, expect, test, vi } from "vitest";
-import type { AdminOptions } from "../../../server/network/admin/admin.ts";
 import { PortAlarm } from "../../../server/health/port-alarm.ts";
+import type { AdminOptions } from "../../../server/network/admin/admin.ts";
 import { AdminEndpoint } from "../../../server/process/admin-endpoint.ts";
 import { fakeTimers } from "../../support/virtual-time.ts";
 import { until } from "../network/links/tcp-harness.ts";
@@ -90,7 +90,10 @@ test("the admin endpoint does not block startup on an address that is not availa
   const say = (_detail: object, message: string) => lines.push(message);
   const logger = { info: say, warn: say, error: say };
   // Reserved for documentation: no machine has it.
-  const endpoint = await AdminEndpoint.open({ access: null, routes, portAlarm, logger }, { host: "192.0.2.9", port: 7002 });
+  const endpoint = await AdminEndpoint.open(
+    { access: null, routes, portAlarm, logger },
+    { host: "192.0.2.9", port: 7002 },
+  );
   try {
     expect([endpoint.url, lines]).toEqual([
       "http://192.0.2.9:7002/",

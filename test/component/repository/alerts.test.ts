@@ -157,7 +157,10 @@ const PARTY_SITUATIONS: Readonly<Record<string, readonly [Replica, string]>> = {
     { ...Object.fromEntries(Object.keys(healthy(1)).map((name) => [name, "_"])), up: always(0) },
     "ReplicaDown",
   ],
-  "its replica is down, and is the only member": [{ ...down(1), members: changesTo(1, "stale") }, "NoQuorum ReplicaDown"],
+  "its replica is down, and is the only member": [
+    { ...down(1), members: changesTo(1, "stale") },
+    "NoQuorum ReplicaDown",
+  ],
   "its replica recovers": [{ ...UNREADY, ...voting(3) }, "ReplicaNotReady"],
   "its replica lags": [{ instances_behind: changesTo(0, 5_000) }, "ReplicaBehind"],
   "its disk is full": [{ ...UNREADY, ...voting(3), refuses_puts: changesTo(0, 1) }, "ReplicaNotReady"],
@@ -168,7 +171,10 @@ const PARTY_SITUATIONS: Readonly<Record<string, readonly [Replica, string]>> = {
   "its replica leads, and decides nothing": [{ ...IDLE, ...STUCK_LEADER }, "WritesStopped"],
   "another member is down": [{ ...without(3), ...voting(3) }, "ReplicaDisconnected"],
   "another member does not vote": [voting(3), "MemberNotVoting"],
-  "two others are down": [{ ...UNREADY, ...without(2, 3), ...voting(2) }, "QuorumNotSeen ReplicaDisconnected ReplicaNotReady"],
+  "two others are down": [
+    { ...UNREADY, ...without(2, 3), ...voting(2) },
+    "QuorumNotSeen ReplicaDisconnected ReplicaNotReady",
+  ],
   "there is no leader": [{ ...UNREADY, ...voting(0) }, "QuorumNotSeen ReplicaNotReady"],
   "the cluster refuses puts": [{ refuses_puts: changesTo(0, 1), cluster_refuses_puts: changesTo(0, 1) }, "PutsRefused"],
   "a leader has crashed once": [fault("LEADER_DOWN", "_x4 1x30"), ""],
@@ -208,12 +214,24 @@ function runPromtool(tests: readonly object[]): void {
 
 test("the Prometheus rules fire exactly the expected alerts in each scenario", ({ skip }) => {
   skip(MISSING !== null, MISSING ?? "");
-  runPromtool(Object.entries(SITUATIONS).map(([name, [changes, alerts]]) => ({ name, ...scrape([0, 1, 2, 3], changes), ...expectFiring(alerts) })));
+  runPromtool(
+    Object.entries(SITUATIONS).map(([name, [changes, alerts]]) => ({
+      name,
+      ...scrape([0, 1, 2, 3], changes),
+      ...expectFiring(alerts),
+    })),
+  );
 });
 
 test("the Prometheus rules fire exactly the expected alerts for a party that scrapes only its replica", ({ skip }) => {
   skip(MISSING !== null, MISSING ?? "");
-  runPromtool(Object.entries(PARTY_SITUATIONS).map(([name, [changes, alerts]]) => ({ name, ...scrape([1], () => changes), ...expectFiring(alerts) })));
+  runPromtool(
+    Object.entries(PARTY_SITUATIONS).map(([name, [changes, alerts]]) => ({
+      name,
+      ...scrape([1], () => changes),
+      ...expectFiring(alerts),
+    })),
+  );
 });
 
 test("every dashboard panel has data at one scrape a minute, of one follower or of all replicas", ({ skip }) => {
@@ -222,8 +240,12 @@ test("every dashboard panel has data at one scrape a minute, of one follower or 
   const { panels } = JSON.parse(dashboard.replaceAll("$job", "quorate")) as {
     panels: { title: string; targets: { expr: string }[] }[];
   };
-  const others = [...dashboard.matchAll(/quorate_(\w+)/g)].map(([, name = ""]) => name).filter((name) => !(name in healthy(1)));
-  const rising: Replica = Object.fromEntries(others.map((name) => [`${name} source="message",phase="journal",le="+Inf"`, RISES]));
+  const others = [...dashboard.matchAll(/quorate_(\w+)/g)]
+    .map(([, name = ""]) => name)
+    .filter((name) => !(name in healthy(1)));
+  const rising: Replica = Object.fromEntries(
+    others.map((name) => [`${name} source="message",phase="journal",le="+Inf"`, RISES]),
+  );
   const values: Readonly<Record<string, string>> = {
     "Members that vote": "== 4",
     Leader: 'and on (replica) label_replace(vector(1), "replica", "0", "", "")',

@@ -12,6 +12,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "",
   },
   {
+    name: "taken-port-ends-a-later-view",
+    breaks: "availability",
+    rule: "7: a member whose new port is taken stays at an earlier address in later views too",
+    foundBy: "test/system/membership/under-writes.test.ts",
+    file: "server/process/own-ports.ts",
+    find: "view.n > 1 && isAwaited(error)",
+    replace: "view.n > 1 && (view.id > 1 || isAwaited(error))",
+  },
+  {
     name: "first-member-hides-a-view",
     breaks: "verification",
     rule: "7: kv asks a quorum for newer views",

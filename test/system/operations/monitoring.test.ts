@@ -3,6 +3,8 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { parse } from "yaml";
+import { PARTY_LISTEN } from "../../../cli/party/write-party.ts";
+import { isLoopback } from "../../../platform/this-machine.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 
@@ -41,7 +43,9 @@ test("every metric and label of the dashboard and of the alert rules exists in a
   await kv.put("a", "1");
   const seenByFollower = { members: 4, voting_members: 4, leader: 0, instances_behind: 0, cluster_refuses_puts: 0 };
   for (const [name, value] of Object.entries(seenByFollower))
-    await eventually(async () => expect((await cluster.http(1, "/metrics")).text).toContain(`\nquorate_${name} ${value}\n`));
+    await eventually(async () =>
+      expect((await cluster.http(1, "/metrics")).text).toContain(`\nquorate_${name} ${value}\n`),
+    );
   const { text } = await cluster.http(0, "/metrics");
   for (const way of ["sent", "received"])
     expect(text).toMatch(new RegExp(`replica_${way}_bytes_total{replica="1"} [1-9]`));
@@ -58,6 +62,12 @@ test("every metric and label of the dashboard and of the alert rules exists in a
     const known = [...PROMETHEUS_LABELS, ...[...sample.matchAll(/(\w+)=/g)].map(([, label]) => label)];
     expect(known, name).toEqual(expect.arrayContaining(labels));
   }
+});
+
+test("the documented settings for Prometheus take a party's admin port off loopback, and require the token", () => {
+  const [, settings = ""] = /```yaml\n([^`]*tokenFile[^`]*)```/.exec(read("../operating/monitoring.md")) ?? [];
+  const { listen = PARTY_LISTEN, admin } = parse(settings);
+  expect([isLoopback(listen.adminHost), admin.access]).toEqual([false, "local"]);
 });
 
 test("every alert rule has a unique name, a severity, a summary and a remedy", () => {

@@ -29,7 +29,10 @@ const MODES = {
   party: [...ELSEWHERE, "--set=replica=0"],
   "party with everything": [...ELSEWHERE, "--set=replica=2", ...EVERYTHING],
   "with assigned ids": [...WHOLE, ...EVERYTHING, "--set=platformAssignsIds=true"],
-  "with forwarded node ports": [...ELSEWHERE, "--set=replica=0,service.type=NodePort,service.nodePorts.client=30010,service.nodePorts.peer=30011"],
+  "with forwarded node ports": [
+    ...ELSEWHERE,
+    "--set=replica=0,service.type=NodePort,service.nodePorts.client=30010,service.nodePorts.peer=30011",
+  ],
   joining: [...ELSEWHERE, "--set-file", `join=${folder}/joins/join.json`, "--set=service.type=NodePort"],
 };
 
@@ -189,13 +192,17 @@ describe.skipIf(lacks("the chart", "helm"))("the Helm chart", () => {
     "refuses to upgrade while replicas are down, and names an override that counts once",
     async () => {
       const { kubeconfig } = await ControlPlane.start();
-      const helm = (verb: string, ...args: string[]) => tool("helm", verb, "quorate", CHART, "--kubeconfig", kubeconfig, ...args);
+      const helm = (verb: string, ...args: string[]) =>
+        tool("helm", verb, "quorate", CHART, "--kubeconfig", kubeconfig, ...args);
       const upgrade = (...args: string[]) => helm("upgrade", "--reset-then-reuse-values", ...args);
       expect(helm("install", ...WHOLE)).toMatchObject({ status: 0 });
       expect(upgrade().stderr).toContain("--set upgradeWhileDown=2");
       expect(upgrade("--set=upgradeWhileDown=2")).toMatchObject({ status: 0 });
       expect(upgrade().stderr).toContain("--set upgradeWhileDown=3");
-      expect(upgrade("--set=upgradeWhileDown=true")).toMatchObject({ status: 0, stdout: expect.stringContaining("Warning") });
+      expect(upgrade("--set=upgradeWhileDown=true")).toMatchObject({
+        status: 0,
+        stdout: expect.stringContaining("Warning"),
+      });
     },
   );
 });

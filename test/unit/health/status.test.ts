@@ -26,6 +26,7 @@ function opening() {
     disk,
     alarming: [disk],
     monitor: { alarms: [] },
+    portAlarm: { list: [] },
     logNames: { alarm: (alarm: unknown) => alarm },
     voters: { hindrance: () => null },
     metrics: { faultsOfReplicas: () => [] },

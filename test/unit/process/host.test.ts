@@ -388,9 +388,7 @@ describe("store damage found at startup", () => {
     await world.restart();
     // The peers are silent, so the recovery cannot complete.
     world.host.checkRecovery();
-    expect(world.alarms).toEqual([
-      "REPAIRED: the journal store was reset: the journal was missing",
-    ]);
+    expect(world.alarms).toEqual(["REPAIRED: the journal store was reset: the journal was missing"]);
     expect(world.repairs).toBe(1);
   });
 });
