@@ -3,6 +3,7 @@
  * 1. Only an authenticated OK is judged, and only against the confirmed OK for the same request.
  * 2. The MAC does not cover a reply's body, so a body is evidence only if it matches the digest.
  * 3. A replica counts at most once for each request. Counting changes no vote, route or connection.
+ * 4. Late replies are compared with a private copy, because a codec or program may change the bytes that it gets.
  */
 import { EMPTY, sameBytes } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -36,10 +37,22 @@ type Options = WrongAnswerOptions & Pick<Surroundings, "clock" | "crypto" | "rep
 class Confirmed {
   requestDigest = "";
   resultDigest = "";
-  result: Uint8Array = EMPTY;
   /** The position at which a correct replica gave the result, or -1. */
   position = -1;
   judged: Set<number> | null = null;
+  #buffer: Uint8Array = EMPTY;
+  #length = 0;
+
+  get result(): Uint8Array {
+    return this.#buffer.subarray(0, this.#length);
+  }
+
+  /** Reuses the buffer, because an allocation would cost more than the copy. */
+  keep(result: Uint8Array): void {
+    if (result.length > this.#buffer.length) this.#buffer = new Uint8Array(result.length);
+    this.#buffer.set(result);
+    this.#length = result.length;
+  }
 }
 
 export class WrongAnswers {
@@ -59,31 +72,32 @@ export class WrongAnswers {
     const truth = this.#recent[slot] ?? new Confirmed();
     truth.requestDigest = reply.requestDigest;
     truth.resultDigest = reply.resultDigest;
-    truth.result = result;
     truth.position = reply.kind === "ordered" ? -1 : votes.positionOf(reply.resultDigest, weakQuorum);
     truth.judged = null;
     for (let at = 0; at < n; at++) {
-      this.#judge(truth, at, votes.retracted?.[at]);
-      this.#judge(truth, at, votes.at(at));
+      this.#judge(truth, result, at, votes.retracted?.[at]);
+      this.#judge(truth, result, at, votes.at(at));
     }
-    this.#recent[slot] = result.length > KEPT_BYTES_MAX ? undefined : truth;
+    const isKept = result.length <= KEPT_BYTES_MAX;
+    if (isKept) truth.keep(result);
+    this.#recent[slot] = isKept ? truth : undefined;
   }
 
   /** A reply to a finished request. It is authenticated only if it differs. */
   late(at: number, reply: Reply): void {
     const truth = this.#recent[slotOf(reply)];
     if (truth?.requestDigest !== reply.requestDigest || truth.resultDigest === reply.resultDigest) return;
-    if (this.#options.replicas.connections[at]?.hasSent(reply)) this.#judge(truth, at, reply);
+    if (this.#options.replicas.connections[at]?.hasSent(reply)) this.#judge(truth, truth.result, at, reply);
   }
 
-  #judge(truth: Confirmed, at: number, reply: Reply | undefined): void {
+  #judge(truth: Confirmed, result: Uint8Array, at: number, reply: Reply | undefined): void {
     if (reply?.status !== "OK" || reply.resultDigest === truth.resultDigest || truth.judged?.has(reply.replica)) return;
     const { clock, crypto, replicas, onWrongAnswer } = this.#options;
     const connection = replicas.connections[at];
     const isWrong =
       reply.kind === "ordered"
-        ? !dependsOnConnection(truth.result)
-        : reply.kind === "unordered" && crypto.sha256(reply.result) === reply.resultDigest && misreads(truth, reply);
+        ? !dependsOnConnection(result)
+        : reply.kind === "unordered" && crypto.sha256(reply.result) === reply.resultDigest && misreads(truth, result, reply);
     if (!isWrong || !connection) return;
     truth.judged = (truth.judged ?? new Set<number>()).add(reply.replica);
     const answer = { replica: reply.replica, timeMs: Math.floor(clock.wallMs()) };
@@ -117,9 +131,9 @@ export function storeResultOf(bytes: Uint8Array): StoreResult | null {
 }
 
 /** The confirmed result shows which command was asked. Refusals depend on rights and levels, which have no revision. */
-function misreads(truth: Confirmed, reply: Reply): boolean {
+function misreads(truth: Confirmed, result: Uint8Array, reply: Reply): boolean {
   const results = resultsIn(reply.result);
-  return resultsIn(truth.result).some((bytes, index) => {
+  return resultsIn(result).some((bytes, index) => {
     const other = results[index] ?? EMPTY;
     const [right, given] = [storeResultOf(bytes), storeResultOf(other)];
     if (right?.type === "noop") return given?.type !== "refused" && !sameBytes(bytes, other);

@@ -39,6 +39,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "true",
   },
   {
+    name: "codec-changes-the-evidence",
+    breaks: "verification",
+    rule: "3: late replies are compared with a private copy of the result",
+    foundBy: "test/unit/client/requests/wrong-answers.test.ts",
+    file: "client/requests/wrong-answers.ts",
+    find: "this.#buffer.set(result);",
+    replace: "this.#buffer = result;",
+  },
+  {
     name: "small-order-taken",
     breaks: "verification",
     rule: "2: a signature with a point of small order is not taken from its signer",
