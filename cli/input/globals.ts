@@ -7,6 +7,7 @@ import {
   CLUSTER_IN_VARIABLE,
   fileExists,
   IDENTITY_IN_VARIABLE,
+  pipedKeys,
   readContentVariable,
   variableFiles,
 } from "../../client/files/variable-files.ts";
@@ -107,6 +108,7 @@ export function takeEnvironment(program: Command, { env }: Pick<Io, "env">): voi
 /** Takes the files that no option names from KV_CLUSTER_DATA and KV_IDENTITY_DATA. */
 export function takeFileContents(program: Command, { env }: Pick<Io, "env">, warn: (text: string) => void): void {
   variableFiles.clear();
+  pipedKeys.reads = new Map();
   for (const [option, name] of Object.entries({ cluster: CLUSTER_IN_VARIABLE, identity: IDENTITY_IN_VARIABLE })) {
     // A command that kv has suggested may have the name as its option.
     if (program.getOptionValueSource(option) === "cli" && program.getOptionValue(option) !== name) continue;

@@ -1,4 +1,5 @@
 /** Reads the cluster file, and reads and creates key files, for Node only. */
+import { statSync } from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
 import { refuseReadable } from "../../platform/key-file-access.ts";
 import { isSecretAsPath } from "../../platform/path-mistakes.ts";
@@ -10,7 +11,7 @@ import { clusterFileFrom, refuseKeyAsPath, SECRET_AS_PATH } from "../../protocol
 import { keysFrom } from "../../protocol/config/node-keys.ts";
 import { type Identity, keyFileText } from "../../protocol/crypto/identity.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
-import { variableFiles } from "./variable-files.ts";
+import { pipedKeys, variableFiles } from "./variable-files.ts";
 
 /** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID */
 export async function readClusterFile(path: string): Promise<ClusterFile> {
@@ -56,6 +57,18 @@ export function readKeyFile(path: string): ReturnType<typeof readSecretKeys> {
   });
 }
 
+/** A pipe delivers its content once, and opening it again would wait forever. */
+function readKeyBytes(path: string): Promise<Buffer> {
+  const { reads } = pipedKeys;
+  const earlier = reads?.get(path);
+  if (earlier) return earlier;
+  refuseReadable(path);
+  if (!reads || statSync(path).isFile()) return readFile(path);
+  const read = readFile(path);
+  reads.set(path, read);
+  return read;
+}
+
 async function readSecretKeys(path: string): Promise<ReturnType<typeof keysFrom>> {
   const content = variableFiles.get(path);
   if (content) return keysFrom(content, path);
@@ -65,8 +78,7 @@ async function readSecretKeys(path: string): Promise<ReturnType<typeof keysFrom>
   }
   let bytes: Buffer;
   try {
-    refuseReadable(path);
-    bytes = await readFile(path);
+    bytes = await readKeyBytes(path);
   } catch (cause) {
     if (cause instanceof QuorateError) throw cause;
     const { code } = cause as NodeJS.ErrnoException;

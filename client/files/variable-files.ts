@@ -13,8 +13,11 @@ export const CLUSTER_IN_VARIABLE = "$KV_CLUSTER_DATA/cluster.json";
 
 export const variableFiles = new Map<string, Uint8Array>();
 
+/** The keys that this `kv` command has read from pipes. Null in other programs, whose pipes may deliver new keys. */
+export const pipedKeys: { reads: Map<string, Promise<Buffer>> | null } = { reads: null };
+
 export function fileExists(path: string): boolean {
-  return variableFiles.has(path) || existsSync(path);
+  return variableFiles.has(path) || pipedKeys.reads?.has(path) || existsSync(path);
 }
 
 /** The content in the variable `NAME_DATA`. Null if there is none, or if `NAME` has a path. */

@@ -1,7 +1,9 @@
 // Tier: component
 /** `kv status`: displays the replicas' reports, and withstands malformed or malicious ones. */
 
-import { writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
@@ -162,6 +164,15 @@ describe("kv status", () => {
       { to: 0, milliseconds: 0.254 },
       { to: 2, milliseconds: 80.254 },
     ]);
+  });
+
+  test("reads a key from a pipe once, although it connects several times", async () => {
+    const pipe = folder.in("pipe");
+    execFileSync("mkfifo", ["-m", "600", pipe]);
+    const written = writeFile(pipe, readFileSync(folder.in("c/client.key")));
+    answer = (replica) => good(replica, { view: 1, service: "store" });
+    expect(await status("--identity", pipe)).toMatchObject({ code: 0, err: "" });
+    await written;
   });
 
   test("-o json prints a stable set of fields", async () => {
