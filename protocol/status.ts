@@ -72,6 +72,8 @@ const statusSchema = z.object({
   /** The level in force, and the newest level that the replica knows. */
   level: count.optional(),
   levelNewest: count.optional(),
+  /** "store" for the key-value store, else "other"; null while the replica is not running. */
+  service: z.string().max(32).nullish(),
   /** Null below level 2. */
   history: z
     .object({

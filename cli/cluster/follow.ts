@@ -3,6 +3,7 @@
  * since each carries its proof. Can also check whether the cluster orders requests.
  */
 import { dirname, join } from "node:path";
+import { NEVER_SENT } from "../../client/session/newest-view.ts";
 import type { ChannelEvents, Transport } from "../../client/base/ports.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
 import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
@@ -20,8 +21,6 @@ import { networkOf } from "./session.ts";
 
 const FOLLOW_MS = 2_000;
 const POLL_MS = 10;
-/** A dummy request id. Resolving it is an ordered no-op that needs no rights and never reaches the service. */
-const NEVER_SENT = { session: 1, sequence: Number.MAX_SAFE_INTEGER, index: 0 };
 
 /** Saves newer views next to the cluster file. If no replica answers, the next request reports the problem. */
 export async function followViews(globals: Globals, io: Io, cluster: ClusterChoice, views?: ViewStore): Promise<void> {

@@ -1,4 +1,7 @@
 /** Catches a replica that lies only to clients. The reads are polls, so they go to every replica and are never ordered. */
+import type { StatusAnswer } from "../../client/admin/replica-status.ts";
+import { identifyService } from "../../client/admin/reported-service.ts";
+import { isVoting } from "../../client/admin/serving.ts";
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 // `visit` needs the SDK. Loading it during the probe would use up the timeout of other requests.
 import "../../client/index.ts";
@@ -6,47 +9,115 @@ import type { Polls } from "../../client/requests/polls.ts";
 import { Votes } from "../../client/requests/quorum.ts";
 import { judgeUnordered } from "../../client/requests/verdict.ts";
 import { resultsIn, storeResultOf, type WrongAnswer, WrongAnswers } from "../../client/requests/wrong-answers.ts";
-import { EMPTY, hex, utf8 } from "../../protocol/base/bytes.ts";
-import { memberOf } from "../../protocol/ordering/view.ts";
+import { bytesOf, EMPTY, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import { encodeStoreCommand, type StoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
 import type { Globals } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
 import { visit } from "./follow.ts";
 
 const FIRST_KEYS = { type: "range", from: EMPTY, to: null, limit: 3, reverse: false, keysOnly: true } as const;
+const NOOP = { type: "noop", payload: EMPTY, replyBytes: 8 } as const;
+const UNKNOWN_SERVICE = "too few replicas report that they run the key-value store";
+const NO_ANSWER = "no usable answer in time; try a longer --timeout";
+const NO_CONNECTION = "cannot connect as a client; specify a client key with --identity, or a longer --timeout";
+const NO_RIGHTS = "this key may not read all keys; specify another with --identity";
+const NO_AGREEMENT = "no quorum gave equal answers, which can happen during writes; try again";
 
-/** The keys of the members that gave a wrong answer. Empty also if no quorum answers this key within `timeoutMs`. */
+/** "skipped" if no check is possible: in crash mode, with one replica, and in another service. */
+export type AnswerCheck =
+  | { readonly state: "complete" | "skipped" }
+  | { readonly state: "incomplete"; readonly unchecked: readonly number[]; readonly reason: string };
+
+export interface Probed {
+  readonly wrongAnswers: readonly { readonly signKey: string; readonly lastMs: number }[];
+  readonly answerCheck: AnswerCheck;
+}
+
+interface Reported extends Pick<View, "n" | "f" | "mode"> {
+  readonly replicas: readonly Pick<StatusAnswer, "replica" | "status">[];
+}
+
+interface Probe {
+  readonly polls: Polls;
+  readonly wrong: WrongAnswers;
+  readonly timeoutMs: number;
+  /** The members that report that they vote. The others already look unhealthy. */
+  readonly voters: readonly number[];
+  /** The members that left a read without a usable answer. No later read waits for them. */
+  readonly missing: Set<number>;
+}
+
+interface Answers {
+  /** A quorum's result. */
+  readonly confirmed: StoreResult | null;
+  /** One for each member that answered; null if it sent only a digest. */
+  readonly given: readonly (StoreResult | null)[];
+  readonly isRefused: boolean;
+}
+
+/** Each of the two rounds of reads may take `timeoutMs`. Connecting needs many round trips, and gets twice that. */
 export async function probeAnswers(
   globals: Globals,
   io: Io,
   choice: ClusterChoice,
-  timeoutMs: number,
-): Promise<{ signKey: string; lastMs: number }[]> {
-  const endMs = performance.now() + timeoutMs;
-  const liars = new Map<string, number>();
-  if (choice.file.mode === "cft") return [];
-  await visit(globals, io, choice, { timeoutMs }, async ({ polling: { polls } }) => {
-    const onWrongAnswer = ({ replica, timeMs }: WrongAnswer) =>
-      liars.set(hex(memberOf(polls.surroundings.replicas.view, replica)?.signKey ?? EMPTY), timeMs);
-    const wrong = new WrongAnswers({ ...polls.surroundings, isStore: true, onWrongAnswer });
-    // Each round gets half of the time that is left, so that a silent replica cannot end the probe.
-    const ask = (command: StoreCommand) => askAll(polls, wrong, command, (endMs - performance.now()) / 2);
-    const [noop, page] = await Promise.all([ask({ type: "noop", payload: EMPTY, replyBytes: 8 }), ask(FIRST_KEYS)]);
-    // Another service may give anything for these commands.
-    if (noop?.type !== "noop" || noop.payload.some((byte) => byte !== 0)) liars.clear();
-    if (noop?.type !== "noop" || page?.type !== "page") return;
-    await Promise.all([utf8("probe"), ...page.entries.map(({ key }) => key)].map((key) => ask({ type: "get", key })));
-  });
-  return [...liars].map(([signKey, lastMs]) => ({ signKey, lastMs }));
+  { seen, timeoutMs }: { readonly seen: Reported; readonly timeoutMs: number },
+): Promise<Probed> {
+  const service = identifyService(seen, seen.replicas);
+  if (seen.mode === "cft" || seen.n === 1 || service === "other")
+    return { wrongAnswers: [], answerCheck: { state: "skipped" } };
+  const voters = seen.replicas.flatMap(({ replica, status }) => (status && isVoting(status) ? [replica] : []));
+  const liars = new Map<number, Probed["wrongAnswers"][number]>();
+  const missing = new Set<number>();
+  let failure: string | null = service === null ? UNKNOWN_SERVICE : NO_CONNECTION;
+  if (service === "store") {
+    await visit(globals, io, choice, { timeoutMs: 2 * timeoutMs }, async ({ polling: { polls } }) => {
+      const onWrongAnswer = ({ replica, timeMs }: WrongAnswer): void => {
+        const signKey = hex(memberOf(polls.surroundings.replicas.view, replica)?.signKey ?? EMPTY);
+        liars.set(replica, { signKey, lastMs: timeMs });
+      };
+      const wrong = new WrongAnswers({ ...polls.surroundings, isStore: true, onWrongAnswer });
+      failure = await compareReads({ polls, wrong, timeoutMs, voters, missing });
+    });
+  }
+  const unchecked = voters.filter((id) => !liars.has(id) && (failure !== null || missing.has(id)));
+  const isComplete = failure === null && unchecked.length === 0;
+  return {
+    wrongAnswers: [...liars.values()],
+    answerCheck: isComplete ? { state: "complete" } : { state: "incomplete", unchecked, reason: failure ?? NO_ANSWER },
+  };
 }
 
-/** Waits until every member has answered or cannot be reached. Returns a quorum's result, if there is one. */
-async function askAll(
-  polls: Polls,
-  wrong: WrongAnswers,
-  command: StoreCommand,
-  ms: number,
-): Promise<StoreResult | null> {
+/** Returns why no value could be compared, or null. */
+async function compareReads(probe: Probe): Promise<string | null> {
+  const [noop, page] = await Promise.all([askAll(probe, NOOP), askAll(probe, FIRST_KEYS)]);
+  const { quorum, weakQuorum } = probe.polls.surroundings.replicas.view;
+  if (page.isRefused) return NO_RIGHTS;
+  if (!noop.confirmed || page.given.length < quorum) return NO_ANSWER;
+  const keys = page.confirmed ? keysIn(page.confirmed) : findCommonKeys(page.given, weakQuorum);
+  const reads = await Promise.all(["probe", ...keys].map((key) => askAll(probe, { type: "get", key: bytesOf(key) })));
+  // An absence says nothing about the stored values, so it suffices only in an empty store.
+  const telling = page.confirmed && keys.length === 0 ? reads : reads.slice(1);
+  if (telling.some(({ confirmed }) => confirmed)) return null;
+  return reads.some(({ given }) => given.length < quorum) ? NO_ANSWER : NO_AGREEMENT;
+}
+
+function keysIn(result: StoreResult | null): string[] {
+  return result?.type === "page" ? result.entries.slice(0, FIRST_KEYS.limit).map(({ key }) => latin1(key)) : [];
+}
+
+/** During writes the pages differ in their revisions, but mostly not in their keys. */
+function findCommonKeys(pages: Answers["given"], need: number): string[] {
+  const lists = pages.map(keysIn);
+  return [...new Set(lists.flat())].filter((key) => lists.filter((list) => list.includes(key)).length >= need);
+}
+
+function firstResultIn(results: Uint8Array | null): StoreResult | null {
+  return storeResultOf(resultsIn(results ?? EMPTY)[0] ?? EMPTY);
+}
+
+/** Waits until every member has answered or is not expected to. */
+async function askAll({ polls, wrong, timeoutMs, voters, missing }: Probe, command: StoreCommand): Promise<Answers> {
   const { clock, crypto, replicas } = polls.surroundings;
   let votes = new Votes(replicas.view.n);
   let result: Uint8Array | null = null;
@@ -54,7 +125,12 @@ async function askAll(
   const ended = new Promise<void>((resolve) => {
     end = resolve;
   });
-  const check = (): void => void (replicas.connections.every(({ fault }, at) => fault || votes.has(at)) && end());
+  const isAwaited = (id: number, at: number): boolean => {
+    const connection = replicas.connections[at];
+    if (!connection || connection.fault || votes.has(at) || missing.has(id)) return false;
+    return connection.ready || voters.includes(id);
+  };
+  const check = (): void => void (replicas.view.members.some(({ id }, at) => isAwaited(id, at)) || end());
   let replier = -1;
   const begin = (): void => {
     [votes, replier, result] = [new Votes(replicas.view.n), replicas.nextReplier(), null];
@@ -76,10 +152,21 @@ async function askAll(
     viewChanged: begin,
     failed: end,
   });
-  const timer = clock.after(ms, end);
+  const timer = clock.after(timeoutMs, end);
   begin();
+  check();
   await ended;
   timer.cancel();
   poll.close();
-  return storeResultOf(resultsIn(result ?? EMPTY)[0] ?? EMPTY);
+  const given: (StoreResult | null)[] = [];
+  for (const [at, { id }] of replicas.view.members.entries()) {
+    const reply = votes.at(at);
+    if (reply?.status === "OK") given.push(firstResultIn(reply.result));
+    // A deviating digest can be judged only with its body.
+    const digests = [reply?.result, result].map((bytes) => bytes && crypto.sha256(bytes));
+    if (reply?.status !== "OK" || (result && !digests.includes(reply.resultDigest))) missing.add(id);
+  }
+  const confirmed = firstResultIn(result);
+  const isRefused = confirmed?.type === "refused" || votes.countStatus("REFUSED") >= replicas.view.weakQuorum;
+  return { confirmed, given, isRefused };
 }

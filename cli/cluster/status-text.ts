@@ -1,6 +1,7 @@
 /** Formats the replicas' unverified reports for `kv status`. */
 
 import { explain, type Verdict } from "../../client/admin/judge.ts";
+import type { AnswerCheck } from "./probe-answers.ts";
 import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../client/admin/measurements.ts";
 import { levelInForce, levelsIn, type StatusAnswer } from "../../client/admin/replica-status.ts";
 import { isVoting } from "../../client/admin/serving.ts";
@@ -37,6 +38,7 @@ export interface ClusterStatus {
   readonly proposals?: readonly { id: string; title: string; approvals: number; needed: number }[] | undefined;
   readonly replicas: readonly (StatusAnswer & Partial<Named>)[];
   readonly verdicts?: readonly Verdict[];
+  readonly answerCheck?: AnswerCheck;
 }
 
 const COLUMNS = [
@@ -105,6 +107,7 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
   const below = [
     ...verdictParts(cluster, nowMs).map((parts) => parts.join("\n  ")),
     ...toleranceLines(cluster),
+    ...uncheckedLines(cluster),
     ...versionLines(cluster),
     ...levelLines(cluster),
     ...turnLines(trusted),
@@ -146,6 +149,15 @@ function verdictParts({ verdicts = [], replicas }: ClusterStatus, nowMs: number)
   });
 }
 
+function uncheckedLines({ answerCheck: check }: ClusterStatus): string[] {
+  if (check?.state !== "incomplete" || check.unchecked.length === 0) return [];
+  return [`warning: could not check ${listed(check.unchecked)} for wrong answers: ${check.reason}`];
+}
+
+function spareText(spare: number): string {
+  return `${spare === 0 ? "no other replica" : `only ${spare} more`} may fail`;
+}
+
 /** What remains without the accused members, if there are any. */
 function accusedLines(cluster: ClusterStatus): string[] {
   const { n, f, replicas } = cluster;
@@ -154,7 +166,7 @@ function accusedLines(cluster: ClusterStatus): string[] {
   if (accused > f) return [`warning: more than f=${f} replicas are accused, so answers may be wrong`];
   const reachable = reachableOf(cluster);
   const spare = voting - reachable;
-  const left = `${spare === 0 ? "no other replica" : `only ${spare} more`} may fail`;
+  const left = spareText(spare);
   const short = `${reachable} are needed; bring the others back before you stop an accused one`;
   return [`warning: ${voting} of ${n} replicas vote and are not accused, ${spare < 0 ? `but ${short}` : `so ${left}`}`];
 }
@@ -163,12 +175,14 @@ function countVoting(cluster: ClusterStatus): number {
   return withoutAccused(cluster).replicas.filter(({ status }) => status && isVoting(status)).length;
 }
 
-/** Warns if enough replicas vote for a quorum, but fewer than the n-f that a leader change needs. */
+/** Warns if a quorum votes, but not every member. A leader change needs n-f. */
 function toleranceLines(cluster: ClusterStatus): string[] {
   const accused = accusedLines(cluster);
   if (accused.length > 0) return accused;
   const [voting, reachable] = [countVoting(cluster), reachableOf(cluster)];
-  if (voting < cluster.quorum || voting >= reachable) return [];
+  if (voting < cluster.quorum || voting === cluster.n) return [];
+  if (voting >= reachable)
+    return [`warning: ${voting} of ${cluster.n} replicas report that they vote, so ${spareText(voting - reachable)}`];
   return [`warning: only ${voting} replicas report that they are voting; a leader change needs ${reachable} (n-f)`];
 }
 
@@ -399,7 +413,7 @@ export function statusLines(cluster: ClusterStatus, nowMs: number): string {
     const progress = status.recovery ? ` · ${recoveryText(status.recovery)}` : "";
     return `replica ${replica}: ${state} · executed ${status.executed} · lag ${lag}${progress}${who}`;
   });
-  lines.push(...verdictParts(cluster, nowMs).map((parts) => parts.join(" · ")), ...accusedLines(cluster));
+  lines.push(...verdictParts(cluster, nowMs).map((parts) => parts.join(" · ")), ...accusedLines(cluster), ...uncheckedLines(cluster));
   return [...lines, ...expiryLines(cluster), ...alarmLines(cluster, nowMs)].map((line) => `${time} ${line}\n`).join("");
 }
 

@@ -1,6 +1,7 @@
 /** `kv status`: prints what each replica reports, and who lies. Reads and writes never depend on these reports. */
 
 import { setTimeout as pause } from "node:timers/promises";
+import type { Probed } from "../cluster/probe-answers.ts";
 import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
 import { judge } from "../../client/admin/judge.ts";
@@ -76,7 +77,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
           "quorum confirms them. -o table adds CHECKPOINT (the latest one; + while another is in progress), LOG (instances retained),\n" +
           "DISK (size of the data directory) and WATCHES (client watches).\n" +
           "STATE is ACCUSED if f+1 replicas saw the member lie, or it gave a wrong answer to one of this command's own reads. The exit\n" +
-          "code does not change. A dispute between two members accuses neither.\n" +
+          "code does not change. A dispute between two members accuses neither. A warning says if those reads were incomplete.\n" +
           "Lines below the table show the replicas' versions and commits, alarms, recovery progress, how much history is retained\n" +
           "(level 2 and above), the shortest and longest round trip between replicas (all of them with -o table), and which replicas\n" +
           "keep the tree of each mirrored prefix. Without --watch, pending proposals are listed if your key can read them.\n" +
@@ -92,6 +93,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
           'trips add "leaderAdvice":{"leader":3 or null,"quickest":0,"moveTo":0 or null,"estimates":[{"leader":0,"milliseconds":4.9}]}.\n' +
           '"verdicts" lists {"verdict":"proven" or "observed","replica":2,"kinds":["vote"],"witnesses":[0,1],"lastMs"} for each accused\n' +
           'member, and {"verdict":"disputed","replica":2,"leader":0,"witnesses":[1,3],"lastMs"} for each dispute.\n' +
+          '"answerCheck" is {"state":"complete" or "skipped"}, or {"state":"incomplete","unchecked":[2],"reason"}.\n' +
           'Readable proposals add "proposals":[{"id","title","approvals":1,"needed":3}]. --watch prints one line per report',
         examples: [
           "kv status",
@@ -128,8 +130,8 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       });
       const known = await newestFile(choice);
       const { probeAnswers } = await import("../cluster/probe-answers.ts");
-      const findLiars = remembering(() => probeAnswers(globals, io, choice, timeoutMs));
-      const [first] = await Promise.all([look(known, asking), findLiars(known)]);
+      const findLiars = remembering((seen) => probeAnswers(globals, io, choice, { seen, timeoutMs }));
+      const first = await look(known, asking);
       const { editedLines } = await import("../cluster/edited-file.ts");
       for (const line of await editedLines(choice, first.replicas, asking)) writeErr(io, `kv: ${line}\n`);
       if (await isOutdated(first, choice)) await followViews(globals, io, choice);
@@ -138,8 +140,11 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       if (isChartered(file) && unlimited.length >= first.quorum) writeErr(io, NO_QUOTA);
       const serves = (): Promise<boolean> => orders(globals, io, choice);
       const judged = async (cluster: ClusterFile, looking: ClusterStatus | Promise<ClusterStatus>) => {
-        const [seen, wrongAnswers] = await Promise.all([looking, findLiars(cluster)]);
-        return { ...seen, verdicts: judge({ cluster, reports: seen.replicas, wrongAnswers, nowMs: Date.now() }) };
+        // The reports come first, because they say whether the service understands the probe's reads.
+        const seen = await looking;
+        const { wrongAnswers, answerCheck } = await findLiars(cluster, seen);
+        const verdicts = judge({ cluster, reports: seen.replicas, wrongAnswers, nowMs: Date.now() });
+        return { ...seen, verdicts, answerCheck };
       };
       if (!options.watch) {
         const seen = await judged(file, isDeepStrictEqual(file, known) ? first : look(file, asking));
@@ -203,17 +208,17 @@ async function look(file: ClusterFile, { timeoutMs, asker, namesIn, needsProposa
 }
 
 /** Pauses between probes of the same members. It remembers wrong answers, because a liar need not repeat them. */
-function remembering<T extends { readonly signKey: string }>(
-  probe: () => Promise<T[]>,
-): (cluster: ClusterFile) => Promise<T[]> {
-  const wrong = new Map<string, T>();
-  let last: { readonly cluster: ClusterFile; readonly endMs: number } | undefined;
-  return async (cluster) => {
+function remembering(
+  probe: (seen: ClusterStatus) => Promise<Probed>,
+): (cluster: ClusterFile, seen: ClusterStatus) => Promise<Probed> {
+  const wrong = new Map<string, Probed["wrongAnswers"][number]>();
+  let last: (Probed & { readonly cluster: ClusterFile; readonly endMs: number }) | undefined;
+  return async (cluster, seen) => {
     if (!last || performance.now() >= last.endMs + PROBE_PAUSE_MS || !isDeepStrictEqual(cluster, last.cluster)) {
-      for (const answer of await probe()) wrong.set(answer.signKey, answer);
-      last = { cluster, endMs: performance.now() };
+      last = { ...(await probe(seen)), cluster, endMs: performance.now() };
+      for (const answer of last.wrongAnswers) wrong.set(answer.signKey, answer);
     }
-    return [...wrong.values()];
+    return { wrongAnswers: [...wrong.values()], answerCheck: last.answerCheck };
   };
 }
 

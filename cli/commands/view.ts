@@ -1,6 +1,7 @@
 /** `kv view`: shows the members of the cluster, and lets administrators change them after seeing the effects. */
 
 import { Command, Option } from "commander";
+import { NEVER_SENT } from "../../client/session/newest-view.ts";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
 import type { KeyName } from "../../client/governance/review/standard-steps.ts";
 import type { MembershipChange } from "../../client/governance/steps.ts";
@@ -101,7 +102,7 @@ function showCommand(io: Io): Command {
       };
       if (typeof verifierKeys === "number") return await showKeys(verifierKeys);
       await withKv(globals, io, async (kv) => {
-        await kv.get("\0", { ordered: true }).catch(unlessRefused);
+        await kv.service.outcome(NEVER_SENT).catch(unlessRefused);
         if (verifierKeys) return await showKeys(kv.view);
         const states = new Map(kv.replicas().map((state) => [state.replica, state]));
         const network = await networkOf(io, await askerFor(globals, chooseCluster(globals)));
@@ -117,7 +118,7 @@ function showCommand(io: Io): Command {
     });
 }
 
-/** The read only serves to learn the current view, so a refusal is fine. */
+/** The no-op only serves to learn the current view, so a refusal is fine. */
 function unlessRefused(error: unknown): void {
   const refused = error instanceof QuorateError && (error.code === "REFUSED" || error.code === "NOT_PERMITTED");
   if (!refused) throw error;

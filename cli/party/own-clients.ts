@@ -1,8 +1,10 @@
 /** Revokes a client of the user's own party, which needs no administrators. */
-import { knownView } from "../../client/files/known-cluster.ts";
+import { knownAddresses, knownView } from "../../client/files/known-cluster.ts";
+import { identifyService } from "../../client/admin/reported-service.ts";
+import { reachedView } from "../../protocol/membership/address-list.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
-import { type BytesKv, withKv } from "../cluster/session.ts";
+import { type BytesKv, networkOf, withKv } from "../cluster/session.ts";
 import type { Invocation } from "../proposal/connection.ts";
 import { clientsMeant } from "../proposal/keys.ts";
 import type { ProposeOptions } from "../proposal/options.ts";
@@ -22,7 +24,7 @@ export async function revokeOwnClient(
   const { io, globals, cluster } = invocation;
   if (options.propose || options.signOnly !== undefined || options.adminKey) return null;
   if (administratorFiles(cluster, undefined) && (await knownView(cluster)).administratorThreshold === 1) return null;
-  const me = await withKv(globals, io, (kv) => kv.whoami()).catch((error: unknown) => {
+  const me = await readOwnClient(invocation).catch((error: unknown) => {
     if (error instanceof QuorateError && NO_MAIN_CLIENT.includes(error.code)) return null;
     throw error;
   });
@@ -44,6 +46,18 @@ export async function revokeOwnClient(
     if (ids.includes(me.id)) await kv.revokeClient(me.id);
   });
   return ids;
+}
+
+/** Null in another service than the store, where parties have no clients of their own. */
+async function readOwnClient({ io, globals, cluster }: Invocation): Promise<Awaited<ReturnType<BytesKv["whoami"]>> | null> {
+  const { askerFor } = await import("../cluster/asker.ts");
+  const { statusesOf } = await import("../view/levels.ts");
+  return await withKv(globals, io, async (kv) => {
+    const network = await networkOf(io, await askerFor(globals, cluster));
+    const statuses = await statusesOf(network, reachedView(await knownAddresses(cluster)));
+    const reports = statuses.map((status) => ({ status }));
+    return identifyService(kv.view, reports) === "other" ? null : await kv.whoami();
+  });
 }
 
 async function offeredBy(kv: BytesKv, clients: readonly string[]): Promise<string[]> {

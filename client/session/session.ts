@@ -63,7 +63,7 @@ export interface WaitOptions {
 }
 
 export interface SubmitOptions extends CallOptions {
-  readonly lane: "write" | "read" | "query" | "local";
+  readonly lane: "write" | "read" | "query" | "local" | "resolve";
 }
 
 export class Session {

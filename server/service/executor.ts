@@ -168,6 +168,11 @@ export class Executor {
     return this.screening.rightsAt(client, this.#applied.timestampMs);
   }
 
+  /** False also for a service that wraps the store, because it may have its own format of commands. */
+  get runsStore(): boolean {
+    return this.#parts.shared !== null;
+  }
+
   get history(): StoreHistory | null {
     return this.#parts.service.history ?? null;
   }

@@ -4,6 +4,7 @@
  */
 
 import { judge } from "../../../client/admin/judge.ts";
+import { identifyService } from "../../../client/admin/reported-service.ts";
 import { bytes, connect, identityFromKeyFile, type Kv, type ViewStore } from "../../../client/browser.ts";
 import { isKeyRefused } from "../../../client/connections/refused-key.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
@@ -20,7 +21,7 @@ import { GovernanceView } from "./governance/governance-view.ts";
 import { commandsWith } from "./governance/parts.ts";
 import { KeysView } from "./keys-view.ts";
 import { pictureOf } from "./picture.ts";
-import { measure } from "./probe.ts";
+import { type Measured, measureOrdering, measureStore } from "./probe.ts";
 import { Server, TokenMissing, takeToken, tokenIn } from "./server.ts";
 import { Stamps } from "./stamps.ts";
 import { VerifyView } from "./verify-view.ts";
@@ -109,6 +110,8 @@ class Page {
   /** True once the page has had replies, or has failed to connect. */
   #tried = false;
   #report: StatusReport | null = null;
+  /** Until the reports have shown this, only the Keys and Rules pages send store commands. */
+  #isStore = false;
   #reads = 0;
   /** Consecutive writes of this page without an answer; null before the first write. */
   #writesFailed: number | null = null;
@@ -145,7 +148,8 @@ class Page {
   }
 
   async #names(writers: readonly string[]): Promise<ReadonlyMap<string, string>> {
-    const named = await Promise.all(writers.map(async (key) => ({ key, name: await this.#stamps?.nameOf(key) })));
+    const stamps = this.#isStore ? this.#stamps : null;
+    const named = await Promise.all(writers.map(async (key) => ({ key, name: await stamps?.nameOf(key) })));
     const all = [...named, ...(this.#report?.parties.members ?? [])];
     return new Map(all.flatMap(({ key, name }) => (name ? [[key, name]] : [])));
   }
@@ -202,25 +206,30 @@ class Page {
         await pause(CONNECT_AGAIN_MS);
       }
     }
-    void this.#stamps?.nameOf(this.#kv.clientId).then((name) => name && byId("name").prepend(`${name} · `));
     this.#governance.kv = this.#kv;
     this.#route();
     // The first measurement is discarded, because it includes JIT warm-up.
-    this.#reads++;
-    await measure(this.#kv);
+    await this.#probe(this.#kv);
     for (;;) {
       await this.#measure(this.#kv);
       await pause(document.hidden ? HIDDEN_INTERVAL_MS : INTERVAL_MS);
     }
   }
 
+  #probe(kv: Kv<Uint8Array>): Promise<Measured> {
+    if (!this.#isStore) return measureOrdering(kv);
+    // Reading the client's name is a store command too, so it goes with the first one.
+    if (this.#reads++ === 0)
+      void this.#stamps?.nameOf(kv.clientId).then((name) => name && byId("name").prepend(`${name} · `));
+    return measureStore(kv);
+  }
+
   async #measure(kv: Kv<Uint8Array>): Promise<void> {
-    this.#reads++;
-    const { readMs, writeMs, replied } = await measure(kv);
+    const { readMs, writeMs, replied } = await this.#probe(kv);
     this.#readMs.add(readMs);
     this.#writeMs.add(writeMs);
     this.#writesFailed = writeMs === null ? (this.#writesFailed ?? 0) + 1 : 0;
-    this.#refused = readMs === null && (this.#refused || isKeyRefused(kv.replicas(), kv.view));
+    this.#refused = (readMs ?? writeMs) === null && (this.#refused || isKeyRefused(kv.replicas(), kv.view));
     for (const replica of replied) this.#repliedMs.set(replica, Date.now());
     this.#tried = true;
   }
@@ -244,6 +253,7 @@ class Page {
       return;
     }
     const { cluster, replicas: answers, local, parties } = this.#report;
+    this.#isStore ||= identifyService(cluster, answers) === "store";
     const nowMs = Date.now();
     const wrongAnswers = (this.#kv?.replicas() ?? []).flatMap(({ lastWrongAnswerMs: lastMs }, at) => {
       const member = this.#kv?.view.members[at];

@@ -1,5 +1,6 @@
 /** Measures the cluster's latency for this page with no-ops, and notes which replicas reply. */
 import type { Kv, ReplicaReply } from "../../../client/browser.ts";
+import { NEVER_SENT } from "../../../client/session/newest-view.ts";
 import { encodeStoreCommand } from "../../../protocol/store/store-commands.ts";
 
 const QUESTION = encodeStoreCommand({ type: "noop", payload: new Uint8Array(), replyBytes: 8 });
@@ -24,7 +25,14 @@ async function timeOf(ask: () => Promise<unknown>): Promise<number | null> {
   }
 }
 
-export async function measure({ service }: Kv<Uint8Array>): Promise<Measured> {
+/** Sends nothing that reaches the service, and so cannot measure reads. */
+export async function measureOrdering({ service }: Kv<Uint8Array>): Promise<Measured> {
+  const writeMs = await timeOf(() => service.outcome(NEVER_SENT, { timeoutMs: ANSWER_MS_MAX }));
+  const connected = service.replicas().filter((state) => state.connected);
+  return { readMs: null, writeMs, replied: new Set(writeMs === null ? [] : connected.map(({ replica }) => replica)) };
+}
+
+export async function measureStore({ service }: Kv<Uint8Array>): Promise<Measured> {
   const replied = new Set<number>();
   const onReply = ({ replica, status }: ReplicaReply): void => void (status === "OK" && replied.add(replica));
   const readMs = await timeOf(() => service.invokeUnordered(QUESTION, { timeoutMs: ANSWER_MS_MAX, onReply }));

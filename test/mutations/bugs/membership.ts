@@ -48,6 +48,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "this.#buffer = result;",
   },
   {
+    name: "one-member-claims-the-store",
+    breaks: "availability",
+    rule: "3: kv sends store commands unasked only if a weak quorum reports the store",
+    foundBy: "test/unit/cli/cluster/reported-service.test.ts",
+    file: "client/admin/reported-service.ts",
+    find: ">= weakQuorumOf(sizes)",
+    replace: ">= 1",
+  },
+  {
     name: "small-order-taken",
     breaks: "verification",
     rule: "2: a signature with a point of small order is not taken from its signer",

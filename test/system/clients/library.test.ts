@@ -1,8 +1,11 @@
 // Tier: system
 /** `quorate/server` in one process: four replicas of the example's counter, request verifiers and repliers (docs/guides/own-service.md). */
+import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
-import { connectService, newIdentity, type ReplicaReply, type ServiceProxy } from "../../../client/index.ts";
+import { measureOrdering } from "../../../apps/console/page/probe.ts";
+import { kv } from "../../unit/cli/streams.ts";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { bytes, connect, connectService, newIdentity, type ReplicaReply, type ServiceProxy } from "../../../client/index.ts";
 import { Counter } from "../../../examples/counter/counter.ts";
 import { textOf, utf8 } from "../../../protocol/base/bytes.ts";
 import {
@@ -184,4 +187,23 @@ test("a replica with a custom service refuses to start in a cluster restored fro
   const founded = { ...config, cluster: { ...config.cluster, origin } };
   const start = Replica.start({ config: founded, service: (state) => new Counter(state), logger: SILENT });
   await expect(start).rejects.toMatchObject({ code: "CONFIG_INVALID" });
+});
+
+test("commands that look at a cluster send nothing to its own service", async () => {
+  const calls = [vi.spyOn(Counter.prototype, "execute"), vi.spyOn(Counter.prototype, "query")];
+  onTestFinished(() => void vi.restoreAllMocks());
+  const running = await started(() => ({}));
+  const proxy = await connected(running);
+  const cluster = join(running.directory, "cluster.json");
+  const run = (command: string) => kv([...command.split(" "), "--cluster", cluster, "--timeout", "30s"]);
+  for (const command of ["status", "view show", "proposal list", "client list"])
+    expect(await run(command), command).toMatchObject({ code: 0 });
+  rmSync(join(running.directory, "admin.key"));
+  expect((await run("client revoke alice/shop")).code).not.toBe(0);
+  const page = await connect({ cluster, codec: bytes, timeoutMs: 30_000 });
+  onTestFinished(() => page.close());
+  for (const _ of [1, 2]) await eventually(async () => (await measureOrdering(page)).writeMs !== null);
+  for (const call of calls) expect(call).not.toHaveBeenCalled();
+  await add(proxy, "+1");
+  expect(calls[0]).toHaveBeenCalled();
 });

@@ -37,6 +37,8 @@ const good = (replica: number, extra: object = {}): { body: string } => ({
     revision: "9007199254740991",
     historyDigest: "ab".repeat(32),
     state: "voting",
+    // These stand-ins have no client ports, at which they could answer reads.
+    service: "other",
     pid: 1,
     peers: [],
     ...extra,
@@ -178,7 +180,7 @@ describe("kv status", () => {
   test("-o json prints a stable set of fields", async () => {
     const { out } = await status("-o", "json");
     const parsed = JSON.parse(out);
-    expect(Object.keys(parsed)).toEqual(["mode", "n", "f", "quorum", "rotation", "reachable", "replicas", "verdicts"]);
+    expect(Object.keys(parsed)).toEqual(["mode", "n", "f", "quorum", "rotation", "reachable", "replicas", "verdicts", "answerCheck"]);
     expect(parsed.replicas[1]).toMatchObject({ replica: 1, reachable: true, lag: 1, revision: "9007199254740991" });
   });
 
@@ -203,6 +205,7 @@ describe("kv status", () => {
     answer = (replica) => (replica === 3 ? { code: 503, body: "" } : good(replica));
     const one = await status();
     expect(one.code).toBe(0);
+    expect(one.out).toContain("\nwarning: 3 of 4 replicas report that they vote, so no other replica may fail\n");
     expect(one.out).toMatch(/3 +no .*HTTP 503/);
     answer = (replica) => (replica >= 2 ? { code: 503, body: "" } : good(replica));
     const two = await status();
@@ -298,6 +301,15 @@ describe("kv status with a liar", () => {
       replicas: [{}, {}, { state: "voting" }, {}],
       verdicts: [{ verdict: "observed", replica: 2, kinds: ["vote"], witnesses: [0, 3], lastMs }],
     });
+  });
+
+  test("says in every format that it could not check the answers", async () => {
+    answer = (replica) => good(replica, { service: "store" });
+    const out = expect.stringContaining("warning: could not check replicas 0,1,2,3 for wrong answers: cannot connect");
+    expect(await status()).toMatchObject({ code: 0, out });
+    expect(await status("--watch", "--count", "1")).toMatchObject({ code: 0, out });
+    const { answerCheck } = JSON.parse((await status("-o", "json")).out);
+    expect(answerCheck).toMatchObject({ state: "incomplete", unchecked: [0, 1, 2, 3] });
   });
 
   test("warns against stopping the accused while another member is down", async () => {

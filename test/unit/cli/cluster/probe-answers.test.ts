@@ -1,9 +1,11 @@
 /** The reads with which `kv status` finds a replica that lies only to clients. */
 import { mkdtempSync, rmSync } from "node:fs";
+import type { ReportedStatus } from "../../../../protocol/status.ts";
+import { inVirtualTime } from "../virtual-time.ts";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { probeAnswers } from "../../../../cli/cluster/probe-answers.ts";
+import { type Probed, probeAnswers } from "../../../../cli/cluster/probe-answers.ts";
 import type { Globals } from "../../../../cli/input/globals.ts";
 import type { Io } from "../../../../cli/terminal/io.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
@@ -23,16 +25,25 @@ const invents: Behaviour = () => ({ status: "OK", body: "full", result });
 
 const newCluster = () => new FakeCluster({ n: 4, mode: "bft", clock: systemClock() });
 
-async function named(cluster: FakeCluster, timeoutMs = NEVER_MS): Promise<number[]> {
+async function probe(cluster: FakeCluster, timeoutMs = NEVER_MS, service: string | null = "store"): Promise<Probed> {
   const folder = mkdtempSync(join(tmpdir(), "probe-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const io = { network: { transport: cluster } } as unknown as Io;
   const choice = { path: join(folder, "cluster.json"), file: cluster.file };
-  const liars = await probeAnswers({} as Globals, io, choice, timeoutMs);
+  const status = { service, state: "voting" } as ReportedStatus;
+  const replicas = cluster.replicas.map(({ id, down }) => ({ replica: id, status: down ? null : status }));
+  const seen = { n: 4, f: 1, mode: "bft", replicas } as const;
+  const probed = await probeAnswers({} as Globals, io, choice, { seen, timeoutMs });
   const kinds = cluster.replicas.flatMap(({ received }) => received.map(({ request }) => request.kind));
   expect(kinds.filter((kind) => kind !== "unordered")).toEqual([]);
   expect(cluster.openChannels).toBe(0);
-  return liars.map(({ signKey }) => cluster.file.members.findIndex((member) => member.signKey === signKey));
+  return probed;
+}
+
+async function named(cluster: FakeCluster, timeoutMs = NEVER_MS): Promise<number[]> {
+  const { wrongAnswers, answerCheck } = await probe(cluster, timeoutMs);
+  expect(answerCheck).toEqual({ state: "complete" });
+  return wrongAnswers.map(({ signKey }) => cluster.file.members.findIndex((member) => member.signKey === signKey));
 }
 
 test("names nobody in a correct cluster, and does not wait for a replica that is down", async () => {
@@ -61,12 +72,43 @@ test("names a replica that lies only about a stored key", async () => {
   expect(await named(cluster)).toEqual([2]);
 });
 
-test("ends without an error if the replicas are silent, refuse the key or are down", async () => {
+test("is incomplete if the replicas are silent, refuse the key or are down", async () => {
+  const incomplete = { wrongAnswers: [], answerCheck: { state: "incomplete" } };
   const cluster = newCluster();
   for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
-  expect(await named(cluster, 50)).toEqual([]);
+  expect(await probe(cluster, 50)).toMatchObject(incomplete);
   for (const replica of cluster.replicas) replica.closeCode = CLOSE_CODES.NOT_A_CLIENT;
-  expect(await named(cluster)).toEqual([]);
+  expect(await probe(cluster)).toMatchObject(incomplete);
   for (const replica of cluster.replicas) replica.down = true;
-  expect(await named(cluster)).toEqual([]);
+  expect(await probe(cluster)).toMatchObject(incomplete);
+});
+
+test.for([
+  ["other", "skipped"],
+  [null, "incomplete"],
+])("sends nothing if the reported service is %s", async ([service, state]) => {
+  const cluster = newCluster();
+  expect((await probe(cluster, NEVER_MS, service)).answerCheck.state).toBe(state);
+  expect(cluster.replicas.flatMap(({ received }) => received)).toEqual([]);
+});
+
+test("names a liar although each round takes most of the timeout", async () => {
+  await inVirtualTime(async () => {
+    const cluster = newCluster();
+    for (const replica of cluster.replicas)
+      replica.behaviour = (honest) => ({ ...honest, ...(replica.id === 2 && { result }), delayMs: 1_500 });
+    expect(await named(cluster, 2_000)).toEqual([2]);
+  });
+});
+
+test.for<[string, Behaviour]>([
+  ["silence", behaviours.silent],
+  ["another status", behaviours.says("NOT_READY")],
+  ["a digest alone", () => ({ status: "OK", body: "digest", result })],
+])("lists a replica as unchecked that evades the reads with %s", async ([, behaviour]) => {
+  await inVirtualTime(async () => {
+    const cluster = newCluster();
+    cluster.replica(2).behaviour = behaviour;
+    expect((await probe(cluster, 2_000)).answerCheck).toMatchObject({ state: "incomplete", unchecked: [2] });
+  });
 });
