@@ -1,5 +1,5 @@
 /** Implements `kv recover`. Loaded on demand, because it needs the code for a replica's configuration and storage. */
-import { existsSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline/promises";
 import { setTimeout as pause } from "node:timers/promises";
@@ -21,7 +21,7 @@ import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";
 import { printableText } from "../terminal/text.ts";
-import { refuseLocked, type SetAside, setStoresAside, storesIn } from "./set-aside.ts";
+import { findLinkedStores, refuseLocked, type SetAside, setStoresAside, storesIn } from "./set-aside.ts";
 
 const STATUS_TIMEOUT_MS = 1_000;
 const ASK_MS = 500;
@@ -55,6 +55,7 @@ export async function recoverReplica(io: Io, globals: Globals, options: RecoverO
   }
   const shortage = await shortageWithout(config, chain);
   if (shortage) warnOrRefuse(io, shortage, options);
+  warnOfLinks(io, config.dataDir);
   await confirm(io, config, { yes: options.yes === true, short: shortage !== null });
   // The replica may have been started while the user was reading the question.
   await refuseRunning(config, admin);
@@ -177,10 +178,21 @@ async function confirm(io: Io, config: ServerConfig, { yes, short }: { yes: bool
   }
 }
 
-function asideText(io: Io, { replica, file }: ServerConfig, { path, moved }: SetAside): string {
+function warnOfLinks(io: Io, dataDir: string): void {
+  for (const { store, target } of findLinkedStores(dataDir)) {
+    const what = `${store} is a symbolic link to ${target}, where the old data stays until you delete it`;
+    const todo = "once the replica votes, stop it, and move and link that directory again";
+    writeErr(io, `kv: warning: ${what}; the new ${store} will be in ${dataDir}; ${todo}\n`);
+  }
+}
+
+function asideText(io: Io, { replica, file, dataDir }: ServerConfig, { path, moved }: SetAside): string {
+  const { uid } = statSync(dataDir);
+  // Files that root creates would keep the service from starting.
+  const how = process.getuid?.() === 0 && uid !== 0 ? ` through its service or as user ${uid}, not as root` : "";
   return [
     `replica ${replica}: ${moved.join(", ")} moved to ${path}`,
-    "start it now; it fetches everything from the others (kv status --watch shows its progress):",
+    `start it now${how}; it fetches everything from the others (kv status --watch shows its progress):`,
     `  ${startCommand(io, file)}`,
     "once it is voting again and you no longer need the old data:",
     `  rm -r ${shellPath(path)}`,

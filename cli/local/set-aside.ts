@@ -2,7 +2,7 @@
  * Moves the stores of a stopped replica aside, so that it fetches everything from the others at its next start
  * (protocol section 4, "Lost journal", and section 6). Nothing is deleted.
  */
-import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, lstatSync, mkdirSync, readdirSync, realpathSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isLocked, NOT_REPORTED } from "../../server/config.ts";
@@ -18,6 +18,12 @@ export interface SetAside {
 
 export function storesIn(dataDir: string): string[] {
   return STORES.filter((store) => existsSync(join(dataDir, store)));
+}
+
+/** The stores that are symbolic links. `setStoresAside` moves only the link. */
+export function findLinkedStores(dataDir: string): { store: string; target: string }[] {
+  const linked = storesIn(dataDir).filter((store) => lstatSync(join(dataDir, store)).isSymbolicLink());
+  return linked.map((store) => ({ store, target: realpathSync(join(dataDir, store)) }));
 }
 
 /** @throws QuorateError STORAGE_LOCKED */

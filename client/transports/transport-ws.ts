@@ -23,7 +23,7 @@ const OPTIONS = {
 };
 
 const HUNG_UP =
-  "it closed the connection at once, perhaps because it has too many connections: see its alarms in kv status";
+  "it closed the connection at once, perhaps because only its proxy is running, or it has too many connections: see kv status";
 
 export const wsTransport: Transport = encrypting(webSockets("ws"), nodeCrypto);
 /** The transport for wss:, for replicas that have a certificate and for proxies in front of replicas. */

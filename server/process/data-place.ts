@@ -2,7 +2,7 @@
  * Refuses a data directory that cannot be used, and says what to change. The stores would fail later and less clearly.
  */
 
-import { accessSync, constants, existsSync, lstatSync, readdirSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync, lstatSync, readdirSync, realpathSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -29,6 +29,15 @@ export function refuseUnusable(dataDir: string, access: Access = accessSync): vo
     requireAccess(dataDir, place, access);
     for (const name of readdirSync(place)) requireAccess(dataDir, join(place, name), access);
   }
+}
+
+/** Only a warning, because containers often run as root in another user's volume. Null if there is no risk. */
+export function describeRootRisk(dataDir: string, uid: number | undefined = process.getuid?.()): string | null {
+  const owner = uid === 0 ? ownerOf(dataDir) : null;
+  if (owner === null || owner === 0) return null;
+  // chown -R does not follow a link.
+  const fix = `chown -R ${owner} ${shellPath(realpathSync(dataDir))}`;
+  return `running as root in a data directory of user ${owner}; before that user starts the replica again, stop it and run: ${fix}`;
 }
 
 function refuseLinkToNothing(dataDir: string): void {

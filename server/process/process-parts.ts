@@ -21,7 +21,7 @@ import { type DriverLogger, limitToLevel } from "../ports/logger.ts";
 import { ThrottledLogger } from "../ports/throttled-logger.ts";
 import { Heap, V8 } from "../replica/heap.ts";
 import { ProcessMemory } from "../replica/process-memory.ts";
-import { refuseUnusable } from "./data-place.ts";
+import { describeRootRisk, refuseUnusable } from "./data-place.ts";
 import { ReplicaKeys } from "./replica-keys.ts";
 
 export type ProcessParts = Readonly<Awaited<ReturnType<typeof openProcessParts>>>;
@@ -32,6 +32,8 @@ export async function openProcessParts(config: ServerConfig, output: DriverLogge
   const logNames = new LogNames();
   const logger = new ThrottledLogger(logNames.logger(limitToLevel(output, config.logLevel)));
   refuseUnusable(dataDir);
+  const rootRisk = describeRootRisk(dataDir);
+  if (rootRisk) logger.warn({}, rootRisk);
   const memory = new ProcessMemory();
   const heap = new Heap(V8, memory);
   const settings = new Settings(

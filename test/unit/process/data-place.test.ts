@@ -1,7 +1,7 @@
 /** Unusable data directories and their error messages (docs/reference/errors.md). */
-import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { chownSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { refuseUnusable } from "../../../server/process/data-place.ts";
+import { describeRootRisk, refuseUnusable } from "../../../server/process/data-place.ts";
 import { exitCodeOf } from "../../../server/process/exit-code.ts";
 import { temporaryFolder } from "../cli/streams.ts";
 
@@ -54,3 +54,12 @@ test.each([
     expect(exitCodeOf(refused)).toBe(exitCode);
   },
 );
+
+test("root is warned in another user's data directory, and nobody else is", () => {
+  const owner = process.getuid?.() || 10_001;
+  mkdirSync(folder.in("data"));
+  chownSync(folder.in("data"), owner, -1);
+  expect(describeRootRisk(folder.in("data"), 0)).toMatch(new RegExp(`chown -R ${owner} .*data$`));
+  expect(describeRootRisk(folder.in("data"), owner)).toBeNull();
+  expect([describeRootRisk("/", 0), describeRootRisk(folder.in("none"), 0)]).toEqual([null, null]);
+});

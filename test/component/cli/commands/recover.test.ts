@@ -2,7 +2,7 @@
 /** `kv recover` deletes nothing, moves nothing while the server runs, and asks for confirmation. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -68,6 +68,16 @@ test("kv recover moves a replica's journal and state to a new folder on each run
   const again = await recover("--yes", "-o", "json");
   expect(JSON.parse(again.out)).toMatchObject({ replica: 1, aside: data("aside/recover-2"), moved: ["state"] });
   expect((await recover("--yes")).err).toMatch(/contains no data; start the replica, and it will fetch everything: /);
+});
+
+test("kv recover says that a linked journal leaves its disk, and where the old one stays", async () => {
+  await serveStates({ 0: "voting", 2: "voting", 3: "voting" });
+  renameSync(data("journal"), folder.in("fast"));
+  symlinkSync("../../../fast", data("journal"));
+  const { code, err } = await recover("--yes");
+  expect(code).toBe(0);
+  expect(err).toMatch(/^kv: warning: journal is a symbolic link to \/.*\/fast, .*the new journal will be in .*\n$/);
+  expect(readFileSync(folder.in("fast/CURRENT"), "utf8")).toBe("journal");
 });
 
 test("kv recover needs no node.yaml if environment variables configure the replica", async () => {
