@@ -23,6 +23,8 @@ import { type Finding, STOPS_CLUSTER, STRANDS_CLUSTER } from "./review/finding.t
 import { type PlannedChange, reconfigurationsIn, stagesOf } from "./review/plan.ts";
 
 export const STATUS = { path: "/status", timeoutMs: 2_000, bytesMax: 1024 * 1024 };
+/** A dead member uses up the whole wait, so a long timeout would delay its own replacement. */
+const STATUS_MS_MAX = 10_000;
 /** How long to wait for a member that is not voting, as happens briefly after startup or a view change. */
 const SETTLE_MS = 1_000;
 /** A joiner that has a single source can pause for a few seconds between answers. */
@@ -33,8 +35,10 @@ export interface AbsenceSources {
   readonly clock: Clock;
   readonly members: Pick<MemberRequests, "ask">;
   readonly known: () => KnownAddresses;
+  /** The user's timeout, which extends the wait for a status. */
+  readonly statusTimeoutMs?: number | undefined;
   /** Also tries the admin port. */
-  readonly askAnyPort?: (member: Member) => Promise<ReportedStatus | null>;
+  readonly askAnyPort?: (member: Member, timeoutMs: number) => Promise<ReportedStatus | null>;
 }
 
 interface Absence {
@@ -46,6 +50,11 @@ interface Absence {
 }
 
 type Absent = Map<ReplicaId, Absence>;
+
+/** Never shorter than the default, because a member that is wrongly taken for absent can block a change. */
+function statusRequestOf({ statusTimeoutMs = 0 }: AbsenceSources): typeof STATUS {
+  return { ...STATUS, timeoutMs: Math.min(Math.max(statusTimeoutMs, STATUS.timeoutMs), STATUS_MS_MAX) };
+}
 
 export function statusIn(answer: MemberAnswer): ReportedStatus | null {
   return answer.problem === null ? parseStatus(textOf(answer.body) ?? "") : null;
@@ -117,13 +126,13 @@ const KEYLESS: Absence = {
 
 /** The READY in a `--sign-only` file can outlive the key that signed it. Releases up to 0.5.0 do not report that key. */
 async function hasLostNextKey(
-  { members }: AbsenceSources,
+  sources: AbsenceSources,
   now: View,
   change: Extract<Change, { type: "rotateKey" }>,
 ): Promise<boolean> {
   const member = memberOf(now, change.id);
   if (!member || awaitsReady(change)) return false;
-  const answer = await members.ask(member, STATUS);
+  const answer = await sources.members.ask(member, statusRequestOf(sources));
   const status = answer.problem === null ? parseStatus(textOf(answer.body) ?? "") : null;
   return status?.nextKey !== undefined && status.view <= now.id && status.nextKey !== hex(change.signKey);
 }
@@ -165,13 +174,13 @@ function placedBy(change: Change, { now, view }: { now: View; view: View }): Mem
 
 /** Asks again while the status shows a problem. A release that cannot report counts as running, but an emptied replica refuses later keys. */
 async function examine(
-  { members, clock }: AbsenceSources,
+  sources: AbsenceSources,
   member: Member,
   judge: (status: ReportedStatus, earlier: ReportedStatus | null) => string | null,
   looks = 2,
 ): Promise<(Absence & { readonly isSilent?: boolean }) | null> {
   for (let left = looks - 1, earlier: ReportedStatus | null = null; ; left--) {
-    const answer = await members.ask(member, STATUS);
+    const answer = await sources.members.ask(member, statusRequestOf(sources));
     if (answer.problem !== null)
       return answer.cause === "unsupported" ? null : { why: answer.problem, isSilent: answer.cause !== "refused" };
     if (answer.status === FORBIDDEN) return { why: "refuses this key" };
@@ -183,7 +192,7 @@ async function examine(
     if (left === 0)
       return { why, forgotten: status.state === "recalling" ? undefined : hasLostJournal(status) || status.forgotten };
     earlier = status;
-    await pause(clock, SETTLE_MS, undefined);
+    await pause(sources.clock, SETTLE_MS, undefined);
   }
 }
 
@@ -215,7 +224,7 @@ async function whyNotJoining(sources: AbsenceSources, member: Member, notes: Fin
   const absence = await examine(sources, member, judgeJoiner, JOINER_LOOKS);
   if (!absence?.isSilent) return absence;
   const ask = async (): Promise<MemberAnswer> => {
-    const status = await sources.askAnyPort?.(member);
+    const status = await sources.askAnyPort?.(member, statusRequestOf(sources).timeoutMs);
     return status
       ? { problem: null, status: 200, body: utf8(JSON.stringify(status)) }
       : { problem: "", cause: "timeout" };

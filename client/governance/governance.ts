@@ -73,6 +73,8 @@ export interface GovernanceOptions extends AdminSessionOptions {
   readonly identity: Identity;
   /** The keys that vote; `identity` by default. */
   readonly voters?: readonly AdministratorKey[] | undefined;
+  /** Extends the wait for each member in the check for absent ones. */
+  readonly statusTimeoutMs?: number | undefined;
 }
 
 /**
@@ -113,6 +115,7 @@ export class Governance implements AsyncDisposable {
       session,
       members,
       known,
+      statusTimeoutMs: options.statusTimeoutMs,
       box: this.#box,
       reads: this.#reads,
       tallies: new Tallies(crypto, cluster),

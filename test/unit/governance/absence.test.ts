@@ -203,3 +203,21 @@ test("kv status warns if a quorum is up but too few replicas remain for a needed
   expect([missing([0]), missing([4, 5])]).toEqual([null, null]);
   for (const found of [missing([0, 5]), missing([4, 5], 1_000)]) expect(found).toContain("5 are needed");
 });
+
+test.each([
+  [undefined, 2_000],
+  [500, 2_000],
+  [8_000, 8_000],
+  [3_600_000, 10_000],
+])("with a timeout of %s ms, a member is absent after %i ms", async (statusTimeoutMs, expectedMs) => {
+  const parties = new Parties();
+  const parts = parties.client();
+  const waits = new Set<number>();
+  const ask: typeof parts.members.ask = (member, request) => {
+    waits.add(request.timeoutMs);
+    return parts.members.ask(member, request);
+  };
+  const changes = reconfigurationsIn(parties.steps(withoutFaults()));
+  await absenceWarnings({ ...parts, members: { ask }, statusTimeoutMs }, changes);
+  expect([...waits]).toEqual([expectedMs]);
+});
