@@ -3,12 +3,12 @@
  * since each carries its proof. Can also check whether the cluster orders requests.
  */
 import { dirname, join } from "node:path";
-import { NEVER_SENT } from "../../client/session/newest-view.ts";
 import type { ChannelEvents, Transport } from "../../client/base/ports.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
 import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
 import { type ClusterChoice, knownView, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { fileExists } from "../../client/files/variable-files.ts";
+import { NEVER_SENT } from "../../client/session/newest-view.ts";
 import type { ServiceProxy } from "../../client/session/service-proxy.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";

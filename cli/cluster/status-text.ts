@@ -1,7 +1,6 @@
 /** Formats the replicas' unverified reports for `kv status`. */
 
 import { explain, type Verdict } from "../../client/admin/judge.ts";
-import type { AnswerCheck } from "./probe-answers.ts";
 import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../client/admin/measurements.ts";
 import { levelInForce, levelsIn, type StatusAnswer } from "../../client/admin/replica-status.ts";
 import { isVoting } from "../../client/admin/serving.ts";
@@ -16,6 +15,7 @@ import { formatDurationMs } from "../terminal/duration.ts";
 import { withProposals } from "../terminal/party-advice.ts";
 import { counted, formatBytes, printableText, tableText } from "../terminal/text.ts";
 import { gainsEnough, leaderAdvice } from "./leader-advice.ts";
+import type { AnswerCheck } from "./probe-answers.ts";
 
 interface Named {
   /** The name that a quorum confirms; null if there is none, or no quorum responds. */
@@ -413,7 +413,11 @@ export function statusLines(cluster: ClusterStatus, nowMs: number): string {
     const progress = status.recovery ? ` · ${recoveryText(status.recovery)}` : "";
     return `replica ${replica}: ${state} · executed ${status.executed} · lag ${lag}${progress}${who}`;
   });
-  lines.push(...verdictParts(cluster, nowMs).map((parts) => parts.join(" · ")), ...accusedLines(cluster), ...uncheckedLines(cluster));
+  lines.push(
+    ...verdictParts(cluster, nowMs).map((parts) => parts.join(" · ")),
+    ...accusedLines(cluster),
+    ...uncheckedLines(cluster),
+  );
   return [...lines, ...expiryLines(cluster), ...alarmLines(cluster, nowMs)].map((line) => `${time} ${line}\n`).join("");
 }
 

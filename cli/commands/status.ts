@@ -1,7 +1,6 @@
 /** `kv status`: prints what each replica reports, and who lies. Reads and writes never depend on these reports. */
 
 import { setTimeout as pause } from "node:timers/promises";
-import type { Probed } from "../cluster/probe-answers.ts";
 import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
 import { judge } from "../../client/admin/judge.ts";
@@ -13,6 +12,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { followViews, orders } from "../cluster/follow.ts";
+import type { Probed } from "../cluster/probe-answers.ts";
 import { networkOf } from "../cluster/session.ts";
 import { type ClusterStatus, statusJson, statusLines, statusTable } from "../cluster/status-text.ts";
 import { chooseCluster, clusterPathOf, globalsOf, helpTail, requireFormat } from "../input/globals.ts";

@@ -1,10 +1,10 @@
 /** `kv view`: shows the members of the cluster, and lets administrators change them after seeing the effects. */
 
 import { Command, Option } from "commander";
-import { NEVER_SENT } from "../../client/session/newest-view.ts";
 import { knownAddresses } from "../../client/files/known-cluster.ts";
 import type { KeyName } from "../../client/governance/review/standard-steps.ts";
 import type { MembershipChange } from "../../client/governance/steps.ts";
+import { NEVER_SENT } from "../../client/session/newest-view.ts";
 import { type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";

@@ -1,9 +1,10 @@
 /** Revokes a client of the user's own party, which needs no administrators. */
-import { knownAddresses, knownView } from "../../client/files/known-cluster.ts";
+
 import { identifyService } from "../../client/admin/reported-service.ts";
-import { reachedView } from "../../protocol/membership/address-list.ts";
+import { knownAddresses, knownView } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
+import { reachedView } from "../../protocol/membership/address-list.ts";
 import { type BytesKv, networkOf, withKv } from "../cluster/session.ts";
 import type { Invocation } from "../proposal/connection.ts";
 import { clientsMeant } from "../proposal/keys.ts";
@@ -49,7 +50,11 @@ export async function revokeOwnClient(
 }
 
 /** Null in another service than the store, where parties have no clients of their own. */
-async function readOwnClient({ io, globals, cluster }: Invocation): Promise<Awaited<ReturnType<BytesKv["whoami"]>> | null> {
+async function readOwnClient({
+  io,
+  globals,
+  cluster,
+}: Invocation): Promise<Awaited<ReturnType<BytesKv["whoami"]>> | null> {
   const { askerFor } = await import("../cluster/asker.ts");
   const { statusesOf } = await import("../view/levels.ts");
   return await withKv(globals, io, async (kv) => {

@@ -46,7 +46,11 @@ export async function governed<T>(
   use: (governance: Governance, identity: Identity) => Promise<T>,
 ): Promise<T> {
   const { Governance } = await import("../../client/governance/governance.ts");
-  const session = { ...(await sessionOptionsOf(invocation)), voters: keys, statusTimeoutMs: invocation.globals.timeout };
+  const session = {
+    ...(await sessionOptionsOf(invocation)),
+    voters: keys,
+    statusTimeoutMs: invocation.globals.timeout,
+  };
   return await withConnection(invocation, keys, (identity) => Governance.open({ ...session, identity }), use);
 }
 

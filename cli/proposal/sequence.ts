@@ -146,6 +146,13 @@ export async function readAbsence(
   const [network, clock] = [await networkFor(command, contact), systemClock()];
   const { cluster } = connection.known.chain.genesis;
   const members = new MemberRequests({ crypto, transport: network.transport, clock, cluster, identity });
-  const sources = { crypto, clock, members, known: () => connection.known, askAnyPort: askStatus.bind(null, network), statusTimeoutMs: command.globals.timeout };
+  const sources = {
+    crypto,
+    clock,
+    members,
+    known: () => connection.known,
+    askAnyPort: askStatus.bind(null, network),
+    statusTimeoutMs: command.globals.timeout,
+  };
   return await warningsBefore(sources, steps, { signed }).finally(() => members.close());
 }

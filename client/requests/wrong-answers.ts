@@ -97,7 +97,9 @@ export class WrongAnswers {
     const isWrong =
       reply.kind === "ordered"
         ? !dependsOnConnection(result)
-        : reply.kind === "unordered" && crypto.sha256(reply.result) === reply.resultDigest && misreads(truth, result, reply);
+        : reply.kind === "unordered" &&
+          crypto.sha256(reply.result) === reply.resultDigest &&
+          misreads(truth, result, reply);
     if (!isWrong || !connection) return;
     truth.judged = (truth.judged ?? new Set<number>()).add(reply.replica);
     const answer = { replica: reply.replica, timeMs: Math.floor(clock.wallMs()) };

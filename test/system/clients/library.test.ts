@@ -2,10 +2,16 @@
 /** `quorate/server` in one process: four replicas of the example's counter, request verifiers and repliers (docs/guides/own-service.md). */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { measureOrdering } from "../../../apps/console/page/probe.ts";
-import { kv } from "../../unit/cli/streams.ts";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { bytes, connect, connectService, newIdentity, type ReplicaReply, type ServiceProxy } from "../../../client/index.ts";
+import { measureOrdering } from "../../../apps/console/page/probe.ts";
+import {
+  bytes,
+  connect,
+  connectService,
+  newIdentity,
+  type ReplicaReply,
+  type ServiceProxy,
+} from "../../../client/index.ts";
 import { Counter } from "../../../examples/counter/counter.ts";
 import { textOf, utf8 } from "../../../protocol/base/bytes.ts";
 import {
@@ -18,6 +24,7 @@ import {
 import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { SOAK, variants } from "../../support/soak.ts";
+import { kv } from "../../unit/cli/streams.ts";
 
 const SILENT = { info: () => undefined, warn: () => undefined, error: () => undefined };
 

@@ -180,7 +180,17 @@ describe("kv status", () => {
   test("-o json prints a stable set of fields", async () => {
     const { out } = await status("-o", "json");
     const parsed = JSON.parse(out);
-    expect(Object.keys(parsed)).toEqual(["mode", "n", "f", "quorum", "rotation", "reachable", "replicas", "verdicts", "answerCheck"]);
+    expect(Object.keys(parsed)).toEqual([
+      "mode",
+      "n",
+      "f",
+      "quorum",
+      "rotation",
+      "reachable",
+      "replicas",
+      "verdicts",
+      "answerCheck",
+    ]);
     expect(parsed.replicas[1]).toMatchObject({ replica: 1, reachable: true, lag: 1, revision: "9007199254740991" });
   });
 

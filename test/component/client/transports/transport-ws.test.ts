@@ -245,7 +245,11 @@ describe("opening the SDK's WebSocket connection", () => {
   });
 
   test.each<[string, string, (socket: net.Socket, accepting: string) => void]>([
-    ["hangs up without a response", "closed the connection at once, perhaps because only its proxy", (socket) => socket.end()],
+    [
+      "hangs up without a response",
+      "closed the connection at once, perhaps because only its proxy",
+      (socket) => socket.end(),
+    ],
     ["resets the connection", "closed the connection at once", (socket) => socket.resetAndDestroy()],
     [
       "responds with status 404",

@@ -1,7 +1,5 @@
 /** The reads with which `kv status` finds a replica that lies only to clients. */
 import { mkdtempSync, rmSync } from "node:fs";
-import type { ReportedStatus } from "../../../../protocol/status.ts";
-import { inVirtualTime } from "../virtual-time.ts";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -12,9 +10,11 @@ import { systemClock } from "../../../../client/base/clock.ts";
 import { connect, newIdentity } from "../../../../client/connect.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
+import type { ReportedStatus } from "../../../../protocol/status.ts";
 import { encodeResult, encodeResults } from "../../../../protocol/store/commands.ts";
 import { decodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { type Behaviour, behaviours, FakeCluster } from "../../client/fake-replicas.ts";
+import { inVirtualTime } from "../virtual-time.ts";
 
 /** Longer than a test may take, so a probe that waits for it fails. */
 const NEVER_MS = 3_600_000;

@@ -130,16 +130,19 @@ test("a leader that forges a collected reply is counted, and the followers whose
 test.for<[string, number]>([
   ["secret", 0],
   ["forged", 1],
-])("a late reply with the value %s counts %i times after the program has wiped its own copy", async ([value, count]) => {
-  const fixture = await connected();
-  for (const replica of fixture.cluster.replicas) replica.behaviour = says(found("secret", 5));
-  // The version makes the digest differ, as the result for another key in the same request would.
-  fixture.cluster.replica(3).behaviour = says({ ...found(value, 5), version: 2 } as StoreResult, { delayMs: 50 });
-  const raw = { name: "raw", encode: (bytes: Uint8Array) => bytes, decode: (bytes: Uint8Array) => bytes };
-  (await awaitResult(fixture.clock, fixture.kv.withCodec(raw).get("k")))?.value.fill(0);
-  await fixture.clock.advance(100);
-  expect(counts(fixture)).toEqual([0, 0, 0, count]);
-});
+])(
+  "a late reply with the value %s counts %i times after the program has wiped its own copy",
+  async ([value, count]) => {
+    const fixture = await connected();
+    for (const replica of fixture.cluster.replicas) replica.behaviour = says(found("secret", 5));
+    // The version makes the digest differ, as the result for another key in the same request would.
+    fixture.cluster.replica(3).behaviour = says({ ...found(value, 5), version: 2 } as StoreResult, { delayMs: 50 });
+    const raw = { name: "raw", encode: (bytes: Uint8Array) => bytes, decode: (bytes: Uint8Array) => bytes };
+    (await awaitResult(fixture.clock, fixture.kv.withCodec(raw).get("k")))?.value.fill(0);
+    await fixture.clock.advance(100);
+    expect(counts(fixture)).toEqual([0, 0, 0, count]);
+  },
+);
 
 test("a late reply is judged only while its request is among the last 128", async () => {
   const fixture = await connected();
