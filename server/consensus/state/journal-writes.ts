@@ -9,7 +9,8 @@ export const KEPT_TIMES = 4;
 /** A disk that seems slower than this is probed once it has been idle for `PROBE_IDLE_US`, because a hung leader causes no sync. */
 const PROBED_US_MIN = 1_000_000;
 const PROBE_IDLE_US = 8_000_000;
-const RECOVERED_US_MAX = 250_000;
+/** A sync may take this many times as long as a probe, which writes no data and is only one sample. */
+const PROBE_TIMES = 4;
 
 export class JournalWrites {
   /** When each write began. */
@@ -46,10 +47,12 @@ export class JournalWrites {
     return this.#probedUs !== null;
   }
 
-  /** True if the disk has recovered; its slow syncs are then forgotten. A probe of a disk that is still slow changes nothing. */
+  /** Caps the remembered syncs by the probe's duration. True if that lowers them: the disk has become much faster. */
   endProbe(nowUs: number): boolean {
-    const hasRecovered = nowUs - (this.#probedUs ?? nowUs) < RECOVERED_US_MAX;
-    if (hasRecovered) this.#lastUs = this.#slowestUs = 0;
+    const capUs = PROBE_TIMES * (nowUs - (this.#probedUs ?? nowUs));
+    const hasRecovered = capUs < this.syncUs(nowUs, SLOWNESS_US_MAX);
+    this.#lastUs = Math.min(this.#lastUs, capUs);
+    this.#slowestUs = Math.min(this.#slowestUs, capUs);
     [this.#probeEndedUs, this.#probedUs] = [nowUs, null];
     return hasRecovered;
   }

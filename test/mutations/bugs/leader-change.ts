@@ -506,6 +506,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "part",
   },
   {
+    name: "probe-leaves-a-stall-in-memory",
+    breaks: "availability",
+    rule: "5: a probe lowers a remembered slow sync",
+    foundBy: "test/simulation/tests/shared-stalls.test.ts",
+    file: "server/consensus/state/journal-writes.ts",
+    find: "Math.min(this.#lastUs, capUs)",
+    replace: "capUs < 1_000_000 ? 0 : this.#lastUs",
+  },
+  {
     name: "any-refusal-counts",
     breaks: "availability",
     rule: "5: a refusal counts only from a port that has accepted a connection",

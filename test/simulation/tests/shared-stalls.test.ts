@@ -8,12 +8,16 @@ import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 const FOR_EVER_US = 2_000 * SECOND_US;
 
+const stallDisk = (laterSyncUs: number) => (world: FaultFreeWorld, machine: Machine, endUs: number) => {
+  const leftUs = (): number => Math.max(0, endUs - world.nowUs) + laterSyncUs;
+  Object.defineProperty(machine, "diskUs", { get: () => ({ min: leftUs() + 500, max: leftUs() + 2_000 }) });
+};
+
 /** Each stalls one machine until `endUs`. */
 const STALLS: Record<string, (world: FaultFreeWorld, machine: Machine, endUs: number) => void> = {
-  disks(world, machine, endUs) {
-    const leftUs = (): number => Math.max(0, endUs - world.nowUs);
-    Object.defineProperty(machine, "diskUs", { get: () => ({ min: leftUs() + 500, max: leftUs() + 2_000 }) });
-  },
+  disks: stallDisk(0),
+  "disks that then need 300 ms for a sync": stallDisk(300_000),
+  "disks that then need 700 ms for a sync": stallDisk(700_000),
   links({ machines, network, scheduler, nowUs }, { number }, endUs) {
     const others = machines.map((other) => other.number).filter((other) => other !== number);
     const paths = others.flatMap((other) => [[number, other] as const, [other, number] as const]);
