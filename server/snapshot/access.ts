@@ -1,7 +1,6 @@
 /**
  * Serves /snapshot/: offer, manifest, chunks and log, encoded as between replicas. Nothing is read
- * before the request's signature is verified, and at most `ANSWERS_AT_ONCE` requests of all clients are answered at
- * once.
+ * before the request's signature is verified, and only a few requests of all clients are answered at once.
  */
 
 import { type Digest, fromHex, latin1, utf8 } from "../../protocol/base/bytes.ts";
@@ -12,7 +11,13 @@ import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { encodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
 import type { SnapshotAnswer, SnapshotRequest } from "../network/admin/admin.ts";
 
+/** The limit for requests other than chunks. A backup asks for as many chunks, because older replicas allow no more. */
 export const ANSWERS_AT_ONCE = 2;
+/**
+ * Chunks have their own limit, with room for two backups. While clients write, chunks are read slowly, so one backup
+ * would otherwise shut out auditors and other backups at every member.
+ */
+const CHUNKS_AT_ONCE = 2 * ANSWERS_AT_ONCE;
 const NO_RIGHT = "this client may not read every key";
 
 /** Each method returns null if the replica does not have what is requested. */
@@ -41,7 +46,7 @@ class WrongQuery extends Error {}
 
 export class SnapshotAccess {
   readonly #options: SnapshotAccessOptions;
-  #answering = 0;
+  readonly #freeSlots = { chunk: CHUNKS_AT_ONCE, other: ANSWERS_AT_ONCE };
 
   constructor(options: SnapshotAccessOptions) {
     this.#options = options;
@@ -51,8 +56,9 @@ export class SnapshotAccess {
     const why = this.#refused(request);
     if (why === NO_RIGHT && this.#options.hasState?.() === false) return refusal(503, "it is fetching its state");
     if (why !== null) return refusal(401, why);
-    if (this.#answering >= ANSWERS_AT_ONCE) return refusal(503, "busy with other requests; try again");
-    this.#answering += 1;
+    const kind = request.path === "/snapshot/chunk" ? "chunk" : "other";
+    if (this.#freeSlots[kind] === 0) return refusal(503, "busy with other requests; try again");
+    this.#freeSlots[kind] -= 1;
     try {
       const message = await this.#read(request.path, new URLSearchParams(request.query));
       if (!message) return refusal(404, "not offered, or no longer offered");
@@ -62,7 +68,7 @@ export class SnapshotAccess {
       if (error instanceof WrongQuery) return refusal(400, error.message);
       throw error;
     } finally {
-      this.#answering -= 1;
+      this.#freeSlots[kind] += 1;
     }
   }
 

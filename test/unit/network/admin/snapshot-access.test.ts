@@ -50,12 +50,13 @@ function ask(
 }
 
 const CHUNK = `/snapshot/chunk?instance=5&root=${hex(ROOT)}&index=2`;
+const LOG = "/snapshot/log?from=3&to=9";
 
 test("the snapshot endpoint serves checkpoint chunks and log segments to an authorized client", async () => {
   const { status, body } = await ask(access(), CHUNK);
   expect(status).toBe(200);
   expect(decodeMessage(body)).toMatchObject({ type: "CHUNK", instance: 5, root: ROOT, index: 2 });
-  expect(decodeMessage((await ask(access(), "/snapshot/log?from=3&to=9")).body)).toMatchObject({
+  expect(decodeMessage((await ask(access(), LOG)).body)).toMatchObject({
     type: "HISTORY",
     from: 3,
   });
@@ -111,11 +112,25 @@ test("snapshot requests beyond the concurrency limit get 503, and a failed reque
   const path = `/snapshot/manifest?instance=1&root=${hex(ROOT)}`;
   const waiting: Promise<unknown>[] = [];
   for (let count = 0; count < ANSWERS_AT_ONCE; count++) waiting.push(ask(slow, path));
-  const busy = await ask(slow, CHUNK);
+  const busy = await ask(slow, LOG);
   expect([busy.status, textOf(busy.body)]).toEqual([503, "busy with other requests; try again\n"]);
   fail(new Error("disk"));
   await expect(waiting.at(-1)).rejects.toThrow("disk");
-  expect((await ask(slow, CHUNK)).status).toBe(200);
+  expect((await ask(slow, LOG)).status).toBe(200);
+});
+
+test("the slow chunks of one backup leave room for a second backup and for an auditor", async () => {
+  const reads: ((chunk: null) => void)[] = [];
+  const slow = access({ chunk: () => new Promise((resolve) => reads.push(resolve)) });
+  // The second round shows that the slots are freed.
+  for (let round = 0; round < 2; round++) {
+    const waiting = Array.from({ length: 2 * ANSWERS_AT_ONCE }, () => ask(slow, CHUNK));
+    expect((await ask(slow, LOG)).status).toBe(200);
+    expect((await ask(slow, CHUNK)).status).toBe(503);
+    expect(reads).toHaveLength(waiting.length);
+    for (const finish of reads.splice(0)) finish(null);
+    await Promise.all(waiting);
+  }
 });
 
 test("a replica without its state does not tell a client that it lacks a right", async () => {
