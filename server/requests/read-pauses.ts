@@ -7,7 +7,7 @@
  *  1. A read causes a pause only if another client was served just before, with an ordered request or a much smaller read.
  *  2. Then its large reads take at most 1 / (1 + `PAUSE_TIMES`) of this replica's time.
  *  3. The exception is a lone large reader that reads sequentially, as a list does, while the others are served only occasionally.
- *     Its pause grows with their rate. They use the pause to speed up, so clients that want more get the whole pause.
+ *     Its pause grows with their rate of commands. Batches are no measure: under load they grow larger and rarer.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { DEBT_MS_MAX, REQUEST_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
@@ -23,7 +23,7 @@ const RECENT_US_MIN = 10_000;
 /** Pauses below the timer resolution accumulate. */
 const TIMER_US = 1_000;
 
-/** The others are busy if this many batches and small reads fall within a usual whole pause, or within `BUSY_US_MIN`. */
+/** The others are busy if this many writes and small reads fall within a usual whole pause, or within `BUSY_US_MIN`. */
 const BUSY_COUNT = 10;
 const BUSY_US_MIN = 100_000;
 /** The usual duration of a large read is this quantile of the latest ones. */
@@ -35,6 +35,11 @@ interface Read {
   readonly sinceUs: number;
   /** The request has one command, and no other read of the client is waiting. */
   readonly isSequential?: boolean;
+}
+
+interface Ordered {
+  readonly client: Digest;
+  readonly commands: { readonly length: number };
 }
 
 interface Served {
@@ -81,7 +86,7 @@ export class ReadPauses {
   readonly #readers = new LastTwo();
   readonly #largeReaders = new LastTwo();
   readonly #untilUs = new Map<Digest, number>();
-  /** A ring with the times of the latest batches and small reads. */
+  /** A ring with the times of the latest ordered commands and small reads. */
   readonly #activityUs = new Float64Array(BUSY_COUNT).fill(Number.NEGATIVE_INFINITY);
   #activityAt = 0;
   /** Of the latest large reads that could have a reduced pause, oldest first. */
@@ -91,10 +96,14 @@ export class ReadPauses {
     this.#clock = clock;
   }
 
-  ordered(requests: readonly { readonly client: Digest }[], accountOf = (client: Digest) => client): void {
+  ordered(requests: readonly Ordered[], accountOf = (client: Digest) => client): void {
     const nowUs = this.#clock.nowUs();
-    this.#noteActivity(nowUs);
-    for (const { client } of requests) this.#writers.served(accountOf(client), nowUs, 0);
+    let count = 0;
+    for (const { client, commands } of requests) {
+      this.#writers.served(accountOf(client), nowUs, 0);
+      count += commands.length;
+    }
+    for (let left = Math.min(count, BUSY_COUNT); left > 0; left--) this.#noteActivity(nowUs);
   }
 
   /** Charges the client for the time since `sinceUs`, capped by `cost` to exclude garbage collection pauses. */

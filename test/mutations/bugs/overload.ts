@@ -346,6 +346,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "tookUs + Number(isWhole) * pauseUs",
   },
   {
+    name: "full-batches-look-occasional",
+    breaks: "availability",
+    rule: "8: the demand of other clients is counted in commands",
+    foundBy: "test/unit/requests/read-pauses.test.ts",
+    file: "server/requests/read-pauses.ts",
+    find: "count += commands.length;",
+    replace: "count = 1;",
+  },
+  {
     name: "short-reads-hide-long-ones",
     breaks: "availability",
     rule: "8: the usual duration of a read is weighted by time",

@@ -200,7 +200,7 @@ describe("a replica's request intake", () => {
     overrides = { lookup: (request) => ({ request, status: "OK", instance: 1, resultDigest: cluster.id, result }) };
     const { intake, authenticity } = intakeOf();
     authenticity.keysOf(client.id, client.keys);
-    intake.pauses.ordered([{ client: cluster.id }]);
+    intake.pauses.ordered([{ client: cluster.id, commands: { length: 1 } }]);
     for (let count = 0; count < 3; count++) judge(connection, client.send(), "authentic");
     intake.turn();
     expect(statuses()).toHaveLength(1);

@@ -8,7 +8,8 @@ function replica() {
   let nowUs = 1_000_000;
   const pauses = new ReadPauses({ nowUs: () => nowUs });
   return {
-    write: (client: string) => pauses.ordered([{ client }]),
+    write: (client: string, commandsByRequest = [1]) =>
+      pauses.ordered(commandsByRequest.map((length) => ({ client, commands: { length } }))),
     wait(us: number) {
       nowUs += us;
     },
@@ -77,6 +78,15 @@ it.each([
     }
   },
 );
+
+it("a replica gives a list the whole pause if many writes arrive in few batches", () => {
+  for (const commandsByRequest of [[64], Array<number>(64).fill(1)]) {
+    const { write, read, wait } = replica();
+    write("b", commandsByRequest);
+    wait(50_000);
+    expect(read("a", LARGE, 10_000, true)).toBe(100_000);
+  }
+});
 
 it("a replica gives a list the whole pause if another large reader would fill a shorter one", () => {
   const { write, read } = replica();
