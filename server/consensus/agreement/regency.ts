@@ -29,8 +29,10 @@ export class Regency {
   constructor(start: Pick<Start, "regency" | "newestCertificate">) {
     this.#number = start.regency;
     this.#durable = start.regency;
+    // Regency 0 follows no leader change, so it needs no SYNC.
     this.#syncInstance = start.regency === 0 ? 0 : null;
     const { newestCertificate } = start;
+    // No certificate can form in a regency before its SYNC, so a restarted replica need not wait for that again.
     if (newestCertificate?.regency === start.regency) this.markSynced(newestCertificate.instance);
   }
 

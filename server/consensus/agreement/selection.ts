@@ -28,6 +28,7 @@ export function selected(stopData: readonly StopData[]): Certificate | null {
 
 /** Additional members that may have the selected batch. */
 export function keepersOf(view: View, selection: Certificate): ReplicaId[] {
+  // A certificate of cft mode has no votes that would name them, and any member may have decided the batch.
   return view.mode === "cft" ? view.members.map(({ id }) => id) : selection.votes.map((vote) => vote.replica);
 }
 
@@ -44,7 +45,10 @@ export function stopDataChecks(view: View, regency: number, data: StopData): Sig
   const place = { view: view.id, regency, replica: data.replica };
   const statement = stopDataStatement(view.cluster, place, record);
   const own: SignatureCheck = { publicKey: member.signKey, statement, signature, relayed: true };
+  // Even "nothing accepted" needs its member's signature, or a synchronizer could forge it to hide a decided batch.
   if (!record) return [own];
+  // A correct member sends its STOPDATA before it accepts anything in the regency. The certificate is checked too, or a
+  // faulty member could win the selection with a record that it made up.
   const certificate = record.regency < regency ? certificateChecks(view, record) : null;
   return certificate ? [own, ...certificate] : null;
 }
@@ -57,8 +61,10 @@ export function checkable(
   const seen = new Set<ReplicaId>();
   const found: { data: StopData; checks: readonly SignatureCheck[] }[] = [];
   for (const data of stopData) {
+    // Copies of one member's STOPDATA must not add up to n-f, which could leave out all who accepted a decided batch.
     if (seen.has(data.replica)) continue;
     const checks = stopDataChecks(view, regency, data);
+    // An invalid entry is only skipped: n-f valid ones make the selection safe, whatever comes with them.
     if (!checks) continue;
     seen.add(data.replica);
     found.push({ data, checks });

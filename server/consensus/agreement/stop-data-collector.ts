@@ -45,6 +45,7 @@ interface Gathered {
 /** This replica's STOPDATA. Null if it is not a member, or may have lost an accept record. */
 export function ownStopData(context: AgreementContext, regency: Regency, ordering: Ordering): StopData | null {
   const { view, self, cluster, signer } = context;
+  // A STOPDATA that omits a lost accept record could let the synchronizer replace a decided batch.
   if (!ordering.permission.mayTestify) return null;
   const record = ordering.chain.newestAccepted;
   // An accept record of this regency means that the leader change is already complete.
@@ -111,10 +112,13 @@ export class StopDataCollector {
     const { view, self } = this.#context;
     const { regency, record, signature } = message;
     if (synchronizerOf(view, regency) !== self || regency < this.#regency.number) return null;
+    // The sender installed the regency first. It repeats its STOPDATA only after a timeout, so keep this one. One for
+    // each member bounds the memory.
     if (regency > this.#regency.number || !this.#regency.journaled) {
       if ((this.#early.get(from)?.regency ?? 0) <= regency) this.#early.set(from, message);
       return null;
     }
+    // A member repeats its STOPDATA until it has the SYNC, so the sender may have missed that.
     if (this.#ownSync) {
       this.#repeatSync(from, this.#ownSync);
       return null;
@@ -122,6 +126,7 @@ export class StopDataCollector {
     // The SYNC was lost in a restart, and one follower cannot change the leader. A decision in this regency serves it instead.
     if (view.mode === "cft" && this.#regency.isSynced) this.#context.tell((part) => part.onDecisionWanted?.());
     const gathered = this.#gathered;
+    // Each member counts once, so its repetitions need no further signature checks.
     if (!gathered || gathered.stopData.has(from) || gathered.verifying.has(from)) return null;
     const data: StopData = { replica: from, record, signature };
     const [found] = checkable(view, regency, [data]);
@@ -131,6 +136,7 @@ export class StopDataCollector {
     gathered.verifying.add(from);
     this.#context.verify(found.checks, (valid) => {
       gathered.verifying.delete(from);
+      // Another regency may have been installed during the verification, or the SYNC sent. `gathered` is then stale.
       if (valid.includes(false)) this.#context.emit({ type: "misbehaved", replica: from, code: "STOPDATA_SIGNATURE" });
       else if (gathered === this.#gathered) {
         gathered.stopData.set(from, data);
@@ -142,6 +148,7 @@ export class StopDataCollector {
 
   /** Resends the SYNC to a member that installed the regency late. */
   #repeatSync(to: ReplicaId, sync: MessageOf<"SYNC">): void {
+    // A SYNC carries a whole batch. Answering every STOPDATA would fill a slow link with copies.
     if (!this.#policy.mayRepeat("SYNC", to, this.#syncBytes, this.#syncSentUs.get(to) ?? 0)) return;
     this.#syncSentUs.set(to, this.#context.nowUs);
     this.#context.send(to, sync);
@@ -152,13 +159,17 @@ export class StopDataCollector {
     const { view, self, nowUs } = this.#context;
     const gathered = this.#gathered;
     if (!gathered || this.#ownSync || !this.#ordering.permission.maySync) return null;
+    // Votes prove a SYNC that this replica has forgotten (invariant 3). A second one might select another batch.
     if (this.#regency.isSynced) return null;
+    // Vote recovery may still have forbidden this replica's own STOPDATA when the regency began.
     this.#bringOwn(gathered);
     const usable = [...gathered.stopData.values()].filter((data) => !gathered.excluded.has(data.replica));
+    // Fewer than n-f could miss every correct member that accepted a decided batch. More may never come.
     if (usable.length < view.reachable) return null;
     const chosen = usable.slice(0, view.reachable);
     const selection = selected(chosen);
     gathered.selectedAtUs ??= nowUs;
+    // A selected batch may be decided somewhere, so it must be proposed again. Without one, any batch is safe.
     const offered = selection ? this.#selectedBatch(selection, chosen) : this.#freeBatch();
     if (!offered) return null;
     assert(this.#regency.journaled, "a SYNC follows the journal record of its regency");
@@ -182,6 +193,7 @@ export class StopDataCollector {
   }
 
   #freeBatch(): { batch: Uint8Array; envelopes: Uint8Array[] } | null {
+    // A free batch is for the view's first instance, so it must not be offered once that is decided.
     return this.#ordering.chain.lastDecided.instance < this.#context.firstInstance
       ? this.#ordering.proposer.freeBatch()
       : null;
@@ -196,9 +208,11 @@ export class StopDataCollector {
     const candidate = this.#ordering.chain.candidate(instance, digest);
     // An UPGRADE to an unknown level is left to a synchronizer with a newer release.
     if (candidate && !candidate.votable) return null;
+    // A selected batch needs no envelopes, because its requests are not authenticated again.
     if (candidate) return { batch: candidate.bytes, envelopes: [] };
     const holders = chosen.filter(({ record }) => record?.instance === instance && record.digest === digest);
     const sources = holders.map((data) => data.replica);
+    // The digest covers all earlier batches too, so the batch cannot be checked against it without them.
     if (this.#ordering.chain.lastDecided.instance < instance - 1) this.#history.historyAt(instance, sources);
     else
       this.#ordering.chain.fetchBatch(instance, digest, [
@@ -218,6 +232,8 @@ export class StopDataCollector {
     const reporting = usable.filter(
       ({ record }) => record?.instance === selection.instance && record.digest === selection.digest,
     );
+    // A member could stall every leader change by reporting a batch that nobody serves. Leaving it out is safe only if
+    // n-f others remain, because any n-f STOPDATAs preserve a decided batch.
     if (usable.length - reporting.length < view.reachable) return;
     for (const data of reporting) gathered.excluded.add(data.replica);
     gathered.selectedAtUs = null;

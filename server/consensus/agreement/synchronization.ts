@@ -129,6 +129,7 @@ export class Synchronization implements AgreementListener {
     assert(regency <= Math.max(reachFrom(view, this.#regency.number), coveredUpTo), "a STOP is bounded");
     const named = this.#ordering.unprovenClients.slice(0, STOP_CLIENTS_MAX);
     this.#stops.add(self, { regency, named });
+    // A STOP that the journal already covers needs no write. Any other must survive a crash first (invariant 0).
     if (regency <= this.#askedFor) this.#sendStop();
     else {
       this.#context.journal([{ type: "wanted", view: view.id, regency }], () => {
@@ -142,6 +143,7 @@ export class Synchronization implements AgreementListener {
 
   #sendStop(to?: ReplicaId): void {
     const { view, self, nowUs } = this.#context;
+    // A timer or a new link must not send the STOP before it is on disk. The journal's callback will send it.
     if (this.#wanted > this.#askedFor) return;
     const named = this.#stops.namedOf(self);
     const message: Message = { type: "STOP", view: view.id, regency: this.#wanted, named: [...named] };
@@ -155,6 +157,8 @@ export class Synchronization implements AgreementListener {
     const { regency, named } = message;
     if (regency < this.#regency.number) return;
     const news = this.#stops.add(from, { regency, named });
+    // This STOP is for the change that has already happened, so it must not be taken for the new leader's resignation.
+    // It can still show what caused the change.
     if (regency === this.#regency.number) {
       if (news) this.#checkCause();
       return;
@@ -171,9 +175,13 @@ export class Synchronization implements AgreementListener {
 
   #countStops(): void {
     const { view } = this.#context;
+    // A correct member could not authenticate this client's request. The client must sign from now on, or it could
+    // depose leader after leader with MACs that only some replicas accept.
     for (const client of this.#stops.namedBy(view.weakQuorum, { above: this.#regency.number })) {
       this.#context.tell((part) => part.onClientNamed?.(client));
     }
+    // W members include a correct one, so faulty members alone cannot start a change. Joining them completes the quorum
+    // even if this replica has seen no fault itself.
     this.#want(this.#stops.reached(view.weakQuorum));
     const installable = this.#stops.reached(view.quorum);
     if (installable > this.#regency.number) this.#install(installable);
@@ -184,14 +192,19 @@ export class Synchronization implements AgreementListener {
   #install(number: number): void {
     if (number <= this.#regency.number) return;
     const failed = this.#ordering.acting;
+    // A request that this replica cannot authenticate has blocked the proposal. This starts cautious mode, in which the
+    // next leader proposes only requests that enough members vouch for, and so does not fail in the same way.
     if (this.#ordering.unprovenClients.length > 0) this.#context.tell((part) => part.onUnprovenChange?.());
     this.#regency.install(number);
     this.#checkCause();
     this.#wanted = Math.max(this.#wanted, number);
     this.#collector.regencyInstalled();
+    // A SYNC that was still waiting is obsolete. If it stayed, the new regency's SYNC would be ignored as a second one.
     if (this.#verified && this.#verified.regency < number) this.#verified = null;
     this.#context.tell((part) => part.onRegency?.(failed));
     const { view } = this.#context;
+    // A STOPDATA promises not to vote in lower regencies, and a crash must not erase that promise. If a higher regency
+    // is installed during the write, its own write continues the change.
     this.#context.journal([{ type: "regency", view: view.id, regency: number }], () => {
       this.#regency.onDisk(number);
       if (this.#regency.number === number) this.#onDisk();
@@ -200,6 +213,7 @@ export class Synchronization implements AgreementListener {
 
   /** Late STOPs count too. */
   #checkCause(): void {
+    // Unauthenticated requests blocked a correct member, so cautious mode is needed even if this replica saw none.
     if (this.#stops.naming(this.#regency.number) >= this.#context.view.weakQuorum)
       this.#context.tell((part) => part.onUnprovenChange?.());
   }
@@ -215,6 +229,7 @@ export class Synchronization implements AgreementListener {
   #sendStopData(): void {
     const { view, nowUs } = this.#context;
     const own = ownStopData(this.#context, this.#regency, this.#ordering);
+    // This replica is no member, may have lost an accept record, or has already accepted a batch in this regency.
     if (!own) return;
     this.#stopDataSentUs = nowUs;
     const { record, signature } = own;
@@ -225,6 +240,7 @@ export class Synchronization implements AgreementListener {
   /** Installs a regency reported in W signed STATUS messages, because at least one sender is correct. */
   onStatuses(statuses: ReadonlyMap<ReplicaId, MessageOf<"STATUS">>): void {
     const { view, cluster } = this.#context;
+    // One verification runs at a time. Nothing is lost, because members repeat their STATUS.
     if (this.#checkingStatuses) return;
     const ahead = [...statuses].filter(([, status]) => status.regency > this.#regency.number);
     if (ahead.length < view.weakQuorum) return;
@@ -238,6 +254,7 @@ export class Synchronization implements AgreementListener {
     this.#context.verify(checks, (valid) => {
       this.#checkingStatuses = false;
       const signed = ahead.filter((_, index) => valid[index]);
+      // Up to f members may exaggerate, but a correct one has reached the W-th highest regency.
       const reported = signed[view.weakQuorum - 1]?.[1].regency ?? 0;
       if (reported > this.#regency.number) this.#install(reported);
     });
@@ -254,13 +271,18 @@ export class Synchronization implements AgreementListener {
   onSync(from: ReplicaId, message: MessageOf<"SYNC">): Rejection | null {
     const { view, nowUs } = this.#context;
     const { regency } = message;
+    // The SYNC is the regency's first proposal. Others could reuse its signed STOPDATAs to make a competing one.
     if (from !== synchronizerOf(view, regency)) return reject("ignore", "SYNC_NOT_SYNCHRONIZER");
+    // Only the first valid SYNC of a regency counts. A faulty synchronizer's second one could select another batch.
     const known = this.#regency.isSynced || this.#verified !== null;
     if (regency < this.#regency.number || (regency === this.#regency.number && known)) return null;
+    // Every member is the synchronizer of some higher regency, so a faulty one could keep the verifier busy with SYNCs.
+    // The SYNC of the installed regency is exempt, because progress depends on it.
     if (regency > this.#regency.number) {
       if ((this.#pausedUntilUs.get(from) ?? 0) > nowUs) return null;
       this.#pausedUntilUs.set(from, nowUs + SYNC_INTERVAL_US);
     }
+    // A synchronizer repeats its SYNC, and a copy may arrive while the first is still being verified.
     if ((this.#verifying.get(from) ?? -1) >= regency) return null;
     return this.#verify(from, message);
   }
@@ -269,6 +291,8 @@ export class Synchronization implements AgreementListener {
     const { view } = this.#context;
     const { regency } = message;
     const found = checkable(view, regency, message.stopData);
+    // With fewer than n-f STOPDATAs, the synchronizer could leave out every correct member that accepted a decided
+    // batch.
     if (found.length < view.reachable) return this.#invalidSync(from, regency);
     this.#verifying.set(from, regency);
     this.#context.verify(
@@ -286,6 +310,7 @@ export class Synchronization implements AgreementListener {
           this.#context.emit({ type: "misbehaved", replica: from, code: rejection.code });
           return;
         }
+        // The synchronizer may be faulty, so its choice is not trusted.
         const selection = selected(valid.map(({ data }) => data));
         this.#accept({ regency, selection, batch: message.batch, envelopes: message.envelopes });
       },
@@ -295,17 +320,22 @@ export class Synchronization implements AgreementListener {
 
   #invalidSync(from: ReplicaId, regency: number): Rejection {
     this.#pausedUntilUs.set(from, this.#context.nowUs + INVALID_SYNC_PAUSE_US);
+    // The present synchronizer has proved faulty, so waiting is pointless. An invalid SYNC for another regency must not
+    // count, or any member could depose a correct leader with one.
     if (regency === this.#regency.number) this.leaveRegency();
     return reject("ignore", "SYNC_INVALID");
   }
 
   #accept(sync: VerifiedSync): void {
     const { number, isSynced } = this.#regency;
+    // Verification is asynchronous, so a higher regency or another SYNC may have come first.
     if (sync.regency < number || (sync.regency === number && (isSynced || this.#verified))) return;
+    // This replica missed the STOPs, but the n-f signed STOPDATAs prove that the regency is installed.
     if (sync.regency > number) this.#install(sync.regency);
     this.#verified = sync;
     const { selection } = sync;
     assert(!selection || selection.regency < sync.regency, "a SYNC selects a record of an earlier regency");
+    // The certificate proves all earlier batches. A lagging replica must fetch them before it can vote on this one.
     if (selection) {
       const { instance, digest } = selection;
       const batchDigest = batchDigestOf(this.#context.crypto, sync.batch);
@@ -327,9 +357,12 @@ export class Synchronization implements AgreementListener {
     if (!sync || sync.regency !== this.#regency.number) return;
     const { instance: decided, digest } = this.#ordering.chain.lastDecided;
     const instance = sync.selection?.instance ?? this.#context.firstInstance;
+    // The batch can be checked only with the history before it, and at its level, which is unknown until a decided
+    // UPGRADE is executed. The SYNC is kept for a later call.
     if (decided < instance - 1 || this.#ordering.chain.upgrading) return;
     this.#verified = null;
     const invalid = this.#vote(sync, { instance, decided, digest });
+    // The STOPDATAs are valid, but the batch is not. A regency has only one SYNC, so it takes another to continue.
     if (invalid) {
       this.#context.emit({ type: "misbehaved", replica: this.#synchronizer, code: invalid.code });
       this.leaveRegency();
@@ -344,6 +377,7 @@ export class Synchronization implements AgreementListener {
     { selection, batch, envelopes }: VerifiedSync,
     at: { readonly instance: number; readonly decided: number; readonly digest: Digest },
   ): Rejection | null {
+    // A later instance is decided, which proves this one. Members that lack it can fetch it without this vote.
     if (at.decided > at.instance) return null;
     if (!selection) {
       // After a restart, the SYNC may arrive again for an instance that is already decided.
@@ -358,6 +392,7 @@ export class Synchronization implements AgreementListener {
     }
     const candidate = this.#ordering.chain.candidateOf(batch);
     if (isRejection(candidate)) return candidate;
+    // Otherwise a synchronizer could attach any batch to valid STOPDATAs, and so replace a decided one.
     if (candidate.digest !== selection.digest) return reject("ignore", "SYNC_BATCH");
     this.#ordering.voteOnSelected(at.instance, candidate);
     return null;
@@ -378,10 +413,12 @@ export class Synchronization implements AgreementListener {
   }
 
   get #hasSync(): boolean {
+    // A SYNC that is being verified counts, because the synchronizer would answer another STOPDATA with another copy.
     return this.delivered || this.#verifying.has(this.#synchronizer);
   }
 
   resend(to: ReplicaId): void {
+    // The previous link to this member may have lost any of these messages, and the change may be waiting for it.
     if (this.#wanted > this.#regency.number) this.#sendStop(to);
     if (!this.#regency.journaled) return;
     const { ownSync } = this.#collector;

@@ -65,6 +65,7 @@ export function backstopUs({ requestTimeoutUs, usPerByte }: BackstopSettings, pl
   const { small, bytes, accounts, rank } = place;
   const largeUs = Math.max(2 * bytes * usPerByte, TIMES_T.largeTurn * requestTimeoutUs);
   const [eachUs, largest] = small ? [SMALL_ENTRY_BYTES * usPerByte, 1] : [largeUs, 3];
+  // Small requests share an instance, so each gets only a part of the allowance. None needs more than one whole.
   const turnsUs = accounts * rank * (eachUs + allowanceUs * Math.min(1, eachUs / requestTimeoutUs));
   return TIMES_T.backstop * requestTimeoutUs + largest * REQUEST_BYTES_MAX * usPerByte + 2 * allowanceUs + turnsUs;
 }
@@ -88,6 +89,7 @@ export class Backstop {
   hasExpired(confirmed: readonly Backstopped[], situation: Situation): boolean {
     const { nowUs, acting, allowanceUs, decided, provable } = situation;
     this.#accounts = confirmed.reduce((most, { place }) => Math.max(most, place.accounts, this.#accounts), 0);
+    // If overruns never expired, one slow period would give a faulty leader a longer backstop for ever.
     for (const [leader, { untilUs }] of this.#overruns) if (untilUs <= nowUs) this.#overruns.delete(leader);
     const granted = this.#grantedTimes(acting);
     let expired = false;
@@ -97,8 +99,12 @@ export class Backstop {
       // The cap keeps an outage from counting as a slow cluster.
       timer.waitedUs = Math.min(2 * granted * plainUs, timer.waitedUs + nowUs - Math.max(confirmedUs, this.#lookedUs));
       const times = timer.waitedUs / plainUs;
+      // The formula cannot see others' disks, execution or packet loss. Without a record of overruns, every leader of a
+      // slow cluster would be replaced.
       if (times >= (this.#overruns.get(acting)?.times ?? 1))
         this.#overruns.set(acting, { times, untilUs: nowUs + SLOWNESS_KEPT_TIMES * timer.waitedUs });
+      // A lagging replica may have missed the request's decision, so it catches up before it blames the leader. The
+      // target is fixed at the expiry, or a leader could escape by keeping this replica behind.
       timer.provable = times < granted ? null : (timer.provable ?? provable);
       expired ||= timer.provable !== null && decided >= timer.provable;
     }
@@ -107,6 +113,8 @@ export class Backstop {
   }
 
   #grantedTimes(leader: ReplicaId): number {
+    // A faulty leader must not extend its own backstop, alone or with f-1 accomplices. So the f-th largest overrun of
+    // the others counts. Doubling it lets the backstop grow until correct leaders meet it.
     const others = [...this.#overruns].filter(([id]) => id !== leader).map(([, { times }]) => 2 * times);
     return others.sort((a, b) => b - a)[Math.max(0, this.#f - 1)] ?? 1;
   }

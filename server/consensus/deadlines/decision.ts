@@ -62,12 +62,17 @@ export class DecisionDeadline {
 
   missed(waits: Waits, { onProbation }: { readonly onProbation: boolean }): Reason | null {
     const { nowUs, requestSinceUs, proposedSinceUs, wantedSinceUs } = waits;
+    // After a start, waits count from the first check. Counted from time zero, they would be overdue at once.
     this.#regencySinceUs ??= nowUs;
     const leaderTimeoutUs = this.#timeout.timeoutOfUs(waits.acting, nowUs);
+    // A rotating leader that failed recently gets less time, or each turn of a dead member would cost a full timeout.
     const { sync, decision } = onProbation ? TIMES_T.probation : TIMES_T;
+    // Nothing can be proposed before the SYNC, so that is all that the acting leader owes.
     if (!waits.synced) return this.#isLate(waits, this.#regencySinceUs, sync * leaderTimeoutUs, 0) ? "NO_SYNC" : null;
     const isLate = (sinceUs: number | null, times: number, fromUs = 0): boolean =>
       sinceUs !== null && this.#isLate(waits, Math.max(sinceUs, this.leaderSinceUs), times * leaderTimeoutUs, fromUs);
+    // Each decision restarts this wait, so that a backlog does not depose a working leader. One that decides only other
+    // requests is caught by the inclusion rule and the backstop.
     const requestUs = requestSinceUs === null ? null : Math.max(requestSinceUs, this.#decidedUs);
     if (isLate(requestUs, decision, waits.allowance.requestsFromUs)) return "REQUEST_OVERDUE";
     if (isLate(proposedSinceUs, decision)) return "PROPOSAL_OVERDUE";
@@ -79,6 +84,7 @@ export class DecisionDeadline {
   #isLate({ nowUs, acting, allowance }: Waits, sinceUs: number, plainUs: number, excusedUntilUs: number): boolean {
     const limitUs = plainUs + allowance.distanceUs;
     if (nowUs - sinceUs < limitUs) return false;
+    // A leader with a slow link or disk still sends STATUS. The allowance would only delay replacing a dead one.
     if (this.#timeout.isSilentFor(acting, nowUs, limitUs)) return true;
     const fromUs = Math.max(sinceUs, excusedUntilUs);
     return nowUs - fromUs - overlapUs(allowance.transfer, fromUs, nowUs) - allowance.diskUs >= limitUs;

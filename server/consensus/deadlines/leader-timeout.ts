@@ -54,6 +54,7 @@ export class LeaderTimeout {
 
   timeoutOfUs(replica: ReplicaId, nowUs: number): number {
     this.#firstLookUs ??= nowUs;
+    // A member that was never heard cannot have been silent for longer than this replica has listened.
     const heardUs = this.#heardUs.get(replica) ?? this.#firstLookUs;
     const silent = replica !== this.#self && nowUs - heardUs >= this.#silentUs;
     return silent ? this.#baseUs : this.doubledUs;
@@ -65,6 +66,7 @@ export class LeaderTimeout {
   }
 
   installed(): void {
+    // With a fixed T, a network with longer delays would replace every leader before its first decision.
     if (!this.#decidedInRegency && this.#doublings < DOUBLINGS_MAX) this.#doublings++;
     this.#decidedInRegency = false;
   }

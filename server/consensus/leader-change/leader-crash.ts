@@ -31,11 +31,13 @@ export class LeaderCrash implements Listener {
 
   disconnected(peer: ReplicaId): void {
     this.#disconnected.add(peer);
+    // A closed link alone proves no crash: links also close after a timeout, a malformed message or a view change.
     if (peer === this.#ordering.acting) this.#probe();
   }
 
   refused(peer: ReplicaId): void {
     const { acting, ending } = this.#ordering;
+    // While the probe ran, the leader may have changed or reconnected. For `ending`, see invariant 2.
     if (peer !== acting || !this.#disconnected.has(peer) || ending) return;
     this.#context.tell((part) => part.onLeaderFailed?.("LEADER_DOWN"));
   }
@@ -56,6 +58,7 @@ export class LeaderCrash implements Listener {
   #probe(): void {
     const peer = this.#ordering.acting;
     this.#acting = peer;
+    // A connected member is running, and an observer has no say in leader changes.
     if (this.#disconnected.has(peer) && !this.#context.observes) this.#context.emit({ type: "probe", peer });
   }
 }

@@ -42,6 +42,7 @@ export class LeaderMove implements Listener {
   }
 
   onDecided(led: LedInstance | null): void {
+    // The batch came from a SYNC or a peer's log, so others may have acted on its MOVE in an earlier regency.
     if (led === null) this.#staleUpTo = this.#parts.chain.lastDecided.instance;
   }
 
@@ -52,7 +53,9 @@ export class LeaderMove implements Listener {
   executed({ instance, leader }: { readonly instance: number; readonly leader: ReplicaId }): void {
     const { view, self, observes } = this.#context;
     const { regency, chain, synchronization } = this.#parts;
+    // Acting on a stale MOVE could bring back a leader that has since been replaced for a reason.
     if (observes || instance <= this.#staleUpTo || leader === chain.leader) return;
+    // Moving to a dead or lagging member would stall the cluster. This replica gets no STATUS from itself to check.
     const hindrance = leader === self ? null : this.#hindrance(leader, instance);
     this.#context.emit({ type: "move", leader, hindrance });
     // The current leader sends no STOP: the others would follow it to the next regency instead of the chosen leader's.

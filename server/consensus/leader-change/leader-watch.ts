@@ -74,12 +74,18 @@ export class LeaderWatch implements Listener {
     const { nowUs, self } = this.#context;
     const { ordering, synchronization, vouching, wakeTime, catchUp } = this.#parts;
     const { acting } = ordering;
+    // An observer is not a member, and has no say in leader changes.
     if (this.#context.observes) return;
+    // This replica must propose or send the SYNC, but may have done so before a restart, and must not contradict that.
+    // Only it knows this, so it resigns instead of letting the others wait for a timeout.
     if (ordering.obstructs) synchronization.leaveRegency();
     const { tookUs = 0, untilUs = 0 } = this.#context.slowChange ?? {};
     const movedUs = Math.max(this.#regencySinceUs, ordering.chain.running.sinceUs);
+    // A slow leader change extends the deadlines. A hung leader brings no fast instance that would end this, so it must
+    // also expire.
     if (nowUs >= Math.min(untilUs, movedUs + KEPT_TIMES * tookUs)) this.#context.slowChange = null;
     const { requestsFromUs, ...requestWaits } = this.#judgeRequests();
+    // This replica has already asked for another regency. `#stayedUs` now stands still, and so times the leader change.
     if (this.#leaving) return;
     this.#stayedUs = nowUs;
     const unproven = ordering.unprovenClients.length > 0;
@@ -90,6 +96,7 @@ export class LeaderWatch implements Listener {
       leading: acting === self,
       ...requestWaits,
       behind: catchUp.behind,
+      // The others have decided this instance, so the delay is this replica's own.
       proposedSinceUs: catchUp.lags ? null : ordering.proposedSinceUs,
       // Do not blame the leader for unauthenticated requests while too few members answer ASKs. The first release never answers.
       unprovenSinceUs: unproven && vouching.enoughAnswer ? ordering.proposedSinceUs : null,
@@ -112,6 +119,7 @@ export class LeaderWatch implements Listener {
     const { queue, ordering, catchUp } = this.#parts;
     const confirmed = queue.confirmed();
     const { instance: decided } = ordering.chain.lastDecided;
+    // The 0 leaves out slow leader changes, which faulty members can prolong. They must not extend the backstop.
     const allowanceUs = diskAllowanceUs(this.#context, 0) + distanceAllowanceUs(this.#context);
     const situation = { nowUs, acting: ordering.acting, allowanceUs, decided, provable: catchUp.provable };
     const backstopExpired = this.#backstop.hasExpired(confirmed, situation);
@@ -123,12 +131,15 @@ export class LeaderWatch implements Listener {
     let fetchedUs: number | null = null;
     for (const each of confirmed) {
       const spentUs = requestTimeoutUs * (TIMES_T.decision - TIMES_T.afterConfirmation);
+      // The leader is known to have a request only from its confirmation, so some of the deadline must remain after
+      // that.
       const sinceUs = Math.max(each.arrivedUs, each.sinceUs - spentUs);
       const readyUs =
         Math.max(sinceUs, ordering.chain.running.sinceUs) + (fetchTimeUs(each, fetchUs) > 0 ? largestUs : 0);
       requestSinceUs = Math.min(requestSinceUs ?? sinceUs, sinceUs);
       fetchedUs = Math.min(fetchedUs ?? readyUs, readyUs);
     }
+    // A lagging replica cannot tell which requests still wait: the batches that it lacks may contain them.
     const requestsFromUs = catchUp.lags ? nowUs : (fetchedUs ?? 0);
     return { requestSinceUs, requestsFromUs, passedOver: missed && !catchUp.lags, backstopExpired };
   }
@@ -138,7 +149,9 @@ export class LeaderWatch implements Listener {
     const { ordering, regency } = this.#parts;
     const { running, previous } = ordering.chain;
     const transfer = transferOf(this.#context, running);
+    // Regency 0 has no SYNC, and later instances no longer wait for the SYNC's batch.
     if (running.instance > (regency.syncInstance ?? running.instance) + 1 || regency.number === 0) return transfer;
+    // Nobody else sees the synchronizer's fetch. A SYNC carries one of the last two batches, so allow for the largest.
     const batches = [...running.candidates.values(), ...(previous?.candidates.values() ?? [])];
     const bytes = Math.max(0, ...batches.map((candidate) => candidate.bytes.length));
     const fromUs = this.#regencySinceUs;
@@ -171,6 +184,7 @@ export class LeaderWatch implements Listener {
   onDecided(led: LedInstance | null): void {
     const { nowUs, requestTimeoutUs } = this.#context;
     const proposal = this.#parts.ordering.chain.previous?.round.proposal;
+    // A fast instance shows that a quorum's disks are fast again. Longer deadlines would now only protect a bad leader.
     if (proposal && nowUs - proposal.sinceUs < requestTimeoutUs) this.#context.slowChange = null;
     this.#inclusion.decided(nowUs);
     this.#suspicion.decided(nowUs, this.#parts.catchUp.behind ? null : led);
@@ -180,6 +194,7 @@ export class LeaderWatch implements Listener {
     this.#inclusion.leaderChanged(this.#context.nowUs);
     this.#handovers++;
     this.#suspicion.handedOver(this.#context.nowUs);
+    // A rotating leader's turn may begin while it shuts down. The others would then wait for a timeout.
     if (this.#draining) this.#resign();
   }
 
@@ -187,6 +202,9 @@ export class LeaderWatch implements Listener {
   onRegency(failed: ReplicaId): void {
     const { catchUp, caution, regency, ordering } = this.#parts;
     const { nowUs, requestTimeoutUs, slowChange } = this.#context;
+    // STOPs are journaled before they are sent, so the wait for a quorum of them measures the others' disks. Without
+    // it, members with fast disks would replace every leader of a slow quorum. Waiting for an absent member does not
+    // count.
     const sinceUs = Math.max(this.#stayedUs, ordering.chain.running.sinceUs, this.#suspicion.timeout.returnedUs);
     const tookUs = Math.min(SLOWNESS_US_MAX, nowUs - sinceUs);
     if (tookUs > (slowChange?.tookUs ?? requestTimeoutUs))

@@ -46,6 +46,7 @@ export class PreVote implements Listener {
   /** Call again for as long as the reason holds. A leader that suspects itself resigns. */
   suspect(reason: Reason): void {
     const { view, self, nowUs } = this.#context;
+    // In bft mode one follower's STOP deposes nobody, because the others join only f+1. So it needs no pre-vote.
     if (view.mode === "bft" || this.#parts.ordering.acting === self) {
       this.#stop(reason);
       return;
@@ -77,9 +78,12 @@ export class PreVote implements Listener {
     const { regency, ordering, synchronization } = this.#parts;
     for (const [member, atUs] of this.#suspectedUs) if (nowUs - atUs >= this.#lifeUs) this.#suspectedUs.delete(member);
     if (this.#own && nowUs - this.#own.atUs >= this.#lifeUs) this.#own = null;
+    // Only followers take part, and only until they have asked for another regency.
     if (observes || ordering.acting === self || synchronization.wanted > regency.number) return;
+    // Silence supports another member's suspicion (invariant 4), but starts none.
     const reason = this.#own?.reason ?? (this.#suspectedUs.size > 0 && this.#leaderIsSilent ? "LEADER_SILENT" : null);
     if (reason === null) return;
+    // A SUSPECT expires at its receivers, so it is repeated, but only once per heartbeat.
     if (nowUs - this.#sentUs >= options.statusIntervalMs * 1_000) {
       this.#sentUs = nowUs;
       this.#context.broadcast({ type: "SUSPECT", view: view.id, regency: regency.number });
@@ -102,6 +106,7 @@ export class PreVote implements Listener {
   /** A connected follower of an earlier release cannot send SUSPECT, so it counts as agreeing. */
   #cannotSay(member: ReplicaId): boolean {
     const links = this.#context.links();
+    // The suspected leader never counts as agreeing, whatever its release.
     if (!links || member === this.#parts.ordering.acting) return false;
     return links.knows(member, "STATUS") && !links.knows(member, "SUSPECT");
   }

@@ -59,10 +59,13 @@ export function transferOf(context: CoreContext, { round, instance }: RunningIns
   const fromUs = arrival?.sinceUs ?? proposal?.sinceUs;
   if (fromUs === undefined) return null;
   const bytes = proposal ? proposedBytes(proposal.candidate, proposal.envelopes) : (arrival?.bytes ?? 0);
+  // A batch that fits into one packet takes no longer than a vote.
   if (bytes <= SMALL_BYTES) return { fromUs, untilUs: fromUs };
   const leastUs = arrivals.transferUs(bytes);
   const seenUs = proposal ? SLOWEST_MEMBER_TIMES * (proposal.sinceUs - fromUs) : (arrival?.lastUs ?? 0) - fromUs;
+  // Congestion can slow a correct leader below the minimum rate. The caps limit what a faulty one gains by trickling.
   const arrivingUs = Math.min(seenUs, CONGESTED_TIMES * leastUs);
+  // A leader does not see its batch arrive, so it leaves the verdict on the transfer to its followers.
   const movingUs = leaderOf(view, round.regency, instance) === self ? nowUs - fromUs : arrivingUs;
   return { fromUs, untilUs: fromUs + Math.min(Math.max(leastUs, movingUs), arrivals.transferUsMax) };
 }
@@ -77,6 +80,7 @@ export function excusedUs(context: CoreContext, running: RunningInstance, decide
   const { nowUs, requestTimeoutUs, options, arrivals } = context;
   const { requests } = decided.batch;
   const first = requests[0];
+  // A request that must be alone in its batch leaves no room for another, so that batch counts as full.
   const fill = first && standsAlone(first) ? 1 : Math.min(1, requests.length / options.batchRequestsMax);
   const bytes = proposedBytes(decided, round.proposal?.envelopes ?? []);
   const transferUs = Math.max(arrivals.transferUs(bytes), overlapUs(transferOf(context, running), 0, nowUs));

@@ -43,18 +43,23 @@ export class Inclusion {
   }
 
   decided(nowUs: number): void {
+    // A batch can pass only a confirmed request that is waiting.
     if (this.#accounts > 0) this.#passedUs.push(nowUs);
   }
 
   isMissed(waiting: readonly Waiting[], { accounts, fetchUs }: Competition): boolean {
     const oldestUs = waiting.reduce((us, each) => Math.min(us, this.#sinceUs(each)), Number.POSITIVE_INFINITY);
     this.#passedUs.splice(0, this.#passedUs.findLastIndex((us) => us <= oldestUs) + 1);
+    // The bound must not shrink as other accounts are served: their batches have rightly passed those that still wait.
     this.#accounts = waiting.length > 0 ? Math.max(this.#accounts, accounts) : 0;
     return waiting.some((each) => {
       const { small, backlog } = each.place;
       // Each account may be ahead with as many requests as this request's own account.
       const turns = 1 + Math.floor((this.#accounts * backlog) / (small ? this.#smallPerBatch : 1));
+      // The FORWARDs must reach the leader before it can give the request priority, so earlier batches do not count.
       const graceEndUs = Math.max(this.#sinceUs(each), each.arrivedUs + this.#graceUs) + this.#graceUs;
+      // If this batch came after the grace period, one more than allowed has passed the request. Large requests get
+      // more time, because they are forwarded by digest and the leader may have to fetch each.
       const excessUs = this.#passedUs.at(-1 - turns * PASSING_BATCHES[small ? "small" : "large"]);
       return excessUs !== undefined && excessUs > graceEndUs + (small ? 0 : turns * fetchUs);
     });

@@ -27,6 +27,7 @@ export class LeaderMonitor {
   get slow(): boolean {
     const median = this.#median;
     if (median === null) return false;
+    // If earlier leaders were about as slow, another leader change would not help.
     const sustainedUs = lowerMedian(this.#sustained) ?? 0;
     return median > Math.max(this.#baseUs * TIMES_T.slowLeader, TIMES_SUSTAINED * sustainedUs);
   }

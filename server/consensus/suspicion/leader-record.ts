@@ -52,6 +52,7 @@ class LinkPaces {
 
   /** By the f-th slowest other leader. A faulty leader has at most f-1 accomplices, so a correct member is at least that slow. */
   allowedUsPerByte(leader: ReplicaId, { f, nowUs }: { readonly f: number; readonly nowUs: number }): number {
+    // There is no f-th slowest leader, and no member is assumed to be faulty, so any transfer time is excused.
     if (f === 0) return Number.MAX_VALUE;
     const compared = [...this.#paces].filter(
       ([other, { atUs }]) => other !== leader && nowUs - atUs < MEASURED_KEPT_US,
@@ -113,12 +114,16 @@ export class LeaderRecord {
     const countedUs = tookUs === null || this.#leaderChanged ? null : Math.max(0, tookUs);
     this.#leaderChanged = false;
     const comparedUs = bytes * paces.allowedUsPerByte(leader, { f: this.#f, nowUs });
+    // A slow transfer is excused only as far as other leaders were slow too. Otherwise a leader whose own client writes
+    // large values could keep its turn at the minimum bandwidth.
     const linksUs = Math.max(bytes * US_PER_BYTE, Math.min(transferUs, comparedUs));
     const allowedUs = this.#allowedUs(leader, roundTripUs) + requests * US_PER_REQUEST + linksUs + diskUs;
     // The leader's own client can shorten `tookUs`, by a request that the leader might have to fetch, or that was not pending here.
     const judgedUs = transferUs > allowedUs ? Math.max(countedUs ?? 0, transferUs) : countedUs;
     if (judgedUs !== null)
       this.#lateUs.set(leader, Math.max(0, (this.#lateUs.get(leader) ?? 0) + judgedUs - allowedUs));
+    // Even an allowed transfer now outlasts probation's deadline, so a correct leader would fail in every turn. An
+    // excessive transfer suspends nothing, or a leader could lift its own probation by sending slowly.
     if (transferUs <= allowedUs && transferUs > this.#baseUs * TIMES_T.probation.decision)
       this.#congestedUntilUs = Math.max(this.#congestedUntilUs, nowUs + TIMES_SUSTAINED * transferUs);
     if (countedUs !== null) this.#times.set(leader, [...(this.#times.get(leader) ?? []), countedUs].slice(-WINDOW));
@@ -158,6 +163,7 @@ export class LeaderRecord {
   #allowedUs(leader: ReplicaId, roundTripUs: LedInstance["roundTripUs"]): number {
     const compared = [...this.#times].filter(([other, times]) => other !== leader && times.length >= WINDOW);
     const paceUs = lowerMedian(compared.flatMap(([, times]) => lowerMedian(times) ?? []));
+    // No other leader has been measured yet. Without the round trip, a correct but distant leader would count as slow.
     if (paceUs === null) {
       const expectedUs = INSTANCE_ROUND_TRIPS * (roundTripUs?.() ?? 0);
       return Math.max(this.#baseUs * TIMES_T.instanceUncompared, TIMES_SUSTAINED * expectedUs);

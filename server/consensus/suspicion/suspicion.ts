@@ -55,6 +55,7 @@ export class Suspicion {
   decided(nowUs: number, led: LedInstance | null): void {
     this.#decision.decided(nowUs);
     this.timeout.decided();
+    // Only rotating leaders have a record. A batch from a SYNC or a peer's log says nothing about a leader's speed.
     if (!led || !this.#record) return;
     const { startedUs } = led;
     this.#record.led(led, startedUs === null ? null : nowUs - Math.max(startedUs, this.#decision.leaderSinceUs), nowUs);
@@ -96,10 +97,13 @@ export class Suspicion {
     // A leader that is merely slow does not resign, because the next one would be no faster.
     if (waiting.backstopExpired && !waiting.leading) return "BACKSTOP_OVERDUE";
     const overdue = this.#decision.missed(waiting, { onProbation: this.isOnProbation(waiting.acting) });
+    // The early reasons judge proposals, and none can come before the SYNC.
     if (overdue !== null || !waiting.synced) return overdue;
+    // A leader that ignores one client meets the decision deadline, and calls time out long before the backstop.
     if (waiting.passedOver) return "INCLUSION_OVERDUE";
     if (this.#holdsTooLong(waiting)) return "REQUEST_UNPROVEN";
     if (waiting.leading) return null;
+    // Rotating leaders are compared with each other. A fixed leader can be compared only with its predecessors.
     const slow = this.#record ? !waiting.behind && this.#isSlowIn(this.#record, waiting) : this.#monitor.slow;
     return slow ? "SLOW_LEADER" : null;
   }
