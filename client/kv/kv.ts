@@ -616,6 +616,7 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   async close(): Promise<void> {
     const leaving = locksOf(this.#parts).close();
     this.#parts.leases.close();
+    // Aborted waits for locks still need the connection to delete their keys, which would block later waiters.
     if (leaving) await leaving;
     await this.service.close();
   }

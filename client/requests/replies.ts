@@ -46,8 +46,10 @@ export class Replies {
     const entry = this.#requests.answeredBy(reply);
     if (entry === undefined) this.#options.wrongAnswers.late(position, reply);
     if (entry === undefined || !connection.authenticates(reply)) return;
+    // A replica sends its expiry report before this status. If none has arrived, its release sends none.
     if (reply.status === "SESSION_EXPIRED") this.#requests.unexecuted.giveUp(reply.replica);
     if (reply.view > view.id) connection.onNamedView(reply.view);
+    // Quorums intersect only within one view, so a reply from another view is not a vote.
     if (reply.view !== view.id) return;
     this.#tellObservers(entry, reply);
     // The leader refused the request, but the other replicas may accept it.
@@ -62,6 +64,7 @@ export class Replies {
       this.#actOn(entry, verdict);
       this.#requests.timer.arm(this.#options.clock.monotonicMs());
     } else if (entry.route.type === "quorum" && entry.votes.count("OK", reply.resultDigest) < entry.votes.voters) {
+      // Only as many replicas were asked as the result needs, so one differing answer rules it out.
       this.#fallBack(entry);
     } else if (reply.status === "OK" && this.#options.router.waitsLong(entry)) {
       // Replicas that got the request only from the leader answer when it is sent again.
@@ -85,6 +88,7 @@ export class Replies {
     }
     const verdict = this.#judge(entry, own);
     if (verdict.type === "result") this.#answer(entry, own, verdict.result);
+    // The leader sends one collected reply. If that proves no result, only the other replicas can.
     else if (wasAskedAlone(entry, position)) this.#fallBack(entry);
   }
 
@@ -136,6 +140,7 @@ export class Replies {
     for (let index = 0; index < calls.length; index++) {
       const call = calls[index] as Call;
       const answer = results[index] as Uint8Array;
+      // Other results in this request left no room for this one. A read can safely be repeated.
       const again = lane !== "write" && calls.length > 1 && !call.done && call.crowdedOut?.(answer);
       // A read that was only ordered as a fallback returns to its lane, where one replica sends the result.
       if (again) this.#requests.queueAgain(call, lane === "read" ? call.asked : undefined);
@@ -173,6 +178,7 @@ export class Replies {
         entry.resendAt = now;
         return;
       case "gone":
+        // The request was executed, but its result is no longer cached. Repeating a write would apply it twice.
         if (entry.lane === "write") this.#fail(entry, resultGone, { type: "executed" });
         else requests.issueAgain(entry);
         return;
@@ -194,6 +200,7 @@ export class Replies {
       case "busy":
         entry.resendAt = congestion.busy(now);
         entry.heldSince = Number.POSITIVE_INFINITY;
+        // These reads need no ordering, which would only add to the replicas' load.
         if (entry.calls.every(({ asked }) => asked === "query")) requests.postpone(entry);
         return;
       case "mustSign":
@@ -212,6 +219,7 @@ export class Replies {
     if (status === "WINDOW_FULL" || status === "SEQUENCE_CONFLICT" || status === "ACKED") opening.mustEnd = true;
     // The deadline has not passed locally, so the clock correction is wrong. A new session measures it again.
     if (status === "DEADLINE" && (entry.calls[0]?.deadlineMs ?? 0) > clock.wallMs()) opening.mustEnd = true;
+    // A write is never reissued: after ACKED it may have been executed, and after WINDOW_FULL it still can be.
     const again = entry.lane !== "write" && status !== "DEADLINE" && status !== "CANCELLED";
     if (again) this.#requests.issueAgain(entry);
     else if (status === "ACKED") this.#fail(entry, (call) => lostSession(call, status), { type: "unknown" });
@@ -232,6 +240,7 @@ export class Replies {
   /** A quorum agrees on a digest, but the full result is missing. Waits briefly for the replier, then asks all replicas. */
   #hurry(entry: InFlight, now: number): void {
     const { replicas, router, sender } = this.#options;
+    // Every replica has already been asked for the full result.
     if (entry.attempts > 1 || entry.everybody) return;
     const { replier, votes } = entry;
     const hopeless = votes.has(replier) || !replicas.connections[replier]?.ready;

@@ -139,16 +139,21 @@ export class Requests {
     while (!local.empty && this.#table.unordered.size < LOCAL_IN_FLIGHT_MAX && this.#replicas.readyCount > 0) {
       this.#dispatch("local", local.take(requestBytes), now);
     }
+    // A command that fails while it is still queued was certainly not executed. Once sent, its outcome could be
+    // unknown.
     if (!this.#replicas.quorumReady) {
       this.#turnedAway();
       return;
     }
+    // The session number came from a local clock that has turned out to be wrong, so the replicas might refuse it.
     if (this.#opening.isMisplaced(this.#replicas)) {
       this.#newSession(0);
       return;
     }
+    // A RESOLVE ignores the windows, because a window that is full of abandoned writes opens only through one.
     if (!resolve.empty) for (const call of resolve.drain()) this.#dispatch("resolve", [call], now);
     if (!administer.empty) for (const call of administer.drain()) this.#dispatch("administer", [call], now);
+    // Large writes wait briefly until the leader is known. Otherwise they would be uploaded to every replica.
     const writes = !this.#slowLinks.negotiates(write.bytes, now);
     let sent = true;
     while (sent) {
@@ -184,6 +189,7 @@ export class Requests {
     const entry = this.#sender.build({ lane, calls, session: this.#opening.number, sequence, ackedBelow, now });
     entry.otherBytes = Math.min(this.#otherBytes(lane), OTHER_BYTES_MAX);
     entry.resendAt += allowanceMs(entry.otherBytes);
+    // Only the leader gets this request, so a faulty one could hold it back until the resend.
     if (entry.route.type === "leader") this.#router.hasten(entry, now);
     if ((lane === "write" || lane === "read") && this.#table.live === 0) this.timeouts.begin(now);
     this.#table.add(entry);
@@ -237,6 +243,7 @@ export class Requests {
   answeredBy(reply: Reply): InFlight | undefined {
     if (reply.session !== this.#opening.number) return undefined;
     const entry = this.#table.find(reply);
+    // Only the digest ties a reply to these exact bytes. A reply to another request must not count as a vote.
     return entry?.digest === reply.requestDigest ? entry : undefined;
   }
 
@@ -245,6 +252,7 @@ export class Requests {
     if (!this.#table.remove(entry)) return;
     this.#scheduleFlush();
     if (entry.lane !== "write") return;
+    // A caller has given up, and may ask for the outcome later. The replicas forget it once `ackedBelow` has risen.
     if (entry.open < entry.calls.length) this.resolutions.outcomes.set(entry, resolution);
     this.resolutions.tellWaiters(entry, resolution);
   }
@@ -285,6 +293,7 @@ export class Requests {
     this.#calls.reject(call, executed ? asExecuted(error) : error);
     if (!entry || entry.open > 0 || entry.abandoned) return;
     this.#router.failed(entry, "givenUp", this.#clock.monotonicMs());
+    // The write may still be executed, so it stays in the table until its outcome is known (invariant 3).
     if (entry.lane === "write") {
       this.#table.abandon(entry);
       if (entry.waiters.length > 0) this.resolutions.resolve(entry);
@@ -298,6 +307,7 @@ export class Requests {
   #keepWindowOpen(): void {
     if (!this.resolutions.windowNarrows) return;
     for (const entry of this.#table.ordered.values()) if (entry.abandoned) this.resolutions.resolve(entry);
+    // Wait for the last ordered request, because a new session would leave the outcome of a sent write unknown.
     if (this.#opening.mustEnd && this.#table.ordered.size === 0) this.#newSession(0);
   }
 
@@ -321,6 +331,7 @@ export class Requests {
       if (entry.lane !== "write") continue;
       const cleared = this.unexecuted.verdict(entry.sequence, this.#replicas.view) === "cleared";
       const resolution: Resolution = { type: cleared ? "cancelled" : "unknown" };
+      // The replicas cannot detect a duplicate across sessions, so a write is resent only if it provably never ran.
       if (cleared) this.resolutions.outcomes.set(entry, resolution);
       else for (const call of entry.calls) this.#calls.reject(call, lostSession(call, "SESSION_EXPIRED"));
       this.resolutions.tellWaiters(entry, resolution);
@@ -334,6 +345,7 @@ export class Requests {
 
   /** A former leader may never order requests that only it received, so they are sent to all replicas. */
   onLeaderHint(): void {
+    // Large writes may have been waiting for this hint (`#sendWaiting`).
     if (!this.queues.write.empty) this.#scheduleFlush();
     if (!this.#router.leader.refresh()) return;
     const now = this.#clock.monotonicMs();
@@ -364,6 +376,7 @@ export class Requests {
 
   disconnected(position: number): void {
     this.unexecuted.giveUp(this.#memberAt(position));
+    // Another process has the same key and session number, and a gateway keeps only one connection for both.
     if (this.#replicas.isSessionShared && !this.#opening.isVisit) this.#opening.mustEnd = true;
     this.onLeaderHint();
     this.#scheduleFlush();
@@ -391,6 +404,7 @@ export class Requests {
    * unknown, because another program may query it.
    */
   endSession(): void {
+    // The session belongs to another process. This one only asks for outcomes in it.
     if (this.#opening.isVisit) return;
     const isSettled = this.#table.ordered.size === 0 && this.resolutions.outcomes.empty;
     if (this.#table.nextSequence === this.#opening.first.ordered || !isSettled || !this.#replicas.quorumReady) return;

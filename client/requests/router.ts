@@ -96,6 +96,8 @@ export class Router {
     if (isUnordered(lane)) return;
     const latencyMs = now - entry.sentAt;
     this.latency.heard(latencyMs);
+    // The leader controls the latency of its own route. If that could raise the estimate, it could extend its own
+    // timeout.
     if (route.type === "leader") {
       this.leader.answered(latencyMs, entry.bytes.length);
       this.latency.undercut(latencyMs);

@@ -92,6 +92,7 @@ export class Sender {
     const fields = { cluster, client, session, sequence, ackedBelow, kind: LANE_KINDS[lane], deadlineMs, commands };
     const bytes = encodeRequest(fields);
     const digest = this.#crypto.sha256(bytes);
+    // A session's first requests go to all replicas, with the keys, unless one is too large to upload that often.
     const provable = !this.signed && (this.keysKnown || this.#router.leader.isBulk(bytes.length));
     const route = this.#router.choose({ lane, calls, bytes: bytes.length, provable }, now);
     const entry = new InFlight(options, {
@@ -159,6 +160,7 @@ export class Sender {
       const options = { view: this.#cluster.view, keys, replier: COLLECTOR };
       const frame = frameWith(entry, options, { type: "vector", macs: entry.proof.macs });
       if (this.#upload(entry, route.position, frame)) return;
+      // The connection to the leader did not take the frame, so there is no answer to wait for.
       entry.route = FALLBACK;
     }
     const retry = entry.attempts > 1 || only !== undefined;
@@ -198,6 +200,7 @@ export class Sender {
     const vote = entry.votes.at(position);
     if (vote?.status === "OK" && vote.result.length > LARGE_RESULT_BYTES && entry.lane === "write") return true;
     const { body, asked } = this.#deliveryOf(entry, position) ?? {};
+    // A REPEAT is unanswered or the upload is unfinished. Another copy would only add to the load of a slow link.
     if (asked || this.#replicas.connections[position]?.uploads?.holds(entry)) return true;
     // Send a small, undelivered request directly, which saves the round trip of a REPEAT.
     if (body === "missing" || (body === null && entry.bytes.length <= PART_BYTES)) return false;
@@ -226,10 +229,12 @@ export class Sender {
     countAttempt(entry);
     if (entry.route.type === "leader") entry.route = FALLBACK;
     entry.resendAt = now + this.#router.waitMs(entry, entry.attempts);
+    // A replica has executed it, and those that got it only from the leader may not answer until it is resent.
     if (entry.votes.countStatus("OK") > 0) this.#router.hasten(entry, now);
     if (entry.heldSince === Number.POSITIVE_INFINITY) entry.heldSince = now;
     entry.votes.forget(ADVICE);
     entry.knownVoters = entry.votes.voters;
+    // The replicas have demanded signatures since this request was built.
     if (this.signed && entry.proof.signature === null) entry.proof = this.#credentials.prove(entry.digest, true);
     this.transmit(entry);
   }

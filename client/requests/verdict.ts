@@ -61,6 +61,7 @@ export function judgeOrdered(judge: Judge, reply: Reply): Verdict {
   assert(equal > 0, "a reply is counted before it is judged");
   switch (status) {
     case "OK":
+      // A weak quorum would prove the result, but the quorum of a later read could then miss the write.
       return equal >= view.quorum ? resultOf(judge, reply) : WAIT;
     case "SEQUENCE_CONFLICT":
     case "DEADLINE":
@@ -90,6 +91,7 @@ export function judgeUnordered(judge: Judge, reply: Reply, pending: number, need
   assert(need >= view.weakQuorum, "a result needs the vote of a correct replica");
   if (reply.status === "OK" && votes.count("OK", reply.resultDigest) >= need) {
     const verdict = resultOf(judge, reply);
+    // A quorum agrees on the digest. If all have answered without the full result, waiting cannot bring it.
     return verdict.type === "result" || pending > 0 ? verdict : REORDER;
   }
   if (reply.status === "MUST_SIGN" && votes.countStatus("MUST_SIGN") >= view.weakQuorum) return MUST_SIGN;
@@ -116,6 +118,7 @@ function resultOf({ crypto, view, votes }: Judge, reply: Reply): Verdict {
     if (at < 0) break;
     const result = votes.at(at)?.result;
     if (result !== undefined && crypto.sha256(result) === resultDigest) return { type: "result", result };
+    // A faulty replica sent wrong bytes under the right digest. Another replica may have sent the right ones.
     votes.dropBody(at);
   }
   return votes.countGone(status, resultDigest) >= view.weakQuorum ? GONE : BYTES_MISSING;
@@ -133,6 +136,7 @@ function watermarkOf({ crypto, view, votes }: Judge): number {
     });
     if (!isRejection(claim)) claims.push(claim);
   }
+  // The W-th highest claim counts, so that faulty replicas cannot push the next session number far ahead.
   return credibleMaximum(view, claims);
 }
 

@@ -275,6 +275,7 @@ export class Core {
   step(input: Input): readonly Effect[] {
     assert(!this.#stepping, "step is not re-entrant");
     this.#stepping = true;
+    // A vote after the stop would be missing from the clean-stop record, and could be contradicted after the restart.
     if (!this.#stopped) {
       this.#handle(input);
       this.#provenEnd.learnLast();
@@ -329,6 +330,7 @@ export class Core {
         this.#catchUp.compared(input.member, { instance: input.instance, digest: input.theirs }, input.ours);
         return;
       case "connected":
+        // Messages on the previous link may have been lost, and no timer repeats proposals or votes.
         this.#context.repeats.connected(input.peer);
         this.#vouching.connected(input.peer);
         this.#context.send(input.peer, this.#status());
@@ -459,6 +461,7 @@ export class Core {
 
   #onBatch(message: MessageOf<"BATCH">): Rejection | null {
     const rejection = this.#fetcher.onBatch(message);
+    // A SYNC may have been waiting for this batch.
     if (!rejection) this.#synchronization.progress();
     return rejection;
   }
@@ -486,11 +489,14 @@ export class Core {
     if (untold > 0 || nowUs < this.#busyUs || this.#waiting || this.queue.cautious) this.#busyUs = nowUs;
     const intervalUs = options.statusIntervalMs * 1000 * (nowUs - this.#busyUs > IDLE_AFTER_US ? IDLE_INTERVALS : 1);
     const due = nowUs - this.#statusAtUs >= intervalUs;
+    // A STATUS counts as its sender's ACCEPT. If this replica decided without sending one, the others may lack a
+    // quorum.
     if (due || untold >= STATUS_INSTANCES_MAX || (untold > 0 && this.#ordering.owesAccept)) {
       this.#statusAtUs = nowUs;
       this.#statusInstance = this.lastDecided;
       this.#context.broadcast(this.#status());
       if (due) this.#caution.heartbeat();
+      // A restarted member votes again only after further instances, which an idle cluster would never decide.
       if (due && this.#catchUp.abstainingUntil > this.lastDecided) this.#policy.batching.wantEmpty();
     }
     if (this.#context.clocks.isDue(nowUs)) this.#context.tellClock(this.#regency.durable);

@@ -267,6 +267,7 @@ export class Driver {
   /** Collects another replica's MACs for the replies that the leader sends on behalf of all. */
   #collect(from: ReplicaId, { view, instance, macs }: MessageOf<"REPLY_MACS">): void {
     const { cluster } = this.#parts;
+    // The collector cannot verify MACs. Those of a non-member or another view would take the place of valid ones.
     if (view !== cluster.view.id || !memberOf(cluster.view, from)) return;
     this.guard(() => this.intake.replies.collector.add(from, instance, macs));
   }
@@ -298,6 +299,7 @@ export class Driver {
     this.guard(() => {
       // Refresh the core's time, which is stale after an idle period.
       const timed = !this.#timeKnown && this.#giveTime("time");
+      // A vote or a partial message that caused no effect leaves nothing to send or execute.
       if (this.#step(input) || timed || !(isVote(input) || input.type === "progress")) {
         if (advancesRound(input) && this.core.voting && !this.#execution.due) this.#links?.flush();
         else this.schedule();
@@ -337,6 +339,7 @@ export class Driver {
       this.leaderHint.announceIfChanged(this.#gateway);
       this.#execution.write();
     });
+    // Only one batch is executed at a time, so that votes and requests are handled in between.
     if (this.#execution.due) this.schedule();
   };
 
@@ -382,6 +385,7 @@ export class Driver {
   #execute(): void {
     const executed = this.#execution.next();
     if (!executed) {
+      // A fetched state that is not verified yet must not execute here. The host takes over to settle it (settled.ts).
       const decided = this.#execution.settling;
       if (decided !== null) this.leave({ type: "settle", decided });
       return;
@@ -393,6 +397,7 @@ export class Driver {
     this.intake.replies.note(replies, this.#gateway);
     this.#reply(executed);
     this.#requireEncryption();
+    // A checkpoint writes the state. That needs disk space, and must not happen before the state's view link is stored.
     if (!this.#execution.aheadOfLinks && !this.space.diskFull)
       this.archive.executed(instance, { requests: requests.length, raised });
     this.intake.executed(requests, this.core.queue.accounts.of);

@@ -79,6 +79,7 @@ export class Execution {
     const { executor, trees, clock, observer } = this.#parts;
     const sinceUs = clock.nowUs();
     const { level } = executor;
+    // This must precede execution: a mirror's head for an earlier second must not include this batch's changes.
     trees.beforeBatch(batch.timestampMs);
     const outcome = executor.execute(batch, digest);
     const tookUs = clock.nowUs() - sinceUs;

@@ -82,6 +82,7 @@ export class WriteBehind {
     const { bufferedChanges } = this.#executor;
     const changes = Math.max(commands, bufferedChanges - this.#countedChanges);
     this.#countedChanges = bufferedChanges;
+    // The extra byte makes an empty batch count, so that `write` stores its position too.
     this.#unwrittenBytes += bytes + changes * CHANGE_BYTES + 1;
     if (changes < Math.max(BULK_CHANGES_MIN, bytes)) return;
     this.#bulkChanges += changes;
@@ -91,6 +92,7 @@ export class WriteBehind {
   write(): void {
     if (this.#active || this.#unwrittenBytes === 0) return;
     const dueUs = this.#lastUs + INTERVAL_US;
+    // When the buffer is full, execution is paused, and waiting for the interval would prolong the pause.
     if (this.#parts.clock.nowUs() < dueUs && !this.full) {
       this.#replica.wakeUp.by(dueUs);
       return;

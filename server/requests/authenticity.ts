@@ -84,6 +84,7 @@ export class Authenticity {
       const { signature } = authenticator;
       return { publicKey: keys.publicKeys.signKey, statement: copyOf(statement), signature };
     }
+    // Other members could not verify this client's MACs, so a MAC that is valid here is no longer enough.
     if (this.mustSign(request.client)) return "unproven";
     return this.#matches(keys, statement, macAt(authenticator.macs, this.#position)) ? "authentic" : "unproven";
   }

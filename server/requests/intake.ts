@@ -122,6 +122,7 @@ export class Intake {
   closed(connection: ClientConnection): void {
     this.watches.closed(connection);
     this.grants.closed(connection);
+    // The queued requests of a client that was cut off for flooding would slow every batch for seconds.
     if (!connection.flooded) return;
     this.floods.cutOff(connection);
     this.#replica.schedule();
@@ -158,11 +159,13 @@ export class Intake {
       return;
     }
     const size = { bytes: bytes.length, cost: requestCost(bytes.length, 1) };
+    // A request with an unreadable header goes on to the stage, which rejects it as malformed.
     const room = seen === null || this.#room(connection, seen, size);
     this.bodies.entersStage(connection, bytes);
     if (room && this.#stage.submit(connection, envelope, bytes)) return;
     this.bodies.leavesStage(connection, bytes);
     connection.turnedAway(bytes.length);
+    // A BUSY costs a hash and a MAC. Answering every request of a flood would starve the admitted ones.
     if (!this.#allowance.tryTake(connection.account, this.#parts.clock.nowUs())) {
       this.#refusals.shed(connection, "the client got too many BUSY answers");
       return;
@@ -190,6 +193,7 @@ export class Intake {
     const { core, readiness, authenticity } = this.#replica;
     const known = this.#lookup(request);
     if (known) {
+      // The stub has no commands, which the application's replier hook needs. The full request is answered instead.
       if (known.status !== "OK" || this.#parts.hooks.judgesReplies) return "missing";
       this.counts.repeated++;
       const send = (): void => this.replies.repeat(connection, known, EVERYBODY);
@@ -198,13 +202,18 @@ export class Intake {
     }
     if (this.bodies.isInStage(connection, request.key)) return "unwanted";
     const pending = core.queue.find(request.key);
+    // The queued copy lacks the signature that this client must now give. Only a full, signed copy can replace it.
     if (pending && authenticity.mustSign(request.client) && !isSigned(pending.envelope)) return "missing";
+    // The client only asks where its request is, which must not count as a resend.
     if (purpose !== "repeat") {
       if (pending) return "unwanted";
+      // A large proposal is arriving, and may contain the request.
       return this.bodies.expected ? "expected" : "missing";
     }
+    // An upload would be wasted: the request is already here, or `receive` would drop it while catching up.
     if (core.queue.askedAgain(request) || core.behind) return "unwanted";
     const seen = glance(request.bytes);
+    // Ask for the body only if it would be admitted, so that it does not cross a slow link just to get BUSY.
     if (!readiness.draining && seen && this.#room(connection, seen, { bytes, cost: requestCost(bytes, 1) }))
       return "missing";
     if (this.#allowance.tryTake(connection.account, this.#parts.clock.nowUs()))
@@ -232,6 +241,7 @@ export class Intake {
   }
 
   #hasRights(connection: ClientConnection, request: Request): boolean {
+    // An administrator need not be a client, but may then send only statements.
     return (request.kind === "administer" && connection.administers) || this.#replica.readiness.admits(request.client);
   }
 
@@ -241,6 +251,7 @@ export class Intake {
     if (foreign) return foreign;
     if (!this.#hasRights(connection, request)) return this.#turnAway(connection, request);
     if (this.#replica.readiness.draining) return this.#refusals.adviseBusy(connection, request, DRAINING);
+    // The MACs depend on the view. If they were judged first, a correct client with another view would be disconnected.
     if (envelope.view !== this.#parts.cluster.view.id)
       return this.#refusals.advise(connection, request, "NEWER_VIEW", "it is for another view");
     if (this.#replica.authenticity.mustSign(request.client) && envelope.authenticator.type !== "signature") {
@@ -283,6 +294,7 @@ export class Intake {
       this.#reads.add(received);
       return;
     }
+    // A retry is answered before any refusal. Otherwise a client could be refused for a write that was executed.
     const known = this.#lookup(request);
     if (known) {
       this.#repeat(received, known);
@@ -291,10 +303,12 @@ export class Intake {
     const refusal = this.#parts.hooks.refusal(request) ?? this.#parts.executor.screening.refusal(request);
     if (refusal !== null) {
       const send = (): null => this.#refusals.refuse(connection, request, refusal);
+      // These refusals bypass the queue and its fair shares, so they need their own rate limit.
       if (refusal === "NOT_PERMITTED") this.#reads.throttle(received, send);
       else this.#reads.meter(received, request.bytes.length, send);
       return;
     }
+    // Nothing can be journaled, so nothing can be ordered. After BUSY, the client retries a read as an unordered one.
     if (this.#replica.space.diskFull) {
       const full = this.#replica.space.refusesGrowth(request);
       if (full === null) this.#refusals.adviseBusy(connection, request, "the disk is full");
@@ -313,6 +327,7 @@ export class Intake {
     }
     if (request.kind !== "ordered" && !this.#takesRepeatable(received)) return;
     const seen = glance(request.bytes);
+    // Check again: the queue may have filled during authentication, and the first check assumed a single command.
     if (seen && !this.#room(connection, seen, sizeOf(request))) {
       this.#refusals.adviseBusy(connection, request, NO_ROOM);
       return;
@@ -332,6 +347,7 @@ export class Intake {
       return false;
     }
     const forged = isStatement && !executor.screening.takes(request);
+    // Only replays and forgeries use up tokens, so a series of valid statements is not slowed down.
     if (repeated || forged) this.#repetitions.spend(connection.account, clock.nowUs());
     if (forged) this.#refusals.refuse(connection, request, "NOT_ADMINISTRATOR");
     return !forged;
@@ -341,6 +357,7 @@ export class Intake {
     const { connection, request, envelope } = received;
     this.counts.repeated++;
     const send = (): void => this.replies.repeat(connection, known, envelope.replier);
+    // Without these limits, cheap retries could keep this replica busy with statements or large cached results.
     if (request.kind === "administer") this.#reads.throttle(received, send);
     else this.#reads.meter(received, known.result?.length ?? 0, send);
   }
@@ -386,6 +403,7 @@ export class Intake {
     const known = this.#lookup(request);
     if (!known) this.#refusals.refuse(connection, request, "NOT_PERMITTED");
     else this.replies.repeat(connection, known, EVERYBODY);
+    // The connection stays open at first, so that the requests in flight get their answers.
     const count = (this.#turnedAway.get(connection) ?? 0) + 1;
     this.#turnedAway.set(connection, count);
     if (count >= TURNED_AWAY_MAX) connection.close(CLOSE_CODES.NOT_A_CLIENT, "NOT_A_CLIENT");

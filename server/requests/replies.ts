@@ -192,6 +192,8 @@ export class Replies {
   }
 
   #reply(connection: ClientConnection, reply: OrderedReply, replier: number): void {
+    // The client may repeat a write in a new session only if it was not executed in this one. The client table has
+    // forgotten that, so this replica first reports the highest sequence number that it has executed.
     if (reply.status === "SESSION_EXPIRED") {
       const { requestDigest: digest, status, position } = expiryReport(this.#executedUpTo.get(connection) ?? 0);
       const { resultDigest } = reply;

@@ -76,6 +76,7 @@ export class ReplyCollector {
   /** The MACs may arrive before the instance is executed here. */
   add(from: ReplicaId, instance: number, macs: Uint8Array): void {
     const known = this.#collections.get(instance);
+    // An earlier instance has nothing left to send. Without the upper bound, a faulty member could fill the memory.
     if (!known && (instance <= this.#executedUpTo || instance > this.#executedUpTo + INSTANCES_MAX)) return;
     const collection = known ?? this.#at(instance);
     if (collection.macs.has(from)) return;
@@ -112,6 +113,7 @@ export class ReplyCollector {
         const mac = macAt(theirs, place);
         if (mac) found.push({ replica, mac });
       }
+      // A member sends no MAC for a request that it answered directly. Another member's MACs may complete this reply.
       if (found.length < needed) continue;
       complete.push([reply, found]);
       replies[place] = null;

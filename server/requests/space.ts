@@ -76,6 +76,7 @@ export class Space {
 
   get #unreported(): Shortage {
     const { shortage } = this;
+    // With a full disk this replica executes nothing new, so it refuses locally even if it has reported the shortage.
     return shortage === 0 || this.diskFull ? shortage : shortage & ~this.#executor.spaceReports.of(this.#self).shortage;
   }
 }

@@ -192,6 +192,7 @@ export class UploadGrants {
       if (isDue || (!full && this.#hasRoom(account, this.#windowBytes(frameBytes, nowUs)))) {
         this.#grant(uploads, nowUs);
       } else if (!holds) {
+        // Later accounts must not overtake this one, unless they are due.
         full = true;
         wakeUs = Math.min(wakeUs, dueUs);
       }
@@ -243,6 +244,7 @@ export class UploadGrants {
     if (this.#bytes === 0 || this.#bytes < windowBytes) return true;
     if (!this.#replica.leads()) return false;
     let used = 0;
+    // Another account counts for at most half of the window, so that it cannot keep this one out (invariant 2).
     for (const [other, bytes] of this.#bytesOf) used += other === account ? bytes : Math.min(bytes, windowBytes / 2);
     return used < windowBytes;
   }

@@ -250,14 +250,18 @@ export class Executor {
     // Correct replicas never vote for such a request, but it gets an answer because client input must never fail an assertion.
     if (request.cluster !== cluster) return clients.refusal("CLUSTER_MISMATCH", place.instance);
     if (request.kind === "unordered") return clients.refusal("INVALID_ARGUMENT", place.instance);
+    // A statement is authorized by its own signatures, so its sender needs no rights.
     if (request.kind === "administer") return clients.answerOf(this.#administer(request, place), place.instance);
     const rights = this.screening.rightsAt(request.client, place.timestampMs);
     if (rights === null) return this.#refuse(request, "NOT_PERMITTED", place.instance);
+    // A RESOLVE comes before the refusals, so that a client can learn an outcome even while space is short.
     if (request.kind === "resolve") return clients.resolve(request, place, room.bytesForResolve);
+    // Gateways refuse these requests too, but a forwarded or proposed one bypasses them.
     const refusal = this.screening.refusalWith(rights, request);
     if (refusal !== null) return this.#refuse(request, refusal, place.instance);
     const judgement = clients.judge(request, place);
     if (!judgement.execute) return judgement.answer;
+    // Even a request that does not grow the state grows the log.
     if (space.isShort(LOW_DISK)) charges.pause(request.client, request.bytes.length / LOW_DISK_BYTES_PER_MS);
     const result = commands.execute(request, rights, context, room.bytesFor(request.client));
     room.charge(request.client, result.length);
@@ -280,6 +284,7 @@ export class Executor {
    */
   #release(clients: readonly Digest[], place: BatchPlace): Iterable<Digest> {
     for (const client of clients) this.#parts.clients.forget(client, place);
+    // Earlier levels must keep their behaviour, or replicas on different releases would compute different states.
     if (this.level < SINCE.revocationEndsLeases) return [];
     const ended = new Set([...clients, ...clients.flatMap((client) => this.#parts.parties.childrenOf(client))]);
     this.#parts.service.onClientsRevoked?.(ended);
@@ -296,6 +301,7 @@ export class Executor {
     const bytes = result?.length ?? 0;
     if (request.kind === "resolve" && bytes <= LARGE_RESULT_BYTES) return;
     const cost = this.level >= SINCE.metering ? bytes / BYTES_PER_COST : 0;
+    // A leader can replay a RESOLVE or a statement. Charging each copy would let it throttle the client at will.
     this.#parts.charges.chargeOnce(this.screening.repeatableId(request), request.client, cost);
   }
 }

@@ -60,6 +60,7 @@ function isAppend(waiting: Waiting): waiting is readonly JournalRecord[] {
 }
 
 function bytesOf(waiting: Waiting): number {
+  // A size above the limit keeps a truncation from being grouped with appends.
   if (!isAppend(waiting)) return GROUP_BYTES_MAX + 1;
   let bytes = 0;
   for (const record of waiting) bytes += RECORD_BYTES + (record.type === "instance" ? record.batch.length : 0);
@@ -275,6 +276,7 @@ export class StoredJournal implements Journal {
         const raw = orDamaged({ instance }, () => decodeInstance(this.#crypto, key, value));
         if (raw.instance !== instance) return this.#missing(instance);
         bytes += raw.batch.length;
+        // The first record is returned whatever its size, or a reader could never get past a large batch.
         if (records.length > 0 && bytes > maxBytes) return records;
         records.push(orDamaged({ instance }, () => completeInstance(raw)));
       }
@@ -320,6 +322,7 @@ export class StoredJournal implements Journal {
     };
     for (const [key, record] of group.instances) {
       this.#raiseFormat(group, formatFor(this.#crypto, record.batch));
+      // Releases that accept an older format cannot read value files (invariant 4).
       const filed = this.#format >= JOURNAL_FORMAT_FILES && record.batch.length >= FILED_BATCH_BYTES_MIN;
       const value = filed
         ? encodeLargeInstance(this.#crypto, key, record, by)
@@ -336,6 +339,7 @@ export class StoredJournal implements Journal {
       this.#controls.set(write, this.#control);
       this.#stop = group.cleanStop ? write : null;
     }
+    // An empty append must not use up a write number, because the gap would look like a lost write (invariant 2).
     if (changes.length === 0) return;
     await this.#store.write(changes);
     this.#write = write;
@@ -358,6 +362,7 @@ export class StoredJournal implements Journal {
     const { first } = this.#held;
     if (below <= first) return;
     const write = this.#write + 1;
+    // The newest certificate must outlive its record, because the next leader change may need it.
     const accepted = this.#held.newestAccepted(below);
     const certificate = accepted > 0 ? (await readRecord(this.#store, this.#crypto, accepted)).certificate : null;
     const { digest } = await readRecord(this.#store, this.#crypto, below - 1);
@@ -374,6 +379,7 @@ export class StoredJournal implements Journal {
     };
     const key = controlKey(write);
     const kept: Change = [key, encodeControl(this.#crypto, key, this.#control)];
+    // Set before the write, so that a concurrent read does not report the deleted records as damage.
     this.#readFrom = below;
     await this.#store.write(dropping({ first, below, controls, kept }));
     this.#write = write;
@@ -431,6 +437,7 @@ export class StoredJournal implements Journal {
 
   #addInstance(group: Group, record: InstanceRecord): void {
     const { instance } = record;
+    // List the write whose record is replaced, or the next open would take it for lost (invariant 2).
     if (instance <= this.#last) group.supersede(this.#held.write(instance));
     group.instance(instanceKey(instance), record);
   }

@@ -160,6 +160,8 @@ export class StoredState implements StateStore {
       const installNote = readInstallNote(store, crypto, "state");
       return new StoredState({ ...parts, ...at, notes, installNote, format: formatOf(store, crypto, "state") });
     }
+    // Entries without a group record are not an empty state. Starting at instance 0 would execute the log on top of
+    // them.
     for await (const _ of store.chunks({ ...RANGE.contents, entriesMax: 1 })) {
       throw damaged("state", "it contains entries but no record of the last applied instance");
     }
@@ -174,6 +176,7 @@ export class StoredState implements StateStore {
     const key = groupKey(0);
     const format = formatOf(parts.store, parts.crypto, parts.name);
     await parts.store.write([...changes, [key, seal(parts.crypto, key, encodeApplied(applied, format))]]);
+    // Compacting an empty range only flushes the memtable, which moves the record from LevelDB's log into a table.
     await parts.store.compact(NO_KEYS);
     return new StoredState({ ...parts, group: 0, applied, notes: new Map(), installNote: null, format });
   }
@@ -315,6 +318,7 @@ export class StoredState implements StateStore {
   }
 
   #sealed(key: Uint8Array, value: Uint8Array): Uint8Array | FileValue {
+    // Releases that accept an older format can read neither CRCs nor value files (invariant 5).
     return this.#format >= STATE_FORMAT_FILES ? sealedWithCrc(key, value) : sealed(this.#crypto, key, value);
   }
 
@@ -328,6 +332,7 @@ export class StoredState implements StateStore {
   /** Seals changes lazily, so that other work can run in between. The last two changes replace the group record. */
   *#batch({ changes, applied }: Group): Iterable<Change> {
     const level = changes.get(LEVEL_ENTRY);
+    // The format rises in the same write as the level, so that no older release opens a state that it would misread.
     if (level) this.#format = formatAt(level);
     // An array pattern would run an iterator for each change (decision 075).
     for (const { 0: name, 1: value } of changes) {

@@ -202,6 +202,7 @@ export class Chain {
     assert(!this.#viewEnd.ended, "nothing is decided after the last batch of a view");
     assert(!certificate || certificate.digest === digest, "a certificate is journaled with its own batch");
     assert(!this.upgrading, "nothing is decided before a decided UPGRADE is executed");
+    // This release would execute later batches by the wrong rules and diverge, so the replica stops here.
     if (upgrade !== undefined && upgrade > levelNewest) {
       this.#context.emit({ type: "levelUnknown", error: levelUnknown(upgrade, levelNewest) });
       return;
@@ -212,6 +213,7 @@ export class Chain {
     this.#context.tell((part) => part.onDecision?.(decided, candidate));
     // The driver executes the batch only after the `durable` effect.
     const { proposal } = decided.round;
+    // The decided batch may differ from the one that was proposed to this replica, whose envelopes would not match.
     const envelopes = proposal?.candidate.digest === digest ? proposal.envelopes : [];
     this.#context.emit({ type: "decide", decision: { instance, digest, batch, envelopes } });
     this.#previous = decided;
@@ -232,6 +234,7 @@ export class Chain {
 
   #learn(batches: readonly LearnedBatch[], certificate: Certificate | null): void {
     for (const { instance, digest, bytes, digests } of batches) {
+      // Later batches belong to the next view, or to a level that is not known until the UPGRADE is executed.
       if (this.#viewEnd.ended || this.upgrading) return;
       if (instance <= this.#milestones.lastDecided.instance) continue;
       const candidate = this.#running.candidates.get(digest) ?? this.candidateOf(bytes, { digests });
@@ -239,6 +242,7 @@ export class Chain {
       this.#running.candidates.set(digest, candidate);
       const fits = certificate?.instance === instance && certificate.digest === digest;
       this.decide(candidate, fits ? certificate : null);
+      // `decide` has refused an UPGRADE to an unknown level.
       if (this.lastDecided.instance < instance) return;
     }
     this.#port.progress();
@@ -255,6 +259,8 @@ export class Chain {
 
   #journalDecided(running: RunningInstance, candidate: Candidate, certificate: Certificate | null): void {
     const { lastRecord } = running;
+    // Keep the accept record: a leader change may need its certificate (invariant 2). If it is still being written,
+    // `journaled` reports it later.
     if (lastRecord?.certified && lastRecord.digest === candidate.digest) {
       if (lastRecord.durable) this.#durable(running.instance);
       return;
@@ -278,6 +284,7 @@ export class Chain {
     const { instance, digest } = this.#milestones.lastDecided;
     const { lastRecord } = running;
     if (running.instance > instance || !lastRecord?.durable) return;
+    // The record holds a batch that was accepted but not decided, so the decided one is not on disk yet.
     if (running.instance === instance && lastRecord.digest !== digest) return;
     this.#durable(running.instance);
   }
@@ -289,6 +296,7 @@ export class Chain {
   /** Rewrites a decided batch's journal record without the invalid certificate. */
   certificateFailed(running: RunningInstance, digest: Digest): void {
     const candidate = running.candidates.get(digest);
+    // An undecided instance needs no repair: a valid certificate or the decision will replace its record.
     if (!candidate || running.instance > this.#milestones.lastDecided.instance) return;
     this.#journalDecided(running, candidate, null);
   }

@@ -171,6 +171,7 @@ export class Ordering implements AgreementListener {
   // ---- regencies
 
   onRegency(): void {
+    // Votes of different regencies must never add up to a quorum (invariant 2).
     this.#running.round = new VotingRound(this.#regency.number);
     this.#revotingIn = null;
     this.#own.regencyInstalled();
@@ -191,6 +192,7 @@ export class Ordering implements AgreementListener {
    * are not validated again, because the members that accepted it have done so.
    */
   voteOnSelected(instance: number, candidate: Candidate): void {
+    // Members that have not decided this instance may need this replica's votes for a quorum in the new regency.
     const revoting = instance === this.chain.lastDecided.instance;
     const running = revoting ? this.chain.previous : this.#running;
     if (running?.instance !== instance) return;
@@ -217,6 +219,7 @@ export class Ordering implements AgreementListener {
 
   receive(from: ReplicaId, message: OrderingMessage): Rejection | null {
     assert(message.view === this.#context.view.id, "only messages of this view are counted");
+    // Later instances belong to the next view, whose members decide them.
     if (this.#viewEnd.ended && message.instance >= this.#running.instance) return null;
     // Signed ACCEPTs of later regencies are buffered below. Otherwise one member could use them to evict the others' ACCEPTs.
     if (message.type === "SIGNED_ACCEPT" && this.#viewEnd.ended && message.regency <= this.#regency.number) {
@@ -224,7 +227,10 @@ export class Ordering implements AgreementListener {
       return null;
     }
     const { number, journaled, isSynced } = this.#regency;
+    // The previous instance is not dropped, because a SYNC may have it voted on again.
     if (message.regency < number || message.instance < this.#running.instance - 1) return null;
+    // These messages cannot be judged yet, and are buffered because they are resent only on a new link. A PROPOSE needs
+    // the level that an UPGRADE sets, and the SYNC, which may prescribe another batch for its instance.
     const early =
       message.regency > number ||
       !journaled ||
@@ -242,11 +248,13 @@ export class Ordering implements AgreementListener {
       this.#viewEnd.receive(from, message);
       return null;
     }
+    // An instance that is voted on again takes its batch from the SYNC, never from a PROPOSE.
     if (message.type === "PROPOSE") return running === this.#running ? this.#onPropose(from, message) : null;
     const { round } = running;
     const { digest } = message;
     const box = message.type === "WRITE" ? round.writes : round.accepts;
     if (box.conflicts({ sender: from, digest })) return reject("ignore", "VOTE_CONFLICT");
+    // Signatures are verified later, and only for the WRITEs that go into a certificate (voting.ts).
     if (message.type === "WRITE")
       box.add({ sender: from, digest, signature: message.signature, standing: "unverified" });
     else box.add({ sender: from, digest, signature: EMPTY, standing: "valid" });
@@ -271,6 +279,8 @@ export class Ordering implements AgreementListener {
   get owesAccept(): boolean {
     const round = this.chain.previous?.round;
     const { proposal } = this.#running.round;
+    // With a certification, the ACCEPT is sent anyway. A recent proposal gets time to show that the others are not
+    // stuck.
     if (!round || round.certification || (proposal && this.#context.nowUs - proposal.sinceUs < STUCK_US)) return false;
     const { mode, quorum } = this.#context.view;
     return mode === "bft" && round.accepts.count(this.chain.lastDecided.digest) >= quorum;
@@ -288,7 +298,10 @@ export class Ordering implements AgreementListener {
   #onPropose(from: ReplicaId, message: MessageOf<"PROPOSE">): Rejection | null {
     if (from !== this.chain.leader) return reject("ignore", "PROPOSE_NOT_LEADER");
     const { syncInstance, number } = this.#regency;
+    // The SYNC has fixed the history up to its instance. A PROPOSE there could replace a batch that others have
+    // decided.
     if (number > 0 && message.instance <= (syncInstance ?? 0)) return null;
+    // Only the first proposal counts, so that a leader cannot get votes for two batches in one round.
     if (this.#running.round.proposal || this.#running.round.refused) return null;
     const rejection = this.#consider(message, message.batch, message.envelopes);
     // If the leader's previous batch was not the one decided, a pipelined PROPOSE may have an old timestamp. That is not its fault.
@@ -308,6 +321,7 @@ export class Ordering implements AgreementListener {
     const invalid = isRejection(candidate)
       ? candidate
       : proposalFault(this.#context, this.chain.lastDecided, candidate, envelopes);
+    // Every correct replica finds the same fault, so there is no reason to wait for a timeout.
     if (isRejection(candidate) || invalid) {
       round.refused = true;
       this.#context.tell((part) => part.onLeaderFailed?.("PROPOSE_INVALID"));
@@ -321,6 +335,7 @@ export class Ordering implements AgreementListener {
     round.proposal = proposal;
     this.#context.tell((part) => part.onProposal?.(proposal));
     this.#context.tell((part) => part.onExamined?.(proposal));
+    // This only reports the hold. The cause may be a faulty client or this replica's own clock, and not the leader.
     if (this.holding && !round.proposal.verifying) {
       const reason = this.chain.isTimely(round.proposal) ? "HELD_UNPROVEN" : "HELD_DRIFT";
       this.#context.emit({ type: "suspect", leader: this.acting, reason });

@@ -62,6 +62,7 @@ export function candidateOf(
   const batchDigest =
     digests?.batch ?? batchDigestOf(crypto, bytes, (_, index) => (batch.requests[index] as Request).digest);
   const digest = historyDigest(crypto, { cluster, instance, previous: position.digest, batchDigest });
+  // An UPGRADE to an unknown level is valid, because newer releases may know it, but this one could not execute it.
   const votable =
     batch.upgrade === undefined || (batch.upgrade <= context.levelNewest && isSignedUpgrade(context, batch));
   return { digest, batchDigest, bytes, batch, next: viewAfter(crypto, context.view, batch), votable };
@@ -72,6 +73,7 @@ function pendingCopy(policy: Pick<Policy, "lookUp" | "guessDigest">, bytes: Uint
   if (bytes.length < COMPARED_BYTES_MIN) return undefined;
   const guess = policy.guessDigest(requestKey(bytes));
   const pending = guess && policy.lookUp(guess)?.request;
+  // A faulty client can send different requests with one sequence number, so the key alone proves nothing.
   return pending && sameBytes(pending.bytes, bytes) ? pending : undefined;
 }
 
@@ -96,9 +98,12 @@ export function proposalFault(
 ): Rejection | null {
   const { batch } = candidate;
   if (envelopes.length !== batch.requests.length) return reject("ignore", "PROPOSE_ENVELOPES");
+  // Agreed time must never go back, because deadlines, sessions and grants are judged by it.
   if (batch.timestampMs < position.timestampMs) return reject("ignore", "PROPOSE_TIMESTAMP");
   if (batch.requests.some((request) => request.cluster !== context.cluster)) return reject("ignore", "PROPOSE_CLUSTER");
+  // An UPGRADE needs no envelope, so only the administrators' signatures keep a leader from forging one.
   if (batch.upgrade !== undefined && !isSignedUpgrade(context, batch)) return reject("ignore", "PROPOSE_UPGRADE");
+  // Below these levels, a member may run a release that cannot decode the batch.
   if (batch.outlined && context.level() < SINCE.outlinedBatches) return reject("ignore", "PROPOSE_LEVEL");
   if (batch.elapsedMs !== undefined && context.level() < SINCE.elapsedTime) return reject("ignore", "PROPOSE_LEVEL");
   // Require the `attaches` flag. Otherwise a leader could block a join by omitting it, and never be replaced.
@@ -145,6 +150,7 @@ export function examine(
   const checked: Digest[] = [];
   const questionable = context.view.mode === "cft" ? [] : candidate.batch.requests;
   questionable.forEach((request, index) => {
+    // A request in the queue was proven when it was admitted.
     if (candidate.batch.upgrade !== undefined || policy.lookUp(request.digest)) return;
     const verdict = policy.authenticate(request, envelopes[index] as Uint8Array);
     if (verdict === "authentic") return;

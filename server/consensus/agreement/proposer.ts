@@ -53,6 +53,7 @@ export class Proposer {
   propose(): void {
     const { round, instance, sinceUs } = this.#chain.running;
     if (this.#chain.leader !== this.#context.self || !this.#permission.mayPropose(this.#chain.running)) return;
+    // An instance gets one PROPOSE per regency. A second one would be equivocation.
     if (round.proposal) {
       if (this.wantsEarly) this.#proposeEarly(round.proposal.candidate.batch);
       return;
@@ -107,6 +108,7 @@ export class Proposer {
     const requests = found.map(({ request }) => request);
     const batch = encodeBatch({
       instance: before.instance + 1,
+      // Followers reject a timestamp below the previous one, and any format that the cluster's level does not allow.
       timestampMs: Math.max(before.timestampMs, plan.timestampMs),
       elapsedMs: level >= SINCE.elapsedTime ? plan.elapsedMs : undefined,
       requests: requests.map((request) => request.bytes),

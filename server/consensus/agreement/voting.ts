@@ -81,6 +81,7 @@ export class Voting {
 
   #followersOf({ round, instance }: RunningInstance, { candidate }: BatchProposal): number {
     const leader = leaderOf(this.#context.view, round.regency, instance);
+    // The leader's own ACCEPT does not count, because it is the leader's clock that is in doubt.
     return round.accepts.count(candidate.digest) - (round.accepts.has(leader) ? 1 : 0);
   }
 
@@ -117,6 +118,7 @@ export class Voting {
     if (digest === null) return;
     const votes = round.writes.of(digest);
     const candidate = running.candidates.get(digest);
+    // The accept record must contain the batch, so that a later leader can fetch it. The correct voters have it.
     if (!candidate) {
       const voters = votes.map((vote) => vote.sender);
       this.#chain.fetchBatch(instance, digest, voters);
@@ -181,6 +183,7 @@ export class Voting {
   /** Discards an invalid certificate. The remaining votes may still form a valid one. */
   #failed(running: RunningInstance, round: VotingRound, certification: Certification): void {
     if (round.certification === certification) round.certification = null;
+    // Only a record that was written during this verification holds the invalid certificate.
     if (running.lastRecord?.certification !== certification) return;
     running.lastRecord.certified = false;
     this.#chain.certificateFailed(running, certification.digest);
@@ -207,12 +210,15 @@ export class Voting {
 
   accept(running: RunningInstance, round: VotingRound): void {
     const { certification } = round;
+    // An ACCEPT promises that this replica can show a valid certificate in a leader change, even after a crash.
+    // Otherwise the next leader could replace a decided batch.
     if (!certification?.verified || !certification.journaled || round.ownAccept) return;
     if (!this.#permission.mayAccept(round)) return;
     const { digest } = certification;
     const accept = acceptMessage(this.#context.view.id, round.regency, certification);
     // The batch is known, because it was certified here.
     const endsView = running.candidates.get(digest)?.next !== null;
+    // The ACCEPTs of a view's last batch are signed, because they become the view link that proves the next view.
     round.ownAccept = endsView ? this.#viewEnd.sign(accept) : accept;
     this.#context.broadcast(round.ownAccept);
     if (round.ownAccept.type === "SIGNED_ACCEPT") this.#viewEnd.own(round.ownAccept);

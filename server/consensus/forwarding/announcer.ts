@@ -54,6 +54,7 @@ export class Announcer {
       const sentUs = this.#sentUs.get(entry) ?? new Map<ReplicaId, number>();
       this.#sentUs.set(entry, sentUs);
       const leaderMayLack = member === this.#ordering.chain.leader && !sentUs.has(member) && !had.has(member);
+      // The leader's deadline allows no time for fetching a request of this size, so the leader gets the body at once.
       const pushes = leaderMayLack && request.bytes.length <= PUSHED_BYTES_MAX;
       if (!isAnnounced(request)) this.#context.send(member, this.#forward(entry));
       else if (pushes || !this.takesDigests(member)) this.#sendBody(member, entry);

@@ -50,6 +50,7 @@ export class Caution implements Listener {
    */
   begin(): void {
     const { nowUs, view } = this.#context;
+    // In crash mode followers trust the leader's authentication, so no request can make them hold a proposal.
     if (view.mode === "cft") return;
     const began = nowUs >= this.#untilUs;
     this.#untilUs = nowUs + CAUTION_US;
@@ -81,6 +82,7 @@ export class Caution implements Listener {
     // Cautious mode was inherited from the previous view, so the wait for the first answers starts now.
     if (this.#sinceUs === Number.NEGATIVE_INFINITY) this.#sinceUs = nowUs;
     const enough = nowUs - this.#sinceUs < FIRST_ANSWERS_US || this.#vouching.enoughAnswer;
+    // If too few members answer, no request would get enough HAVEs, and a cautious leader would stall (invariant 2).
     this.#queue.demandMembers(enough ? view.witnesses : 1);
     this.#vouching.ask();
   }

@@ -91,11 +91,13 @@ export class Forwarding implements Listener {
 
   /** Queues a request whose origin is proven. */
   add(request: Request, envelope: Uint8Array, replier: number, source?: Source, forwarder?: ReplicaId): void {
+    // An UPGRADE that too few members support blocks all decisions, so it must not return once it has been given up.
     if (this.#isOverdueUpgrade(request)) return;
     // A signed copy that replaces a barred one is a new message.
     if (this.#queue.find(request.key)?.state === "barred") this.announcer.forwarded.delete(request.digest);
     if (!this.#queue.add(request, envelope, replier, this.#context.nowUs, source, forwarder)) return;
     const { digest } = request;
+    // The state may never show this copy as settled, so `#isLeftOver` has to recognize it.
     if (this.#decided.has(digest)) this.#copies.add(request);
     this.#holders.take(digest, (replica, kind, atUs) => this.#queue.addHolder(digest, replica, kind, atUs));
     const entry = this.#queue.authentic(digest);
@@ -108,8 +110,10 @@ export class Forwarding implements Listener {
   #countForwards(entry: PendingRequest): void {
     const { view, nowUs } = this.#context;
     const { size } = entry.holders;
+    // The other forwarders need this replica to join them, even if it alone demands signatures from the client.
     if (size >= view.weakQuorum) this.#queue.vouch(entry);
     if (this.#isWitnessed(entry, distanceAllowanceUs(this.#context))) this.#queue.record(entry, "witnessedUs", nowUs);
+    // W forwarders, this replica included, mean that the leader may soon be blamed, so it must prefer the request.
     if (size + (entry.announcedUs === null ? 0 : 1) >= view.weakQuorum) this.#queue.makeUrgent(entry, nowUs);
   }
 
@@ -130,6 +134,7 @@ export class Forwarding implements Listener {
       else if ((this.#decided.get(digest) ?? 0) > decided) known.push(digest);
       else if (!this.#ignoresRepeat(digest)) lacking.push(digest);
     }
+    // An echo's sender has no body to fetch, and answering it could make two replicas echo each other forever.
     if (echo) return;
     this.announcer.echo(from, known);
     for (const digest of lacking) this.#holders.add(from, "forwarded", digest, this.#context.nowUs);
@@ -189,7 +194,9 @@ export class Forwarding implements Listener {
     this.#holders.add(from, "forwarded", digest, this.#context.nowUs);
     // A HAVE does not count here, because a member also lists what it has only seen in a proposal.
     const urgent = this.#holders.countForwarders(digest) >= view.weakQuorum;
+    // The state may not show that this request was ordered, so faulty members could replay it forever (invariant 3).
     if (!urgent && mayRepeat(request, this.#context.wallMs)) return null;
+    // A different request with this sequence number is queued. Only one that W members have forwarded may replace it.
     if (!urgent && this.#queue.find(request.key)) return null;
     const add = (): void => {
       if (urgent) this.#forgetTwinOf(request);
@@ -197,6 +204,7 @@ export class Forwarding implements Listener {
       if (source) this.add(request, message.envelope, envelope.replier, source, from);
     };
     const verdict = this.#context.authenticate(request, message.envelope);
+    // Where clients must sign, a leader that proposes an unsigned request counts as faulty, whoever vouched for it.
     const mayPropose = view.faultModel === "plain" || envelope.authenticator.type === "signature";
     const vouched = this.#holders.count(digest) >= view.weakQuorum && mayPropose;
     if (verdict === "authentic" || vouched) add();
@@ -268,10 +276,12 @@ export class Forwarding implements Listener {
     }
     this.#forward(joined);
     const peers = view.members.filter(({ id }) => id !== self && links()?.knows(id, "FORWARD"));
+    // While every link is backed up, more FORWARDs would only prolong the overload. The requests stay due.
     if (peers.length === 0 || peers.some(({ id }) => this.announcer.hasRoom(id)))
       this.#forward([...this.firstTurns.take(first), ...this.#laterTurns.take(later)]);
     this.missing.fetch();
     const allowanceUs = distanceAllowanceUs(this.#context);
+    // The leader may have evicted old FORWARDs or restarted, so they no longer justify blaming it (invariant 4).
     this.#queue.unconfirm((entry) => !this.#isWitnessed(entry, allowanceUs));
     const settled = (entry: PendingRequest): boolean => this.#isLeftOver(entry) || this.#isSettled(entry.request);
     this.#queue.dropSettled(nowUs - TIMES_T.settledCheck * requestTimeoutUs, settled, SETTLED_CHECKS_MAX);

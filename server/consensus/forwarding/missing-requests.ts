@@ -120,6 +120,7 @@ export class MissingRequests {
     const { nowUs, view, requestTimeoutUs, arrivals, self } = this.#context;
     const { leader } = this.#ordering.chain;
     if (nowUs - heardUs > KEPT_US) return null;
+    // The body is already here, in the proposal. The wait is bounded, because that may never be decided (invariant 3).
     if (isProposed && nowUs - heardUs < arrivals.transferUsMax) return [];
     if (nowUs - askedUs < requestTimeoutUs * TIMES_T.fetchAnswer) return [];
     // It will probably come with the log. But if the leader keeps this replica behind, the others need its FORWARD.
@@ -130,8 +131,10 @@ export class MissingRequests {
     const left = [...announcers].filter((member) => !asked.has(member) && member !== leader);
     if (isNeeded && announcers.has(leader) && !asked.has(leader)) left.push(leader);
     if (asked.size === 0) return left.slice(0, 1);
+    // A leader is blamed for the delay, so it keeps W fetches open: one of those members is correct (invariant 2).
     const more = leader === self ? view.weakQuorum + answered.size - asked.size : 0;
     if (more > 0 && left.length > 0) return left.slice(0, more);
+    // An answer is still arriving. A second copy would compete with it for bandwidth.
     if ([...asked].some((member) => arrivals.delivers(member, "FORWARD", askedUs))) return [];
     return left.length > 0 ? left.slice(0, 1) : null;
   }

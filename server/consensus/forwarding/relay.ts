@@ -81,10 +81,14 @@ export class Relay implements Listener {
     for (const entry of this.#queue.missedSince(nowUs - missedUs)) {
       const { session, digest } = entry.request;
       proposed ??= new Set(this.#ordering.proposal?.candidate.batch.requests.map((request) => request.digest));
+      // The leader has this request. It still counts as waiting here, because only the leader marks it as proposed.
       if (proposed.has(digest)) continue;
       if (this.#untilUs.size < SESSIONS_MAX) this.#untilUs.set(session, nowUs + RELAYED_US);
       const isForwarded = this.#forwarding.announcer.forwarded.has(digest);
+      // Links are reliable while they are connected, so a second copy helps only after a reconnection.
       if ((isForwarded && !this.#isLost(entry)) || bytes >= TICK_BYTES_MAX) continue;
+      // FORWARDs to all members share a bandwidth budget, so each account gets one per tick. Its other requests go to
+      // the leader alone.
       const announces = !isForwarded && !clients.has(entry.queue.account) && budget.hasRoom;
       if (announces) {
         clients.add(entry.queue.account);
@@ -106,6 +110,8 @@ export class Relay implements Listener {
   #toLeader(entry: PendingRequest): boolean {
     const { leader } = this.#ordering.chain;
     if ((entry.relayedUs !== null && !this.#isLost(entry)) || this.#queue.crowded) return false;
+    // The leader remembers a limited number of FORWARDs per member, and more would evict recent ones. On a link that is
+    // backed up, they would only lengthen the queue.
     if (this.#undecided.size >= UNDECIDED_MAX || !this.#forwarding.announcer.hasRoom(leader, QUEUED_WINDOWS))
       return false;
     this.#undecided.set(entry.request.digest, this.#context.nowUs);

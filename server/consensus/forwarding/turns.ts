@@ -15,6 +15,7 @@ const TURN_BYTES = 2 * SMALL_ENTRY_BYTES;
 const MESSAGE_BYTES = 48;
 
 export function forwardedBytes({ request: { bytes }, envelope }: PendingRequest): number {
+  // A larger request is only announced by its digest.
   return MESSAGE_BYTES + (bytes.length > PUSHED_BYTES_MAX ? 0 : bytes.length + envelope.length);
 }
 
@@ -45,6 +46,7 @@ export class Turns {
       entries.sort((a, b) => rankOf(a) - rankOf(b) || a.forwardedUs - b.forwardedUs || 0);
       let [count, bytes] = [0, 0];
       for (const entry of entries) {
+        // The first request is always taken, or one above the limit would never be forwarded.
         if (count > 0 && bytes + forwardedBytes(entry) > TURN_BYTES) break;
         bytes += forwardedBytes(entry);
         count++;

@@ -66,6 +66,7 @@ export class Vouching implements Listener {
   onAsk(from: ReplicaId): void {
     const { nowUs, repeats } = this.#context;
     const { digest: about, batch } = this.#ordering.proposal?.candidate ?? {};
+    // An ASK is small and its answer can be large, so a member could otherwise flood this replica's links.
     if (this.#about.get(from) === about && nowUs - (this.#asking.get(from) ?? -Infinity) < ANSWERS_APART_US) return;
     const fits = (digests = 0): boolean => repeats.tryAnswer(from, digests * DIGEST_BYTES, nowUs);
     const pending = !this.listens(from) && fits(this.#queue.pending) ? this.#queue.pendingRequests() : [];
@@ -78,6 +79,7 @@ export class Vouching implements Listener {
 
   onHave(from: ReplicaId, digests: readonly Digest[]): void {
     const { nowUs, view } = this.#context;
+    // Members send HAVE only for this long after an ASK, so this one is late or unsolicited.
     if (nowUs - this.#askedUs > ASK_LASTS_US) return;
     this.#answered.set(from, nowUs);
     for (const digest of digests) {
@@ -86,6 +88,7 @@ export class Vouching implements Listener {
         continue;
       }
       this.#holders.add(from, "named", digest, nowUs);
+      // One of W members is correct, so a correct replica has verified the request (invariant 1).
       if (this.#holders.count(digest) >= view.weakQuorum) this.#ordering.markProven(digest);
     }
   }
@@ -101,6 +104,7 @@ export class Vouching implements Listener {
   onExamined(proposal: BatchProposal): void {
     const { unproven, candidate } = proposal;
     for (const digest of unproven) if (this.#isVouched(digest)) unproven.delete(digest);
+    // Signature checks that are still running may prove the requests without any message.
     if (unproven.size > 0 && !proposal.verifying) this.ask();
     if (this.#asking.size === 0) return;
     for (const { digest } of candidate.batch.requests) {

@@ -97,6 +97,7 @@ export class AgreedTime {
     this.#account(timestampMs - this.#lastMs, leader);
     this.#lastMs = timestampMs;
     this.#movedMs = Math.max(this.#movedMs, timestampMs);
+    // The limit rises only to the timestamp. With any margin, a leader could push time ahead by proposing many batches.
     this.#limitMs = Math.max(this.#limitMs, timestampMs);
   }
 
@@ -104,6 +105,7 @@ export class AgreedTime {
     const { nowUs, options } = this.#context;
     const passedMs = Math.min((nowUs - this.#decidedUs) / 1_000, STEP_MS_MAX / AHEAD_SPEED);
     const begins = leader === null || leader !== this.#leader;
+    // A new leader does not inherit its predecessor's deficit.
     const owedMs = begins ? Number.NEGATIVE_INFINITY : this.#owedMs + passedMs * LEAST_SPEED - movedMs;
     this.#owedMs = Math.max(owedMs, -options.clockDriftMs);
     this.#leader = leader;

@@ -42,8 +42,10 @@ export class BatchFetcher implements Listener {
   onBatchMissing(instance: number, digest: Digest, sources: readonly ReplicaId[]): void {
     const { lastDecided, running, acting } = this.#chain;
     const { nowUs, view, arrivals } = this.#context;
+    // A synchronizer whose state came from a checkpoint never had the last decided batch, but needs it for its SYNC.
     if (instance === lastDecided.instance && digest === lastDecided.digest) this.#askForLast(sources);
     if (running.instance !== instance) return;
+    // Votes overtake a large batch. Fetching it now would put a second copy on a link that is already slow.
     if (this.#awaitsProposal() || this.#awaitsLog()) {
       this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
       return;
@@ -135,6 +137,7 @@ export class BatchFetcher implements Listener {
     const { instance, round } = this.#chain.running;
     const { acting } = this.#chain;
     const { arrivals, nowUs } = this.#context;
+    // This instance's PROPOSE has arrived or was skipped, so the bytes in transit belong to a later one.
     if (round.proposal || (this.#lastProposed.get(acting) ?? 0) >= instance) return false;
     return arrivals.delivers(acting, this.#regency.isSynced ? "PROPOSE" : "SYNC", round.arrival?.sinceUs ?? nowUs);
   }

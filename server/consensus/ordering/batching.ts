@@ -193,6 +193,7 @@ export class Batching {
     this.#closedLoop?.proposed();
     this.#measureReturn(nowUs);
     const waitInstances = this.#waitInstances + (this.#returning.back(nowUs) ? WAIT_STEP : -WAIT_STEP);
+    // Rotating leaders are timed against each other, so a longer wait could get this one suspected as slow.
     const instancesMax = this.#context.view.rotation > 0 ? WAIT_INSTANCES_MIN : WAIT_INSTANCES_MAX;
     this.#waitInstances = Math.min(Math.max(waitInstances, WAIT_INSTANCES_MIN), instancesMax);
     return this.#fill(timestampMs, nowUs);
@@ -205,6 +206,7 @@ export class Batching {
 
   #fill(timestampMs: number, nowUs: number): PendingRequest[] {
     this.#emptyWanted = false;
+    // The proposer supplies a new cluster's UPGRADE itself, and that must be alone in its batch.
     if (this.#context.foundingUpgrade()) return [];
     const windowBytes = this.#capacity.windowBytes();
     this.#loopLimits.batchBytesMax = Math.min(this.#context.options.batchBytesMax, windowBytes);

@@ -69,6 +69,7 @@ export class ElapsedTime {
 
   /** `lastMs` is the timestamp of the batch before. A batch that reports too much may be allowed later. */
   allows(batch: Batch, lastMs: number): boolean {
+    // Such a batch counts for at most `UNSTATED_MS_MAX`, and the service is not measuring time now.
     if (batch.elapsedMs === undefined && !this.#counts) return true;
     this.#moveOn();
     const elapsedMs = elapsedMsOf(batch, lastMs);
@@ -79,6 +80,7 @@ export class ElapsedTime {
   /** Call on every heartbeat. A longer gap between calls counts as a pause of this replica. */
   look(quorumAlive: boolean): void {
     this.#moveOn();
+    // Without a quorum no client can renew a lease, so this time must not count in full (invariant 3).
     if (!quorumAlive) this.#stoodStill = true;
   }
 
@@ -133,6 +135,7 @@ export class ElapsedTime {
     this.#sinceDecisionMs += passedMs;
     if (passedMs > ALIVE_HEARTBEATS * options.statusIntervalMs) this.#stoodStill = true;
     const creditMs = this.#creditMs + passedMs;
+    // Without the cap, a leader could report a long stall all at once, and so expire leases (invariant 1).
     this.#creditMs = Math.min(creditMs, this.#gapMsMax + RESERVE_MS);
     this.#spareMs = Math.min(this.#spareMs + creditMs - this.#creditMs, SPARE_MS_MAX);
   }

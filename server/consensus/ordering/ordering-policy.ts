@@ -128,6 +128,7 @@ export class OrderingPolicy implements Policy, Listener {
   #proposableSinceMs({ instance, round: { proposal } }: RunningInstance, timestampMs: number): number {
     const { nowUs, wallMs, view, level } = this.#context;
     const early = allowsEarly(view) && level() >= SINCE.earlyProposals;
+    // The next batch may have been proposed before the restart. Judged by the clock, it would be held as too old.
     if (instance <= this.#journaledAtStart + (early ? 1 : 0)) return timestampMs;
     return early && proposal ? wallMs - (nowUs - proposal.sinceUs) / 1_000 : wallMs;
   }

@@ -49,6 +49,7 @@ export class QuorumFirst implements Listener {
   }
 
   onProposing(bytes: number): void {
+    // If requests wait, the uplink will not be idle after the decision, so the throttled members could not catch up.
     if (this.#queue.waiting > 0 || bytes < BYTES_MIN || bytes < capacityOf(this.#context).windowBytes() / 2) return;
     const { nowUs } = this.#context;
     const throttled = this.#ordinaryBatches > 0 ? [] : this.#spareMembers(bytes);
@@ -59,6 +60,7 @@ export class QuorumFirst implements Listener {
   onTimers(): void {
     const sending = this.#sending;
     if (!sending || sending.throttled.length === 0) return;
+    // A member of the chosen quorum may be stalling, so the decision may need the throttled ones.
     if (this.#isLate(sending)) this.#end();
     else this.#grant(sending);
   }
@@ -86,6 +88,7 @@ export class QuorumFirst implements Listener {
       this.#ordinaryBatches = this.#backoffBatches;
       this.#backoffBatches = Math.min(BACKOFF_BATCHES_MAX, 2 * this.#backoffBatches);
     } else if (++this.#attempts >= ATTEMPTS_MAX) {
+      // Send one batch normally, to renew the duration with which attempts are compared.
       this.#ordinaryBatches = 1;
       this.#backoffBatches = BACKOFF_BATCHES_MIN;
     }

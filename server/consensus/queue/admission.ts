@@ -139,7 +139,9 @@ export class Admission {
     if (count === 0) return total <= capacity || total + wanted <= QUEUE_CROWDED_MAX * capacity;
     // A session with only one request in flight cannot slow down, so refusing it would only cause more work.
     if (lone && total + wanted <= QUEUE_CROWDED_BY_SESSIONS_MAX * capacity) return true;
+    // Shed by lot before the queue is full, so that all replicas refuse the same requests (invariant 3).
     if (lot < shed) return false;
+    // A client may exceed its share only while the others leave room.
     return cost + wanted <= share || total + wanted <= capacity;
   }
 }

@@ -41,11 +41,13 @@ export class BatchChoice {
   /** `clients` is the number of clients with pending requests. */
   take(limits: BatchLimits, clients: number): PendingRequest[] {
     const taken = this.#choose(limits, clients);
+    // Small requests go next, so that a series of oversized ones cannot starve them (invariant 3).
     if ((taken[0]?.request.bytes.length ?? 0) > limits.bytesMax) this.#smallFirst = true;
     return taken;
   }
 
   #choose(limits: BatchLimits, clients: number): PendingRequest[] {
+    // Priority batches alternate with others, so that urgent small requests cannot starve the rest.
     const urgent = this.#smallHadTurn ? [] : this.#priority(limits, "small");
     this.#smallHadTurn = urgent.length > 0;
     if (this.#smallHadTurn) {
@@ -97,12 +99,14 @@ export class BatchChoice {
     for (const queue of this.#clients.values()) {
       if (!queue.urgent) continue;
       const owes = queue.paidUs > nowUs - priority.afterUs;
+      // The backstop ignores debts. If they were never waived, a correct leader would be replaced for enforcing them.
       const beforeUs = nowUs - (owes ? priority.debtsWaivedUs : priority.afterUs);
       let round = 0;
       for (const entry of queue.urgent) {
         const { urgentUs, place, state } = entry;
         if (urgentUs === null || place === null || urgentUs > beforeUs) break;
         if (state !== "waiting" || place.small !== (size === "small")) continue;
+        // A large request's backstop grows with its size and with the competing accounts, so it is due that much later.
         const sharedUs = place.small ? 0 : place.accounts * place.bytes * priority.usPerByte;
         turns.push({ entry, round: round++, dueUs: Math.max(urgentUs, queue[TURNS[size]]) + sharedUs });
       }

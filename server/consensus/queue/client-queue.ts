@@ -99,6 +99,8 @@ export class ClientQueue {
     const { request } = entry;
     const small = isSmall(request);
     const { client, reserved, statement } = this.fills;
+    // The rank lengthens the backstop. Other forwarded requests do not count, because a leader could have kept them
+    // from aborted calls to gain time.
     const sent = small ? client.count + reserved.count : this.sentLarge + statement.count;
     const rank = sent + (isForwarded(entry) ? 1 : 0);
     return { small, bytes: request.bytes.length, accounts, rank, backlog: small ? this.count : this.#largeCount };
@@ -112,6 +114,7 @@ export class ClientQueue {
   leave(entry: PendingRequest): void {
     const { entries } = this;
     this.#tally(entry, -1);
+    // A decided entry is skipped in place. Any other is moving to another account, and must not be offered here again.
     if (entry.state !== "decided") entries.splice(entries.indexOf(entry), 1);
     while (this.head < entries.length && entries[this.head]?.state === "decided") entries[this.head++] = undefined;
     // Compact the array rarely, to amortize the cost.
@@ -133,6 +136,7 @@ export class ClientQueue {
 
   /** Adds `costMax` to the budget for the next batch; null means no bound. */
   lane(costMax: number | null, requestBytesMax: number): ClientLane {
+    // The budget accumulates so that a costly request fits eventually, but only up to what is pending.
     if (costMax !== null) this.budget = Math.min(this.budget, this.cost) + costMax;
     return new ClientLane(this, costMax !== null, requestBytesMax);
   }

@@ -21,6 +21,7 @@ export function confirmedIn(queues: Iterable<ClientQueue>): Confirmed[] {
   const confirmed: Confirmed[] = [];
   for (const { urgent, paidUs } of queues) {
     for (const { request, arrivedUs, witnessedUs, announcedUs, place, state } of urgent ?? []) {
+      // A correct leader may not propose an unseen or barred request either, so it cannot be blamed for one.
       if (witnessedUs === null || announcedUs === null || !place || state === "unseen" || state === "barred") continue;
       const confirmedUs = Math.max(witnessedUs, announcedUs);
       confirmed.push({ request, arrivedUs, confirmedUs, sinceUs: Math.max(confirmedUs, paidUs), place });

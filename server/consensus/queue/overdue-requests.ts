@@ -69,7 +69,9 @@ export class OverdueRequests {
       // Of those that the leader must fetch, only an account's oldest is forwarded, so that it cannot fill the leader's link.
       const isFetched = entry.request.bytes.length > PUSHED_BYTES_MAX;
       const hasTurn = !isFetched || !withFetched.has(queue);
+      // A request that only a member brought, perhaps after keeping it back, must not delay one that the client sent.
       if (isFetched && !isForwarded(entry)) withFetched.add(queue);
+      // A cautious leader proposes a request only once enough members have it, so an unseen one is forwarded early.
       if (state === "unseen" && announcedUs === null && (!this.crowded || entry.asked)) due.add(entry);
       const isOldest = entry === queue.oldest && state !== "unseen";
       // The oldest does not back off, because releases up to 0.5.0 drop a request whose FORWARDs stop.
@@ -78,6 +80,8 @@ export class OverdueRequests {
       const isWanted = entry.asked || (entry.assured && !isForwarded(entry));
       const isNeeded = isOldest || entry.holders.size > 0 || entry.urgentUs !== null;
       const latestUs = arrivedUs + (TIMES_T.forwardAll - 1) * forwardAfterUs;
+      // A fair leader may not have reached this request yet, and forwarding a whole backlog would add to the load. The
+      // leader can influence that estimate, so `latestUs` bounds the delay.
       if (!isNeeded && Math.min(fairTime.missedSinceUs(entry), latestUs) > beforeUs) continue;
       const refused = this.crowded && !isNeeded && isIdle(entry) && entry.source === "client" && !isWanted;
       if (refused && (state === "unseen" || !leads)) drop(entry);

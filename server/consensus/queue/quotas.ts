@@ -109,6 +109,7 @@ export class Quotas {
   fitsMember({ id, peers }: Forwarder, bytes: number): boolean {
     const own = this.#forwarded.get(id) ?? NO_FILL;
     const most = BOUNDS.replica;
+    // A member's first request always fits, even if it is larger than that member's share of the bytes.
     return own.count === 0 || (own.count < most.all / peers && own.bytes + bytes <= most.bytes / peers);
   }
 

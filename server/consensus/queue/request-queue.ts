@@ -186,6 +186,7 @@ export class RequestQueue {
     const replaces = known?.state === "barred" && known.request.digest === request.digest && isSigned(envelope);
     if (known && !replaces) return false;
     if (known) this.#drop(known);
+    // Its decision has passed, so nothing would remove this copy (invariant 2).
     if (this.#decidedUnseen.has(request.digest)) return false;
     const queue = this.#queueOf(request.client);
     const cost = costOf(request);
@@ -259,6 +260,7 @@ export class RequestQueue {
 
   /** Records that the client resent the request. False if it is neither pending nor about to be executed. */
   askedAgain({ key, digest }: Request): boolean {
+    // A resend shows that the client still waits, so FORWARDs of the request must count again.
     if (this.#spent.size > 0) this.#spent.delete(digest);
     const entry = this.#byKey.get(key) ?? this.#decidedUnseen.get(digest);
     if (entry) entry.asked = true;
@@ -281,7 +283,9 @@ export class RequestQueue {
   }
 
   #bar(entry: PendingRequest): void {
+    // Only an unsigned copy that too few members vouch for could make the followers hold a proposal again.
     if (entry.vouched || isSigned(entry.envelope)) return;
+    // request-states.ts allows `barred` only after `waiting`.
     if (entry.state === "unseen") this.#states.moveTo(entry, "waiting");
     if (entry.state === "waiting") this.#states.moveTo(entry, "barred");
   }
@@ -297,6 +301,8 @@ export class RequestQueue {
   proposalsDropped({ led } = { led: false }): void {
     this.#choice.restart();
     for (const entry of [...this.#arrivals]) {
+      // The regency ended before the decision. Unless the request waits again, this replica would never propose it
+      // again.
       if (entry.state === "proposed") this.#states.moveTo(entry, "waiting");
       if (this.#mustSign.has(entry.request.client) && !isSigned(entry.envelope)) {
         // Followers relay requests to the leader alone, so the next one may not know of these FORWARDs.
@@ -314,6 +320,7 @@ export class RequestQueue {
     const first = taken[0];
     const { nowUs, timestampMs: nowMs } = limits;
     if (!first || !this.overdueUpgrades.has(first.request, { nowUs, nowMs })) return taken;
+    // An UPGRADE that too few members support would block all decisions again. It was alone in its batch.
     this.#drop(first);
     return this.take(limits);
   }
@@ -335,6 +342,7 @@ export class RequestQueue {
       costs.set(account, (costs.get(account) ?? 0) + each);
       const queue = this.#clients.get(account);
       if (queue) queue.orderedUs = nowUs;
+      // The client's own copy may still arrive before execution, and `add` must then reject it.
       if (!entry) this.#decidedUnseen.set(request.digest, { asked: false });
       else if (entry.state !== "decided") this.#leave(entry);
     }
@@ -397,6 +405,7 @@ export class RequestQueue {
       // A request may be decided twice. A copy queued between the two decisions stays until `dropSettled`.
       if (entry.state !== "decided") continue;
       this.#drop(entry);
+      // More FORWARDs of it may be in transit, and must not queue it again.
       if (entry.holders.size > 0) this.markSpent(request.digest);
     }
     if (this.#byKey.size <= batch.requests.length) this.#renewTables();
@@ -462,6 +471,7 @@ export class RequestQueue {
   get oldestReadyUs(): number | null {
     let sinceUs = Number.POSITIVE_INFINITY;
     for (const { oldest, paidUs } of this.#clients.values()) {
+      // A correct leader may not propose these either, so their wait must not count against it.
       if (!oldest || oldest.state === "unseen" || oldest.state === "barred") continue;
       sinceUs = Math.min(sinceUs, Math.max(oldest.arrivedUs, paidUs));
     }
@@ -502,6 +512,7 @@ export class RequestQueue {
     const willPropose = leads && this.#fairTime.decidedSince(beforeUs);
     for (const entry of this.#arrivals) {
       if (entry.arrivedUs > beforeUs) break;
+      // It still has a chance: this replica will propose it, or the others have not had time to join its FORWARD.
       if (entry.state === "waiting" && (willPropose || (entry.announcedUs ?? Number.POSITIVE_INFINITY) > beforeUs))
         continue;
       const alone = isIdle(entry) && entry.had.size + 1 < witnesses;
@@ -513,6 +524,7 @@ export class RequestQueue {
   dropSettled(beforeUs: number, settled: (entry: PendingRequest) => boolean, max: number): void {
     let left = max;
     for (const entry of this.#arrivals) {
+      // Unseen requests must not use up the scan's limit, or a flood of them would hide the others.
       if (entry.state === "unseen") continue;
       if (left-- <= 0 || entry.arrivedUs > beforeUs) break;
       if (isIdle(entry) && settled(entry)) this.#drop(entry);

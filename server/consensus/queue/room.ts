@@ -61,7 +61,9 @@ export class Room {
     const bytesMax = (wanted.bytesMax ?? Infinity) * (assured || own.count === 0 ? 2 : 1);
     const inMemory = quotas.sentBytes + unseen.bytes + wanted.bytes <= bytesMax;
     if (!inMemory && !(assured && quotas.clients < MEMORY_CLIENTS_ASSURED)) return "crowded";
+    // Ordinary requests stop at the plain totals, so the doubled ones leave room for assured requests (invariant 1).
     if (!quotas.fits(source, wanted.bytes, own, assured ? 2 : 1)) return "crowded";
+    // RESOLVEs and statements are never shed: under overload, clients and administrators still depend on them.
     if (assured || source !== "client") return "fits";
     const { cost, count } = own;
     const { lot, lone = false } = wanted;

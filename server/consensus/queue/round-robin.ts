@@ -28,6 +28,7 @@ export function takeRoundRobin<T, L extends Lane<T>>(
       let served = 0;
       for (let item = lane.next(); item !== undefined && costOf(item) <= lane.credit; item = lane.next()) {
         if (!take(item)) {
+          // Cap the credit, or a lane that is interrupted again and again would save up for a burst.
           lane.credit = Math.min(lane.credit, costOf(item));
           return open.slice(0, served > 0 ? at + 1 : at);
         }
@@ -35,6 +36,7 @@ export function takeRoundRobin<T, L extends Lane<T>>(
         lane.credit -= costOf(item);
         lane.advance();
       }
+      // An idle lane keeps no credit, with which it could later crowd out the others.
       if (lane.next() === undefined) lane.credit = 0;
       else left.push(lane);
     }

@@ -159,6 +159,7 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
   queued(session: ClientSession): void {
     this.#look(session);
     if (this.#queuedBytes <= this.limits.queuesBytesMax) return;
+    // The counts of the other connections may be stale. Refresh them before any connection is closed.
     for (const each of [...this.#slow.keys()]) this.#look(each);
     if (this.#queuedBytes <= this.limits.queuesBytesMax) return;
     slowestReader(this.#slow)?.fail("TOO_SLOW", "TOO_SLOW");
@@ -206,6 +207,7 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
     session.account = this.events.accountOf(claimed);
     // Check for a ban first, because deriving the shared key is expensive.
     session.held = this.floods.barred(session.account, this.#time.nowMs(), claimed !== session.account);
+    // The handshake is left to time out, because a refusal would make the client reconnect at once.
     if (session.held) return;
     const outcome = authenticate(auth, session.nonce, session.encrypted);
     if ("refused" in outcome) session.fail(outcome.refused, outcome.refused, outcome.reason);
@@ -291,6 +293,7 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
    */
   #mayStay(client: Digest, account: Digest, session: number): boolean {
     const { connectionsMax, connectionsPerClientMax, strangersMax } = this.limits;
+    // This connection replaces the session's older one, so the number of connections does not grow.
     if (this.connectionOf(client, session)?.account === account) return true;
     const own = this.#byAccount.get(account);
     if (own && own.size >= connectionsPerClientMax) {
@@ -298,12 +301,14 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
       added?.fail("TOO_MANY_CONNECTIONS", "TOO_MANY_CONNECTIONS");
       return added !== undefined;
     }
+    // Some slots are reserved for handshakes. Otherwise a new client could not authenticate to claim its share.
     const kept = Math.min(strangersMax, Math.floor(connectionsMax / 10));
     if (this.#open.size - this.#strangers.size < connectionsMax - kept) return true;
     // The limit is lower only if the process has too few file descriptors.
     if (connectionsMax < CONNECTIONS_MAX) this.full();
     let most: ReadonlySet<ClientSession> = new Set();
     for (const sessions of this.#byAccount.values()) if (sessions.size > most.size) most = sessions;
+    // An eviction would not make the shares more equal; the two accounts could keep evicting each other.
     if (most.size <= (own?.size ?? 0) + 1) return false;
     [...most].at(-1)?.fail("TOO_MANY_CONNECTIONS", "TOO_MANY_CONNECTIONS");
     return true;
@@ -325,6 +330,7 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
     const shared = this.#byAccount.get(session.account);
     if (shared?.delete(session) && shared.size === 0) this.#byAccount.delete(session.account);
     const sessions = this.#bySession.get(session.client);
+    // A newer connection may have taken over the session, and must stay registered.
     if (sessions?.get(session.session) === session) {
       sessions.delete(session.session);
       if (sessions.size === 0) this.#bySession.delete(session.client);

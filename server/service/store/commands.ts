@@ -183,6 +183,7 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
     access: noKeys,
     execute: ({ leases, meter, level }, command, context) => {
       if (context.replyFull) return REPLY_FULL;
+      // Metering can refuse a command, so below its level it would make replicas on different releases diverge.
       if (level() >= SINCE.metering) meter.inBatch(context.client).renew(command.ids.length);
       return leases.keep(command, context);
     },
