@@ -30,6 +30,7 @@ export const RELEASE = {
   v0_4_0: "57dc4726",
   v0_5_0: "66f96db2",
   v0_6_0: "6d65461a",
+  v0_7_0: "f48e634a",
 } as const;
 export type Release = (typeof RELEASE)[keyof typeof RELEASE];
 export const RELEASES: readonly Release[] = Object.values(RELEASE);
@@ -42,6 +43,7 @@ const VERSIONS: Readonly<Record<Release, string>> = {
   [RELEASE.v0_4_0]: "0.4.0",
   [RELEASE.v0_5_0]: "0.5.0",
   [RELEASE.v0_6_0]: "0.6.0",
+  [RELEASE.v0_7_0]: "0.7.0",
 };
 
 export interface ReleasedPrograms {

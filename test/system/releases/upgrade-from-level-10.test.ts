@@ -4,4 +4,5 @@ import { RELEASE } from "../../support/released-cache.ts";
 import { variants } from "../../support/soak.ts";
 import { testRollingUpgrade } from "./rolling-upgrade.ts";
 
-testRollingUpgrade(RELEASE.v0_6_0, 10, variants(["bft"], ["cft"]));
+for (const release of variants([RELEASE.v0_7_0], [RELEASE.v0_6_0]))
+  testRollingUpgrade(release, 10, variants(["bft"], ["cft"]));

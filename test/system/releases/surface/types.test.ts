@@ -49,6 +49,7 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
     "toString",
     "valueOf",
   ].map((member) => `json(options).${member} is required`),
+  [RELEASE.v0_7_0]: [],
 };
 
 const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];
