@@ -178,8 +178,7 @@ export class CheckpointFetch {
       const source = new ChunkSource(this.#options, other);
       source.adoptManifest(manifest);
       this.#equal.add(other.member);
-      this.#addedUs.set(other.member, nowUs);
-      this.#sources.set(other.member, source);
+      this.#add(source, nowUs);
       // The member may have owed chunks of an older checkpoint.
       for (const each of this.#sources.values()) each.rewind();
     }
@@ -246,9 +245,16 @@ export class CheckpointFetch {
       .filter((other) => !this.#sources.has(other.member) && nowUs - addedUs(other) >= restUs)
       .sort((a, b) => addedUs(a) - addedUs(b));
     for (const other of rested.slice(0, Math.max(0, secondariesMax + 1 - this.#sources.size))) {
-      this.#addedUs.set(other.member, nowUs);
-      this.#sources.set(other.member, new ChunkSource(this.#options, other));
+      this.#add(new ChunkSource(this.#options, other), nowUs);
     }
+  }
+
+  #add(source: ChunkSource, nowUs: number): void {
+    const { member } = source.checkpoint;
+    this.#addedUs.set(member, nowUs);
+    this.#sources.set(member, source);
+    // A source takes over late chunks only after it has sent one. If it counted as measured, it might not be asked for any.
+    if (this.#isEqual(source)) this.#measured.delete(member);
   }
 
   #remove(source: ChunkSource): void {
