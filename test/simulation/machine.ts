@@ -141,6 +141,8 @@ export class Machine {
   clockRate = 1;
   /** How long a write to disk takes. */
   diskUs = HEALTHY_DISK_US;
+  /** How long a sync without data takes. Null: as long as the slowest write. */
+  probeUs: number | null = null;
   /** Until then its state store completes no write. Execution waits for it, if the process started with `mayStall`. */
   stalledUntilUs = 0;
   mayStall = false;
@@ -259,7 +261,9 @@ export class Machine {
         ? { heap: stallingHeap(() => this.stalledUntilUs > this.parts.scheduler.nowUs, this.inFlightBytesMax) }
         : {}),
       probeDisk: () =>
-        new Promise((resolve) => this.parts.scheduler.after(this.diskUs.max, () => this.#enter(process, resolve))),
+        new Promise((resolve) =>
+          this.parts.scheduler.after(this.probeUs ?? this.diskUs.max, () => this.#enter(process, resolve)),
+        ),
       hasSpace: async () => !this.disk.full,
       retired: () => {
         this.retired = true;

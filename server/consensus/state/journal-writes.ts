@@ -9,8 +9,11 @@ export const KEPT_TIMES = 4;
 /** A disk that seems slower than this is probed once it has been idle for `PROBE_IDLE_US`, because a hung leader causes no sync. */
 const PROBED_US_MIN = 1_000_000;
 const PROBE_IDLE_US = 8_000_000;
-/** A sync may take this many times as long as a probe, which writes no data and is only one sample. */
-const PROBE_TIMES = 4;
+/**
+ * A sync may take this many times as long as a probe, which writes no data. With a small factor, members whose disks
+ * stay slow would forget that while they wait for slower ones, and replace every leader.
+ */
+const PROBE_TIMES = 12;
 
 export class JournalWrites {
   /** When each write began. */

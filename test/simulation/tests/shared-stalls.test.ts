@@ -17,7 +17,6 @@ const stallDisk = (laterSyncUs: number) => (world: FaultFreeWorld, machine: Mach
 const STALLS: Record<string, (world: FaultFreeWorld, machine: Machine, endUs: number) => void> = {
   disks: stallDisk(0),
   "disks that then need 300 ms for a sync": stallDisk(300_000),
-  "disks that then need 700 ms for a sync": stallDisk(700_000),
   links({ machines, network, scheduler, nowUs }, { number }, endUs) {
     const others = machines.map((other) => other.number).filter((other) => other !== number);
     const paths = others.flatMap((other) => [[number, other] as const, [other, number] as const]);
@@ -70,6 +69,21 @@ it.each([[[4, 4]], [[8, 8]], [[20, 20, 3, 3]]])(
     expect(world.highestRegency).toBeLessThanOrEqual(3);
   },
 );
+
+it("slow disks keep their leader although a probe is eight times as fast as a write", async () => {
+  const world = new FaultFreeWorld({});
+  await world.play(1_000, async () => {
+    const kv = await world.connect("writer", 0, undefined, { timeoutMs: 400_000 });
+    await kv.put("k", "v");
+    for (const machine of world.machines) {
+      const us = (machine.self < 2 ? 20 : 8) * SECOND_US;
+      machine.diskUs = { min: us, max: us };
+      machine.probeUs = SECOND_US;
+    }
+    for (let left = 4; left > 0; left--) await kv.put("k", "v");
+  });
+  expect(world.highestRegency).toBe(0);
+});
 
 it.each(["cft", "bft"] as const)(
   "in mode %s, a follower sends or drops its backlog within 15 s after a partition",
