@@ -31,7 +31,7 @@ process.stdout.on("error", onStdoutError);
 process.stderr.on("error", () => {});
 
 setDefaultAutoSelectFamilyAttemptTimeout(DIAL_EACH_ADDRESS.autoSelectFamilyAttemptTimeout);
-isolateLookups();
+const endLookups: () => Promise<void> = isolateLookups();
 const { stdin, stdout, stderr, env } = process;
 void run(exactArguments(process.argv.slice(2)), {
   stdin,
@@ -45,7 +45,7 @@ void run(exactArguments(process.argv.slice(2)), {
   stdout.write("", (error?: NodeJS.ErrnoException | null) => {
     // This runs before the stream emits the error of an earlier write.
     if (error?.syscall && error.code !== "EPIPE") onStdoutError(error);
-    process.exit(exitCode);
+    void endLookups().then(() => process.exit(exitCode));
   });
   // A stalled reader must not keep an interrupted process alive.
   if (wasInterrupted()) setTimeout(() => process.exit(exitCode), 1_000);

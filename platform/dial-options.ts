@@ -35,8 +35,9 @@ export async function hasSlowName(url: string): Promise<boolean> {
 /**
  * Moves all DNS lookups to a child process, because even `process.exit` waits for an in-process lookup. `fetch` has no lookup option, so
  * `dns.lookup` is replaced for the whole process. Call this function only from a program, never from library code.
+ * @returns a function that ends the child; await it before exiting
  */
-export function isolateLookups(): void {
+export function isolateLookups(): () => Promise<void> {
   const system = dns.lookup;
   const inProcess = resolving(system);
   const inChild = inChildProcess(inProcess);
@@ -46,4 +47,5 @@ export function isolateLookups(): void {
     if (typeof options === "function") lookup(host, {}, options);
     else lookup(host, typeof options === "number" ? { family: options } : (options ?? {}), callback);
   }) as typeof system;
+  return inChild.close;
 }

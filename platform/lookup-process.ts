@@ -11,6 +11,8 @@ import type { Resolve } from "./name-lookup.ts";
 /** The child's thread pool size. libuv uses half for lookups, which is more than the number of faulty replicas in any view. */
 const THREADS = 64;
 const IDLE_MS = 10_000;
+/** Even a killed process can hang in the kernel, for example on a network file system. */
+const REAP_WAIT_MS = 1_000;
 
 /** The child's code. It kills itself, because a normal exit waits for running lookups. */
 const PROGRAM = `
@@ -27,12 +29,24 @@ type Answer =
   | { readonly id: number; readonly addresses: LookupAddress[] }
   | { readonly id: number; readonly error: { readonly message: string } };
 
-export function inChildProcess(fallback: Resolve, start: () => ChildProcess | null = startLookupProcess): Resolve {
+export interface ChildResolver extends Resolve {
+  /**
+   * Kills and reaps the child before the program exits. An orphan would stay a zombie in a container whose process 1 is
+   * a replica. Pending and later lookups never settle, because `fallback` could delay the exit.
+   */
+  close(): Promise<void>;
+}
+
+export function inChildProcess(
+  fallback: Resolve,
+  start: () => ChildProcess | null = startLookupProcess,
+): ChildResolver {
   /** A null answer means that the child has exited. */
   const pending = new Map<number, (answer: Answer | null) => void>();
   let child: ChildProcess | null = null;
   let idle: NodeJS.Timeout | undefined;
   let nextId = 0;
+  let isClosed = false;
 
   const end = (ended: ChildProcess): void => {
     if (child !== ended) return;
@@ -56,7 +70,21 @@ export function inChildProcess(fallback: Resolve, start: () => ChildProcess | nu
     return fresh?.pid === undefined ? null : fresh;
   };
 
-  return async (query) => {
+  const close = (): Promise<void> =>
+    new Promise((settle) => {
+      isClosed = true;
+      pending.clear();
+      if (child === null) return settle();
+      const timer = setTimeout(settle, REAP_WAIT_MS);
+      child.once("exit", () => {
+        clearTimeout(timer);
+        settle();
+      });
+      end(child);
+    });
+
+  const resolve: Resolve = async (query) => {
+    if (isClosed) return new Promise(() => {});
     child ??= started();
     const asked = child;
     if (asked === null) return fallback(query);
@@ -72,6 +100,7 @@ export function inChildProcess(fallback: Resolve, start: () => ChildProcess | nu
     if ("error" in answer) throw Object.assign(new Error(answer.error.message), answer.error);
     return answer.addresses;
   };
+  return Object.assign(resolve, { close });
 }
 
 export function startLookupProcess(): ChildProcess | null {

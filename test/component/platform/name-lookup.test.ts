@@ -5,7 +5,7 @@ import type { LookupAddress } from "node:dns";
 import { once } from "node:events";
 import type { LookupFunction } from "node:net";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
-import { inChildProcess, startLookupProcess } from "../../../platform/lookup-process.ts";
+import { type ChildResolver, inChildProcess, startLookupProcess } from "../../../platform/lookup-process.ts";
 import {
   type NameQuery,
   oneAtATime,
@@ -86,12 +86,12 @@ test.each([1, 2, 10])(
 describe("the DNS lookup child process", () => {
   const query: NameQuery = { host: "127.0.0.2", family: 0, hints: 0 };
 
-  function withChild(): { resolve: Resolve; children: ChildProcess[] } {
+  function withChild(fallback = resolver()): { resolve: ChildResolver; children: ChildProcess[] } {
     const children: ChildProcess[] = [];
     onTestFinished(() => {
       for (const child of children) child.kill("SIGKILL");
     });
-    const resolve = inChildProcess(resolver().resolve, () => {
+    const resolve = inChildProcess(fallback.resolve, () => {
       const child = startLookupProcess() as ChildProcess;
       children.push(child);
       return child;
@@ -115,6 +115,17 @@ describe("the DNS lookup child process", () => {
     children[0]?.kill("SIGKILL");
     expect(await answer).toEqual(FOUND);
     expect(await resolve(query)).toEqual([{ address: "127.0.0.2", family: 4 }]);
+  });
+
+  test("is reaped on close, and no lookup then starts another child or reaches the fallback resolver", async () => {
+    vi.useFakeTimers();
+    const fallback = resolver();
+    const { resolve, children } = withChild(fallback);
+    void resolve(query);
+    await resolve.close();
+    void resolve(query);
+    expect(children.map((child) => child.signalCode)).toEqual(["SIGKILL"]);
+    expect(fallback.asked).toEqual([]);
   });
 
   test("is replaced by the fallback resolver if it cannot start", async () => {
