@@ -7,6 +7,7 @@ x-container: &container
   image: ${IMAGE:-quorate}
   pull_policy: never
   restart: unless-stopped
+  stop_grace_period: 30s
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -16,10 +17,11 @@ x-container: &container
 x-replica: &replica
   <<: *container
   network_mode: service:cluster
+  # Ends the replicas with that container. After its restart, they would otherwise stay in a network without ports.
+  pid: service:cluster
   depends_on:
     cluster: { condition: service_healthy, restart: true }
   mem_limit: 1g
-  stop_grace_period: 30s
   # Compose does not restart unhealthy containers, so this check can require a quorum, and `up --wait` waits for one.
   healthcheck:
     test: [CMD, kv-server, health, --ready]
@@ -43,7 +45,9 @@ services:
       - -ec
       - |
         test -e cluster/cluster.json || kv init --dir cluster --replicas 4 --clients listed
-        exec sleep infinity
+        # At a shutdown, Docker stops all containers at once. Exit last, so that the replicas can stop cleanly.
+        trap 'while kill -0 -1 2>/dev/null; do sleep 0.2; done; exit 0' TERM
+        while true; do sleep 1; done
     environment: *environment
     healthcheck:
       test: [CMD, test, -e, cluster/cluster.json]
