@@ -6,7 +6,7 @@
  * 2. Each lane is first in, first out, and the lanes take turns piece by piece.
  * 3. Only the PROPOSE of a decided instance is ever dropped. The peer gets that batch from a log.
  */
-import { latin1, sameBytes } from "../../../protocol/base/bytes.ts";
+import { keepable, latin1, sameBytes } from "../../../protocol/base/bytes.ts";
 import type { BulkType } from "../../../protocol/ordering/progress.ts";
 import { LANES, type Lane, type PieceHeader } from "./pieces.ts";
 import { PIECE_BYTES_MIN, SendWindow } from "./send-window.ts";
@@ -59,7 +59,8 @@ export class BulkQueue {
     const key = latin1(payload.subarray(0, KEY_BYTES)) + latin1(payload.subarray(-KEY_BYTES));
     const known = this.#byKey.get(key);
     if (known && sameBytes(known.payload, payload)) return;
-    const queued: Queued = { key, payload, type, queuedUs: nowUs, sentBytes: 0 };
+    // A short message shares a larger buffer, which a peer that acknowledges nothing would keep alive uncounted.
+    const queued: Queued = { key, payload: keepable(payload), type, queuedUs: nowUs, sentBytes: 0 };
     this.#byKey.set(key, queued);
     this.#lanes[LANES[type]].push(queued);
     this.#bytes += payload.length;

@@ -11,6 +11,7 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { FrameSplitter, type LinkFaultCode, packMessages, unpackMessages } from "./frames.ts";
 import { HANDSHAKE_BODY_BYTES_MAX, Handshake, type HandshakeContext } from "./handshake.ts";
 import { type ChainPort, isPresentation, PresentationReceiver } from "./presentation.ts";
+import { SocketWriter } from "./socket-writer.ts";
 import type { Vocabulary } from "./vocabulary.ts";
 
 export interface TcpLinkEvents {
@@ -44,6 +45,7 @@ export class TcpLink {
   /** The last socket error. */
   problem = "no answer";
   readonly #socket: Socket;
+  readonly #writer: SocketWriter;
   readonly #context: HandshakeContext;
   readonly #events: TcpLinkEvents;
   readonly #splitter = new FrameSplitter(HANDSHAKE_BODY_BYTES_MAX);
@@ -57,6 +59,7 @@ export class TcpLink {
   constructor(options: TcpLinkOptions) {
     const { socket, dials } = options;
     this.#socket = socket;
+    this.#writer = new SocketWriter(socket);
     this.#context = options.context;
     this.#events = options.events;
     this.#chain = options.chain;
@@ -77,15 +80,12 @@ export class TcpLink {
   /** Does nothing before the handshake is done. */
   send(messages: readonly Uint8Array[]): void {
     if (this.closed || this.#cipher === null) return;
-    const parts = packMessages(this.#cipher, messages);
-    if (parts.length > 1) this.#socket.cork();
-    for (const part of parts) this.#socket.write(part);
-    if (parts.length > 1) this.#socket.uncork();
+    this.#writer.write(packMessages(this.#cipher, messages));
   }
 
   /** Bytes that the kernel has not accepted yet. */
   get unsentBytes(): number {
-    return this.#socket.writableLength;
+    return this.#writer.unsentBytes;
   }
 
   close(fault: LinkFaultCode | null): void {

@@ -264,6 +264,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "const UNDECIDED_MAX = 1",
   },
   {
+    name: "unread-frames-pin-the-pool",
+    breaks: "availability",
+    rule: "2: frames that a peer does not read take little more memory than their size",
+    foundBy: "test/unit/network/links/socket-writer.test.ts",
+    file: "server/network/links/socket-writer.ts",
+    find: "this.#loose.length >= LOOSE_PARTS_MAX",
+    replace: "false",
+  },
+  {
     name: "lossy-proposals-depose",
     breaks: "availability",
     rule: "5: a proposal that keeps arriving gets up to 16 times its transfer time at the minimum rate",

@@ -179,6 +179,13 @@ describe("flow-controlled links between replicas", () => {
     expect(b.messages).toHaveLength(1);
   });
 
+  it("do not let a short unacknowledged message keep a larger buffer alive", () => {
+    const { a } = pair();
+    const forward = encodeMessage({ type: "FORWARD", ...PLACE, request: BODY.subarray(0, 100), envelope: VOTE });
+    a.links.send(0, Buffer.concat([forward, BODY]).subarray(0, forward.length));
+    expect(a.wire.at(-1)?.buffer.byteLength).toBe(forward.length);
+  });
+
   it("disconnect a peer that acknowledges nothing once its send queue is full", () => {
     const { a } = pair();
     for (let at = 0; at * BODY.length <= LINK_QUEUE_BYTES_MAX; at++) a.links.send(0, propose(at));
