@@ -9,7 +9,7 @@
  *    the key of the PROOF, with another label.
  */
 
-import { bytesOf, copyOf, type Digest, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
+import { bytesOf, copyOf, type Digest, EMPTY, sameBytes, utf8 } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection, Malformed, type Rejection } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import { WIRE_VERSION } from "../../../protocol/base/limits.ts";
@@ -122,6 +122,8 @@ export class Handshake {
   readonly #nonce: Uint8Array;
   /** The id that the other side must have. A listener learns it from the HELLO. */
   #peer: ReplicaId | null;
+  /** The static key that `#peer` had when its HELLO arrived. */
+  #peerKey: Uint8Array = EMPTY;
   #dialerHello: Uint8Array = EMPTY;
   #listenerHello: Uint8Array = EMPTY;
   #keys: LinkKeys | null = null;
@@ -148,8 +150,11 @@ export class Handshake {
   }
 
   receive(body: Uint8Array): HandshakeStep {
-    if (this.#noise) return this.#receiveNoise(body, this.#noise);
-    return this.#keys === null ? this.#receiveHello(body) : this.#receiveProof(body, this.#keys);
+    if (this.#keys === null) return this.#receiveHello(body);
+    // Since its HELLO, the peer's invitation may have ended, or its id may have been given to another key.
+    const current = this.#context.secretOf(this.#peer as ReplicaId);
+    if (!current || !sameBytes(current.boxKey, this.#peerKey)) return { type: "fault", code: "LINK_IDENTITY" };
+    return this.#noise ? this.#receiveNoise(body, this.#noise) : this.#receiveProof(body, this.#keys);
   }
 
   #hello(to: ReplicaId): Uint8Array {
@@ -173,6 +178,7 @@ export class Handshake {
     }
     if (this.#context.refuses(peer)) return { type: "refused" };
     this.#peer = peer;
+    this.#peerKey = secret.boxKey;
     this.#vocabulary = vocabularyIn(this.#context.crypto, this.#nonce, hello.nonce);
     if (this.#role === "dialer") this.#listenerHello = copyOf(body);
     else {

@@ -165,6 +165,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "isAnsweredBy(frame)",
   },
   {
+    name: "handshake-outlives-its-key",
+    breaks: "authorization",
+    rule: "2: a link opens only with the key that the peer has at the end of the handshake",
+    foundBy: "test/component/network/links/tcp-links.test.ts",
+    file: "server/network/links/handshake.ts",
+    find: "!current || !sameBytes(current.boxKey, this.#peerKey)",
+    replace: "!current",
+  },
+  {
     name: "old-links-stay-at-level-3",
     breaks: "authorization",
     rule: "2: from level 3 on, links that are not encrypted are closed",

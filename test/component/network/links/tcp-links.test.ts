@@ -211,6 +211,20 @@ describe.each<[string, () => Uint8Array]>([
     await healthy();
   });
 
+  test.each([
+    ["withdrawn", () => victim.dismiss(LIAR)],
+    ["replaced by one with other keys", () => victim.admit(new TcpHarness([LIAR]).member(LIAR))],
+  ])("reject a peer whose invitation is %s during its handshake", async (_, revoke) => {
+    const { closed } = await dialAs({}, (index, message) => {
+      if (index === messages.at(-1)) revoke();
+      return [message];
+    });
+    await until(() => closed() || victim.connected().includes(LIAR), "the end of the handshake");
+    expect(victim.connected()).toEqual([HONEST]);
+    await faultsAre("LINK_IDENTITY");
+    await healthy();
+  });
+
   test("reject a connection from a member with a higher id, because only the lower id may dial", async () => {
     const four = new TcpHarness([3, 4]);
     const member = four.member(4);
