@@ -74,6 +74,8 @@ export class Driver {
   #turnDue = false;
   /** True if the core has the current time and a turn is already scheduled. */
   #timeKnown = false;
+  /** The number of steps whose effects are being performed. */
+  #performing = 0;
   /** The encryption requirements last applied to the links and the gateway. */
   #encrypts = { links: false, clients: false };
   readonly #recent = new RecentInputs();
@@ -297,6 +299,12 @@ export class Driver {
   input(input: Input): void {
     if (this.#shutdown.closing) return;
     this.guard(() => {
+      // A send closes a link whose queue is full. Giving the core the time now could fire timers, whose messages and
+      // journal writes would overtake the remaining effects of the step that is sending.
+      if (this.#performing > 0 && input.type === "disconnected") {
+        this.#step(input);
+        return;
+      }
       // Refresh the core's time, which is stale after an idle period.
       const timed = !this.#timeKnown && this.#giveTime("time");
       // A vote or a partial message that caused no effect leaves nothing to send or execute.
@@ -355,7 +363,9 @@ export class Driver {
     if (logger.trace) traceStep(logger, "core", input, effects);
     if (effects.length === 0) return false;
     if (logger.debug) explainEffects(logger, this.core, effects);
+    this.#performing++;
     for (const effect of effects) this.#effects.perform(effect);
+    this.#performing--;
     return true;
   }
 

@@ -427,3 +427,24 @@ describe("the peer link to a replica that was invited to join", () => {
     expect(await dismissedAfter(1_000)).toEqual([4]);
   });
 });
+
+describe("a link that closes during a send, because its queue is full", () => {
+  it("does not let timers overtake the remaining effects of that step", async () => {
+    await world.start();
+    await world.clock.run(1_000);
+    const { stage } = world.host;
+    if (stage.type !== "replica") throw new Error(`the stage is ${stage.type}`);
+    const step = vi.spyOn(stage.replica.core, "step");
+    const sentTo: number[] = [];
+    vi.spyOn(stage.links, "send").mockImplementation((peer) => {
+      if (peer !== 1) return;
+      // By now a heartbeat is due, which would go to all members.
+      vi.spyOn(world.clock, "nowUs").mockReturnValueOnce(world.clock.nowUs() + 2_000_000);
+      vi.mocked(stage.links.send).mockImplementation((to) => void sentTo.push(to));
+      stage.replica.input({ type: "disconnected", peer });
+    });
+    stage.replica.onConnected(1);
+    expect(step).toHaveBeenCalledWith({ type: "disconnected", peer: 1 });
+    expect(sentTo.filter((peer) => peer !== 1)).toEqual([]);
+  });
+});
