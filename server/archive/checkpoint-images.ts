@@ -64,6 +64,7 @@ export class HeldImage {
       return await work();
     } finally {
       this.#readers -= 1;
+      // A `drop` during the read has left the snapshot open, so the last reader closes it.
       if (this.#dropped) this.drop();
     }
   }
@@ -111,6 +112,7 @@ export class HeldImages {
 
   /** A null `index` means the manifest. A repeated request for a chunk does not extend the pin. */
   used(held: HeldImage, receiver: ReplicaId, index: number | null): void {
+    // Otherwise a faulty member could keep old files and log on disk by requesting one chunk again and again.
     if (index !== null && !held.asks(receiver, index)) return;
     this.#lastUsed.set(receiver, held.instance);
     held.lastUsedUs = this.#clock.nowUs();
@@ -181,6 +183,8 @@ export class HeldImages {
     this.#held = [newest, ...pinned];
     for (const held of older.filter((each) => !pinned.includes(each))) {
       held.drop();
+      // Only a receiver that was still fetching has run out of time. It gets more, or on a slow link it might never
+      // finish any checkpoint.
       if (held.lastUsedUs + PIN_IDLE_US_MAX <= nowUs) continue;
       for (const receiver of this.#receiversOf(held)) this.#times.set(receiver, 2 * this.#timesOf(receiver));
     }

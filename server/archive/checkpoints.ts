@@ -116,6 +116,7 @@ export class Checkpoints {
     this.images = new HeldImages(clock, () => this.#truncate(), parts.bandwidthMbitMin);
     const note = state.note(NOTE);
     const roots = note ? decoded(() => decodeRoots(note)) : [];
+    // An unreadable list need not stop the replica: without roots, the log is only kept until there are new ones.
     this.#roots = isRejection(roots) ? [] : roots.map((root) => ({ ...root, signature: this.#signatureOf(root) }));
   }
 
@@ -161,8 +162,10 @@ export class Checkpoints {
   /** Handles a FETCH_OFFER's request for a checkpoint at `rootsFrom` or later. Takes one if there is none, subject to the rate limit. */
   requested(rootsFrom: number, asker: ReplicaId | null = null): void {
     const { clock, port } = this.#parts;
+    // 0 asks only for an offer, as every replica does at its start.
     if (rootsFrom === 0) return;
     if (rootsFrom > port.executed()) {
+      // The asker names a future instance so that all members take the same checkpoint, and confirm each other's.
       this.#appointments.set(asker, rootsFrom);
       return;
     }
@@ -172,6 +175,8 @@ export class Checkpoints {
     // A common root does not do: it has no checkpoint, and in an idle cluster no log can prove its instance.
     if (newest && newest.instance >= rootsFrom) return;
     const spacingUs = Math.max(REQUEST_SPACING_US, REQUEST_SPACING_FACTOR * this.#lastTookUs);
+    // Without this limit, a faulty member could keep this replica computing all the time. It does not apply while there
+    // is no checkpoint, because the asker would have nothing to fetch.
     if (newest && clock.nowUs() < this.#requestedUs + spacingUs) return;
     if (this.#take("requested")) this.#requestedUs = clock.nowUs();
   }
@@ -188,9 +193,11 @@ export class Checkpoints {
     this.images.close();
     this.#truncate();
     while (this.#truncating) await this.#truncating;
+    // The replica may have stopped during the truncation, and `meanwhile` needs the open stores.
     if (this.#closed) return false;
     await meanwhile();
     this.#renewing = false;
+    // If none can be taken now, `executed` tries again, or this replica would have nothing to offer for a long time.
     this.#startDue = !this.#take("requested");
     return !this.#startDue;
   }
@@ -241,13 +248,16 @@ export class Checkpoints {
   }
 
   #takeFirst(): void {
+    // Checkpoints do not survive a restart, so one is needed soon, but any kind will do. Otherwise `executed` retries.
     if (this.images.newest || this.#checkpointUnderWay || this.#take("requested")) this.#startDue = false;
   }
 
   #takeForLog(): void {
     const { journal, clock } = this.#parts;
+    // The schedule counts instances, so with large batches the log could fill the disk before a checkpoint is due.
     if (journal.logBytes <= LOG_BYTES_MAX) return;
     const spacingUs = Math.max(LOG_SPACING_US, this.#lastTookUs);
+    // The log stays too long until a second checkpoint is complete, so every instance would trigger another one.
     if (clock.nowUs() < this.#forLogUs + spacingUs) return;
     if (this.#take("checkpoint")) this.#forLogUs = clock.nowUs();
   }
@@ -256,8 +266,10 @@ export class Checkpoints {
   #take(kind: RootKind): boolean {
     const { port, settledFrom } = this.#parts;
     const instance = port.executed();
+    // Below `settledFrom`, a correct replica could sign a false root.
     if (this.#closed || instance === 0 || instance < settledFrom || this.#underWay >= UNDER_WAY_MAX) return false;
     if (kind === "requested" && this.#renewing) return false;
+    // A common root can be compared only at this very instance, so a running checkpoint must not suppress it.
     if (kind !== "common") {
       if (this.#checkpointUnderWay || this.images.newest?.instance === instance) return false;
       this.#checkpointUnderWay = kind;
@@ -285,8 +297,10 @@ export class Checkpoints {
       // All members take a requested checkpoint at once, and somebody waits for it. So it uses the gaps between requests.
       const pace = kind === "requested" ? { clock, busy: () => port.hasRequests(), duty: QUARTER_DUTY } : undefined;
       const image = this.#closed ? null : await this.#builder.build(snapshot, pace);
+      // There is no image if the build was cancelled, as by `release`.
       if (!image || this.#closed) return;
       this.#lastTookUs = clock.nowUs() - sinceUs;
+      // A common root is only compared. Nobody fetches its snapshot, which would keep obsolete files on disk.
       if (kind !== "common") {
         this.images.add(new HeldImage(image, snapshot, this.#failed));
         held = true;
@@ -332,6 +346,7 @@ export class Checkpoints {
 
   #truncate(): void {
     const { journal } = this.#parts;
+    // A running truncation calls this again when it ends.
     if (this.#closed || this.#truncating) return;
     const to = this.#truncatableTo();
     if (to <= journal.base.instance + 1) return;
@@ -348,6 +363,7 @@ export class Checkpoints {
   }
 
   readonly #failed = (error: unknown): void => {
+    // Work that was running at shutdown can fail merely because the storage is closed.
     if (!this.#closed) this.#parts.port.failed(error);
   };
 
@@ -355,8 +371,10 @@ export class Checkpoints {
   #truncatableTo(): number {
     const { journal, state } = this.#parts;
     const tooLong = journal.logBytes > LOG_BYTES_MAX;
+    // Requested checkpoints shorten only an oversized log, or a faulty member could request them until no log is left.
     const scheduled = logNeededFrom(this.#roots, (kind) => kind === "checkpoint" || (tooLong && kind === "requested"));
     const neededFrom = Math.max(scheduled ?? 0, this.#unneededBelow);
+    // A receiver needs the log after the checkpoint that it fetches, but must not be able to fill this disk.
     const pinned = journal.logBytes > PINNED_LOG_BYTES_MAX ? null : this.images.oldestPinned;
     return Math.min(neededFrom, state.applied.instance, journal.last, pinned ? pinned.instance + 1 : neededFrom);
   }

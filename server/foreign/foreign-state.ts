@@ -162,6 +162,7 @@ export class ForeignState {
     for await (const page of this.#scan(await this.#store.snapshot())) {
       const strays = this.#guard(() => executor.loader.loadPage(page));
       this.#guard(() => this.#options.fits?.());
+      // Strays are deleted entries that have reappeared on a disk (decision 050). They would falsify the root.
       if (strays.length > 0) await this.#store.remove(strays);
     }
     return executor;
@@ -206,6 +207,7 @@ export class ForeignState {
   #guard<T>(call: () => T): T {
     try {
       const result = call();
+      // After a failed local read, a result cannot be trusted, and an error is not the supplier's fault.
       if (!this.#readFailure) return result;
     } catch (cause) {
       if (!this.#readFailure) throw new UnusableState(cause);

@@ -23,6 +23,7 @@ export function overlaid(snapshot: StateSnapshot, { changes, applied }: Group): 
         const merged: Entry[] = [];
         for (const entry of chunk) {
           merged.push(...next(entry[0]));
+          // A changed key is skipped here. The following call of `next` yields its new value, unless it was deleted.
           if (!changes.has(entry[0])) merged.push(entry);
         }
         yield merged;

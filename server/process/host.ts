@@ -207,6 +207,7 @@ export class Host implements HostView {
       );
     }
     const store = await stage.storage.lost();
+    // If the stage has ended during the check, the host itself may have moved the files.
     if (store === null || this.#stage !== stage) return;
     const why = `the files of the ${store} store were moved or deleted while it was open`;
     stage.replica.halt(new QuorateError("STORAGE_DAMAGED", why, { store }));
@@ -226,6 +227,7 @@ export class Host implements HostView {
       };
       this.#loop = this.#run().then(resolve, (error: unknown) => {
         this.#stage = { type: "ended" };
+        // Once `start` has resolved, a rejection would go unnoticed, so the error must end the process instead.
         if (!standing) reject(error);
         else if (!this.#interruption.stopped) this.#parts.fatal(error);
       });
@@ -247,6 +249,8 @@ export class Host implements HostView {
       try {
         storage = await this.#open();
         why = await this.#runStages(storage);
+        // The fetched state was confirmed only by a trial of the next batch, which is now decided. The replica may have
+        // loaded false entries, so that batch is executed apart from it, and the result is loaded anew (decision 021).
         if (why.type === "settle") await settle(this.#parts, storage, why.decided);
       } catch (error) {
         why = { type: "failed", error };
@@ -291,6 +295,7 @@ export class Host implements HostView {
     if (this.#tail) await journalTail(this.#parts.crypto, journal, this.#tail);
     this.#tail = null;
     const founded = await found?.(storage);
+    // Installing the initial state has closed the directory, so it must be opened again.
     if (founded === "installed") return { type: "close", why: { type: "installed" } };
     this.#unfounded = founded === "gone";
     // A replica that joined later never had the initial charter or snapshot.
@@ -347,10 +352,12 @@ export class Host implements HostView {
         if (this.#unfounded) await this.#interruption.pause(UNFOUNDED_PAUSE_US);
         return;
       case "space":
+        // A full disk has space again. A failed write is never retried, so the replica restarts as after a crash.
         return closeFailed(storage);
       case "repair":
         return this.#repairs.differs(storage, why);
       case "otherHistory":
+        // A difference at instance 0 comes from the cluster file. Setting the stores aside would only repeat for ever.
         if (why.found.instance > 0) return this.#repairs.setHistoryAside(storage, otherHistoryText(why.found));
         return this.#closeAfter(new QuorateError("CLUSTER_MISMATCH", otherHistoryText(why.found)), storage);
       case "failed":
@@ -372,8 +379,10 @@ export class Host implements HostView {
     if (code === "STORAGE_DAMAGED" && (store === "journal" || store === "state")) {
       await this.#repairs.setAside(storage, store, message);
     } else if (code === "STORAGE_DAMAGED" && store === "staging" && storage) {
+      // The staged state holds only fetched data, so it can be discarded and fetched again.
       await this.#repairs.unstage(storage, error);
     } else if (code === "STORAGE_FULL") {
+      // The usage cannot be measured once the stores are closed, but the status must still report it.
       if (storage) this.#diskUse = await storage.diskUse().catch(() => this.#diskUse);
       await closeFailed(storage);
       await this.#waitForSpace(error);

@@ -70,6 +70,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
   let flushing = false;
   const send = (to: ReplicaId, message: Message): void => {
     say(links, [to], message);
+    // One deferred flush sends all messages that are queued until then.
     if (flushing) return;
     flushing = true;
     clock.defer(() => {
@@ -110,6 +111,8 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     if (answer) send(from, answer);
     if (longer) options.viewsGrew();
     retirement.heard(from, message);
+    // A starting replica cannot vote until enough members have answered, so it must not have to wait for this transfer.
+    // There is no `memory` if the journal may be incomplete, and a removed member must learn nothing new.
     if (message.type === "FETCH_OFFER" && memory && !removals.has(from)) send(from, memory(from));
     transfer.onMessage(from, message);
   };
@@ -124,6 +127,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     },
     peers,
   );
+  // From this level on, every member can encrypt, so refusing plain links loses no source.
   if (mustEncrypt) links.requireEncryption();
   options.running(transfer, links);
   let installed = false;

@@ -45,6 +45,7 @@ export class AnswerTimeout {
       if (ANSWERS.has(type)) this.#heardUs = this.#clock.nowUs();
       return 0;
     }
+    // Without this limit, a faulty member could keep the request open with an answer that never ends.
     const counted = Math.min(bytes, this.#expected.bytesMax - this.bytes);
     this.bytes += counted;
     if (counted > 0) this.#heardUs = this.#clock.nowUs();

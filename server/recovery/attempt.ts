@@ -149,6 +149,7 @@ export class Attempt {
   /** The instance from which members are asked for roots; 0 if enough are known. */
   get rootsFrom(): number {
     const { instance } = this.#place;
+    // A request for roots can make every member compute a checkpoint, so it is sent only while roots are missing.
     if (this.#believed || this.#witnesses.enough(instance, this.#reachable)) return 0;
     return Math.max(1, instance);
   }
@@ -192,12 +193,15 @@ export class Attempt {
     const fault = this.#historyFault();
     if (fault) return { type: "lied", code: fault };
     if (this.#stage === "fetching") return this.#fetch();
+    // A step is still running on the staged state, and the next one depends on its report.
     if (this.#stage !== "ready") return null;
     if (!this.#believed) this.#judgeRoots();
+    // Only the log that is already buffered is passed on. The replica catches up with the rest after its start.
     if (this.#believed) return this.#replay(Number.POSITIVE_INFINITY) ? null : { type: "complete" };
     if (this.#witnesses.refuted) return { type: "lied", code: "CHECKPOINT_ROOT" };
     this.#towardsRoot();
     if (this.#logTrickles()) return { type: "slow" };
+    // If a local step has just begun, the attempt is not waiting for any member, so it cannot have stalled.
     return this.#stage === "ready" ? this.#stalled() : null;
   }
 
@@ -207,6 +211,8 @@ export class Attempt {
     this.#logWaitUs += nowUs - (this.#logWaitSinceUs ?? nowUs);
     const waits = this.#stage === "ready" && this.#needsLog;
     this.#logWaitSinceUs = waits ? nowUs : null;
+    // Each batch restarts the stall timeout, so a faulty member could send them one by one for ever (invariant 3).
+    // Without another donor, slow log is still better than none.
     return waits && this.#logIsOverdue && donors.canReplace(this.donor);
   }
 
@@ -226,6 +232,7 @@ export class Attempt {
     const { header } = this;
     const executed = this.#place;
     const { base, baseDigest, first: next } = this.#options.log;
+    // The checkpoint's history digest is only the donor's claim, whereas the log's is proven.
     if (baseDigest !== null && base === executed.instance && baseDigest !== executed.digest)
       return "CHECKPOINT_HISTORY";
     // The next batch's voters checked that time does not move backward, so a later checkpoint timestamp must be false.
@@ -243,6 +250,7 @@ export class Attempt {
     fetch.ask();
     // Give up even if there is no other donor, because this one is probably down.
     if (fetch.stalled) return { type: "gone", code: "STALLED" };
+    // Giving up a slow donor gains nothing unless another one can take over.
     return fetch.outpaced && this.#options.donors.canReplace(donor) ? { type: "slow" } : null;
   }
 
@@ -271,6 +279,8 @@ export class Attempt {
   #towardsRoot(): void {
     const { instance } = this.#place;
     const next = this.#witnesses.next(instance, this.#reachable);
+    // If no root lies within the provable log, or the log up to it has stalled, only a trial can confirm the state.
+    // Waiting could deadlock, because the proof of the next instance may need this replica's vote.
     if (next === instance) {
       this.#stage = "busy";
       this.#witnesses.computing(instance);
@@ -300,6 +310,7 @@ export class Attempt {
     const { instance } = this.#place;
     const needsRoots = view.rootWitnesses > 0;
     const forLog = this.#witnesses.next(instance, this.#reachable) !== null;
+    // On a slow link, one answer can take longer than the timeout, and another donor would not make it faster.
     if (this.#needsLog && logFetch.arriving && !this.#logIsOverdue) return null;
     const other = donors.other(this.donor);
     // Do not wait for state roots if the log alone would suffice: the members without a root may be fetching state too, causing a deadlock.
@@ -313,6 +324,8 @@ export class Attempt {
     // as it is: the others may be waiting for this replica's votes.
     if (!needsRoots) this.#believe();
     else {
+      // The log may have been claimed by a member that has since died. Treat it as ending here, and give a trial of the
+      // next batch a full timeout.
       this.#provenEnd = instance;
       this.progressed();
     }
@@ -328,8 +341,10 @@ export class Attempt {
 
   /** False if the message does not answer a trial's request. */
   onTrialBatch(from: ReplicaId, message: MessageOf<"HISTORY">): boolean {
+    // A trial needs an idle state, and is pointless once the state is confirmed.
     if (this.#stage !== "ready" || this.#believed || !this.trial.awaits(from, message, this.#place)) return false;
     const batch = this.trial.begin(from, message, this.#place);
+    // A batch that does not continue the state is not tried; `begin` has already counted it as a mismatch.
     if (batch) {
       this.#stage = "busy";
       this.#options.emit({ type: "try", batch });

@@ -219,6 +219,7 @@ export class CatchUp {
   onStatus(from: ReplicaId, status: Status): void {
     this.#claims.onStatus(from, status, this.#context.nowUs);
     const { instance, digest } = this.#chain.lastDecided;
+    // A member at the same instance is never asked for log, so only its STATUS can show that its history differs.
     if (status.decided === instance) this.compared(from, { instance, digest: status.digest }, digest);
     this.#follow();
     this.#ask();
@@ -264,6 +265,8 @@ export class CatchUp {
 
   #follow(): void {
     const { instance } = this.#chain.lastDecided;
+    // A run continues to its original target even when the gap has become small. The target is capped by the current
+    // claims, because a member can lower its claim.
     if (!this.behind && instance >= Math.min(this.#course?.to ?? 0, this.#claims.credible)) {
       this.#course = null;
       return;
@@ -305,12 +308,16 @@ export class CatchUp {
     const { nowUs } = this.#context;
     const overdue = this.#lag.isOverdue({ decided: instance, credible: this.#claims.credible }, nowUs);
     const gap = this.highestClaim - instance;
+    // While execution lags, no batch is learned, so further answers would only pile up.
     if (gap <= 0 || this.#chain.executionLags || this.#isBeyondReach(instance)) return;
     if (this.#awaitsClaims(instance, nowUs)) return;
     const votesMayClose = gap <= SMALL_GAP && nowUs - this.#movedUs < SMALL_GAP_WAIT_US;
+    // Fetching a batch that is about to arrive would transfer it twice. But a faulty leader can keep up that appearance
+    // for ever, so the wait ends once W members have been ahead for a request timeout.
     if (!overdue && (votesMayClose || this.#awaitsBatch())) return;
     for (;;) {
       const { from, to } = this.#nextWanted(instance);
+      // The next batch is exempt from the limit on bytes, because the buffer cannot drain without it.
       if (from > instance + AHEAD_MAX || (from > instance + 1 && this.#waitingBytes > WAITING_BYTES_MAX)) return;
       const source = from <= to ? this.#nextSource(from) : null;
       if (source === null) return;
@@ -342,6 +349,7 @@ export class CatchUp {
     const start = ids.indexOf(this.#lastAsked) + 1;
     const able = [...ids.slice(start), ...ids.slice(0, start)].filter((id) => {
       if (id === this.#context.self || this.#claims.of(id) < from) return false;
+      // A log is truncated from below, so a member that lacked one instance lacks all earlier ones too.
       return !this.#requests.avoids(id) && (this.#lacks.get(id) ?? 0) < from;
     });
     const leader = leaderOf(view, this.#regency.number, this.#claims.credible);
@@ -365,6 +373,7 @@ export class CatchUp {
     const { emptyLagMax } = this.#context.options;
     if (instance > 0 || this.highestClaim <= emptyLagMax) return false;
     this.#claimedUs ??= nowUs;
+    // The wait is bounded, because the missing members may be down.
     return this.#claims.statuses.size < view.witnesses && nowUs - this.#claimedUs < CLAIMS_WAIT_US;
   }
 
@@ -375,6 +384,7 @@ export class CatchUp {
    * - W members lack the log, and the rest have not closed the gap in time.
    */
   #isBeyondReach(instance: number): boolean {
+    // The transfer has been requested already, and must not be requested twice.
     if (this.#beyondReach) return true;
     // Do not fetch a checkpoint if histories diverge: it would replace the local history, which may be the right one.
     if (this.#others.evidence) return false;
@@ -388,6 +398,8 @@ export class CatchUp {
     const unreachable = lacking >= view.weakQuorum && !served;
     const empty = instance === 0 && this.#claims.credible > emptyLagMax;
     this.#unreachableSinceUs = unreachable ? (this.#unreachableSinceUs ?? nowUs) : null;
+    // `outOfReachMs` is set after a transfer has found no checkpoint. Without this delay, the replica would go straight
+    // back to a transfer, and never stay long enough for a leader change that could close the gap.
     const givenUp = this.#unreachableSinceUs !== null && nowUs - this.#unreachableSinceUs >= outOfReachMs * 1_000;
     if (!givenUp && !empty && !this.#isScarceForLong(outOfReachMs)) return false;
     this.#beyondReach = true;
@@ -416,8 +428,10 @@ export class CatchUp {
   }
 
   onHistory(from: ReplicaId, message: MessageOf<"HISTORY">): Rejection | null {
+    // Only requested answers are buffered, or a faulty member could fill the memory (invariant 2).
     if (!this.#requests.answered(from, message)) return null;
     if (message.batches.length === 0) {
+      // The member's log does not have this instance. Once W members say so, a checkpoint may be needed.
       this.#lacks.set(from, message.from);
       this.#ask();
       return null;
@@ -433,12 +447,15 @@ export class CatchUp {
     // journal needs a newer certificate. One for an earlier instance is ignored.
     const about = proof !== null && proof.certificate.instance >= message.from;
     const checks = about ? certificateChecksAt(this.#context.viewAt, proof.certificate) : "unknown";
+    // The certificate contradicts the batches or lacks a quorum of voters, so no correct member has sent it.
     if (count === "false" || checks === null) {
       this.#requests.avoid(from, "its proof is invalid");
       this.#ask();
       return reject("ignore", "HISTORY_PROOF");
     }
     if (!about || checks === "unknown") {
+      // There is no certificate to verify, or its view is not known yet. The segment is kept as unproven, because an
+      // anchor, the view link or STATUS messages may still prove it.
       this.#keep(segment);
       return null;
     }
@@ -452,6 +469,7 @@ export class CatchUp {
         return;
       }
       const { instance } = proof.certificate;
+      // A certificate is journaled with its own batch, so one for an instance beyond the segment is not kept.
       if (instance < message.from + message.batches.length) segment.certificate = proof.certificate;
       segment.proven = count;
       this.#keep(segment);
@@ -461,6 +479,7 @@ export class CatchUp {
 
   #keep(segment: Segment): void {
     const known = this.#segments.get(segment.from);
+    // Several members may answer for one range. A weaker answer must not displace batches that are proven.
     if (!known || known.proven < segment.proven) this.#segments.set(segment.from, segment);
     this.#advance();
   }
@@ -470,6 +489,7 @@ export class CatchUp {
   #advance(): void {
     if (this.#learning) return;
     this.#learning = true;
+    // The log can arrive faster than it is executed, so learning pauses until `resume` is called.
     while (!this.#chain.executionLags && this.#learnNext());
     this.#learning = false;
     this.#ask();
@@ -480,6 +500,7 @@ export class CatchUp {
     const next = position.instance + 1;
     for (const segment of [...this.#segments.values()].sort((a, b) => a.from - b.from)) {
       const end = segment.from + segment.batches.length;
+      // Votes or another member's answer may have decided all of a segment while it waited.
       if (end <= next) this.#segments.delete(segment.from);
       else if (segment.from <= next) return this.#learnFrom(segment, position);
     }
@@ -503,6 +524,8 @@ export class CatchUp {
     const proven = Math.max(segment.proven, anchored, this.#linked(segment));
     const batches = segment.batches.slice(skipped, proven);
     if (batches.length === 0) {
+      // The last batch of an idle cluster has no certificate above it, so only STATUS messages can prove it. If they do
+      // not, the range must be free to be requested from another member.
       this.#segments.delete(segment.from);
       if (!this.#proveByStatus(segment)) this.#requests.avoid(source, "its batches have no proof");
       return false;
@@ -528,6 +551,7 @@ export class CatchUp {
       const batch = segment.batches[index] as ProvenBatch;
       if (batch.instance <= this.#chain.lastDecided.instance) return false;
       const { members, checks } = statusChecks(view, this.#claims.statuses, batch);
+      // Fewer than W members might all be faulty, but a lower batch may have enough.
       if (checks.length < view.weakQuorum) continue;
       this.#verifying.add(segment);
       this.#context.verify(checks, (valid) => {

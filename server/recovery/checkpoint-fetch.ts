@@ -156,15 +156,18 @@ export class CheckpointFetch {
     const nowUs = this.#options.port.nowUs();
     this.#waitedUs += nowUs - (this.#waitingSinceUs ?? nowUs);
     this.#waitingSinceUs = hasRoom ? nowUs : null;
+    // Without new measurements, a donor could trickle for ever because the others were slow once.
     for (const [member, { untilUs }] of this.#measured) if (nowUs >= untilUs) this.#measured.delete(member);
     this.#addEqualSources(nowUs);
     for (const source of this.#sources.values()) {
+      // Removing a silent source frees its chunks for the others. A silent donor ends the whole fetch (`stalled`).
       if (source !== this.#donor && source.stalled) this.#remove(source);
       else {
         source.repeat();
         if (hasRoom) this.#askFrom(source);
       }
     }
+    // While this replica's disk is the bottleneck, more sources would not help.
     if (hasRoom) this.#reviewSources();
   }
 
@@ -212,6 +215,7 @@ export class CheckpointFetch {
     // Toward the end, one source must not queue up chunks while the links of others are idle.
     const share = Math.ceil(this.#missing.size / all.filter((each) => this.#isEqual(each)).length);
     source.ask((digest) => this.#missing.has(digest) && !all.some((other) => other.owes(digest)), share);
+    // Only a source with nothing else to send duplicates another's late chunks (invariant 4).
     if (!source.idle) return;
     const late = new Set(
       all.flatMap((other) => other.outpacedBy(source)).filter((digest) => this.#missing.has(digest)),
@@ -233,6 +237,7 @@ export class CheckpointFetch {
     // On a slow link, a full group would take long, and be lost in a restart.
     if (gained < STAGE_BYTES) this.flush();
     const endsSoon = !this.#takesLong && gained >= donor.header.bytes - this.bytes;
+    // A new source must send its manifest first, which does not pay off if the fetch is fast or nearly over.
     if (this.#fetched || endsSoon || gained >= REVIEW_BYTES) return;
     // A slow donor is compared at once, even with a member that was idle before.
     const restUs = this.#lacksComparison ? 0 : REST_US;
@@ -259,6 +264,7 @@ export class CheckpointFetch {
 
   #remove(source: ChunkSource): void {
     this.#sources.delete(source.checkpoint.member);
+    // The others have skipped the chunks that this source owed, and would never be asked for them.
     for (const other of this.#sources.values()) other.rewind();
   }
 
@@ -278,6 +284,7 @@ export class CheckpointFetch {
     const result = message.type === "CHUNK" ? source.onChunk(message) : source.onManifest(message);
     if (this.#donor.manifest !== known) this.#plan();
     if (result === null) {
+      // An empty checkpoint has no chunk to measure, so its member would otherwise never be compared with the donor.
       if (source.manifest?.length === 0) this.#recordSpeed(source);
       return null;
     }
@@ -285,6 +292,7 @@ export class CheckpointFetch {
       this.#recordSpeed(source);
       return this.#take(result);
     }
+    // The fetch depends only on the donor's manifest, so it can go on without a secondary source.
     if (source === this.#donor) return result;
     if (result.type === "lied") this.#options.lied(from, result.code);
     this.#remove(source);
@@ -311,8 +319,10 @@ export class CheckpointFetch {
 
   #take(chunk: VerifiedChunk): FetchFailure | null {
     const listed = this.#missing.get(chunk.digest);
+    // Another source has sent it first, or it was requested only to measure its sender.
     if (!listed) return null;
     const { index, bytes } = listed;
+    // The chunk has the listed digest, so the size in the donor's manifest is false, whoever sent the chunk.
     if (bytes !== chunk.bytes) return { type: "lied", code: "MANIFEST_SIZE" };
     this.#missing.delete(chunk.digest);
     this.#arrived.splice(this.#countArrivedBefore(index), 0, { index, chunk });

@@ -125,6 +125,7 @@ export class ChunkSource {
       const { digest, bytes } = chunk;
       const index = this.#next++;
       if (!wanted(digest)) continue;
+      // The time in which nothing was requested must count neither as silence nor against the member's speed.
       if (this.idle) this.#awaitChunk();
       this.#asked.set(digest, { index, bytes, atUs: nowUs });
       this.#request(index);
@@ -143,6 +144,7 @@ export class ChunkSource {
   repeat(): void {
     const nowUs = this.#context.port.nowUs();
     const { bytes, silentUs } = this.#timeout;
+    // Repeating a request whose answer is arriving would send the same bytes over a slow link twice.
     if (this.#repeatedUs !== null && (bytes > 0 || Math.min(nowUs - this.#repeatedUs, silentUs) < REPEAT_US)) return;
     this.#repeatedUs = nowUs;
     if (this.manifest === null) this.#request(null);
@@ -160,9 +162,11 @@ export class ChunkSource {
 
   /** Returns a failure, or null if the manifest was accepted or not requested. */
   onManifest({ instance, root, manifest }: MessageOf<"MANIFEST">): FetchFailure | null {
+    // A repeated request can be answered twice, and an answer can be for the checkpoint of an earlier attempt.
     if (this.manifest !== null || !this.#isOurs(instance, root)) return null;
     const { crypto } = this.#context;
     const { header } = this.checkpoint;
+    // An empty answer means that the checkpoint is no longer offered, unless the checkpoint itself is empty.
     if (manifest.length === 0 && header.chunks > 0) return GONE;
     const chunks = decoded(() => checkManifest(crypto, header, manifest));
     if (isRejection(chunks)) return lie(chunks.code);
@@ -174,12 +178,15 @@ export class ChunkSource {
   onChunk({ instance, root, index, chunk }: MessageOf<"CHUNK">): VerifiedChunk | FetchFailure | null {
     const summary = this.manifest?.[index];
     const request = summary && this.#asked.get(summary.digest);
+    // Correct members send duplicate and late answers too, so these are ignored rather than treated as lies.
     if (!summary || !request || !this.#isOurs(instance, root)) return null;
+    // This is how a correct member says that it no longer offers the checkpoint.
     if (chunk.length === 0) return GONE;
     const { crypto, port } = this.#context;
     const { digest, bytes } = summary;
     if (chunk.length !== bytes || crypto.sha256(chunk) !== digest) return lie("CHUNK_DIGEST");
     const entries = decoded(() => decodeChunk(chunk));
+    // A matching digest does not make a chunk valid, because a faulty member can have made up the manifest too.
     if (isRejection(entries)) return lie("CHUNK_MALFORMED");
     this.#asked.delete(digest);
     this.#tookUs = port.nowUs() - request.atUs;

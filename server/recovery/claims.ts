@@ -82,6 +82,7 @@ export class Claims {
     const most = this.credible + ABSTENTION_AHEAD_MAX;
     let until = 0;
     for (const [replica, { abstainingUntil }] of this.statuses) {
+      // The leader orders empty batches up to the result, so a dead or lying member could keep it busy for ever.
       if (nowUs - (this.#heardUs.get(replica) ?? 0) > FRESH_US || abstainingUntil > most) continue;
       until = Math.max(until, abstainingUntil);
     }

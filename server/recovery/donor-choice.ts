@@ -57,6 +57,7 @@ export function isStale(
   target: number,
 ): boolean {
   const { logFirst, logBytes, decided } = offer;
+  // The donor has no log to estimate from, or there is nothing to execute above the checkpoint.
   if (logFirst === 0 || header.instance >= target) return false;
   const above = (logBytes / Math.max(1, decided - logFirst + 1)) * (target - header.instance);
   return above > STALE_BYTES && above > header.bytes / 2;
@@ -87,14 +88,17 @@ export function chooseDonor(question: DonorQuestion): DonorChoice | null {
     return bytes.length > 0 ? [Math.max(...bytes)] : [];
   });
   const bound = sizeBound(view, claims);
+  // With fewer than W claims, all of them may be inflated, so no size is safe to fetch yet.
   if (bound === null) return null;
   let best: (DonorChoice & { readonly rank: readonly number[] }) | null = null;
   for (const donor of others) {
     for (const header of offers.get(donor)?.checkpoints ?? []) {
       if (header.instance <= position || header.bytes > bound || header.chunks > CHUNKS_MAX) continue;
+      // Without the log above it, a checkpoint can neither be compared with later roots nor be brought up to date.
       if (question.excluded(donor, header) || !logReachable(question, header.instance)) continue;
       const fresh = question.tried.has(donor) ? 0 : 1;
       const reachable = Math.max(question.target, header.instance);
+      // Roots within the provable log score 2. Those directly above it score only 1, because they need a trial.
       const witnessed = [reachable, reachable + 1].filter(
         (upTo) => witnesses(question, donor, header.instance, upTo) >= view.rootWitnesses,
       ).length;
@@ -111,6 +115,7 @@ export function chooseDonor(question: DonorQuestion): DonorChoice | null {
 function witnesses(question: DonorQuestion, donor: ReplicaId, instance: number, reachable: number): number {
   const { view, self } = question;
   return view.members.filter(({ id }) => {
+    // The donor cannot confirm its own checkpoint, and this replica's earlier state may have been wrong.
     if (id === donor || id === self) return false;
     return [...question.rootsOf(id).keys()].some((at) => at >= instance && at <= reachable);
   }).length;

@@ -84,6 +84,7 @@ export class DonorSearch {
   /** While there is no donor, the instance from which members are asked for roots; 0 for none. */
   get rootsFrom(): number {
     const instance = this.#rendezvous?.instance ?? 0;
+    // Until the rendezvous has an instance, a request would only use up the members' limit on requested checkpoints.
     if (instance === 0) return 0;
     // The checkpoints of the rendezvous may have become useless, for example because the log after them is gone.
     const asksAgain = this.#searchedUs >= NO_DONOR_US && !this.#choose();
@@ -127,6 +128,7 @@ export class DonorSearch {
   }
 
   next(): DonorChoice | null {
+    // Choosing from the first offers would favor whoever answers fastest, which a faulty member always can.
     if (!this.#offersAreIn()) return null;
     const choice = this.#choose();
     if (!choice || this.#awaitsCommon(choice) || this.#awaitsUnsuspected(choice)) {
@@ -135,6 +137,7 @@ export class DonorSearch {
       this.#rendezvous.observe({ nowUs: nowUs(), decided: offers.target });
       return null;
     }
+    // Untried donors rank first, so all usable ones have been tried, and a new pass over them begins.
     if (this.#tried.has(choice.donor)) this.#tried.clear();
     this.#rendezvous = null;
     return choice;
@@ -145,6 +148,7 @@ export class DonorSearch {
    * create new checkpoints.
    */
   get needless(): boolean {
+    // A transfer is optional only if the journal continues the current state. With a gap, it must never give up.
     if (!this.#optional || !this.#offersAreIn() || this.#choose()) return false;
     const { offers, view } = this.#options;
     // W members must have answered, because a member that has not may be further ahead.
@@ -234,6 +238,7 @@ export class DonorSearch {
 
   /** A faulty member can offer a checkpoint at once, so the others get the time to compute theirs before a suspect is used. */
   #awaitsUnsuspected({ donor, header }: DonorChoice): boolean {
+    // A correct member vouches for a common checkpoint, so it is safe to load even from a suspect.
     if (!this.#suspects.includes(donor) || this.isCommon(donor, header)) return false;
     const { view, self } = this.#options;
     const isBetter = (id: ReplicaId): boolean => id !== self && !this.#suspects.includes(id) && !this.#tried.has(id);
@@ -260,10 +265,13 @@ export class DonorSearch {
       this.credibleBytes,
       this.#credible((offer) => offer.logBytes),
     );
+    // A common checkpoint only saves time, and may never come: a faulty member can use up the others' limit on
+    // requested checkpoints. So both of these checks end the wait.
     if (this.#searchedUs >= YOUNGER_WAIT_US + bytes / IMAGE_BYTES_PER_US) return false;
     if (this.#rendezvous?.isOver(nowUs(), [...offers.all.values()])) return false;
     const offer = offers.of(donor);
     const isRequested = header.instance >= (this.#rendezvous?.instance || Number.POSITIVE_INFINITY);
+    // The rendezvous will bring nothing newer than the checkpoint that it asked for, even if that is stale by now.
     if (!isRequested && offer && isStale(header, offer, offers.target)) return true;
     // Once keys are overwritten, a new checkpoint has few of the chunks that are already here.
     return this.credibleBytes >= rendezvousBytesMin && !this.isCommon(donor, header) && !holdsChunks();
@@ -272,6 +280,7 @@ export class DonorSearch {
   /** True if all other members have sent an OFFER, or have had time to. */
   #offersAreIn(): boolean {
     const { view, offers, nowUs } = this.#options;
+    // Roots count toward a donor's rank only once they are verified, so running checks get some time too.
     if (nowUs() - this.#startedUs < OFFERS_WAIT_US) return offers.all.size >= view.n - 1 && !offers.checking;
     return !offers.checking || this.#searchedUs >= 2 * OFFERS_WAIT_US;
   }

@@ -19,6 +19,7 @@ export class Lag {
     // A faulty member may lower its claim again.
     while (missing[0] && (missing[0].instance <= decided || credible <= decided)) missing.shift();
     if (missing[0] && nowUs - missing[0].sinceUs >= this.#limitUs) return true;
+    // Each new height has its own deadline, so that deciding an older instance does not restart the wait for it.
     if (credible > (missing.at(-1)?.instance ?? decided)) missing.push({ instance: credible, sinceUs: nowUs });
     return false;
   }

@@ -106,10 +106,12 @@ export class LogFetch {
   ask(target: number, donor: ReplicaId | null): void {
     const { view, log } = this.#options;
     this.#requests.expire();
+    // While chunks share this replica's link, a slow answer says nothing about its sender.
     if (donor === null) this.#requests.review(view, log.through + 1);
     const { open } = this.#requests;
     for (;;) {
       const range = log.gap(target, RANGE_INSTANCES, [...open.values(), ...this.#checking.values()]);
+      // A full buffer still needs the batches directly above the state, because it cannot drain without them.
       if (!range || (log.full && range.from !== log.base + 1)) return;
       const willing = view.members.map(({ id }) => id).filter((id) => this.#willing(id, range.from));
       const able = willing.length > 1 ? willing.filter((id) => id !== donor) : willing;
@@ -130,6 +132,7 @@ export class LogFetch {
   onHistory(from: ReplicaId, message: MessageOf<"HISTORY">): void {
     if (!this.#requests.answered(from, message)) return;
     if (message.batches.length === 0) {
+      // The member's log no longer has this instance, whatever it has offered. Truncating a log is not a fault.
       this.#lacksBelow.set(from, Math.max(this.#lacksBelow.get(from) ?? 0, message.from + 1));
       return;
     }
@@ -139,6 +142,7 @@ export class LogFetch {
     const count = proof ? provenCount(crypto, view, segment, proof) : 0;
     const checks = proof && count !== 0 ? certificateChecksAt(viewAt, proof.certificate) : [];
     if (count === "false" || checks === null) {
+      // The certificate contradicts the batches or lacks a quorum of voters, so no correct member has sent it.
       this.#lied(from, "HISTORY_CHAIN");
       return;
     }
@@ -156,6 +160,7 @@ export class LogFetch {
       }
       this.#options.offers.proven(proof.certificate);
       this.#add(from, prefix(segment, count));
+      // A certificate does not prove its own batch, and in an idle cluster no later certificate will come.
       if (count < segment.batches.length) this.#checkStatuses(from, segment, count, null);
     });
   }
@@ -169,11 +174,14 @@ export class LogFetch {
     for (let count = segment.batches.length; count > proven; count--) {
       const last = segment.batches[count - 1] as ProvenBatch;
       const { checks } = statusChecks(view, offers.statuses, last);
+      // Fewer than W members might all be faulty, but a lower batch may have enough.
       if (checks.length < view.weakQuorum) continue;
+      // A reconfiguration ends the view, so STATUS messages do not suffice for it (invariant 3).
       const usable = holdsReconfiguration(crypto, last.bytes) ? count - 1 : count;
       this.#checking.set(from, rangeOf(segment));
       port.verify(checks, (valid) => {
         this.#checking.delete(from);
+        // An invalid STATUS is the fault of its signer, so the sender of the batches does not count as a liar.
         if (valid.filter((ok) => ok).length >= view.weakQuorum) this.#add(from, prefix(segment, usable));
         else this.#requests.avoid(from, "too few replicas confirm its batches", NOTHING_NEW_US);
       });
@@ -182,6 +190,7 @@ export class LogFetch {
     this.#requests.avoid(from, "it sent no proven batch", NOTHING_NEW_US);
     const fits = certificate?.instance === segment.from;
     const checks = fits ? certificateChecksAt(this.#options.viewAt, certificate) : null;
+    // This certificate can add only the digest against which the checkpoint is checked, which may be known already.
     if (!checks || checks === "unknown" || this.#options.log.baseDigest !== null) return;
     port.verify(checks, (valid) => {
       if (valid.every((ok) => ok)) this.#add(from, prefix(segment, 0));
@@ -191,6 +200,7 @@ export class LogFetch {
   #add(from: ReplicaId, segment: Segment): void {
     const { log, proven } = this.#options;
     if (!log.add(segment)) {
+      // A useless answer must not count as progress, and without a pause the member would be asked again at once.
       this.#requests.avoid(from, "it sent nothing new", NOTHING_NEW_US);
       return;
     }

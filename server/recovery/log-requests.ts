@@ -102,6 +102,7 @@ export class LogRequests {
     const { from } = range;
     const count = this.#fitting.get(member) ?? Math.min(RANGE_INSTANCES, ...this.#fitting.values());
     const to = Math.min(range.to, from + count - 1);
+    // This request takes over what the others have ceded, so they are no longer waiting for help (`#isLeftAlone`).
     for (const other of this.#open.values()) if (from < other.from) other.cededUs = null;
     const timeout = new AnswerTimeout(this.#port, HISTORY_ANSWER);
     const period = { sinceUs: timeout.sinceUs, bytes: 0 };
@@ -129,6 +130,7 @@ export class LogRequests {
     const bytes = batches.reduce((sum, { length }) => sum + length, 0);
     this.receivedBytes += Math.max(0, bytes - request.timeout.bytes);
     this.#rates.set(member, { rate: (bytes + batches.length * BATCH_BYTES) / (tookUs + ANSWER_US), atUs });
+    // An empty answer shows neither the member's speed nor the size of its batches.
     if (bytes > 0) {
       const sample = { batches: batches.length, bytes, tookUs: tookUs + TICK_US, atUs };
       // A brief answer says something only about the range that it comes from.
@@ -156,6 +158,7 @@ export class LogRequests {
   /** Which of `members` may be asked for a range now: unmeasured ones first, otherwise in the given order. */
   eligible(members: readonly ReplicaId[]): ReplicaId[] {
     const sinceUs = this.#port.nowUs() - RATE_KEPT_US;
+    // Without expiry, a member that was slow once would never be asked, and so never be measured, again.
     for (const [member, { atUs }] of this.#rates) if (atUs < sinceUs) this.#rates.delete(member);
     const rateOf = (member: ReplicaId): number => this.#rates.get(member)?.rate ?? 0;
     const least = Math.max(...members.map(rateOf)) / OUTPACED_TIMES;
@@ -181,6 +184,7 @@ export class LogRequests {
       // The ceded batches may have arrived without a proof, which only a longer range has.
       const blocks = request.from <= next || (request.asked.from <= next && request.cededUs === null && !covered);
       if (request.timeout.waitedUs < SECOND_SOURCE_US) continue;
+      // If the range ends below `next`, all of it has arrived from elsewhere in the meantime.
       if (request.to < next || this.#isLeftAlone(request)) this.#giveUp(member, "it is too slow");
       else if (blocks && sending.length < sourcesMax) {
         const count = this.#batchesToCede(member, request, sourcesMax - 1);
@@ -224,7 +228,9 @@ export class LogRequests {
       // Large batches may follow small ones, so brief samples grow step by step.
       return isBrief(sample) ? OUTPACED_TIMES * sample.batches : batchesIn(sample, 2 * SECOND_SOURCE_US);
     }
+    // Without enough samples, a trickling source cannot be told from a slow link. One ceded batch yields a sample.
     if (samples.length < samplesMin) return 1;
+    // The source has passed this comparison. A new period keeps a fast start from excusing a later trickle.
     if (judged.length >= samplesMin) request.period = { sinceUs: nowUs, bytes: timeout.bytes };
     return 0;
   }
@@ -236,6 +242,7 @@ export class LogRequests {
 
   avoids(member: ReplicaId): boolean {
     const late = this.#givenUp.get(member)?.timeout;
+    // A new request would queue behind the abandoned answer, and make this replica discard it (invariant 6).
     if (late && late.bytes > 0 && late.silentUs < SILENCE_US) return true;
     return (this.#avoidUntilUs.get(member) ?? 0) > this.#port.nowUs();
   }

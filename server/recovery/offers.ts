@@ -116,11 +116,14 @@ export class Offers {
 
   #checkCertificate(from: ReplicaId, certificate: Certificate): void {
     const name = `certificate ${from}`;
+    // One check at a time bounds the work that a member can cause. Offers are repeated, so nothing is lost.
     if (this.#noProver.has(from) || this.#checking.has(name)) return;
     if (certificate.instance <= (this.#certificates.get(from)?.instance ?? 0)) return;
     const checks = certificateChecksAt(this.#viewAt, certificate);
+    // The certificate is from a view that this replica does not know yet, so it may well be valid.
     if (checks === "unknown") return;
     if (!checks) {
+      // It lacks a quorum of distinct members, whatever its signatures are.
       this.#noProver.add(from);
       this.#port.blame(from, "OFFER_CERTIFICATE", true);
       return;
@@ -141,8 +144,10 @@ export class Offers {
   #checkRoots(from: ReplicaId, roots: readonly SignedRoot[]): void {
     const name = `roots ${from}`;
     const member = memberOf(this.#view, from);
+    // As with certificates, one check runs at a time, and the next offer repeats the roots that are skipped.
     if (!member || this.#noWitness.has(from) || this.#checking.has(name)) return;
     const known = this.rootsOf(from);
+    // A different root for a known instance is verified too, because it proves equivocation.
     const fresh = roots.filter(({ instance, root }) => instance >= this.#floor && known.get(instance) !== root);
     if (fresh.length === 0) return;
     this.#checking.add(name);
@@ -160,6 +165,7 @@ export class Offers {
   }
 
   #addRoot(from: ReplicaId, { instance, root }: SignedRoot): void {
+    // An earlier root of the same offer may have exposed the member, and the floor may have risen during the check.
     if (this.#noWitness.has(from) || instance < this.#floor) return;
     const roots = this.#roots.get(from) ?? new Map<number, Digest>();
     this.#roots.set(from, roots);

@@ -57,6 +57,7 @@ export class OtherHistories {
     this.#comparedAt = { atUs: nowUs, instance };
     const { durableUpTo } = this.#chain;
     for (const [member, { decided, digest }] of statuses) {
+      // The digest is compared with the log on disk, so its instance must be durable here.
       if (decided < before.instance && decided <= durableUpTo)
         this.#context.emit({ type: "compareHistory", member, instance: decided, digest });
     }
@@ -76,6 +77,7 @@ export class OtherHistories {
   #prevailing(): OtherHistory | null {
     for (const { instance, digest } of this.#found.values()) {
       const alike = [...this.#found].filter(([, found]) => found.instance === instance && found.digest === digest);
+      // This makes the replica set its own stores aside. That is justified only if the others can go on without it.
       if (alike.length >= this.#context.view.quorum) return otherHistory(alike);
     }
     return null;

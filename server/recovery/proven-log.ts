@@ -83,6 +83,7 @@ export class ProvenLog {
 
   /** Makes `instance` the base, and drops the batches up to it. */
   rebase(instance: number): void {
+    // The base moves back if the next donor's checkpoint is older, and its digest may then be unknown again.
     if (instance !== this.#base) this.#baseDigest = this.#digestOf(instance);
     this.#base = instance;
     this.#trim();
@@ -94,10 +95,12 @@ export class ProvenLog {
     const baseDigest = from - 1 === this.#base ? previous : batches[this.#base - from]?.digest;
     const news = this.#baseDigest === null && baseDigest !== undefined;
     if (news) this.#baseDigest = baseDigest;
+    // Answers of different members can overlap, so only the first part that is still missing is taken.
     let start = Math.max(from, this.#base + 1);
     for (const run of this.#runs) if (run.from <= start && start <= run.to) start = run.to + 1;
     const next = this.#runs.find((run) => run.from >= start);
     const run = runOf(segment, { from: start, to: next ? next.from - 1 : Number.MAX_SAFE_INTEGER - 1 });
+    // Exempting every run that extends the gapless log would let the buffer grow without bound during a long fetch.
     if (!run || (this.full && run.from !== this.#base + 1)) return news;
     assert(
       this.#runs.every(({ from, to }) => to < run.from || from > run.to),

@@ -34,6 +34,7 @@ export class Rendezvous {
   observe({ nowUs, decided }: { readonly nowUs: number; readonly decided: number }): void {
     this.#startedUs ??= nowUs;
     const before = this.#sample;
+    // Without new offers since the last sample, a busy cluster would look idle.
     if (before && nowUs - before.atUs < this.#sampleUs) return;
     this.#sample = { atUs: nowUs, decided };
     // Once the instance is decided, some members may already have begun their checkpoints.
@@ -46,6 +47,7 @@ export class Rendezvous {
   isOver(nowUs: number, offers: readonly { readonly checkpoints: readonly ImageHeader[] }[]): boolean {
     if (this.instance === 0) return false;
     const done = offers.filter(({ checkpoints }) => checkpoints.some(({ instance }) => instance >= this.instance));
+    // Fewer than W members might all be faulty, and must not be able to start the countdown.
     if (done.length < this.#view.weakQuorum) return nowUs >= this.#endsUs;
     const graceUs = Math.max(GRACE_US_MIN, nowUs - (this.#startedUs ?? nowUs));
     this.#endsUs = Math.min(this.#endsUs, nowUs + graceUs);

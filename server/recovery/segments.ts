@@ -56,10 +56,12 @@ export function segmentOf(crypto: Crypto, view: View, message: MessageOf<"HISTOR
 export function provenCount(crypto: Crypto, view: View, segment: Segment, proof: HistoryProof): number | "false" {
   const { certificate, links } = proof;
   const { from, batches } = segment;
+  // An older certificate says nothing about these batches, so it does not contradict them either.
   if (certificate.instance < from) return 0;
   const last = from + batches.length - 1;
   let digest = batches[Math.min(certificate.instance, last) - from]?.digest;
   if (certificate.instance > last) {
+    // `links` has one batch digest for each instance between the segment's end and the certificate, inclusive.
     if (links.length !== certificate.instance - last) return "false";
     links.forEach((batchDigest, index) => {
       const previous = digest as Digest;
@@ -67,6 +69,8 @@ export function provenCount(crypto: Crypto, view: View, segment: Segment, proof:
     });
   }
   if (digest !== certificate.digest) return "false";
+  // The certificate's own batch does not count, because a leader change may still decide another one there. Its voters
+  // had decided only the instances below it.
   return Math.min(batches.length, certificate.instance - from);
 }
 
@@ -84,6 +88,7 @@ export function anchoredCount(crypto: Crypto, view: View, { batches }: Segment, 
   const below = batches[index];
   if (!below) return 0;
   const over = historyDigest(crypto, { cluster: view.cluster, instance, previous: below.digest, batchDigest });
+  // The anchor's digest covers the whole history, so a mismatch means that these are not the certified batches.
   return over === anchor.digest ? index + 1 : 0;
 }
 

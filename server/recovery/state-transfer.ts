@@ -229,6 +229,7 @@ export class StateTransfer {
 
   #onMessage(from: ReplicaId, message: Message): void {
     const { view, self } = this.#options;
+    // Former members and invited replicas have links too, but the bound of f faulty ones covers only the members.
     if (from === self || !memberOf(view, from)) return;
     // From another view, only messages that carry their own proof count.
     if (message.view !== view.id && ROUTES[message.type].senders !== "members") return;
@@ -293,10 +294,12 @@ export class StateTransfer {
   #drop(code: string): void {
     const attempt = this.#attempt;
     if (!attempt) return;
+    // Verified chunks stay valid for the next donor, so those still in memory are written first.
     attempt.fetch.flush();
     this.#donors.dropped(attempt.donor);
     this.#attempt = null;
     this.#discarding = true;
+    // This lowers the floor again, because the next donor's checkpoint may be older than the dropped state.
     this.#offers.forgetRootsBelow(this.#donors.position);
     this.#effects.push({ type: "dropped", donor: attempt.donor, code }, { type: "discard" });
   }
@@ -309,6 +312,7 @@ export class StateTransfer {
       this.#offersAskedUs = this.#nowUs;
       for (const member of this.#options.view.members) this.#askOffer(member.id);
     }
+    // The next attempt must know which chunks are still on disk, and `discarded` has not reported that yet.
     if (this.#discarding) return;
     if (!this.#attempt) {
       const choice = this.#donors.next();
@@ -317,6 +321,8 @@ export class StateTransfer {
     }
     const attempt = this.#attempt;
     if (!attempt) return;
+    // A confirmed state needs no more log, and a busy cluster would keep supplying it. The donor is spared as a source
+    // until its chunks have arrived and only log is missing.
     if (!attempt.believed) this.#logFetch.ask(this.#offers.target, attempt.starved ? null : attempt.donor);
     this.#end(attempt, attempt.advance());
   }
@@ -332,6 +338,7 @@ export class StateTransfer {
         this.#lied(ending.code);
         return;
       case "gone":
+        // The offer of a dead donor stays, so its checkpoint would otherwise be chosen again and again.
         this.#donors.gone(attempt);
         this.#drop(ending.code);
         return;
@@ -352,6 +359,7 @@ export class StateTransfer {
 
   #accept({ place, trial }: Attempt): void {
     this.#finished = true;
+    // A trial confirms only the state after its batch. Until that instance is executed, some entries may be wrong.
     const settledFrom = place.instance >= trial.settledFrom ? 0 : trial.settledFrom;
     // In bft mode a certificate has the signed votes of Q members. In crash mode it shows only that one member has
     // accepted a batch, so this replica must not keep it as its own.

@@ -65,6 +65,7 @@ export class Trial {
     if (executed < this.#tryAfter) return this.#tryAfter;
     const members = this.#options.witnesses.at(end + 1);
     if (members.length === 0) return null;
+    // A trial costs a load and a root computation, so the proof of the batch first gets some time to arrive.
     if (this.#tryAfter === end) this.#ask(members, end + 1);
     else if (this.#options.port.nowUs() - progressUs >= this.#waitUs) {
       this.#tryAfter = end;
@@ -100,6 +101,7 @@ export class Trial {
   awaits(from: ReplicaId, message: MessageOf<"HISTORY">, place: Position): boolean {
     const asked = this.#asked;
     const answers = asked?.member === from && asked.instance === message.from && message.from === place.instance + 1;
+    // An empty answer has nothing to try. The request then times out, and another member is asked.
     return answers && message.batches.length > 0;
   }
 
@@ -125,6 +127,7 @@ export class Trial {
     const { witnesses } = this.#options;
     const member = this.#trying;
     this.#trying = null;
+    // `excuse` has ended this trial, so its result counts for neither side.
     if (member === null) return;
     if (root === null) witnesses.contradicted(member, instance);
     else if (witnesses.tried(member, instance, root)) this.settledFrom = instance;

@@ -112,6 +112,7 @@ export class Witnesses {
 
   /** Records that this member's batch does not fit the staged state, so one of the two is false. */
   contradicted(member: ReplicaId, instance: number): void {
+    // A member that is already judged or excused must not count against the donor because of a trial.
     if (this.#unjudged().includes(member)) this.#differed.set(member, instance);
   }
 
@@ -133,6 +134,7 @@ export class Witnesses {
   #firstRoot(id: ReplicaId, executed: number, reachable: number): number | null {
     let first: number | null = null;
     for (const instance of this.#options.rootsOf(id).keys()) {
+      // The state cannot go back to an earlier root, and one beyond the provable log may be for a made-up instance.
       if (instance >= executed && instance <= reachable && (first === null || instance < first)) first = instance;
     }
     return first;

@@ -29,9 +29,11 @@ export async function memoryOf(options: {
   const { view } = cluster;
   const summary = await journal.summarize();
   const views = [summary.regency.view, summary.newestAccepted?.view ?? 0, summary.keptCertificate?.view ?? 0];
+  // An incomplete answer could hide the asker's earlier votes, and let it vote twice.
   if (summary.forgotten || Math.max(...views) > view.id) return null;
   const { keptCertificate, newestAccepted } = await acceptedIn({ crypto, view, journal, summary });
   const accepted = newestAccepted?.certificate ?? null;
+  // The kept certificate has outlived its record, or came with a fetched state, so either one may be the newer.
   const newest = keptCertificate && isNewer(keptCertificate, accepted) ? keptCertificate : accepted;
   const { regency, wanted } = regenciesIn(view.id, summary.regency);
   const nothing = { logFirst: 0, logBytes: 0, checkpoints: [], roots: [] };

@@ -38,6 +38,7 @@ export class Pace {
   }
 
   sample(atUs: number, { bytesTotal, receivedBytes, missingBytes, fetched, replays }: Fetched): void {
+    // No checkpoint has been chosen yet, so there is nothing to estimate.
     if (bytesTotal === 0) return;
     if (fetched) this.#fetchedUs ??= atUs;
     const last = { atUs, bytes: receivedBytes, missingBytes };

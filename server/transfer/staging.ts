@@ -95,6 +95,7 @@ export class Staging {
     if (this.#abandoned) return null;
     const { cluster, views, storage } = this.#options;
     this.#state = await this.#open.complete({ instance, digest, timestampMs });
+    // The donor is recorded before its entries are loaded. If they abort the process, the next one tries it last.
     await writeSuspects(storage.state, [...this.suspects.filter((id) => id !== donor), donor]);
     this.#foreign = new ForeignState(this.#state, {
       ...this.#options,
@@ -111,6 +112,8 @@ export class Staging {
   replay(batches: readonly ProvenBatch[]): Promise<StagingReport | null> {
     return this.#step(async (foreign) => {
       for (const batch of batches) {
+        // Executing a batch here can cost a whole load of the state. So the log after a confirmed state (the tail) goes
+        // into the journal instead, and the replica executes it at its start.
         if (this.#beginsTail(batch) || this.#tail.length > 0) this.#tail.push(batch);
         else await foreign.execute(batch);
       }
@@ -154,15 +157,19 @@ export class Staging {
       return await work(this.#foreign);
     } catch (error) {
       if (error instanceof Abandoned) return null;
+      // Only an `UnusableState` is caused by the donor's entries. A local failure would recur with every donor.
       if (!(error instanceof UnusableState)) throw error;
+      // A correct member vouches for this state, so another donor would supply the same one.
       if (this.#believed) throw error.cause;
       const { unsupported, cause } = error;
+      // A state that needs a later release or a larger heap may be true, so its donor must not count as a liar.
       return unsupported ? { type: "unsupported", error: unsupported } : { type: "unusable", error: cause };
     }
   }
 
   async #pace(bytes: number): Promise<void> {
     this.#options.garbage?.read(SCAN_WEIGHT * bytes);
+    // A load or a root takes long, and would otherwise block the links and timers.
     if (this.#slices.due) await this.#slices.turn();
     if (this.#abandoned) throw new Abandoned();
   }
@@ -186,6 +193,7 @@ export class Staging {
     this.#tail = [];
     if (this.#state) {
       await this.close();
+      // This process has survived the donor's entries, so the suspicion that `complete` recorded is withdrawn.
       await writeSuspects(this.#options.storage.state, this.suspects);
       // A heap that this donor has filled counts as full until the next collection.
       this.#options.garbage?.collect();

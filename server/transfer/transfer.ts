@@ -115,6 +115,7 @@ export class Transfer {
   async start(): Promise<Transferred | null> {
     this.#running = true;
     await this.#staging.open();
+    // `stop` was called during the open, so nothing would ever settle the promise below.
     if (!this.#running) return null;
     const ended = new Promise<Transferred | null>((resolve, reject) => {
       this.#settle = { resolve, reject };
@@ -122,6 +123,7 @@ export class Transfer {
     this.#reportedUs = this.#parts.clock.nowUs();
     const { journal, state } = this.#parts.storage;
     const { instance } = state.applied;
+    // If the journal begins above the state, only a checkpoint can close the gap between them.
     const optional = instance >= journal.base.instance;
     const { held, suspects } = this.#staging;
     this.#input({ type: "started", nowUs: this.#parts.clock.nowUs(), instance, optional, held, suspects });
@@ -161,6 +163,7 @@ export class Transfer {
     const { clock } = this.#parts;
     const nowUs = clock.nowUs();
     this.#input({ type: "tick", nowUs });
+    // The tick may have ended the transfer, which must not leave a timer behind.
     if (!this.#running) return;
     this.#pace.sample(nowUs, this.#pure.state);
     this.#report(nowUs);
@@ -169,6 +172,8 @@ export class Transfer {
 
   /** Inputs that an effect triggers synchronously are queued, because `step` is not reentrant. */
   #input(input: TransferInput): void {
+    // The links deliver messages before `start` has opened the staged state, and after the end. Early ones can be
+    // dropped, because the transfer begins by asking all members.
     if (!this.#settle || !this.#running) return;
     this.#inputs.push(input);
     if (this.#stepping) return;
@@ -225,6 +230,7 @@ export class Transfer {
         this.#end({ result: null });
         return;
       default:
+        // The discard is queued behind steps for the dropped donor, which may take long and are now useless.
         if (effect.type === "discard") this.#staging.abandon();
         this.#toDo.push(effect);
         this.#working ??= this.#work();

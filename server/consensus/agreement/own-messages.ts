@@ -57,12 +57,15 @@ export class OwnMessages {
 
   writeSent(place: { readonly instance: number; readonly regency: number }): void {
     assert(this.#voteRecovery.active, "a passive replica sends no WRITE");
+    // Otherwise a late answer that shows this vote would be taken as proof of a restored disk.
     this.#voteRecovery.accountFor(place);
   }
 
   acceptSent({ instance }: RunningInstance, accept: Accept): void {
     assert(!this.#voteRecovery.forgotten, "a replica with a lost journal sends no ACCEPT");
+    // In cft mode, the answers show ACCEPTs instead of WRITEs.
     if (this.#context.view.mode === "cft") this.#voteRecovery.accountFor(accept);
+    // The others' votes can decide an instance before this ACCEPT is sent, in which case `decided` has missed it.
     if (instance === this.#chain.lastDecided.instance) this.#lastAccept = accept;
   }
 
@@ -106,6 +109,7 @@ export class OwnMessages {
   }
 
   resend(to: ReplicaId, voted: readonly RunningInstance[]): void {
+    // These messages may come from a restored journal, and the replica must stay passive until it has recovered.
     if (this.#voteRecovery.forgotten) return;
     for (const message of this.#lastVotes) this.#context.send(to, message);
     if (this.#lastAccept) this.#context.send(to, this.#lastAccept);
@@ -134,6 +138,7 @@ export class OwnMessages {
       if (round.ownWrite) messages.push(round.ownWrite);
     }
     if (this.#early) messages.push(this.#early.message);
+    // Restored messages of a later instance are in no round yet, so a second clean stop would forget them.
     messages.push(...this.#restored.filter((message) => message.instance > running.instance));
     return messages;
   }
@@ -154,6 +159,7 @@ export class OwnMessages {
     for (const message of this.#restored) {
       if (message.instance !== instance || message.regency !== round.regency) continue;
       if (message.type === "WRITE") {
+        // As part of the round, the WRITE keeps this replica from voting for another batch there.
         const { digest, signature } = message;
         round.ownWrite = message;
         round.writes.add({ sender: this.#context.self, digest, signature, standing: "valid" });
@@ -166,18 +172,24 @@ export class OwnMessages {
   #resumeAccept({ newest, newestAccepted, forgotten, regency: installed }: Start): void {
     const { running } = this.#chain;
     if (newest?.instance === running.instance) {
+      // The batch is journaled but not known to be decided. After a crash of all replicas, only journals still have it.
       const candidate = this.#chain.addCandidate(newest.batch);
       const fits = !isRejection(candidate) && candidate.digest === newest.digest;
       assert(fits, "the newest journal record contradicts the history");
       const certified = newestAccepted?.instance === newest.instance;
       running.lastRecord = { digest: newest.digest, certification: null, certified, durable: true };
     }
+    // A passive replica must not vote, a non-member's ACCEPT must not count toward a quorum, and no vote may be sent in
+    // a regency that this replica has left.
     if (forgotten || this.#context.observes || !newestAccepted || newestAccepted.regency !== installed) return;
     const { instance, digest, regency } = newestAccepted;
     const plain = acceptMessage(this.#context.view.id, regency, newestAccepted);
     const endsView = (this.#chain.candidate(instance, digest)?.next ?? null) !== null;
+    // The last batch of a view needs signed ACCEPTs, which form the view link. `ViewEnd` counts them, not the round.
     const accept = endsView ? this.#viewEnd.sign(plain) : plain;
     if (accept.type === "SIGNED_ACCEPT") this.#viewEnd.own(accept);
+    // The ACCEPT may never have left before the restart, and the others may need it even if the instance is decided
+    // here. For older instances they fetch the log.
     if (instance === running.instance) {
       running.round.certification = { instance, digest, votes: [], verified: true, journaled: true };
       running.round.ownAccept = accept;

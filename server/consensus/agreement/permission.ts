@@ -88,6 +88,7 @@ export class Permission {
    * abstains there after a restart. The next view and level must be known. Releases below level 6 lack invariant 6, so it needs that level.
    */
   mayProposeEarly({ round: { proposal, ownAccept } }: RunningInstance): boolean {
+    // The batch of a SYNC has no PROPOSE message, and no early proposal follows it.
     if (!proposal?.message || ownAccept?.digest !== proposal.candidate.digest || !this.#leadsEarly) return false;
     const { next, batch } = proposal.candidate;
     return next === null && batch.upgrade === undefined && this.#context.level() >= SINCE.earlyProposals;
@@ -100,6 +101,7 @@ export class Permission {
 
   mayWrite(running: RunningInstance): boolean {
     if (!this.isOpen(running.round) || !this.mayVote || this.#chain.executionLags) return false;
+    // The instance after a view's last batch belongs to the next view, whose members vote on it.
     return !this.#abstains(running) && !(this.#viewEnd.ended && running === this.#chain.running);
   }
 
@@ -139,6 +141,7 @@ export class Permission {
    * True if this replica cannot act in this instance, so that the others would wait in vain. With a lost journal, this applies only once it has caught up.
    */
   obstructs(running: RunningInstance): boolean {
+    // The regency still needs a SYNC, which this replica must not send (invariant 7).
     if (this.#mayHaveSynced && !this.#regency.isSynced) return true;
     if (this.#mayHaveProposed && running.instance <= this.#until) return true;
     if (this.#mayHaveProposedEarly(running)) return true;
@@ -150,6 +153,8 @@ export class Permission {
   get abstainingUntil(): number {
     const over = this.#chain.executedUpTo >= this.#until || this.#regency.number !== this.#startRegency;
     const { mode } = this.#context.view;
+    // The leader orders empty batches up to the reported instance. After a crash in cft mode, none are needed
+    // (invariant 3).
     return Math.max(over || mode === "cft" ? 0 : this.#until, this.#voteRecovery.abstainingUntil);
   }
 

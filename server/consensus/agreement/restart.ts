@@ -71,6 +71,7 @@ export interface Start {
 export function decidedInstance(options: { applied: number; newest: JournaledInstance | null }): number {
   const { applied, newest } = options;
   if (!newest) return applied;
+  // A record without a certificate is a batch that was learned as decided.
   return Math.max(applied, newest.certificate ? newest.instance - 1 : newest.instance);
 }
 
@@ -79,6 +80,7 @@ export function regenciesIn(
   journaled: { readonly view: number; readonly regency: number; readonly wanted: number },
 ): { readonly regency: number; readonly wanted: number } {
   const { regency, wanted } = journaled;
+  // Each view counts its regencies from 0, so those of another view do not apply.
   return journaled.view === view ? { regency, wanted } : { regency: 0, wanted: 0 };
 }
 

@@ -75,6 +75,7 @@ export class VoteRecovery implements AgreementListener {
   }
 
   resume(): void {
+    // The constructor always holds the journal. If no answer is needed, `#hear` never runs to release it.
     if (this.#heard) this.#context.releaseJournal();
   }
 
@@ -108,6 +109,7 @@ export class VoteRecovery implements AgreementListener {
   // ---- what this replica remembers of others
 
   sawVote(from: ReplicaId, message: MessageOf<"WRITE" | "ACCEPT">): void {
+    // In bft mode only a signed WRITE can prove to its sender that it has voted. In cft mode there is no WRITE.
     if (message.type !== (this.#crashOnly ? "ACCEPT" : "WRITE")) return;
     const known = this.#votes.get(from);
     if (known && !isNewer(message, known)) return;
@@ -118,10 +120,12 @@ export class VoteRecovery implements AgreementListener {
 
   /** What this replica remembers of the peer's votes. Null while it is forgotten itself. */
   factsFor(peer: ReplicaId): Pick<Offer, "newest" | "yourWrite"> | null {
+    // An answer from an incomplete journal would count toward the peer's threshold, and could hide its votes.
     if (this.#forgotten) return null;
     const newest = this.#milestones.newestAccepted;
     let yourWrite = this.#votes.get(peer) ?? null;
     const vote = newest?.votes.find(({ replica }) => replica === peer);
+    // `#votes` is lost in a restart, whereas the votes in a certificate are on disk.
     if (newest && vote && isNewer(newest, yourWrite)) {
       const { regency, instance, digest } = newest;
       yourWrite = { regency, instance, digest, signature: vote.signature };
@@ -137,10 +141,12 @@ export class VoteRecovery implements AgreementListener {
   }
 
   onDecision(_: unknown, { next }: Candidate): void {
+    // If the batch ends the view, a joiner may have been a member of the next one before its loss (invariant 5).
     if (next) this.#endDecided = true;
   }
 
   onViewLink(): void {
+    // The view has ended, so this replica casts no new vote in it, and need not wait for the answers.
     if (!this.#heard) this.viewOver();
   }
 
@@ -164,6 +170,7 @@ export class VoteRecovery implements AgreementListener {
   }
 
   get #settled(): boolean {
+    // A forgotten replica keeps asking the remaining members, because each answer can lower the regency floor.
     return this.#heard && (this.#forgotten === null || this.#testimonies.size >= this.#context.view.n - 1);
   }
 
@@ -173,6 +180,8 @@ export class VoteRecovery implements AgreementListener {
   }
 
   onOffer(from: ReplicaId, offer: Offer): void {
+    // One check at a time bounds the work that a member can cause. A late answer still matters if it shows a forgotten
+    // vote, because its sender may be the only member that saw it.
     if (this.#verifying.has(from) || (this.#settled && !this.#isEvidence(offer.yourWrite))) return;
     const { view } = this.#context;
     const certificate = offer.newest ? certificateChecks(view, offer.newest) : null;
@@ -184,6 +193,7 @@ export class VoteRecovery implements AgreementListener {
       this.#verifying.delete(from);
       const proven = certificate !== null && !valid.slice(0, certified.length).includes(false);
       if (certificate && !proven) this.#blame(from, "OFFER_CERTIFICATE");
+      // Only this replica's own signature proves a vote, or a faulty member could keep it passive by inventing one.
       const written = this.#crashOnly || (own !== null && valid[certified.length] === true);
       if (offer.yourWrite && !written) this.#blame(from, "OFFER_WRITE");
       this.#testimonies.set(from, {
@@ -221,12 +231,14 @@ export class VoteRecovery implements AgreementListener {
 
   #conclude(): void {
     if (!this.#forgotten) {
+      // Fewer answers might all come from members that are faulty or did not see this replica's last vote.
       if (this.#testimonies.size < this.#consulted) return;
       const writes = [...this.#testimonies.values()].map(({ write }) => write);
       if (writes.some((write) => this.#isEvidence(write) && this.#isCredible(write))) this.#forget();
       else if (!this.#heard) this.#hear();
     }
     const floor = this.#floor;
+    // After a loss, the bounds are journaled once, as soon as there are enough answers for a floor.
     if (!this.#forgotten || this.#heard || this.#journaling || floor === null) return;
     assert(this.#context.holdsJournal, "the journal does not grow before enough members have answered");
     const until = this.#until;
@@ -281,7 +293,12 @@ export class VoteRecovery implements AgreementListener {
     const floor = this.#floor ?? Number.POSITIVE_INFINITY;
     const { executedUpTo, certifiedUpTo } = this.#milestones;
     const { view, self, observes } = this.#context;
+    // A member must reach the floor, or it could vote below a regency for which it has already sent STOPDATA. It also
+    // needs a certificate beyond `until`, so that its next STOPDATA is newer than any lost accept record, and must have
+    // executed that far, so that its reads include every write that it had acknowledged.
     if (observes) {
+      // Only a joiner, whose id is still unassigned, recovers as a non-member. If the view had ended before the loss,
+      // an answer would show its last batch, so executing that far without an end proves that it has never voted.
       if (self >= view.idsBelow && executedUpTo >= until - 1 && !this.#endDecided) this.#remember(until, floor);
     } else if (this.#regency.number < floor) this.#askForFloor(floor, sinceUs);
     else if (Math.min(certifiedUpTo, executedUpTo) > until) this.#remember(until, floor);
@@ -299,6 +316,8 @@ export class VoteRecovery implements AgreementListener {
     const { view } = this.#context;
     assert(this.#forgotten && this.#heard, "a recovery ends after its bound is journaled");
     assert(this.#testimonies.size >= view.rememberers, "a recovery rests on enough answers to this core");
+    // Others may still count a lost STOP of this replica. Its answers must cover the highest one possible, or the next
+    // replica that loses its journal could get too low a floor.
     const wanted = reachFrom(view, floor);
     this.#journaling = true;
     this.#context.journal([{ type: "wanted", view: view.id, regency: wanted }, { type: "remembered" }], () => {
