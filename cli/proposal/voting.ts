@@ -87,7 +87,7 @@ export function finishProposal(command: Command, id: string): Promise<void> {
       contact: { connection, identity },
       review: () => ({ asks: false, ...(isDue && { steps, names, raisesLevelTo: info.review.raisesLevelTo }) }),
       sign() {
-        if (isDue) requireLastingKey({ connection, identity }, info, { steps, names });
+        if (isDue) requireLastingKey(command, { connection, identity }, info, { steps, names });
         return { steps: isDue ? steps : [], deliver: (check) => finish(command, connection, info.id, check) };
       },
     });
@@ -122,7 +122,14 @@ interface Content {
 }
 
 /** A key that loses its access before the last step would leave the proposal half done. @throws QuorateError REFUSED */
-function requireLastingKey({ connection, identity }: Sender, info: ProposalInfo, { steps, names }: Content): void {
+function requireLastingKey(
+  { cluster }: Command,
+  { connection, identity }: Sender,
+  info: ProposalInfo,
+  { steps, names }: Content,
+): void {
+  // An open cluster accepts every key, including that of a former replica.
+  if (cluster.file.clients === "open") return;
   const waiting = steps.filter((_, at) => info.steps[at]?.state !== "done");
   if (!endsAccess(connection.view, identity, { steps: waiting.slice(0, -1), names })) return;
   const message = `the approvals are recorded, but no step was sent, because the key in use would lose its access halfway; with another key, any party can run: kv proposal finish ${shortId(info.id)}`;
@@ -132,7 +139,7 @@ function requireLastingKey({ connection, identity }: Sender, info: ProposalInfo,
 function finishIfApproved(command: Command, sender: Sender, info: ProposalInfo, content: Content): Signed {
   const { approvals, needed } = info;
   if (!isOpen(info) || approvals.length < needed) return { deliver: () => printStanding(command, info) };
-  requireLastingKey(sender, info, content);
+  requireLastingKey(command, sender, info, content);
   writeErr(command.io, `kv: ${approvals.length} of ${needed} approvals; submitting the steps\n`);
   return { steps: content.steps, deliver: (check) => finish(command, sender.connection, info.id, check) };
 }

@@ -5,6 +5,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { connectGovernance } from "../../../client/index.ts";
+import { hex } from "../../../protocol/base/bytes.ts";
 import { TestCluster } from "../../support/cluster.ts";
 
 const SIGN = `const { readFileSync: read } = require("fs");
@@ -73,6 +74,30 @@ test("a client that a proposal revokes halfway records the last approval, and se
       expect(await governance.get(id)).toMatchObject({ state: "approved" });
     }
     expect(await json(`proposal finish ${id}`)).toMatchObject({ state: "done" });
+  } finally {
+    await governance.close();
+  }
+});
+
+test("in an open cluster, a replica's key finishes the proposal that removes its replica", async () => {
+  const cluster = await TestCluster.start({ replicas: 2, clients: "open" });
+  const at = (name: string): string => join(cluster.directory, name);
+  const kv = (line: string) => cluster.kv([...line.split(" "), "--timeout", "60s", "-o", "json"]);
+  await kv(`admin-key ${at("second.key")}`);
+  await kv(`view set-administrators ${at("admin.key")} ${at("second.key")} --name alice bob --threshold 1 --yes`);
+  const governance = await connectGovernance({
+    cluster: cluster.clusterPath,
+    identity: at("admin.key"),
+    timeoutMs: 60_000,
+  });
+  try {
+    const key = hex(governance.view.members[1]?.signKey ?? "");
+    await governance.propose({ type: "name", names: [{ key, name: "bob" }] });
+    const { id, state, steps } = await governance.propose({ type: "removeParty", name: "bob" }, { finish: false });
+    expect([state, steps.length]).toEqual(["approved", 2]);
+    const { code, stdout, stderr } = await kv(`proposal finish ${id} --identity ${at("replica-1/replica.key")}`);
+    expect(code, stderr).toBe(0);
+    expect(JSON.parse(stdout)).toMatchObject({ state: "done" });
   } finally {
     await governance.close();
   }
