@@ -6,7 +6,6 @@
  * 2. No input makes it longer than a fixed number of rows. What does not fit is merged or counted, never dropped silently.
  * 3. Each line that omits something is `isAbridged`, and the caller then prints the whole review above the screen.
  */
-import { shownName } from "../../../protocol/governance/names.ts";
 import { counted, timeText } from "../../base/text.ts";
 import type { Field } from "./description.ts";
 import { isAbridged, rowsOf, shortened } from "./effects/phrases.ts";
@@ -23,7 +22,6 @@ export function screenLines(review: Review, { validity = true } = {}): string[] 
   const { mainEffects = [], keysToConfirm: keys = [], warnings, note } = review;
   const hasKeys = keys.length > 0;
   const others = warnings.filter(({ code }) => code !== SOLE_CONTROL && !(hasKeys && code === "NEW_KEYS"));
-  const until = validity ? `valid until ${timeText(review.notAfterMs).replace(/:\d\d\.\d+Z$/, "Z")}; ` : "";
   const summary = [
     shortened(review.title.replace(/: view \d+ -> \d+(?=$|; also name [^"]*$)/, ""), 2),
     ...mainEffects.filter(({ text }) => !others.some((each) => each.text === text)).map(({ text }) => `  ${text}`),
@@ -41,10 +39,14 @@ export function screenLines(review: Review, { validity = true } = {}): string[] 
     ...warnings.filter(({ code }) => code === SOLE_CONTROL).map(({ text }) => text),
   ];
   const rest = [...summary, ...findings].some(isAbridged) ? "READ THE REST ABOVE" : "--steps shows every signed field";
+  return [...summary, [...listTerms(review, { validity }), rest].join("; "), ...findings];
+}
+
+/** The signed fields that apply to all steps. */
+export function listTerms({ notAfterMs, dropsOldClients }: Review, { validity = true } = {}): string[] {
   return [
-    ...summary,
-    `${until}${review.dropsOldClients ? "drops clients of release 0.1.0; " : ""}${rest}`,
-    ...findings,
+    ...(validity ? [`valid until ${timeText(notAfterMs)}`] : []),
+    ...(dropsOldClients ? ["drops clients of 0.1.0"] : []),
   ];
 }
 
@@ -53,8 +55,11 @@ export function keyLines(keys: readonly Field[]): string[] {
   return keys.map(({ label, value }) => `  ${`${label}:`.padEnd(width)} ${value}`);
 }
 
-/** The values of a joint write or of a lone invitation, and the notes on the main steps. Of several changes, only the last view stays. */
-function detailLines(review: Review): string[] {
+/**
+ * What the steps sign beyond their title, effects and keys, and the notes on the main steps. Of several changes, only
+ * the last view stays.
+ */
+export function detailLines(review: Review): string[] {
   const { steps, effects = [], warnings } = review;
   const main = steps.filter(({ type }) => !["name", "invite"].includes(type));
   const lastView = main.findLast(({ type }) => type === "reconfigure");
@@ -67,7 +72,7 @@ function detailLines(review: Review): string[] {
   return [
     ...bounded([...invited.map(({ label, value }) => `${label}: ${value}`), ...operationLines(written)], "the values"),
     ...bounded(conditionLines(main.flatMap((step) => step.fields)), "the conditions"),
-    ...bounded(listUnmentionedSteps(review), "some steps"),
+    ...bounded(listSubjects(review), "some steps"),
     ...bounded(
       notes.map((note) => shortened(`note: ${note}`, 2)),
       counted(notes.length, "note"),
@@ -75,21 +80,36 @@ function detailLines(review: Review): string[] {
   ];
 }
 
-/** Omits the usual condition that a written key is unchanged, because the review warns if it is weak or outdated. */
+/**
+ * Omits the usual condition that a written key is unchanged, because the review warns if it is weak or outdated. That
+ * holds only for a key's sole condition: next to a sound one, a weak one draws no warning.
+ */
 function conditionLines(fields: readonly Field[]): string[] {
   const written = new Set(fields.flatMap(({ label, value }) => (label === "put" || label === "delete" ? value : [])));
-  return fields
-    .filter(({ label, value }) => label === "only if" && !written.has(value.replace(/: modRevision = \d+$/, "")))
-    .map(({ value }) => `only if ${value}`);
+  const conditions = [...new Set(fields.flatMap(({ label, value }) => (label === "only if" ? value : [])))];
+  const isUsual = (condition: string): boolean => {
+    const key = condition.replace(/: modRevision = \d+$/, "");
+    return written.has(key) && conditions.every((other) => other === condition || !other.startsWith(`${key}: `));
+  };
+  return conditions.filter((condition) => !isUsual(condition)).map((condition) => `only if ${condition}`);
 }
 
-/** A name or revocation that changes nothing today is not among the effects, but it can void or undo another change. */
-function listUnmentionedSteps({ title, steps, effects = [] }: Review): string[] {
-  const said = [title, ...effects.map(({ text }) => text)].join("\n");
-  const isMentioned = ({ value }: Field): boolean => said.includes(shownName(null, value));
-  return steps
-    .filter(({ type, fields }) => (type === "name" || type === "revoke") && !fields.some(isMentioned))
-    .map((step) => `also ${step.title}`);
+/**
+ * Whom each step concerns, unless that is a key to confirm. The effects are not enough: they omit a step that changes
+ * nothing today, and show only a key's first digits, which a made-up id can share.
+ */
+function listSubjects({ steps, keysToConfirm = [] }: Review): string[] {
+  // The title has only the last level.
+  if (steps.length > 1 && steps[0]?.type === "upgrade") return [`first ${steps[0].title}`];
+  return steps.flatMap(({ type, title, fields }) => {
+    const key = fields.find(({ label }) => label === "client" || label === "key")?.value;
+    if (key === undefined) return [];
+    if (type === "revoke") return `revoked client: ${key}`;
+    if (keysToConfirm.some(({ value }) => value === key)) return [];
+    return type === "name" && steps.length > 1
+      ? `${title}; key: ${key}`
+      : `${type === "name" ? "key" : "client"}: ${key}`;
+  });
 }
 
 /** One line for each operation. The present value is not the proposer's text, so it may be cut. */

@@ -2,8 +2,10 @@
 
 import { timeText } from "../../../../client/base/text.ts";
 import type { ProposalInfo } from "../../../../client/governance/ballots/proposal-info.ts";
+import { isAbridged } from "../../../../client/governance/review/effects/phrases.ts";
 import { isStandard, SOLE_CONTROL } from "../../../../client/governance/review/finding.ts";
 import type { Finding, Review } from "../../../../client/governance/review/review.ts";
+import { detailLines, listTerms } from "../../../../client/governance/review/screen.ts";
 import type { Named, ProposalLine } from "../../api.ts";
 import { addressOf } from "../address.ts";
 import { type Child, make, time } from "../dom.ts";
@@ -99,7 +101,7 @@ export function proposalPage(proposal: ProposalInfo, administrators: readonly Na
     noteOf(review.note),
     findings(review),
     section("Approvals", ballots(proposal, administrators)),
-    section("What is signed", ...(isStandard(review) ? [folded(proposal)] : signed(proposal))),
+    section("What is signed", ...(isStandard(review) ? summarize(proposal) : signed(proposal))),
     commands.length > 0 ? section("Run on an administrator's machine", ...commands) : null,
   ];
 }
@@ -109,19 +111,23 @@ function headline(title: string): string {
   return /^\S+ (?:joins|leaves|replaces)\b/.test(title) ? title : capital(title);
 }
 
-function effects(all: readonly Finding[]): HTMLElement {
+function effects(all: readonly Pick<Finding, "text">[]): HTMLElement {
   return make("ul", { class: "effects" }, ...all.map(({ text }) => make("li", {}, ...effectParts(text))));
 }
 
-function folded(proposal: ProposalInfo): HTMLElement {
-  const { effects: all = [], mainEffects = [], steps } = proposal.review;
+/** Like `kv`, it hides the steps only if the rest of the page has all that they sign. */
+function summarize(proposal: ProposalInfo): Child[] {
+  const { review } = proposal;
+  const { effects: all = [], mainEffects = [], steps } = review;
   const isMerged = all.some(({ text }, at) => text !== mainEffects[at]?.text);
-  const summary = make(
-    "summary",
-    {},
-    `Every field of ${counted(steps.length, "step")}${isMerged ? ", and every effect" : ""}`,
-  );
-  return make("details", {}, summary, isMerged ? effects(all) : null, ...signed(proposal));
+  const lines = isOpen(proposal) ? [...detailLines(review), ...listTerms(review)] : [];
+  if ([...mainEffects.map(({ text }) => text), ...lines].some(isAbridged))
+    return [isMerged ? effects(all) : null, ...signed(proposal)];
+  const summary = make("summary", {}, `Every field of ${counted(steps.length, "step")}`);
+  return [
+    lines.length > 0 ? effects(lines.map((text) => ({ text }))) : null,
+    make("details", {}, summary, ...signed(proposal)),
+  ];
 }
 
 function effectParts(text: string): Child[] {

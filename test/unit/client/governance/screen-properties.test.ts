@@ -1,5 +1,5 @@
 // Tier: slow-unit
-/** What `kv` prints before the prompt depends on every signed field, and no unsigned name hides any of it. */
+/** What `kv` and the console show an approver depends on every signed field, and no unsigned name hides any of it. */
 import { expect, test } from "vitest";
 import { screenText } from "../../../../cli/proposal/text.ts";
 import { readPresent } from "../../../../client/governance/reads/read-present.ts";
@@ -16,7 +16,8 @@ import {
   splitGrant,
 } from "../../../../protocol/governance/party-access.ts";
 import type { Proposal, Step } from "../../../../protocol/governance/proposal.ts";
-import { STATEMENTS } from "../../../../protocol/governance/statements.ts";
+import { encodeStep, STATEMENTS } from "../../../../protocol/governance/statements.ts";
+import { renderProposal } from "../../apps/console/proposal-page.ts";
 import { crypto } from "../../protocol/view-fixture.ts";
 import { id, keyOf, only } from "../../service/rules/fixture.ts";
 import { ADMINISTRATORS, EVERYDAY, parties, party, proposed, rotation, VIEW } from "./everyday.ts";
@@ -43,6 +44,8 @@ const CHANGES: Record<string, ProposedChange> = {
   "a main client": grant("bob/"),
   "a long grant": grant(...SEVEN.map((at) => `shared/customers/europe/region-${at}/`)),
   "a revocation of unknown clients": { type: "revoke", id: hex(id("x")), others: [hex(id("y"))] },
+  "a second grant": { type: "grant", keys: publicKeysBytes(keyOf("bob")), name: "bob", ...only("bob/", "x/") },
+  "deleted names": { type: "name", names: ["x", "y"].map((label) => ({ key: hex(id(label)), name: "" })) },
   "a long value": { type: "write", do: [op.put("fees/basic", "1".repeat(600))] },
   "seven values": { type: "write", do: SEVEN.map((at) => op.put(`fees/${at}`, at)) },
   "a condition": { type: "write", if: [compare("dave/veto").modRevision("=", 0n)], do: [op.put("fees/basic", "12")] },
@@ -102,35 +105,47 @@ function replace(value: unknown, paths: readonly string[], other: unknown, path 
 const OTHER = keyOf("other");
 const VETO = { from: bytesOf("go"), to: bytesOf("go\0"), target: 1, relation: 0, number: 1, bytes: bytesOf("") };
 
+/** Another key, and one with the same first digits. */
+function varyKey(key: Uint8Array): Uint8Array[] {
+  return [
+    publicKeysBytes(OTHER).slice(0, key.length),
+    Uint8Array.from(key, (byte, at) => (at === 20 ? byte ^ 1 : byte)),
+  ];
+}
+
 function vary(path: string, value: unknown): unknown[] {
   if (Array.isArray(value)) {
     const added = path.endsWith("conditions") ? [VETO] : /(read|write)$/.test(path) ? ["names/", "z/"] : [];
     return [...value.map((_, at) => value.toSpliced(at, 1)), ...added.map((each) => [...value, each])];
   }
-  if (typeof value === "number") return path === ".notAfterMs" ? [value + 60_000] : [value + 1, value - 1];
-  if (typeof value === "string") return value.length === 32 ? [latin1(OTHER.signKey)] : [`${value}0`, "alice"];
+  if (typeof value === "number") return [value + 1, value - 1];
+  if (typeof value === "string")
+    return value.length === 32
+      ? varyKey(Buffer.from(value, "latin1")).map((key) => latin1(key))
+      : [`${value}0`, "alice"];
   if (!(value instanceof Uint8Array)) return typeof value === "boolean" ? [!value] : [];
-  if (value.length === 32 || value.length === 64) return [publicKeysBytes(OTHER).slice(0, value.length)];
+  if (value.length === 32 || value.length === 64) return varyKey(value);
   return [Uint8Array.of(...value, 48), Uint8Array.of(...value.slice(0, -1), 57)];
 }
 
 /** The review warns where the date matters, and a joiner signs its own ports. */
 const HARMLESS = /^\.number$|member\.(peer|admin)Port$/;
 
-async function printBoth(proposal: Proposal): Promise<string[]> {
+async function printAll(proposal: Proposal): Promise<string[]> {
   const offline = reviewed(proposal, OFFLINE);
   if (offline.refusals.length > 0) return [print(offline)];
   const present = await readPresent(sources, { ...known, steps: proposal.steps }, {});
-  return [offline, reviewed(proposal, { ...known, present })].map(print);
+  const online = reviewed(proposal, { ...known, present });
+  return [print(offline), print(online), renderProposal(online)];
 }
 
 test.each(Object.entries(CHANGES))(
-  "every signed field of %s changes the screen, online and offline",
+  "every signed field of %s changes the screen, offline, online and in the console",
   async (_, change) => {
     const { signed } = await proposed(cluster, change);
     const original = proposalOf(signed);
     const tree = { ...original, steps: signed.map(decode) };
-    const [fields, screens, seen] = [listFields(tree), await printBoth(original), new Set([serialize(original)])];
+    const [fields, screens, seen] = [listFields(tree), await printAll(original), new Set([serialize(original)])];
     expect(serialize(encode(signed, tree))).toBe(serialize(original));
     expect(screens.join()).not.toMatch(/needs --force|cannot be approved/);
     const pathsOf = (value: unknown): string[] =>
@@ -148,7 +163,8 @@ test.each(Object.entries(CHANGES))(
       for (const proposal of variants.flatMap((each) => encode(signed, each) ?? [])) {
         if (seen.has(serialize(proposal))) continue;
         seen.add(serialize(proposal));
-        if ((await printBoth(proposal)).some((screen, at) => screen === screens[at])) silent.push(path);
+        for (const [at, screen] of (await printAll(proposal)).entries())
+          if (screen === screens[at]) silent.push(`${path} (${["offline", "online", "console"][at]})`);
       }
     }
     expect(seen.size).toBeGreaterThan(5);
@@ -159,6 +175,29 @@ test.each(Object.entries(CHANGES))(
 test("a value that does not fit is printed above the screen, which says so", async () => {
   const { review } = await proposed(cluster, CHANGES["a long value"] as ProposedChange);
   expect(print(review)).toMatch(/new: +"1{600}"\n.*\n\nproposal .*READ THE REST ABOVE/s);
+});
+
+test("a second condition on a written key is shown", async () => {
+  const conditions = [0n, 999n].map((revision) => compare("fees/basic").modRevision("=", revision));
+  const { review } = await proposed(cluster, { type: "write", if: conditions, do: [op.put("fees/basic", "12")] });
+  expect(print(review)).toContain('only if "fees/basic": modRevision = 999');
+});
+
+test("an upgrade shows its first level", () => {
+  const steps = [3, 4, 5].map((level) => encodeStep("upgrade", level));
+  expect(print(reviewed(steps, OFFLINE))).not.toBe(print(reviewed(steps.slice(1), OFFLINE)));
+});
+
+test("the first names of present administrators are shown with their labels", async () => {
+  const signed = ["alice", "bob/cold"].map((name, at) =>
+    encodeStep("name", { key: ADMINISTRATORS[at] as Uint8Array, name }),
+  );
+  const unnamed = parties();
+  for (const key of ADMINISTRATORS) unnamed.name(latin1(key), "");
+  const reads = readsOf(unnamed, withStatus(unnamed), VIEW);
+  const context = { ...known, names: await reads.reads.names() };
+  const present = await readPresent(reads, { ...context, steps: signed }, {});
+  expect(print(reviewed(signed, { ...context, present }))).toContain("bob/cold");
 });
 
 const REPLICA_KEY = VIEW.members[3]?.signKey as Uint8Array;

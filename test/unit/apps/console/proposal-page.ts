@@ -1,0 +1,28 @@
+/** Renders the console's page of a pending proposal without a browser. */
+import { vi } from "vitest";
+import type { Review } from "../../../../client/governance/review/review.ts";
+
+/** Imported by a variable, because the page is type-checked separately, with the DOM's types. */
+const PAGE = "../../../../apps/console/page/governance/proposals.ts";
+const { proposalPage } = await import(PAGE);
+
+function createElement(tag: string): object {
+  const children: unknown[] = [];
+  return {
+    getAttribute: () => null,
+    setAttribute: () => undefined,
+    append: (...more: unknown[]) => children.push(...more),
+    toString: () => (tag === "details" ? children.slice(0, 1) : children).join("\n"),
+  };
+}
+
+/** The text that is visible without a click, apart from the proposal's id. */
+export function renderProposal(review: Review): string {
+  const info = { id: "", state: "pending", reason: null, approvals: [], rejections: [], needed: 3, steps: [], review };
+  vi.stubGlobal("document", { createElement });
+  try {
+    return proposalPage(info, [], () => null).join("\n");
+  } finally {
+    vi.unstubAllGlobals();
+  }
+}
