@@ -1,6 +1,6 @@
 /** Verifies the replies to a session's requests, counts them as votes, and acts on the verdict (protocol section 3). */
 
-import { bytesOf, hex } from "../../protocol/base/bytes.ts";
+import { bytesOf, copyOf, hex } from "../../protocol/base/bytes.ts";
 import { assert, assertNever, decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
@@ -278,6 +278,7 @@ function heardIn(crypto: Crypto, reply: Reply): (index: number) => ReplicaReply 
   const { replica, status, resultDigest } = reply;
   const digest = hex(bytesOf(resultDigest));
   const full = status === "OK" && reply.body === "full" && crypto.sha256(reply.result) === resultDigest;
-  const results = full ? decoded(() => decodeResults(reply.result)) : [];
+  // A copy, because the listener may change its bytes before the vote is judged.
+  const results = full ? decoded(() => decodeResults(copyOf(reply.result))) : [];
   return (index) => ({ replica, status, digest, result: isRejection(results) ? null : (results[index] ?? null) });
 }

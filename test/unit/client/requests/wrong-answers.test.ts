@@ -183,3 +183,11 @@ test("nothing counts in crash mode", async () => {
   await awaitResult(fixture.clock, fixture.kv.put("k", "v"));
   expect(counts(fixture)).toEqual([0, 0, 0]);
 });
+
+test("an onReply that wipes its bytes neither spoils the result nor hides a liar", async () => {
+  const fixture = await connected();
+  for (const replica of fixture.cluster.replicas) replica.behaviour = says(found(replica.id ? "secret" : "forged", 5));
+  const read = fixture.kv.service.invokeUnordered(GET, { onReply: ({ result }) => void result?.fill(0) });
+  expect([...(await awaitResult(fixture.clock, read))]).toEqual([...encodeStoreResult(found("secret", 5))]);
+  expect(counts(fixture)).toEqual([1, 0, 0, 0]);
+});
