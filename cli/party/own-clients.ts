@@ -1,11 +1,15 @@
 /** Revokes a client of the user's own party, which needs no administrators. */
 
 import { identifyService } from "../../client/admin/reported-service.ts";
+import { isVoting } from "../../client/admin/serving.ts";
 import { knownAddresses, knownView } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
+import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
+import type { ReportedStatus } from "../../protocol/status.ts";
 import { type BytesKv, networkOf, withKv } from "../cluster/session.ts";
+import { DEFAULT_TIMEOUT_MS } from "../input/globals.ts";
 import type { Invocation } from "../proposal/connection.ts";
 import { clientsMeant } from "../proposal/keys.ts";
 import type { ProposeOptions } from "../proposal/options.ts";
@@ -56,12 +60,34 @@ async function readOwnClient({
   cluster,
 }: Invocation): Promise<Awaited<ReturnType<BytesKv["whoami"]>> | null> {
   const { askerFor } = await import("../cluster/asker.ts");
-  const { statusesOf } = await import("../view/levels.ts");
+  const { askStatus } = await import("../view/levels.ts");
   return await withKv(globals, io, async (kv) => {
     const network = await networkOf(io, await askerFor(globals, cluster));
-    const statuses = await statusesOf(network, reachedView(await knownAddresses(cluster)));
-    const reports = statuses.map((status) => ({ status }));
-    return identifyService(kv.view, reports) === "other" ? null : await kv.whoami();
+    const view = reachedView(await knownAddresses(cluster));
+    const asked = view.members.map((member) => askStatus(network, member, globals.timeout ?? DEFAULT_TIMEOUT_MS));
+    return (await mayHaveOwnClients(view, asked)) ? await kv.whoami() : null;
+  });
+}
+
+/**
+ * Decides as soon as a weak quorum agrees, so that a hung member does not delay a revocation. True without enough
+ * reports, because their absence must not prevent one.
+ */
+export function mayHaveOwnClients(
+  sizes: Pick<View, "f" | "mode">,
+  asked: readonly Promise<ReportedStatus | null>[],
+): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    const reports: { status: ReportedStatus | null }[] = [];
+    const take = (status: ReportedStatus | null): void => {
+      reports.push({ status });
+      const service = identifyService(sizes, reports);
+      if (service !== null) resolve(service === "store");
+    };
+    Promise.all(asked.map((answer) => answer.then(take))).then(() => {
+      // Reports that name no service come from a level that has no parties.
+      resolve(reports.filter(({ status }) => status && isVoting(status)).length < weakQuorumOf(sizes));
+    }, reject);
   });
 }
 

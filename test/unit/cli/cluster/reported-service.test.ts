@@ -1,5 +1,6 @@
 /** Which service the replicas' reports prove. */
 import { expect, test } from "vitest";
+import { mayHaveOwnClients } from "../../../../cli/party/own-clients.ts";
 import { identifyService } from "../../../../client/admin/reported-service.ts";
 import type { ReportedStatus } from "../../../../protocol/status.ts";
 
@@ -16,4 +17,16 @@ test.for<[string, string | null, (object | null)[]]>([
 ])("with %s, the cluster's service is %s", ([, service, statuses]) => {
   const reports = statuses.map((status) => ({ status: status as ReportedStatus | null }));
   expect(identifyService({ f: 1, mode: "bft" }, reports)).toBe(service);
+});
+
+const HUNG = new Promise<null>(() => undefined);
+
+test.for<[string, boolean, (object | null)[]]>([
+  ["the store and a hung member", true, [HUNG, OTHER, STORE, STORE]],
+  ["another service and a hung member", false, [HUNG, STORE, OTHER, OTHER]],
+  ["an older release below level 2", false, Array(4).fill({ state: "voting", level: 1, history: null })],
+  ["a single report", true, [{ ...OTHER, state: "voting" }, null, null, null]],
+])("with %s, kv client revoke asks for the party's clients: %s", async ([, asks, statuses]) => {
+  const asked = statuses.map(async (status) => status as ReportedStatus | null);
+  expect(await mayHaveOwnClients({ f: 1, mode: "bft" }, asked)).toBe(asks);
 });
