@@ -10,7 +10,7 @@ import { Votes } from "../../client/requests/quorum.ts";
 import { judgeUnordered } from "../../client/requests/verdict.ts";
 import { resultsIn, storeResultOf, type WrongAnswer, WrongAnswers } from "../../client/requests/wrong-answers.ts";
 import { bytesOf, EMPTY, hex, latin1 } from "../../protocol/base/bytes.ts";
-import { memberOf, type View } from "../../protocol/ordering/view.ts";
+import { memberOf, type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
 import { encodeStoreCommand, type StoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
 import type { Globals } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
@@ -18,7 +18,8 @@ import { visit } from "./follow.ts";
 
 const FIRST_KEYS = { type: "range", from: EMPTY, to: null, limit: 3, reverse: false, keysOnly: true } as const;
 const NOOP = { type: "noop", payload: EMPTY, replyBytes: 8 } as const;
-const UNKNOWN_SERVICE = "too few replicas report that they run the key-value store";
+const FEW_REPORTS = "too few replicas report that they vote";
+const UNKNOWN_SERVICE = "too few replicas report their service; releases up to 0.7.0 do so only from level 2 on";
 const NO_ANSWER = "no usable answer in time; try a longer --timeout";
 const NO_CONNECTION = "cannot connect as a client; specify a client key with --identity, or a longer --timeout";
 const NO_RIGHTS = "this key may not read all keys; specify another with --identity";
@@ -69,7 +70,8 @@ export async function probeAnswers(
   const voters = seen.replicas.flatMap(({ replica, status }) => (status && isVoting(status) ? [replica] : []));
   const liars = new Map<number, Probed["wrongAnswers"][number]>();
   const missing = new Set<number>();
-  let failure: string | null = service === null ? UNKNOWN_SERVICE : NO_CONNECTION;
+  const whyUnknown = voters.length < weakQuorumOf(seen) ? FEW_REPORTS : UNKNOWN_SERVICE;
+  let failure: string | null = service === null ? whyUnknown : NO_CONNECTION;
   if (service === "store") {
     await visit(globals, io, choice, { timeoutMs: 2 * timeoutMs }, async ({ polling: { polls } }) => {
       const onWrongAnswer = ({ replica, timeMs }: WrongAnswer): void => {
@@ -116,35 +118,59 @@ function firstResultIn(results: Uint8Array | null): StoreResult | null {
   return storeResultOf(resultsIn(results ?? EMPTY)[0] ?? EMPTY);
 }
 
+function lacksBody(votes: Votes, at: number): boolean {
+  const reply = votes.at(at);
+  return reply?.status === "OK" && votes.fullAt("OK", reply.resultDigest) < 0;
+}
+
 /** Waits until every member has answered or is not expected to. */
 async function askAll({ polls, wrong, timeoutMs, voters, missing }: Probe, command: StoreCommand): Promise<Answers> {
   const { clock, crypto, replicas } = polls.surroundings;
   let votes = new Votes(replicas.view.n);
   let result: Uint8Array | null = null;
+  let isSigned = false;
+  /** By position, the members that were asked again for their bytes. True until they answer. */
+  const fetches = new Map<number, boolean>();
   let end = (): void => undefined;
   const ended = new Promise<void>((resolve) => {
     end = resolve;
   });
   const isAwaited = (id: number, at: number): boolean => {
     const connection = replicas.connections[at];
-    if (!connection || connection.fault || votes.has(at) || missing.has(id)) return false;
-    return connection.ready || voters.includes(id);
+    if (!connection || connection.fault || missing.has(id)) return false;
+    return votes.has(at) ? fetches.get(at) === true : connection.ready || voters.includes(id);
   };
-  const check = (): void => void (replicas.view.members.some(({ id }, at) => isAwaited(id, at)) || end());
+  const check = (): void => {
+    const { members } = replicas.view;
+    if (members.some(({ id }, at) => isAwaited(id, at))) return;
+    // Only the replier sends a large value in full, and a digest alone cannot be judged.
+    const next = members.findIndex((_, at) => !fetches.has(at) && lacksBody(votes, at));
+    if (next < 0) end();
+    else {
+      fetches.set(next, true);
+      poll.ask(next, next);
+      check();
+    }
+  };
   let replier = -1;
   const begin = (): void => {
     [votes, replier, result] = [new Votes(replicas.view.n), replicas.nextReplier(), null];
+    fetches.clear();
     for (const at of replicas.connections.keys()) poll.ask(at, replier);
   };
   const poll = polls.open(encodeStoreCommand(command), {
     answered: (at, reply) => {
       votes.add(at, reply);
+      if (fetches.has(at)) fetches.set(at, false);
       const verdict = result ? null : judgeUnordered({ crypto, view: replicas.view, votes }, reply, replicas.view.n);
       if (verdict?.type === "result") {
         result = verdict.result;
         wrong.confirmed(votes, reply, result);
-      } else if (verdict?.type === "mustSign") begin();
-      else wrong.late(at, reply);
+      } else if (!result && !isSigned && reply.status === "MUST_SIGN") {
+        // The poll signs after one demand, so members that connect later make no second one.
+        isSigned = true;
+        begin();
+      } else wrong.late(at, reply);
       check();
     },
     connected: (at) => poll.ask(at, replier),

@@ -229,7 +229,9 @@ async function verdictOn(io: Io, cluster: ClusterStatus, serves: () => Promise<b
   if (missing === null) return EXIT.OK;
   const answer = `only ${reachable} of ${n} replicas report their status`;
   if (await serves()) {
-    if (reachable < quorum) writeErr(io, `kv: the cluster is serving requests, but ${answer}\n`);
+    // The table warns only of members that report, and there may be none.
+    const unchecked = cluster.answerCheck?.state === "incomplete" ? "; could not check for wrong answers" : "";
+    if (reachable < quorum) writeErr(io, `kv: the cluster is serving requests, but ${answer}${unchecked}\n`);
     return EXIT.OK;
   }
   const refusing = replicas.filter(({ refuses }) => refuses).length;

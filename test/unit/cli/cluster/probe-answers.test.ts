@@ -112,3 +112,38 @@ test.for<[string, Behaviour]>([
     expect((await probe(cluster, 2_000)).answerCheck).toMatchObject({ state: "incomplete", unchecked: [2] });
   });
 });
+
+/** Only one replica sends such a value in full. */
+async function storeLargeValue(cluster: FakeCluster): Promise<void> {
+  const kv = await connect({ cluster: cluster.file, identity: newIdentity(), transport: cluster });
+  await kv.put("k", "v".repeat(2_000));
+  await kv.close();
+  for (const { received } of cluster.replicas) received.length = 0;
+}
+
+test.for([0, 1, 2, 3])("names replica %i, which forges only a large value", async (liar) => {
+  const cluster = newCluster();
+  await storeLargeValue(cluster);
+  cluster.replica(liar).behaviour = (honest) =>
+    honest.result.length < 2_000 ? honest : { ...honest, result: honest.result.with(1_000, 0) };
+  expect(await named(cluster)).toEqual([liar]);
+});
+
+test.for([0, 1, 2, 3])("checks the others' large values while replica %i is not ready", async (id) => {
+  const cluster = newCluster();
+  await storeLargeValue(cluster);
+  cluster.replica(id).behaviour = behaviours.says("NOT_READY");
+  expect((await probe(cluster)).answerCheck).toMatchObject({ state: "incomplete", unchecked: [id] });
+});
+
+test("checks a near replica that demands a signature before the others answer", async () => {
+  await inVirtualTime(async () => {
+    const cluster = newCluster();
+    for (const replica of cluster.replicas) replica.behaviour = (honest) => ({ ...honest, delayMs: 100 });
+    cluster.replica(0).behaviour = (honest, request, { received }) => {
+      const { envelope } = received.find((each) => each.request === request) ?? {};
+      return envelope?.authenticator.type === "signature" ? honest : { ...honest, status: "MUST_SIGN" };
+    };
+    expect(await named(cluster, 2_000)).toEqual([]);
+  });
+});
