@@ -322,6 +322,13 @@ describe("kv status with a liar", () => {
     expect(answerCheck).toMatchObject({ state: "incomplete", unchecked: [0, 1, 2, 3] });
   });
 
+  test("says that it could not check a cluster that serves without any report", async () => {
+    const orders = vi.spyOn(await import("../../../../cli/cluster/follow.ts"), "orders").mockResolvedValue(true);
+    answer = () => ({ code: 503, body: "" });
+    const ran = await status().finally(() => orders.mockRestore());
+    expect(ran).toMatchObject({ code: 0, err: expect.stringContaining("could not check for wrong answers") });
+  });
+
   test("warns against stopping the accused while another member is down", async () => {
     answer = (replica) => (replica === 1 ? { code: 503, body: "" } : seenBy([0, 3], "vote")(replica));
     expect(await status()).toMatchObject({
