@@ -4,8 +4,8 @@
  */
 
 import { existsSync, readFileSync } from "node:fs";
-import { isIPv6 } from "node:net";
 import { resolve } from "node:path";
+import { domainToASCII } from "node:url";
 import { askerOf } from "../../client/admin/admin-port.ts";
 import { isSecure } from "../../client/admin/network.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
@@ -49,10 +49,12 @@ function pageFolder(): URL {
 /** The page may run only its own script, and connect only to this server and the replicas. Trusted Types prevents HTML injection. */
 export function contentPolicy(members: readonly { readonly host: string; readonly clientPort: number }[]): string {
   const scheme = isSecure() ? "wss" : "ws";
-  // A CSP cannot name IPv6 addresses, so with those it allows WebSockets to any host.
-  const named = members.some(({ host }) => isIPv6(host))
-    ? [`${scheme}:`]
-    : members.map(({ host, clientPort }) => `${scheme}://${host}:${clientPort}`);
+  // Browsers dial an international name in its ASCII form, and Node.js throws on most other characters in a header.
+  const addresses = members.map(({ host, clientPort }) => `${domainToASCII(host)}:${clientPort}`);
+  // A CSP cannot name every host, for example an IPv6 address. With such a host, it allows WebSockets to any.
+  const named = addresses.every((address) => /^[a-z\d.-]+:\d+$/.test(address))
+    ? addresses.map((address) => `${scheme}://${address}`)
+    : [`${scheme}:`];
   return [
     "default-src 'none'",
     "script-src 'self'",

@@ -90,10 +90,12 @@ export async function openGuarded(options: GuardedOptions): Promise<GuardedServe
   const server = createServer(limits, (request, response) => {
     const chunks: Uint8Array[] = [];
     let length = 0;
+    // Only the API reads a body. Keeping a stranger's would let any local user fill this process's memory.
+    const keepsBody = hasToken(request.headers.authorization ?? "", token);
     request.on("data", (chunk: Uint8Array) => {
       length += chunk.length;
       if (length > BODY_BYTES_MAX) request.destroy();
-      else chunks.push(chunk);
+      else if (keepsBody) chunks.push(chunk);
     });
     request.on("end", async () => {
       const { method = "", url = "", headers } = request;

@@ -31,6 +31,14 @@ test("the console's Content Security Policy allows only the replicas and its own
   expect(contentPolicy([{ host: "fd00::1", clientPort: 7000 }])).toContain("connect-src 'self' ws:;");
 });
 
+test.each([
+  ["пример.test", "ws://xn--e1afmkfd.test:7000"],
+  ["replica_1", "ws:"],
+  ["a;sandbox;b", "ws:"],
+])("the console's Content Security Policy stays a valid header with the host %s", (host, source) => {
+  expect(contentPolicy([{ host, clientPort: 7000 }])).toContain(`connect-src 'self' ${source}; base-uri`);
+});
+
 test("the console serves the client key only to requests with the bearer token", async () => {
   const directory = folder.in("c");
   const clients = "listed";
