@@ -1,12 +1,11 @@
 /**
- * An HTTP server for anonymous readers. Guarantees:
- * 1. Responses are built in short time slices, in request order, so readers cannot starve the rest of the process.
- * 2. Memory for unsent responses is bounded: the connections with the oldest ones are closed.
- * 3. Connections, their idle time, and the request size are bounded.
+ * An HTTP server for anonymous readers. It limits connections, their idle time and the request size; `boundRequests`
+ * limits the work and memory for responses.
  */
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
-import type { AddressInfo, Socket } from "node:net";
+import type { AddressInfo } from "node:net";
+import { boundRequests } from "../../platform/bounded-http.ts";
 import { limitConnections } from "../../platform/connection-alarm.ts";
 
 export interface Answer {
@@ -39,7 +38,6 @@ const REQUEST_BYTES_MAX = 32 * 1024;
 const REQUEST_MS_MAX = 10_000;
 /** Idle timeout between requests, and for a stalled response. */
 const IDLE_MS_MAX = 30_000;
-const PIPELINED_MAX = 32;
 const UNSENT_BYTES_MAX = 128 * 1024 * 1024;
 const SLICE_MS = 10;
 
@@ -64,9 +62,6 @@ export function refusal(status: number, why: string): Answer {
 /** @throws the error of `listen` */
 export async function servePublic(options: PublicOptions): Promise<PublicServer> {
   const { host, port, answer, onError, unsentBytesMax = UNSENT_BYTES_MAX } = options;
-  const inTurn = slices();
-  const count = unsentBound(unsentBytesMax);
-  const pipelined = new WeakMap<Socket, number>();
 
   const answerTo = ({ method, url = "" }: IncomingMessage): Answer => {
     if (method !== "GET" && method !== "HEAD") return refusal(405, `a mirror is read-only: use ${METHODS}`);
@@ -78,7 +73,6 @@ export async function servePublic(options: PublicOptions): Promise<PublicServer>
     }
   };
   const respond = (request: IncomingMessage, response: ServerResponse): void => {
-    if (request.socket.destroyed) return;
     if (request.method === "OPTIONS") {
       response.writeHead(204, [...ALWAYS, ...PREFLIGHT]).end();
       return;
@@ -87,7 +81,6 @@ export async function servePublic(options: PublicOptions): Promise<PublicServer>
     const caching = keepSeconds > 0 ? `public, max-age=${keepSeconds}` : "no-store";
     const headers = ["Content-Type", type, "Content-Length", `${body.length}`, "Cache-Control", caching, ...ALWAYS];
     response.writeHead(status, status === 405 ? [...headers, "Allow", METHODS] : headers).end(body);
-    count(request.socket, response);
   };
 
   const limits = {
@@ -97,19 +90,7 @@ export async function servePublic(options: PublicOptions): Promise<PublicServer>
     connectionsCheckingInterval: REQUEST_MS_MAX / 2,
     keepAliveTimeout: IDLE_MS_MAX,
   };
-  const server = createServer(limits, (request, response) => {
-    const run = (): void => inTurn(() => respond(request, response));
-    if (response.socket !== null) return run();
-    // A pipelined request waits for the previous response, so a connection buffers only one at a time.
-    const { socket } = request;
-    const waiting = (pipelined.get(socket) ?? 0) + 1;
-    if (waiting > PIPELINED_MAX) return void socket.destroy();
-    pipelined.set(socket, waiting);
-    response.once("socket", () => {
-      pipelined.set(socket, (pipelined.get(socket) ?? 1) - 1);
-      queueMicrotask(run);
-    });
-  });
+  const server = createServer(limits, boundRequests({ sliceMs: SLICE_MS, bodyBytesMax: 0, unsentBytesMax }, respond));
   limitConnections(server, options.warn, CONNECTIONS_MAX);
   server.timeout = IDLE_MS_MAX;
   await once(server.listen({ host, port, exclusive: true }), "listening");
@@ -121,44 +102,5 @@ export async function servePublic(options: PublicOptions): Promise<PublicServer>
       server.closeAllConnections();
       await closed;
     },
-  };
-}
-
-/** Runs jobs in their order, for about `SLICE_MS` in each turn of the event loop. */
-function slices(): (job: () => void) => void {
-  const jobs: (() => void)[] = [];
-  const work = (): void => {
-    const end = performance.now() + SLICE_MS;
-    let done = 0;
-    do jobs[done++]?.();
-    while (done < jobs.length && performance.now() < end);
-    jobs.splice(0, done);
-    if (jobs.length > 0) setImmediate(work);
-  };
-  return (job) => {
-    if (jobs.push(job) === 1) setImmediate(work);
-  };
-}
-
-/** Bounds unsent bytes. Call the returned function after each response. */
-function unsentBound(bytesMax: number): (socket: Socket, response: ServerResponse) => void {
-  const unsent = new Map<Socket, number>();
-  let total = 0;
-  const forget = (socket: Socket): void => {
-    total -= unsent.get(socket) ?? 0;
-    unsent.delete(socket);
-  };
-  return (socket, response) => {
-    const bytes = socket.writableLength;
-    if (bytes === 0) return;
-    forget(socket);
-    unsent.set(socket, bytes);
-    total += bytes;
-    response.once("close", () => forget(socket));
-    for (const oldest of unsent.keys()) {
-      if (total <= bytesMax) return;
-      forget(oldest);
-      oldest.destroy();
-    }
   };
 }

@@ -7,8 +7,9 @@
  *   such requests to `answerAtClientPort`.
  */
 import { createServer } from "node:http";
+import { boundRequests, type HttpBounds } from "../../../platform/bounded-http.ts";
 import { socketBudget } from "../../../platform/socket-budget.ts";
-import { concat, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
 import type { PublicKeys } from "../../../protocol/crypto/identity.ts";
 import type { SignedGet } from "../../../protocol/gateway/admin-request.ts";
 import { SEALED_PATH, type SealedAnswer } from "../../../protocol/gateway/sealed-request.ts";
@@ -233,21 +234,11 @@ function callerOf(address: string, header: (name: string) => unknown): string {
   return PROXY_HEADERS.some(header) ? UNKNOWN_CALLER : address;
 }
 
-/** Collects a request body. One that is too large counts as empty. */
-class Body {
-  #chunks: Uint8Array[] = [];
-  #bytes = 0;
-
-  add(chunk: Uint8Array): void {
-    this.#bytes += chunk.length;
-    if (this.#bytes <= BODY_BYTES_MAX) this.#chunks.push(chunk);
-    else this.#chunks = [];
-  }
-
-  get bytes(): Uint8Array {
-    return this.#chunks.length > 0 ? concat(this.#chunks) : EMPTY;
-  }
-}
+/**
+ * One request is started per iteration of the event loop. Most of an answer's work follows an `await`, where a time
+ * slice would not measure it.
+ */
+const BOUNDS: HttpBounds = { sliceMs: 0, bodyBytesMax: BODY_BYTES_MAX, unsentBytesMax: 64 * 1024 * 1024 };
 
 const REQUEST_MS_MAX = 10_000;
 /** Node's default 30 s check interval would let silent callers hold their sockets for too long. */
@@ -255,21 +246,16 @@ const TIMEOUTS = { headersTimeout: REQUEST_MS_MAX, requestTimeout: REQUEST_MS_MA
 
 /** @throws QuorateError PORT_IN_USE, CONFIG_INVALID */
 export async function openAdmin(options: AdminOptions): Promise<Admin> {
-  const server = createServer(TIMEOUTS, (request, response) => {
-    const body = new Body();
-    request.on("data", (chunk: Uint8Array) => body.add(chunk));
+  const listener = boundRequests(BOUNDS, async (request, response, body) => {
     const { method = "", headers, socket } = request;
     const remote = callerOf(socket.remoteAddress ?? "", (name) => headers[name]);
     const caller = { authorization: headers.authorization ?? "", remote };
-    const asked = { method, ...partsOf(request.url ?? ""), ...caller, sealed: false };
-    request.on("end", () => {
-      void answerTo(options, { ...asked, body: body.bytes }).then((answer) => {
-        // Node.js does not set Content-Length in responses to HEAD.
-        const length = { "Content-Length": String(Buffer.byteLength(answer.body)) };
-        response.writeHead(answer.status, { ...headersOf(answer), ...length }).end(answer.body);
-      });
-    });
+    const answer = await answerTo(options, { method, body, sealed: false, ...partsOf(request.url ?? ""), ...caller });
+    // Node.js does not set Content-Length in responses to HEAD.
+    const length = { "Content-Length": String(Buffer.byteLength(answer.body)) };
+    response.writeHead(answer.status, { ...headersOf(answer), ...length }).end(answer.body);
   });
+  const server = createServer(TIMEOUTS, listener);
   server.maxConnections = options.socketsMax ?? socketBudget().admin;
   server.on("drop", () => options.onFull?.());
   const port = await listening(server, { listen: options.listen, setting: options.setting ?? "adminPort" });

@@ -237,6 +237,15 @@ export const BUGS: readonly Mutation[] = [
     replace: '"all" || remote !== ""',
   },
   {
+    name: "pipelined-requests-at-once",
+    breaks: "availability",
+    rule: "2: a connection to the admin port has one response in progress",
+    foundBy: "test/component/network/admin/admin.test.ts",
+    file: "platform/bounded-http.ts",
+    find: "if (response.socket !== null) {",
+    replace: "if (response.socket !== undefined) {",
+  },
+  {
     name: "links-without-forward-secrecy",
     breaks: "authorization",
     rule: "2: the keys of a link depend on both ephemeral secrets, so the static keys do not decrypt a recording",

@@ -1,8 +1,11 @@
 // Tier: component
 /** The admin port (server/network/admin/admin.ts). */
+import { once } from "node:events";
 import { request as httpRequest } from "node:http";
-import { connect } from "node:net";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { connect, type Socket } from "node:net";
+import { text } from "node:stream/consumers";
+import { setImmediate as nextIteration } from "node:timers/promises";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { adminGet } from "../../../../client/admin/admin-port.ts";
 import { type Digest, sameBytes } from "../../../../protocol/base/bytes.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
@@ -277,6 +280,63 @@ describe("a replica's admin HTTP port", () => {
     answer("late");
     expect((await get("/livez")).status).toBe(200);
     expect(errors).toEqual([]);
+  });
+
+  describe("on a raw connection", () => {
+    const LAST = "Connection: close\r\n";
+    const scrape = (headers = ""): string => `GET /metrics HTTP/1.1\r\nHost: a\r\n${headers}\r\n`;
+
+    function send(requests: string): Socket {
+      const socket = connect(admin.port, "127.0.0.1").on("error", () => undefined);
+      onTestFinished(() => void socket.destroy());
+      socket.write(requests);
+      return socket;
+    }
+
+    async function countBytes(socket: Socket): Promise<number> {
+      await new Promise((resolve) => socket.resume().on("close", resolve));
+      return socket.bytesRead;
+    }
+
+    test("answers pipelined requests one at a time", async () => {
+      let started = 0;
+      metrics = async () => {
+        started++;
+        for (let iteration = 0; iteration < 5; iteration++) await nextIteration();
+        return `<${started}>`;
+      };
+      const answers = await text(send(scrape().repeat(2) + scrape(LAST)));
+      expect(answers.match(/<\d>/g)).toEqual(["<1>", "<2>", "<3>"]);
+    });
+
+    test("disconnects a caller that pipelines hundreds of requests, without working on them", async () => {
+      let started = 0;
+      metrics = async () => `${++started}`;
+      await countBytes(send(scrape().repeat(500) + scrape(LAST)));
+      expect(started).toBeLessThan(100);
+    });
+
+    test("accepts a body in a few chunks, and disconnects a caller that sends one in a thousand", async () => {
+      const inChunks = (count: number): string =>
+        `${scrape(`${LAST}Transfer-Encoding: chunked\r\n`)}${"1\r\na\r\n".repeat(count)}0\r\n\r\n`;
+      expect(await text(send(inChunks(50)))).toContain("200 OK");
+      expect(await countBytes(send(inChunks(1_000)))).toBe(0);
+    });
+
+    test("disconnects the oldest slow reader when unsent responses exceed the memory limit", async () => {
+      const body = "a".repeat(40 * 1024 * 1024);
+      metrics = async () => body;
+      const older = send(scrape(LAST));
+      await once(older, "readable");
+      const newer = send(scrape(LAST));
+      await once(newer, "readable");
+      expect(await countBytes(older)).toBeLessThan(body.length);
+      expect(await countBytes(newer)).toBeGreaterThan(body.length);
+    });
+
+    test("answers a health check whose caller has already finished sending, as netcat does", async () => {
+      expect(await text(send("GET /livez HTTP/1.0\r\n\r\n").end())).toContain("200 OK");
+    });
   });
 
   test("limits the number of connections, and accepts new ones after others close", async () => {
