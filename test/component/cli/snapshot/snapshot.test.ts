@@ -593,10 +593,15 @@ describe("kv snapshot save", () => {
     ]);
   });
 
-  test("downloads from another replica if one serves corrupt chunks", async () => {
+  test("downloads from another replica if one serves a corrupt chunk", async () => {
+    const honest = sources[0] as SnapshotSource;
     sources[0] = {
-      ...(sources[0] as SnapshotSource),
-      chunk: async (at, index) => ({ type: "CHUNK", view: 0, regency: 0, ...at, index, chunk: utf8("wrong") }),
+      ...honest,
+      // Only one is corrupt, because chunks are requested concurrently and arrive in any order.
+      chunk: async (at, index) =>
+        index > 0
+          ? honest.chunk(at, index)
+          : { type: "CHUNK", view: 0, regency: 0, ...at, index, chunk: utf8("wrong") },
     };
     // An older checkpoint, so that replica 0 is tried first.
     sources[2] = truth.source(2, { checkpoint: A - 1, roots: [truth.rootBy(2, A - 1)] });
