@@ -6,12 +6,12 @@
 import Long from "long";
 import { concat, EMPTY, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import {
-  decodeStoreResult,
+  type Comparison,
   encodeStoreCommand,
   RELATIONS,
   type StoreCommand,
   type StoreEntry,
-  type StoreResult,
+  type StoreResultOf,
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
 import { EtcdError, status } from "./errors.ts";
@@ -43,7 +43,9 @@ export async function waitForTurn(
   const queue = queueOf(name);
   const lease = given.isZero() ? (await grantLease(store, Long.ZERO, LEASE_SECONDS, { signal })).ID : given;
   const key = concat([queue.from, utf8(lease.toString(16))]);
-  const waiter = { key, createRevision: await enter(store, { key, lease, value }), lease };
+  // A client that is already queued keeps its place. Its key is written anyway, so that `withdraw` notices this call.
+  const written = as("written", await store.write(putCommand({ key, lease }, value)));
+  const waiter = { key, createRevision: written.createRevision, lease };
   try {
     for (;;) {
       const { entries, revision } = await entriesOf(store, queue);
@@ -59,46 +61,41 @@ export async function waitForTurn(
     }
   } catch (error) {
     // If this fails, the key is deleted when its lease ends.
-    if (signal.aborted) void leave(store, waiter).catch(() => undefined);
+    void withdraw(store, { queue, key }, written).catch(() => undefined);
     throw error;
   }
 }
 
-/** Returns the key's create revision. A client that is already queued keeps its place. */
-async function enter(
+/**
+ * Removes the key of a failed call, unless another call may have got the lock with it. Calls with the same lease, such
+ * as a retry after a deadline, share the key, and may go through different API servers.
+ */
+async function withdraw(
   store: Store,
-  { key, lease, value }: { readonly key: Uint8Array; readonly lease: Long; readonly value: Uint8Array },
-): Promise<number> {
-  const put = { type: "set", key, value, lease: leaseBytes(lease), ifRevision: null } as const;
-  const { succeeded, results } = await ifCreatedAt(
-    store,
-    { key, createRevision: 0 },
-    [put],
-    [{ type: "getAt", key, revision: 0 }],
-  );
-  if (succeeded) return as("written", results[0]).createRevision;
-  // Verify the lease: if it has ended and its id was reused, the key belongs to another client and this lookup fails.
-  as("lease", await store.repeat({ type: "lease", id: leaseBytes(lease), keys: false, after: null }));
-  const { entry } = as("entryAt", results[0]);
-  const createRevision = entry?.createRevision ?? 0;
-  if (entry?.value && !sameBytes(entry.value, value)) await announce(store, { key, createRevision, lease }, value);
-  return createRevision;
+  { queue, key }: { readonly queue: Bounds; readonly key: Uint8Array },
+  { createRevision, modRevision, version }: StoreResultOf<"written">,
+): Promise<void> {
+  const remove = { type: "delete", key, ifRevision: null } as const;
+  const isLatestCall = compare(only(key), "modRevision", "=", modRevision);
+  const holdsLock = compare(queue, "createRevision", ">", createRevision - 1);
+  // If an earlier call created the key, that call may have succeeded.
+  const removal = version === 1 ? remove : branch(holdsLock, [], [remove]);
+  await store.write(branch(isLatestCall, [removal]));
+}
+
+function putCommand({ key, lease }: Pick<Waiter, "key" | "lease">, value: Uint8Array): StoreCommand {
+  return { type: "set", key, value, lease: leaseBytes(lease), ifRevision: null };
 }
 
 /** Updates a waiter's value. Returns the new revision, or null if the waiter is no longer queued. */
-export async function announce(
-  store: Store,
-  { key, createRevision, lease }: Waiter,
-  value: Uint8Array,
-): Promise<number | null> {
-  const put = { type: "set", key, value, lease: leaseBytes(lease), ifRevision: null } as const;
-  const { succeeded, revision } = await ifCreatedAt(store, { key, createRevision }, [put]);
+export async function announce(store: Store, waiter: Waiter, value: Uint8Array): Promise<number | null> {
+  const { succeeded, revision } = await writeIfQueued(store, waiter, putCommand(waiter, value));
   return succeeded ? revision : null;
 }
 
 /** Removes the waiter from the queue, and returns the store's revision. */
-export async function leave(store: Store, { key, createRevision }: Omit<Waiter, "lease">): Promise<number> {
-  const { revision } = await ifCreatedAt(store, { key, createRevision }, [{ type: "delete", key, ifRevision: null }]);
+export async function leave(store: Store, waiter: Waiter): Promise<number> {
+  const { revision } = await writeIfQueued(store, waiter, { type: "delete", key: waiter.key, ifRevision: null });
   return revision;
 }
 
@@ -117,17 +114,25 @@ function isWaiter({ key, createRevision }: StoreEntry, waiter: Waiter): boolean 
   return createRevision === waiter.createRevision && sameBytes(key, waiter.key);
 }
 
-/** With `createRevision` 0, the condition is that the key does not exist. */
-async function ifCreatedAt(
-  store: Store,
-  { key, createRevision }: { readonly key: Uint8Array; readonly createRevision: number },
+async function writeIfQueued(store: Store, waiter: Waiter, command: StoreCommand): Promise<StoreResultOf<"txn">> {
+  const isQueued = compare(only(waiter.key), "createRevision", "=", waiter.createRevision);
+  return as("txn", await store.write(branch(isQueued, [command])));
+}
+
+function compare(
+  bounds: Bounds,
+  target: "createRevision" | "modRevision",
+  relation: "=" | ">",
+  number: number,
+): Comparison {
+  return { ...bounds, target: TARGETS.indexOf(target), relation: RELATIONS.indexOf(relation), number, bytes: EMPTY };
+}
+
+function branch(
+  condition: Comparison,
   success: readonly StoreCommand[],
   failure: readonly StoreCommand[] = [],
-): Promise<{ readonly succeeded: boolean; readonly revision: number; readonly results: readonly StoreResult[] }> {
-  const target = TARGETS.indexOf("createRevision");
-  const relation = RELATIONS.indexOf("=");
-  const condition = { ...only(key), target, relation, number: createRevision, bytes: EMPTY };
+): StoreCommand {
   const encoded = { success: success.map(encodeStoreCommand), failure: failure.map(encodeStoreCommand) };
-  const result = as("txn", await store.write({ type: "txn", conditions: [condition], ...encoded }));
-  return { ...result, results: result.results.map(decodeStoreResult) };
+  return { type: "txn", conditions: [condition], ...encoded };
 }

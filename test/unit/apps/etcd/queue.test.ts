@@ -1,0 +1,72 @@
+/** Calls of etcd's Lock and Campaign with one lease share one key. A call that fails must not release another's lock. */
+import Long from "long";
+import { expect, test, vi } from "vitest";
+import { entriesOf, queueOf, waitForTurn } from "../../../../apps/etcd/queue.ts";
+import { EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { awaitResult } from "../../client/fixture.ts";
+import { connectedToService } from "../../client/real-store.ts";
+import { startApiServer } from "./fixture.ts";
+
+const name = utf8("l");
+
+/** Two API servers with one client key, and the leases 1 and 2. */
+async function startServers() {
+  const service = await connectedToService();
+  const [one, other] = [await startApiServer([], service), await startApiServer([], service)];
+  for (const ID of [1, 2]) await one.call("etcdserverpb.Lease/LeaseGrant", { ID, TTL: 60 });
+  const lock = (lease: number, { store } = one) => {
+    const gone = new AbortController();
+    const outcome = waitForTurn(store, { name, lease: Long.fromNumber(lease), value: EMPTY }, gone.signal).then(
+      () => "held",
+      () => "failed",
+    );
+    return { outcome, cancel: () => gone.abort() };
+  };
+  const readQueue = async (): Promise<string[]> => {
+    await one.clock.advance(200);
+    const { entries } = await awaitResult(one.clock, entriesOf(other.store, queueOf(name)));
+    return entries.map(({ key }) => latin1(key));
+  };
+  return { one, other, lock, readQueue };
+}
+
+test("a cancelled etcd Lock call does not release the lock that its retry got through another API server", async () => {
+  const { other, lock, readQueue } = await startServers();
+  lock(1).cancel();
+  const retry = lock(1, other);
+  const queue = await readQueue();
+  expect([await retry.outcome, queue]).toEqual(["held", ["l/1"]]);
+});
+
+test("a cancelled etcd Lock call does not release the lock that its lease already held", async () => {
+  const { lock, readQueue } = await startServers();
+  lock(1);
+  expect(await readQueue()).toEqual(["l/1"]);
+  lock(1).cancel();
+  expect(await readQueue()).toEqual(["l/1"]);
+});
+
+test("a cancelled etcd Lock call releases a lock that only it has asked for", async () => {
+  const { lock, readQueue } = await startServers();
+  lock(1).cancel();
+  expect(await readQueue()).toEqual([]);
+});
+
+test("a waiter for an etcd lock keeps its place until its retry is cancelled too", async () => {
+  const { lock, readQueue } = await startServers();
+  lock(1);
+  const [first, retry] = [lock(2), lock(2)];
+  await readQueue();
+  first.cancel();
+  expect(await readQueue()).toEqual(["l/1", "l/2"]);
+  retry.cancel();
+  expect(await readQueue()).toEqual(["l/1"]);
+});
+
+test("an etcd Lock call that fails after joining the queue does not block the lock", async () => {
+  const { one, lock, readQueue } = await startServers();
+  vi.spyOn(one.store, "read").mockRejectedValueOnce(new Error("busy"));
+  const { outcome } = lock(1);
+  const queue = await readQueue();
+  expect([await outcome, queue]).toEqual(["failed", []]);
+});
