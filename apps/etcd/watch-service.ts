@@ -181,7 +181,7 @@ class Watches {
     };
     const tell = async (all: readonly WatchedChange[], upTo: number): Promise<void> => {
       const changes = all.filter(({ change }) => !isFiller(change.key));
-      if (changes.length > 0) await this.#tell(id, { events: changes.map(eventOf), upTo, fragment });
+      if (changes.length > 0) await this.#tell(watcher, { events: changes.map(eventOf), upTo, fragment });
       else if (progress) await this.#sendUpTo(upTo, { watch_id: id });
     };
     const watcher = new Watcher(this.#store, { id, place, wanted, after, previous, tell });
@@ -212,9 +212,15 @@ class Watches {
 
   async #end(watcher: Watcher, compact_revision: number, cancel_reason = compacted().details): Promise<void> {
     watcher.close();
-    if (!this.#watchers.delete(watcher.id.toString())) return;
+    if (!this.#isOpen(watcher)) return;
+    this.#watchers.delete(watcher.id.toString());
     this.#told.delete(watcher.id.toString());
     await this.#send({ watch_id: watcher.id, canceled: true, compact_revision, cancel_reason });
+  }
+
+  /** During any wait, the client may cancel a watch and give its id to a new one. */
+  #isOpen(watcher: Watcher): boolean {
+    return this.#watchers.get(watcher.id.toString()) === watcher;
   }
 
   async #cancel(id: Long): Promise<void> {
@@ -236,7 +242,7 @@ class Watches {
       const watchers = [...this.#watchers.values()];
       // A watch that begins at a future revision has no progress yet, so there is no response.
       if (watchers.some(({ position }) => position > this.#store.revision)) return;
-      await Promise.all(watchers.map((watcher) => (watcher.position < newest ? watcher.renew() : undefined)));
+      await Promise.all(watchers.map((watcher) => (watcher.position < newest ? watcher.renew(newest) : undefined)));
       if (this.#call.signal.aborted) return;
       await this.#sendProgress();
     } finally {
@@ -268,7 +274,7 @@ class Watches {
 
   /** Splits large responses between revisions, and with `fragment` also within one. */
   async #tell(
-    watch_id: Long,
+    watcher: Watcher,
     {
       events,
       upTo,
@@ -276,14 +282,14 @@ class Watches {
     }: { readonly events: readonly Event[]; readonly upTo: number; readonly fragment: boolean },
   ): Promise<void> {
     let ready = Promise.resolve();
-    for (let at = 0; at < events.length; ) {
+    for (let at = 0; at < events.length && this.#isOpen(watcher); ) {
       const end = endOfAnswer(events, at, fragment);
       const last = events[end - 1]?.kv.mod_revision ?? upTo;
       const continues = last === events[end]?.kv.mod_revision;
       const revision = end === events.length ? upTo : last;
       // No await between the fragments of a revision, so that no other watch's response comes between them.
       ready = this.#sendUpTo(revision, {
-        watch_id,
+        watch_id: watcher.id,
         events: events.slice(at, end),
         ...(continues ? { fragment: true } : {}),
       });

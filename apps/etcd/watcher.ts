@@ -40,6 +40,8 @@ export class Watcher {
   #asking: (() => void)[] = [];
   /** Callers of `renew` that wait for the new subscription's first report. */
   #waiting: (() => void)[] = [];
+  /** The revision that the callers of `renew` wait for. */
+  #target = 0;
   #closed = false;
 
   /** @throws QuorateError BUSY */
@@ -75,6 +77,8 @@ export class Watcher {
       } finally {
         for (const resolve of answered) resolve();
       }
+      // `renew` was called while changes were being sent. A new subscription would report nothing until the next write.
+      if (this.#position >= this.#target) for (const resolve of this.#asking) resolve();
     }
   }
 
@@ -92,10 +96,12 @@ export class Watcher {
   }
 
   /**
-   * Brings `position` up to date by resubscribing. Replicas report an idle watch's progress only every 10 seconds, but report immediately
-   * on a new subscription. `follow` opens that subscription, and its first report resolves the promise.
+   * Brings `position` up to date by resubscribing. Replicas report an idle watch's progress only every 10 seconds, but
+   * report immediately on a new subscription, which `follow` opens. Resolves at its first report, or when `position`
+   * reaches `target`.
    */
-  renew(): Promise<void> {
+  renew(target: number): Promise<void> {
+    this.#target = target;
     return new Promise((resolve) => {
       this.#asking.push(resolve);
       this.#subscription.feed.fail(new Error("the watch is restarting"), { atOnce: true });

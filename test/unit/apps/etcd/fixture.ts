@@ -61,6 +61,8 @@ export interface Stream {
   /** Resolves when the call has ended. */
   readonly ended: Promise<unknown>;
   send(request: object): Promise<void>;
+  /** Applies backpressure to each answer with events, until the returned function is called. */
+  stall(): () => void;
   cancel(): void;
 }
 
@@ -119,7 +121,11 @@ export async function startApiServer(
         }
       }
       const answers: Answer[] = [];
-      const send = async (answer: object): Promise<void> => void answers.push(shown(response, answer));
+      let drained = Promise.resolve();
+      const send = async (answer: object): Promise<void> => {
+        answers.push(shown(response, answer));
+        if ("events" in answer) await drained;
+      };
       const ended = handler
         .answer(requests(), { signal: gone.signal, address: ADDRESS, requiresLeader, send })
         .catch((error) => error);
@@ -130,6 +136,13 @@ export async function startApiServer(
           waiting.push(message);
           wake();
           await clock.advance(200);
+        },
+        stall() {
+          let drain = (): void => undefined;
+          drained = new Promise((resolve) => {
+            drain = resolve;
+          });
+          return drain;
         },
         cancel() {
           gone.abort(new Error("cancelled"));

@@ -169,3 +169,49 @@ test.each([
   };
   await expect(apiServer.call(`etcdserverpb.${name}`, request)).rejects.toThrow("compacted");
 });
+
+test("an etcd progress request is answered if it arrives while the newest event is being sent", async () => {
+  const apiServer = await startApiServer();
+  const stream = apiServer.stream(WATCH);
+  await create(stream, ALL);
+  const drain = stream.stall();
+  await put(apiServer, "a", "1");
+  await stream.send({ progress_request: {} });
+  drain();
+  await apiServer.clock.advance(30_000);
+  await stream.send({ progress_request: {} });
+  expect(stream.answers.filter(({ watch_id }) => watch_id === -1).map(({ header }) => header.revision)).toEqual([1, 1]);
+  await put(apiServer, "a", "2");
+  expect(eventsOf(stream, 0)).toEqual(["a=1@1", "a=2@2"]);
+  stream.cancel();
+});
+
+test("an etcd watch gets no events of a cancelled watch with the same id", async () => {
+  const apiServer = await startApiServer();
+  for (const key of ["a", "b"]) await put(apiServer, key, "x".repeat(800_000));
+  for (const key of ["a", "b"]) await remove(apiServer, key);
+  const stream = apiServer.stream(WATCH);
+  const drain = stream.stall();
+  await create(stream, { ...ALL, watch_id: 5, start_revision: 3, prev_kv: true });
+  await stream.send({ cancel_request: { watch_id: 5 } });
+  await create(stream, { key: base64("c"), watch_id: 5 });
+  drain();
+  await put(apiServer, "c", "1");
+  expect(eventsOf(stream, 5)).toEqual(["a@3", "c=1@5"]);
+  stream.cancel();
+});
+
+test("an etcd watch is not ended by the compaction of a cancelled watch with the same id", async () => {
+  const apiServer = await startApiServer();
+  for (const value of ["1", "2", "3"]) await put(apiServer, "a", value);
+  await apiServer.call("etcdserverpb.KV/Compact", { revision: 3 });
+  const { store, clock } = apiServer;
+  store.compaction.firstRevision = () => new Promise((resolve) => clock.after(1_000, () => resolve(3)));
+  const stream = apiServer.stream(WATCH);
+  await create(stream, { ...ALL, watch_id: 5, start_revision: 1 });
+  await stream.send({ cancel_request: { watch_id: 5 } });
+  await create(stream, { ...ALL, watch_id: 5 });
+  await clock.advance(1_000);
+  expect(stream.answers.map(({ canceled }) => canceled)).toEqual([false, true, false]);
+  stream.cancel();
+});
