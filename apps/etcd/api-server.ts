@@ -59,14 +59,19 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
   const scheme = tls ? "https" : "http";
   const sockets = new Set<Socket>();
   let accept: (socket: Socket) => void = () => undefined;
-  const onConnection = (socket: Socket): void => {
+  const track = (socket: Socket): void => {
     sockets.add(socket);
     socket.once("close", () => sockets.delete(socket));
+  };
+  const onConnection = (socket: Socket): void => {
+    track(socket);
     socket.on("error", () => socket.destroy());
     socket.setKeepAlive(true, QUIET_MS);
     accept(socket);
   };
   const listener = tls ? tlsServer(tls, onConnection, warn) : createServer({ noDelay: true }, onConnection);
+  // `close` would otherwise wait for connections that have not finished their handshake.
+  if (tls) listener.on("connection", track);
   limitConnections(listener, warn);
   await new Promise<void>((resolve, reject) => {
     listener.once("error", reject);
@@ -102,7 +107,8 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
     url: `${scheme}://${address}`,
     async close() {
       const closed = new Promise<void>((resolve) => listener.close(() => resolve()));
-      for (const socket of sockets) socket.destroy();
+      // Newest first, so that a TLS socket is destroyed before the TCP socket that it uses.
+      for (const socket of [...sockets].reverse()) socket.destroy();
       await Promise.all([closed, store.watches.close()]);
     },
   };

@@ -19,6 +19,10 @@ export function tlsServer(files: TlsFiles, accept: (socket: TLSSocket) => void, 
   const clients = files.ca === undefined ? {} : { requestCert: true, rejectUnauthorized: true };
   const server = createServer({ ...used, ...clients, ALPNProtocols: ["h2", "http/1.1"], noDelay: true }, accept);
   server.on("tlsClientError", refusalLogger(warn));
+  server.on("tlsClientError", ({ code }: NodeJS.ErrnoException, socket) => {
+    // Node.js only reports the timeout, so a peer without a certificate would keep its connection forever.
+    if (code === "ERR_TLS_HANDSHAKE_TIMEOUT") socket.destroy();
+  });
   return server.prependListener("connection", () => {
     try {
       const content = contentOf(files);

@@ -1,0 +1,81 @@
+// Tier: component
+/** Who may connect to the etcd API (docs/guides/etcd-api.md), on real sockets over fake replicas. */
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { connect as connectHttp2 } from "node:http2";
+import { connect, Socket } from "node:net";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { type ApiServer, serveEtcd } from "../../../../apps/etcd/api-server.ts";
+import { type TlsFiles, tlsServer } from "../../../../apps/etcd/certificates.ts";
+import { status } from "../../../../apps/etcd/errors.ts";
+import { frameOf } from "../../../../apps/etcd/grpc-frames.ts";
+import { systemClock } from "../../../../client/base/clock.ts";
+import { EMPTY } from "../../../../protocol/base/bytes.ts";
+import { temporaryFolder } from "../../../support/cluster.ts";
+import { opened } from "../../../unit/client/fixture.ts";
+import { serviceCluster } from "../../../unit/client/real-store.ts";
+
+const host = "127.0.0.1";
+const warn = (): void => undefined;
+
+function issueCertificate(): TlsFiles {
+  const cwd = temporaryFolder();
+  const key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -out cert";
+  const subject = `-subj /CN=server -addext subjectAltName=IP:${host}`;
+  execFileSync("openssl", `req -x509 ${key} ${subject}`.split(" "), { cwd, stdio: "ignore" });
+  return { cert: join(cwd, "cert"), key: join(cwd, "key") };
+}
+
+async function serve(tls: TlsFiles): Promise<ApiServer> {
+  const clock = systemClock();
+  const kv = await opened(serviceCluster(clock).cluster, clock);
+  const server = await serveEtcd(kv, { host, port: 0, tls, warn, connect: async () => kv, ask: async () => [] });
+  onTestFinished(async () => {
+    await server.close();
+    await kv.close();
+  });
+  return server;
+}
+
+/** Returns the gRPC status. */
+function listMembers({ url }: ApiServer, { cert }: TlsFiles, headers: object = {}): Promise<number> {
+  const session = connectHttp2(url, { ca: readFileSync(cert) }).on("error", () => undefined);
+  onTestFinished(() => session.destroy());
+  const call = { ":method": "POST", ":path": "/etcdserverpb.Cluster/MemberList", "content-type": "application/grpc" };
+  const stream = session.request({ ...call, ...headers });
+  return new Promise((resolve, reject) => {
+    for (const event of ["response", "trailers"])
+      stream.on(event, ({ "grpc-status": code }) => code && resolve(Number(code)));
+    stream.on("error", reject).resume().end(frameOf(EMPTY));
+  });
+}
+
+test("the etcd API refuses a gRPC call from a web page", async () => {
+  const tls = issueCertificate();
+  expect(await listMembers(await serve(tls), tls, { origin: "https://example.test" })).toBe(status.PERMISSION_DENIED);
+});
+
+test("the etcd API server shuts down while a connection has not begun its TLS handshake", async () => {
+  const tls = issueCertificate();
+  const server = await serve(tls);
+  const silent = connect(Number(new URL(server.url).port), host).on("error", () => undefined);
+  onTestFinished(() => void silent.destroy());
+  await once(silent.resume(), "connect");
+  // Connections are accepted in order, so the server then has the silent one too.
+  expect(await listMembers(server, tls)).toBe(status.OK);
+  const closed = server.close();
+  await expect.poll(() => silent.destroyed, { timeout: 10_000 }).toBe(true);
+  await closed;
+});
+
+test("the etcd API's TLS server closes a connection whose handshake has timed out", () => {
+  const socket = new Socket();
+  tlsServer(issueCertificate(), () => undefined, warn).emit(
+    "tlsClientError",
+    { code: "ERR_TLS_HANDSHAKE_TIMEOUT" },
+    socket,
+  );
+  expect(socket.destroyed).toBe(true);
+});
