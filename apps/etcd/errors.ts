@@ -65,6 +65,14 @@ export const stopped = etcd(status.UNAVAILABLE, "server stopped");
 export const timedOut = etcd(status.UNAVAILABLE, "request timed out");
 export const clientGone = (): EtcdError => new EtcdError(status.CANCELLED, "the client has cancelled the call");
 
+/**
+ * Replaces the error of a read that completes the response to an executed write. Clients would take that error, such
+ * as "too many requests", for a refusal, and repeat the write.
+ */
+export function failAfterWrite(): never {
+  throw timedOut();
+}
+
 const COUNTERPARTS: Readonly<Partial<Record<ErrorCode, () => EtcdError>>> = {
   KEY_EMPTY: emptyKey,
   KEY_TOO_LARGE: tooLarge,

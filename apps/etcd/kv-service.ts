@@ -6,7 +6,7 @@ import type Long from "long";
 import { decodeStoreResult, type StoreCommand, type StoreResult } from "../../protocol/store/store-commands.ts";
 import type { Call, StreamCall } from "./calls.ts";
 import type { WithEncodedEntries } from "./encoded-entries.ts";
-import { codeOf } from "./errors.ts";
+import { codeOf, failAfterWrite } from "./errors.ts";
 import { boundsOf } from "./key-range.ts";
 import type {
   DeleteRangeRequest,
@@ -139,7 +139,7 @@ export class KvService {
       deleted += step.deleted;
       if (request.prev_kv && step.deleted > 0) {
         const before = new AtRevision(store, step.revision - 1);
-        for (const entry of await before.all({ from: next, to: step.next ?? to }, false))
+        for (const entry of await before.all({ from: next, to: step.next ?? to }, false).catch(failAfterWrite))
           prev_kvs.push(keyValueOf(entry));
       }
       if (step.next === null) return { header: store.header(step.revision), deleted, prev_kvs };
@@ -160,6 +160,11 @@ export class KvService {
     const revision = revisionOf(result);
     // An operation's reads precede its writes, so if it changed anything, the reads saw the previous revision.
     const seen = results.some(hasChanged) ? revision - 1 : revision;
-    return { revision, fields: await answer(results, new AtRevision(store, seen, options)) };
+    try {
+      return { revision, fields: await answer(results, new AtRevision(store, seen, options)) };
+    } catch (error) {
+      if (results.some(hasChanged)) failAfterWrite();
+      throw error;
+    }
   }
 }

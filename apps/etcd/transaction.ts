@@ -11,7 +11,7 @@ import {
   type StoreResult,
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
-import { keyNotFound, tooManyOperations } from "./errors.ts";
+import { failAfterWrite, keyNotFound, tooManyOperations } from "./errors.ts";
 import { type Bounds, boundsOf } from "./key-range.ts";
 import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "./messages.ts";
 import { AtRevision, Between, type Moment } from "./moment.ts";
@@ -53,7 +53,9 @@ export async function executeTransaction(store: Store, request: TxnRequest): Pro
   const result = as("txn", await (isWrite ? store.write(command) : store.read(command)));
   if (!isWrite && pastRevisions.length > 0) await requireKept(store, pastRevisions);
   const executed = executedOf(transaction, result);
-  return answerOf(store, executed, { revision: result.revision, seen: seenBy(store, executed, result.revision) });
+  const { revision } = result;
+  const response = answerOf(store, executed, { revision, seen: seenBy(store, executed, revision) });
+  return isWrite ? response.catch(failAfterWrite) : response;
 }
 
 /** @throws EtcdError, QuorateError */

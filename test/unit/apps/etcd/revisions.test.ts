@@ -173,3 +173,14 @@ test("etcd Range can paginate past a key of the maximum length", async () => {
   expect(await one.call(`${KV}/Range`, { ...ALL, key: next })).toMatchObject({ kvs: [{ key: "l" }] });
   expect(await one.call(`${KV}/Range`, { ...ALL, range_end: next })).toMatchObject({ kvs: [{ key: longest }] });
 });
+
+test.for([
+  ["DeleteRange", { ...ALL, prev_kv: true }],
+  ["Txn", { success: [{ request_range: ALL }, { request_delete_range: ALL }] }],
+] as const)("an executed etcd %s does not look refused if its later pages cannot be read", async ([name, request]) => {
+  const { one, put } = await started();
+  for (const key of "abc") await put(key, key.repeat(150_000));
+  one.store.readPast = () => Promise.reject({ code: "BUSY" });
+  await expect(one.call(`${KV}/${name}`, request)).rejects.toThrow("request timed out");
+  expect(await one.call(`${KV}/Range`, ALL)).toMatchObject({ count: 0 });
+});
