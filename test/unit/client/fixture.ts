@@ -1,5 +1,7 @@
 /** A connected client on fake replicas and fake time. */
+
 import { type Codec, utf8 } from "../../../client/base/codecs.ts";
+import type { Clock } from "../../../client/base/ports.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { type ConnectionOptions, open } from "../../../client/open.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";
@@ -58,7 +60,7 @@ export async function connectedToStore(
 
 export function opened(
   cluster: FakeCluster,
-  clock: FakeClock,
+  clock: Clock,
   options: Partial<ConnectionOptions<string>> = {},
 ): Promise<Kv<string>> {
   const codec: Codec<string> = utf8;
