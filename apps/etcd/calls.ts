@@ -1,5 +1,4 @@
 /** What a service knows about a call, whether it came by gRPC or as JSON. */
-import { EtcdError, status } from "./errors.ts";
 
 export interface Call {
   /** Aborts when the client cancels the call or loses its connection. */
@@ -13,15 +12,6 @@ export interface Call {
 export interface StreamCall<Answer> extends Call {
   /** Resolves when the client is ready for the next response. */
   readonly send: (answer: Answer) => Promise<void>;
-}
-
-/** Any web page can make a browser call a server on the user's machine. @throws EtcdError */
-export function refuseWebPages(origin: string | undefined): void {
-  if (origin === undefined) return;
-  throw new EtcdError(
-    status.PERMISSION_DENIED,
-    "this API server refuses requests from web pages (the Origin header is set)",
-  );
 }
 
 /** The first endpoint in the `:authority` of etcd's Go client 3.5.0, as authority.ts leaves it. */

@@ -2,7 +2,7 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from "node:http2";
 import type { Type } from "protobufjs";
 import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";
-import { addressOf, type Call, refuseWebPages } from "./calls.ts";
+import { addressOf, type Call } from "./calls.ts";
 import { drained } from "./drained.ts";
 import { partsOf } from "./encoded-entries.ts";
 import { clientGone, EtcdError, etcdErrorOf, status } from "./errors.ts";
@@ -57,7 +57,6 @@ class GrpcCall implements Call {
   }
 
   async serve(routes: Routes): Promise<void> {
-    refuseWebPages(this.#headers.origin);
     const route = routeOf(routes, this.#headers[":path"] ?? "");
     const { handler, request } = route;
     if (!handler.streams) {

@@ -1,9 +1,12 @@
-/** Serves etcd's API as JSON (`POST /v3/kv/range` and others) over HTTP/1.1, HTTP/2 and WebSocket. */
+/**
+ * Serves etcd's API as JSON (`POST /v3/kv/range` and others) over HTTP/1.1, HTTP/2 and WebSocket. Requests with an
+ * `Origin` header are refused, because any web page can make a browser call a server on the user's machine.
+ */
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Http2ServerRequest, Http2ServerResponse } from "node:http2";
 import type { Duplex, Writable } from "node:stream";
 import { createWebSocketStream, WebSocketServer } from "ws";
-import { addressOf, refuseWebPages, type StreamCall } from "./calls.ts";
+import { addressOf, type StreamCall } from "./calls.ts";
 import { drained } from "./drained.ts";
 import { clientGone, EtcdError, etcdErrorOf, status } from "./errors.ts";
 import { JSON_BYTES_MAX, jsonOf, requestsIn } from "./json-messages.ts";
@@ -165,7 +168,12 @@ export class JsonServer {
 
 /** @throws EtcdError if a web page has sent the request */
 function targetOf({ url = "", headers }: Request): { readonly path: string; readonly query: URLSearchParams } {
-  refuseWebPages(headers.origin);
+  if (headers.origin !== undefined) {
+    throw new EtcdError(
+      status.PERMISSION_DENIED,
+      "this API server refuses requests from web pages (the Origin header is set)",
+    );
+  }
   const [path = "", query] = url.split("?", 2);
   return { path, query: new URLSearchParams(query) };
 }

@@ -52,9 +52,9 @@ function listMembers({ url }: ApiServer, { cert }: TlsFiles, headers: object = {
   });
 }
 
-test("the etcd API refuses a gRPC call from a web page", async () => {
+test("the etcd API serves a gRPC call whose Origin a gRPC-web proxy has forwarded", async () => {
   const tls = issueCertificate();
-  expect(await listMembers(await serve(tls), tls, { origin: "https://example.test" })).toBe(status.PERMISSION_DENIED);
+  expect(await listMembers(await serve(tls), tls, { origin: "https://example.test" })).toBe(status.OK);
 });
 
 test("the etcd API server shuts down while a connection has not begun its TLS handshake", async () => {
