@@ -15,7 +15,7 @@ export const BUGS: readonly Mutation[] = [
     name: "taken-port-ends-a-later-view",
     breaks: "availability",
     rule: "7: a member whose new port is taken stays at an earlier address in later views too",
-    foundBy: "test/system/membership/under-writes.test.ts",
+    foundBy: "test/unit/process/own-ports.test.ts",
     file: "server/process/own-ports.ts",
     find: "view.n > 1 && isAwaited(error)",
     replace: "view.n > 1 && (view.id > 1 || isAwaited(error))",
