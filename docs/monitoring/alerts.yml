@@ -79,12 +79,13 @@ groups:
           summary: "{{ $labels.job }} has no leader, so writes are stalled"
           todo: Check kv status. Most likely too few replicas are running, or they cannot reach each other.
 
-      # A partitioned replica may still consider itself the leader, so no replica of the job may have advanced; if some
-      # are not scraped, it must be ready. The offset exceeds the scrape interval, so that two samples are compared.
+      # A partitioned replica may still consider itself the leader, so no replica of the job may have advanced. The
+      # others may just be idle, so it must also be ready, unless no member is.
+      # The offset exceeds the scrape interval, so that two samples are compared.
       - alert: QuorateWritesStopped
         expr: |
           quorate_is_leader == 1 and quorate_pending_requests > 0 and quorate_pending_requests offset 90s > 0
-          and (quorate_ready == 1 or up and on (job) job:quorate_members:all_scraped)
+          and (quorate_ready == 1 or (up and on (job) job:quorate_members:all_scraped unless on (job) quorate_ready == 1))
           unless on (job) (quorate_instances_decided != quorate_instances_decided offset 90s)
         for: 10s
         labels: { severity: critical }
@@ -224,8 +225,11 @@ groups:
           summary: "The leader has changed {{ $value }} times in 15 minutes, according to {{ $labels.instance }}"
           todo: Leaders fail or are slow, or requestTimeoutMs is too short for this network.
 
+      # A replica with a full disk also answers "busy", at any load.
       - alert: QuorateTooManyRequests
-        expr: rate(quorate_requests_total{result="busy"}[5m]) > 0
+        expr: |
+          rate(quorate_requests_total{result="busy"}[5m]) > 0
+          unless on (job, instance) (quorate_refuses_puts == 1 and quorate_ready == 0)
         for: 5m
         labels: { severity: warning }
         annotations:

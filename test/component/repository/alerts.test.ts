@@ -100,6 +100,13 @@ const SITUATIONS: Readonly<Record<string, readonly [(id: number) => Replica, str
         : { ...without(0), is_leader: changesTo(0, id === 1 ? 1 : 0) },
     "ReplicaBehind ReplicaDisconnected ReplicaNotReady",
   ],
+  "the former leader is cut off, and the others are idle": [
+    (id) =>
+      id === 0
+        ? { ...UNREADY, ...without(1, 2, 3), pending_requests: always(3) }
+        : { ...IDLE, ...without(0), is_leader: changesTo(0, id === 1 ? 1 : 0) },
+    "ReplicaDisconnected ReplicaNotReady",
+  ],
   "a member is removed": [() => ({ 'replica_connected replica="4"': changesTo(1, "stale") }), ""],
   "one replica claims to be far ahead": [onReplica0({ instances_executed: always(1e9) }), ""],
   "one disk is low": [onReplica0({ refuses_puts: changesTo(0, 1), alarms: changesTo(0, 1) }), "Alarm"],
@@ -164,6 +171,10 @@ const PARTY_SITUATIONS: Readonly<Record<string, readonly [Replica, string]>> = {
   "its replica recovers": [{ ...UNREADY, ...voting(3) }, "ReplicaNotReady"],
   "its replica lags": [{ instances_behind: changesTo(0, 5_000) }, "ReplicaBehind"],
   "its disk is full": [{ ...UNREADY, ...voting(3), refuses_puts: changesTo(0, 1) }, "ReplicaNotReady"],
+  "its disk is full, and clients keep writing": [
+    { ...UNREADY, ...voting(3), refuses_puts: changesTo(0, 1), 'requests_total result="busy"': "0x4 1+1x30" },
+    "ReplicaNotReady",
+  ],
   "its replica led, and is cut off": [
     { ...UNREADY, ...STUCK_LEADER, ...without(0, 2, 3), ...voting(0) },
     "QuorumNotSeen ReplicaDisconnected ReplicaNotReady",
