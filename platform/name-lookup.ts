@@ -18,7 +18,7 @@ export type Resolve = (query: NameQuery) => Promise<LookupAddress[]>;
 /**
  * How long a lookup is queued before it moves to a child process. Rarely reached with a working resolver, and far below the handshake timeout.
  */
-export const TURN_WAIT_MS = 250;
+export const QUEUE_WAIT_MS = 250;
 
 /** The `lookup` option of node:net, with one call of `resolve` in flight for each query. Answers are not cached. */
 export function sharedLookup(resolve: Resolve): LookupFunction {
@@ -38,7 +38,7 @@ export function sharedLookup(resolve: Resolve): LookupFunction {
   };
 }
 
-/** Runs one query at a time with `resolve`. A query that has waited for `TURN_WAIT_MS` goes to `overflow`. */
+/** Runs one query at a time with `resolve`. A query that has waited for `QUEUE_WAIT_MS` goes to `overflow`. */
 export function oneAtATime(resolve: Resolve, overflow: Resolve): Resolve {
   const waiting = new Set<() => void>();
   let busy = false;
@@ -54,18 +54,18 @@ export function oneAtATime(resolve: Resolve, overflow: Resolve): Resolve {
     if (!busy) return run(query);
     return new Promise((settle) => {
       const start = (how: Resolve): void => {
-        waiting.delete(turn);
+        waiting.delete(proceed);
         clearTimeout(timer);
         settle(how(query));
       };
-      const turn = (): void => start(run);
-      const timer = setTimeout(() => start(overflow), TURN_WAIT_MS);
-      waiting.add(turn);
+      const proceed = (): void => start(run);
+      const timer = setTimeout(() => start(overflow), QUEUE_WAIT_MS);
+      waiting.add(proceed);
     });
   };
 }
 
-/** A lookup that takes longer than this is slow. Allows for `TURN_WAIT_MS` and for starting the child process. */
+/** A lookup that takes longer than this is slow. Allows for `QUEUE_WAIT_MS` and for starting the child process. */
 export const SLOW_LOOKUP_MS = 1_000;
 
 /**

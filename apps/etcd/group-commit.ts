@@ -37,7 +37,7 @@ export class GroupCommit {
     this.#activeMs = activeMs;
   }
 
-  /** Calls `write` in the same turn of the event loop as the rest of its group. */
+  /** Calls `write` in the same pass of the event loop as the rest of its group. */
   async run<T>(write: () => Promise<T>): Promise<T> {
     this.#writers = Math.min(WRITERS_MAX, Math.max(this.#writers, ++this.#unanswered));
     if (this.#timer || (this.#writers >= WRITERS_MIN && !this.#isFull && this.#isBusy()))

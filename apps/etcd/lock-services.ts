@@ -8,7 +8,7 @@ import { requireKey } from "./key-range.ts";
 import type { Header, KeyValue } from "./messages.ts";
 import { numberOf } from "./numbers.ts";
 import { keyValueOf } from "./operations.ts";
-import { announce, entriesOf, leave, queueOf, type Waiter, waitForTurn } from "./queue.ts";
+import { announce, entriesOf, leave, queueOf, type Waiter, waitUntilFirst } from "./queue.ts";
 import { as, type Store } from "./store.ts";
 
 interface Answer {
@@ -41,7 +41,7 @@ export class LockService {
   }
 
   async lock({ name, lease }: Named & { readonly lease: Long }, { signal }: Call) {
-    const { key } = await waitForTurn(this.#store, { name, lease, value: EMPTY }, signal);
+    const { key } = await waitUntilFirst(this.#store, { name, lease, value: EMPTY }, signal);
     return { header: this.#store.header(), key };
   }
 
@@ -63,7 +63,7 @@ export class ElectionService {
     request: Named & { readonly lease: Long; readonly value: Uint8Array },
     { signal }: Call,
   ): Promise<Answer & { readonly leader: LeaderKey }> {
-    const { key, createRevision, lease } = await waitForTurn(this.#store, request, signal);
+    const { key, createRevision, lease } = await waitUntilFirst(this.#store, request, signal);
     return { header: this.#store.header(), leader: { name: request.name, key, rev: createRevision, lease } };
   }
 

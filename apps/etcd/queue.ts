@@ -35,7 +35,7 @@ export function queueOf(name: Uint8Array): Bounds {
 }
 
 /** Waits until the client with this lease has the lock. @throws EtcdError, QuorateError */
-export async function waitForTurn(
+export async function waitUntilFirst(
   store: Store,
   { name, lease: given, value }: { readonly name: Uint8Array; readonly lease: Long; readonly value: Uint8Array },
   signal: AbortSignal,

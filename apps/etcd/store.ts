@@ -1,6 +1,6 @@
 /**
  * The API server's connection to the cluster. Every answer comes from a quorum of replicas, except for `serializable`
- * reads and `readPast`. The calls of one turn of the event loop share a request.
+ * reads and `readPast`. The calls of one pass of the event loop share a request.
  */
 import { randomBytes } from "node:crypto";
 import Long from "long";

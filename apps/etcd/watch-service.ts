@@ -88,7 +88,7 @@ class Watches {
   /** By watch id, the newest revision up to which the client was told that it has every change. */
   readonly #told = new Map<string, number>();
   /** The tail of the response queue. */
-  #turn: Promise<void> = Promise.resolve();
+  #lastAnswer: Promise<void> = Promise.resolve();
   #nextId = 0;
   #asksForProgress = false;
   #closed = false;
@@ -107,7 +107,7 @@ class Watches {
   async serve(requests: AsyncIterable<WatchRequest>): Promise<void> {
     for await (const request of requests) {
       const answer = this.#answerTo(request);
-      this.#turn = this.#turn.then(answer).catch(this.#fail);
+      this.#lastAnswer = this.#lastAnswer.then(answer).catch(this.#fail);
     }
   }
 

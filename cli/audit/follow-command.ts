@@ -154,7 +154,7 @@ async function followedCluster(parts: {
   const { file: clusterFile } = choice;
   const asking = { ...askerOf(clusterFile.clusterId, identity), timeoutMs: 2 * DEFAULT_TIMEOUT_MS };
   const client = new AdminClient(asking);
-  // On a slow link, a short timeout would cut off each member's log in turn. A slow member delays only its own answer.
+  // On a slow link, a short timeout would cut off one member's log after another. A slow member delays only its own answer.
   const logClient = new AdminClient({ ...asking, timeoutMs: Math.max(asking.timeoutMs, waitMs) });
   const load = async () => {
     const stored = await storedViews(crypto, clusterOf(crypto, clusterFile).view, views);

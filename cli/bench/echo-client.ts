@@ -1,6 +1,6 @@
 /**
  * The client of the fan-out limit (fan-out-limit.ts). Like the SDK, whose connections it uses, it bundles the
- * operations of one turn of the event loop into frames of the real size and waits for a quorum of replies. It computes
+ * operations of one pass of the event loop into frames of the real size and waits for a quorum of replies. It computes
  * no MACs and compares no replies.
  */
 

@@ -11,7 +11,7 @@ const immediate = (globalThis as { setImmediate?: (run: () => void) => unknown }
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
 /** Browsers lack `setImmediate`. A `MessageChannel` avoids the 4 ms delay of `setTimeout`. */
-function messageTurns(): (run: () => void) => void {
+function deferByMessage(): (run: () => void) => void {
   // jsdom has no `MessageChannel`.
   if (typeof MessageChannel === "undefined") return (run) => void setTimeout(run);
   const waiting: (() => void)[] = [];
@@ -30,7 +30,7 @@ function messageTurns(): (run: () => void) => void {
 
 /** Its callbacks belong to no caller (background.ts). */
 export function systemClock(): Clock {
-  const turnEnd = immediate ?? messageTurns();
+  const defer = immediate ?? deferByMessage();
   return {
     monotonicMs: () => performance.now(),
     wallMs: () => Date.now(),
@@ -39,8 +39,8 @@ export function systemClock(): Clock {
       let timer: ReturnType<typeof setTimeout> | undefined;
       startInBackground(() => {
         if (cancelled) return;
-        // Defer by one turn: after a blocked event loop, timers fire before received answers are read.
-        timer = setTimeout(() => turnEnd(() => cancelled || run()), Math.min(delayMs, DELAY_MS_MAX));
+        // Defer by one pass of the event loop: after a blocked event loop, timers fire before received answers are read.
+        timer = setTimeout(() => defer(() => cancelled || run()), Math.min(delayMs, DELAY_MS_MAX));
       });
       return {
         cancel() {
@@ -49,7 +49,7 @@ export function systemClock(): Clock {
         },
       };
     },
-    turnEnd: (run) => startInBackground(() => turnEnd(run)),
+    turnEnd: (run) => startInBackground(() => defer(run)),
     random: () => Math.random(),
   };
 }

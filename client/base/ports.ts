@@ -57,7 +57,7 @@ export interface Clock {
   wallMs(): number;
   /** Calls `run` once, after the delay. */
   after(delayMs: number, run: () => void): Scheduled;
-  /** Calls `run` at the end of this turn of the event loop, so that all commands of the turn can share a request. */
+  /** Calls `run` at the end of this pass of the event loop, so that all commands of the pass can share a request. */
   turnEnd(run: () => void): void;
   /** Returns a random number from 0 up to, but not including, 1. Do not use it for secrets. */
   random(): number;

@@ -27,7 +27,7 @@ export class SourceRates<Source> {
     let [best, bestRate] = [current, FASTER_TIMES * rate];
     const at = sources.indexOf(current);
     this.#rates.set(current, rate);
-    // Start after the current source, so that all get a turn even if the rates expire in between.
+    // Start after the current source, so that all are tried even if the rates expire in between.
     for (const source of [...sources.slice(at + 1), ...sources.slice(0, at + 1)]) {
       const known = this.#rates.get(source) ?? Number.POSITIVE_INFINITY;
       if (known > bestRate) [best, bestRate] = [source, known];

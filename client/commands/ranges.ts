@@ -163,7 +163,7 @@ export async function* readRange<T>(
       ahead.catch(() => {
         ahead = null;
       });
-      // Requests leave at the end of the turn.
+      // Requests leave at the end of this pass of the event loop.
       await new Promise<void>((resolve) => commands.clock.turnEnd(resolve));
     }
     const { entries } = await decode(wire);

@@ -100,7 +100,7 @@ export class WriterNames {
   }
 
   /**
-   * Returns the name of the client with this id (64 hexadecimal digits), or null if it has none or there is no writer. Calls in the same turn of
+   * Returns the name of the client with this id (64 hexadecimal digits), or null if it has none or there is no writer. Calls in the same pass of
    * the event loop share a request.
    * @throws QuorateError INVALID_ARGUMENT, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED
    */

@@ -1,4 +1,4 @@
-/** Implements the option `timeLeft`: one command for each lease among the entries, all in the same turn of the event loop. */
+/** Implements the option `timeLeft`: one command for each lease among the entries, all in the same pass of the event loop. */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { StoreResult } from "../../protocol/store/store-commands.ts";

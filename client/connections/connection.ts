@@ -237,7 +237,7 @@ export class Connection {
     this.#timer = this.#options.clock.after(BACKOFF_MS_MIN, () => this.#connect());
   }
 
-  /** Returns false if the connection is not ready or its queue is full; the request is resent later. A large frame of an ordered `request` waits for its turn. */
+  /** Returns false if the connection is not ready or its queue is full; the request is resent later. A large frame of an ordered `request` waits for a GRANT. */
   send(frame: Uint8Array, request?: Uploaded): boolean {
     const channel = this.#channel;
     if (!this.#ready || channel === null || channel.queuedBytes > CONNECTION_QUEUE_BYTES_MAX) return false;
@@ -336,8 +336,8 @@ export class Connection {
       host,
       clientPort,
     }));
-    const turn = this.#attempts % (guesses.length + 2);
-    this.dialled = [listed, ...guesses][turn] ?? member;
+    const index = this.#attempts % (guesses.length + 2);
+    this.dialled = [listed, ...guesses][index] ?? member;
     this.#guessed = guesses.includes(this.dialled);
     const hasServedElsewhere = this.#servedAt !== null && !hasServedThere;
     this.#mayBeElsewhere = guesses.length > 0 && (this.#attempts < MOVE_ATTEMPTS || hasServedElsewhere);

@@ -1,5 +1,5 @@
 /**
- * All connections of one session. The connected replicas take turns at sending large results in full (protocol section
+ * All connections of one session. The connected replicas alternate in sending large results in full (protocol section
  * 3).
  */
 

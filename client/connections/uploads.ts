@@ -37,7 +37,7 @@ interface Upload {
   sentAt: number | null;
   unacknowledged: number;
   granted: boolean;
-  /** The upload had to wait for its turn, or was withdrawn, so its duration says nothing about the link. */
+  /** The upload had to wait for a GRANT, or was withdrawn, so its duration says nothing about the link. */
   held: boolean;
 }
 

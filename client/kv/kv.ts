@@ -61,7 +61,7 @@ const random = (lengthBytes: number): Uint8Array => crypto.getRandomValues(new U
 
 /**
  * A connection to a cluster, with a codec for its values. Reads and writes are linearizable, unless a read asks for
- * `consistency: "local"`. Calls may run concurrently; calls in the same turn of the event loop share a request, and may be
+ * `consistency: "local"`. Calls may run concurrently; calls in the same pass of the event loop share a request, and may be
  * executed in any order.
  *
  * @example

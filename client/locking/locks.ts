@@ -166,14 +166,14 @@ class Locks {
     for (;;) {
       const waiter = await this.#newWaiter(request, stop);
       const { queue, leave } = this.#join(waiter, prefix);
-      const turn = await this.#outlast(waiter, queue, request, stop).catch((error: unknown) => {
+      const outcome = await this.#outlast(waiter, queue, request, stop).catch((error: unknown) => {
         leave();
         this.#leaveLater(waiter);
         throw error;
       });
-      if (typeof turn === "number") return this.#hold(waiter, turn, leave);
+      if (typeof outcome === "number") return this.#hold(waiter, outcome, leave);
       leave();
-      if (turn === "taken") {
+      if (outcome === "taken") {
         await this.#release(waiter).catch(() => undefined);
         return null;
       }
@@ -230,7 +230,7 @@ class Locks {
     return { queue: shared.queue, leave };
   }
 
-  /** Like `#turn`, but continues after an outage, during which leases do not age. Returns "expired" if the lease has ended anyway. */
+  /** Like `#waitInQueue`, but continues after an outage, during which leases do not age. Returns "expired" if the lease has ended anyway. */
   async #outlast(
     waiter: Waiter,
     queue: Queue,
@@ -242,10 +242,10 @@ class Locks {
       const either = new AbortController();
       const ends = [stop, lost].map((signal) => onAbort(signal, () => either.abort()));
       try {
-        const turn = await this.#turn(waiter, queue, request, either.signal);
+        const outcome = await this.#waitInQueue(waiter, queue, request, either.signal);
         either.signal.throwIfAborted();
         const leftMs = waiter.lease.safeUntil - this.#commands.clock.monotonicMs();
-        if (!waiter.ownLease || !request.waits || leftMs > TRUSTED_MS_MIN) return turn;
+        if (!waiter.ownLease || !request.waits || leftMs > TRUSTED_MS_MIN) return outcome;
         this.#leases.abandon(waiter.lease, new QuorateError("LEASE_NOT_FOUND", "the lease must be renewed first"));
       } catch (error) {
         if (stop.aborted || !lost.aborted) throw error;
@@ -260,7 +260,7 @@ class Locks {
   }
 
   /** Returns a revision at which the caller held the lock. */
-  async #turn(
+  async #waitInQueue(
     waiter: Waiter,
     queue: Queue,
     { value, waits }: LockRequest,

@@ -1,5 +1,5 @@
 /**
- * The life cycle of a session's requests (protocol section 3): bundles the commands of one turn of the event loop, and sends them
+ * The life cycle of a session's requests (protocol section 3): bundles the commands of one pass of the event loop, and sends them
  * within the windows (congestion.ts) along their routes (router.ts). replies.ts completes them, retry-timer.ts resends
  * them, and resolutions.ts handles unknown outcomes.
  *
@@ -131,7 +131,7 @@ export class Requests {
     this.timer.arm(now);
   };
 
-  /** The lanes take turns, one request each. Without a connected quorum only local reads are sent. */
+  /** The lanes are served round-robin, one request each. Without a connected quorum only local reads are sent. */
   #sendWaiting(now: number): void {
     this.#keepWindowOpen();
     const { write, read, query, local, resolve, administer } = this.queues;

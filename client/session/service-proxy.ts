@@ -80,7 +80,7 @@ export interface OrderedInvocation extends Invocation {
 }
 
 /**
- * A connection to a replicated service. Calls may run concurrently. Commands that are issued in one turn of the event loop are sent in one
+ * A connection to a replicated service. Calls may run concurrently. Commands that are issued in one pass of the event loop are sent in one
  * request, and they may be executed in any order.
  *
  * @example

@@ -48,7 +48,7 @@ export class Watches implements Post {
   readonly #options: WatchesOptions;
   readonly #watches = new Map<Watch, SharedStream | null>();
   readonly #streams = new Set<SharedStream>();
-  /** Watches to assign to streams at the end of this event loop turn. */
+  /** Watches to assign to streams at the end of this pass of the event loop. */
   readonly #joining = new Set<Watch>();
   #lookedAt = 0;
   #grownAt = 0;

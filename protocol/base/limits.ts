@@ -266,8 +266,8 @@ export const BUSY_WINDOW_US = 10_000;
 export const WAITING_PER_CLIENT_MAX = 256;
 export const WAITING_MAX = 8_192;
 export const WAITING_BYTES_MAX = 64 * MIB;
-/** Maximum cost of reads per event loop turn. Votes are processed between turns. */
-export const READS_TURN_COST = 256 * KIB;
+/** Maximum cost of reads per pass of the event loop. Votes are processed between passes. */
+export const READS_PASS_COST = 256 * KIB;
 /** Maximum concurrent verifications of request signatures. Small, because the same thread pool verifies votes. */
 export const VERIFYING_MAX = 64;
 

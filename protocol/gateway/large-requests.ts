@@ -7,7 +7,7 @@
  *
  * With the capability `uploadGrants` also:
  *
- * client UPLOAD -> gateway GRANT, when it is the client's turn
+ * client UPLOAD -> gateway GRANT, when the client may send the rest
  * client REPEAT that asks for progress -> gateway PROGRESS, after a REPLY if there is one
  */
 import { concat, copyOf, type Digest } from "../base/bytes.ts";

@@ -1,7 +1,7 @@
 /**
  * Takes checkpoints, signs their roots, and truncates the log (protocol section 6).
  *
- * The members take turns, so that at most one computes a scheduled checkpoint at a time. Once in `COMMON_ROOT_PERIODS`
+ * The schedules of the members are staggered, so that at most one computes a scheduled checkpoint at a time. Once in `COMMON_ROOT_PERIODS`
  * periods, and at intervals of agreed time (timed-roots.ts), all compute a root at the same instance, to compare them.
  *
  * A checkpoint begins with a snapshot of the state after exactly one instance. Its image is computed in the background,
@@ -26,7 +26,7 @@ import type { StateSize } from "./timed-roots.ts";
 
 const NOTE = "roots";
 /**
- * Delay before the first checkpoint after startup or a membership change, unless a peer requests one earlier. The members are staggered by
+ * Delay before the first checkpoint after startup or a membership change, unless a peer requests one earlier. The schedules of the members are staggered by
  * `START_STEP_US`, so that they do not all compute at once.
  */
 const START_US = 2_000_000;

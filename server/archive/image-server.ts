@@ -1,5 +1,5 @@
 /**
- * Serves the manifest and chunks of checkpoints from their open snapshots (protocol section 6). Receivers take turns.
+ * Serves the manifest and chunks of checkpoints from their open snapshots (protocol section 6). Receivers are served round-robin.
  * Requests beyond a few per receiver are dropped, and the receiver retries them. While clients are being served, all receivers
  * share one rate limit.
  */

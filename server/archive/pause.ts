@@ -26,7 +26,7 @@ export class Slices {
     return this.#clock.nowUs() - this.#sinceUs >= SLICE_US;
   }
 
-  async turn(): Promise<void> {
+  async pause(): Promise<void> {
     await pause(this.#clock, 0);
     this.#sinceUs = this.#clock.nowUs();
   }

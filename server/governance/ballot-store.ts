@@ -69,7 +69,7 @@ export class BallotStore {
     const heads: BallotHead[] = [];
     for (const shelf of this.#shelves.values()) {
       const kept = this.#kept(shelf, nowMs());
-      if (kept.length < shelf.heads.size && shelf.waiting === 0) await this.#inTurn(shelf, () => this.#trim(shelf));
+      if (kept.length < shelf.heads.size && shelf.waiting === 0) await this.#enqueue(shelf, () => this.#trim(shelf));
       if (administers(chain().newest, shelf.key)) heads.push(...kept);
     }
     return heads;
@@ -87,7 +87,7 @@ export class BallotStore {
     const ballot = await this.#file(nameOf(slot));
     if (ballot && sameBytes(encodeHead(ballot), encodeHead(head))) return ballot;
     const shelf = this.#shelfOf(head.administrator);
-    await this.#inTurn(shelf, async () => {
+    await this.#enqueue(shelf, async () => {
       // A write may have replaced the file meanwhile.
       if (shelf.heads.get(slot) !== head) return;
       shelf.heads.delete(slot);
@@ -111,7 +111,7 @@ export class BallotStore {
     const early = this.#withoutWrite(shelf, ballot);
     if (early) return early;
     if (shelf.waiting >= WAITING_MAX) return "busy";
-    return await this.#inTurn(
+    return await this.#enqueue(
       shelf,
       async () => this.#withoutWrite(shelf, ballot) ?? (await this.#write(shelf, ballot)),
     );
@@ -209,7 +209,7 @@ export class BallotStore {
     return shelf;
   }
 
-  #inTurn<T>(shelf: Shelf, task: () => Promise<T>): Promise<T> {
+  #enqueue<T>(shelf: Shelf, task: () => Promise<T>): Promise<T> {
     shelf.waiting++;
     const result = shelf.tail.then(task).finally(() => shelf.waiting--);
     shelf.tail = result.catch(() => undefined);

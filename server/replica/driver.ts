@@ -2,7 +2,7 @@
  * The driver: one event loop that feeds inputs into the core and performs its effects in order (effects.ts). It
  * reaches links, gateway, storage and clock only through ports, so that the simulator runs the same code.
  *
- * In each turn the core gets the time and may propose. Then messages are flushed, one decided batch is executed and
+ * In each pass of the event loop the core gets the time and may propose. Then messages are flushed, one decided batch is executed and
  * answered, and messages are flushed again. So the next proposal leaves before the last decided batch executes.
  *
  * Each part gets only the members and callbacks that its own interface names.
@@ -71,8 +71,8 @@ export class Driver {
   readonly #crashProbe: CrashProbe;
   #links: TimedLinks | null = null;
   #gateway: Gateway | null = null;
-  #turnDue = false;
-  /** True if the core has the current time and a turn is already scheduled. */
+  #passDue = false;
+  /** True if the core has the current time and a pass is already scheduled. */
   #timeKnown = false;
   /** The number of steps whose effects are being performed. */
   #performing = 0;
@@ -293,8 +293,8 @@ export class Driver {
   }
 
   /**
-   * Feeds an input to the core, deferring execution to the next turn. During a voting round, only flushes messages instead of
-   * scheduling a turn.
+   * Feeds an input to the core, deferring execution to the next pass. During a voting round, only flushes messages instead of
+   * scheduling a pass.
    */
   input(input: Input): void {
     if (this.#shutdown.closing) return;
@@ -312,7 +312,7 @@ export class Driver {
         if (advancesRound(input) && this.core.voting && !this.#execution.due) this.#links?.flush();
         else this.schedule();
       }
-      this.#timeKnown = this.#turnDue;
+      this.#timeKnown = this.#passDue;
     });
   }
 
@@ -327,22 +327,22 @@ export class Driver {
     }
   }
 
-  /** Requests a turn, after the inputs that are already waiting. */
+  /** Requests a pass, after the inputs that are already waiting. */
   schedule(): void {
-    if (this.#turnDue || this.halted) return;
-    this.#turnDue = true;
-    this.#parts.clock.defer(this.#turn);
+    if (this.#passDue || this.halted) return;
+    this.#passDue = true;
+    this.#parts.clock.defer(this.#runPass);
   }
 
-  readonly #turn = (): void => {
-    this.#turnDue = false;
+  readonly #runPass = (): void => {
+    this.#passDue = false;
     this.#timeKnown = false;
     this.guard(() => {
       this.#giveTime("tick");
       this.#links?.flush();
       this.#execute();
       this.#links?.flush();
-      this.#spaceReporter.turn();
+      this.#spaceReporter.reportIfDue();
       this.intake.turn();
       this.leaderHint.announceIfChanged(this.#gateway);
       this.#execution.write();
@@ -427,7 +427,7 @@ export class Driver {
     if (macs) this.#audience.send(leader, { type: "REPLY_MACS", view, regency, instance, macs });
   }
 
-  // ---- messages that do not come from the core; they are sent in the next turn
+  // ---- messages that do not come from the core; they are sent in the next pass
 
   send(to: ReplicaId, message: Message): void {
     this.#audience.send(to, message);

@@ -38,7 +38,7 @@ export class IndexWriter {
     this.#replica = replica;
   }
 
-  /** Call in each turn, between batches. */
+  /** Call in each pass of the event loop, between batches. */
   look(): void {
     const { executor, storage } = this.#parts;
     const { space } = this.#replica;
@@ -83,7 +83,7 @@ export class IndexWriter {
         await storage.state.writeIndex(changes);
         changes = [];
         bytes = 0;
-      } else if (slices.due) await slices.turn();
+      } else if (slices.due) await slices.pause();
       if (replica.shutdown.halted || replica.space.shortage !== 0) return;
     }
     if (changes.length > 0) await storage.state.writeIndex(changes);

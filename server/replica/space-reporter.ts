@@ -50,7 +50,7 @@ export class SpaceReporter {
     this.#replica = replica;
   }
 
-  turn(): void {
+  reportIfDue(): void {
     const { executor, self, clock } = this.#parts;
     const replica = this.#replica;
     this.#logChange();

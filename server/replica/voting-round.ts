@@ -1,4 +1,4 @@
-/** Classifies the inputs of a voting round, for which the driver saves a turn. */
+/** Classifies the inputs of a voting round, for which the driver saves a pass of the event loop. */
 import type { Input } from "../consensus/state/contract.ts";
 
 export function advancesRound(input: Input): boolean {

@@ -11,7 +11,7 @@ export type BacklogQueue = Pick<RequestQueue, "pendingRequests" | "find" | "forg
 
 export class FloodBacklog {
   readonly #queue: () => BacklogQueue;
-  /** The clients that were cut off since the last turn. */
+  /** The clients that were cut off since the last pass of the event loop. */
   readonly #clients = new Set<Digest>();
   /** Whom the queue has refused since it became crowded. */
   #refused: { readonly account: Digest; cutOff: boolean } | "several" | null = null;
@@ -37,7 +37,7 @@ export class FloodBacklog {
     if (this.#refused !== "several" && this.#refused?.account === account) this.#refused.cutOff = true;
   }
 
-  /** Runs once per turn of the event loop. */
+  /** Runs once per pass of the event loop. */
   turn(): void {
     if (this.#refused !== null && !this.#queue().crowded) this.#refused = null;
     if (this.#clients.size === 0) return;

@@ -389,13 +389,13 @@ export class Intake {
       : this.#refusals.adviseBusy(connection, request, NO_ROOM);
   }
 
-  /** Serves watches and waiting reads, once per turn of the event loop. */
+  /** Serves watches and waiting reads, once per pass of the event loop. */
   turn(): void {
     this.watches.turn();
     this.revocations.turn();
     this.grants.turn();
     this.floods.turn();
-    this.#reads.turn();
+    this.#reads.serve();
   }
 
   /** Refuses a client that has lost its rights since it connected. An executed request still gets its result. */

@@ -1,6 +1,6 @@
 /**
  * Makes a client pause after unordered work that delays others: large reads, and watches that replay the history (protocol section
- * 8, "Work and results"). Taking turns is not enough, because a write needs several turns of the event loop and would wait for a large read
+ * 8, "Work and results"). Round-robin scheduling is not enough, because a write needs several passes of the event loop and would wait for a large read
  * in each of them.
  *
  * Invariants

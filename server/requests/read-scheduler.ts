@@ -1,6 +1,6 @@
-/** Answers the requests that need no ordering. Accounts take turns, and each turn of the event loop has a budget (protocol section 8). */
+/** Answers the requests that need no ordering. Accounts are served round-robin, and each pass of the event loop has a budget (protocol section 8). */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { LARGE_RESULT_BYTES, READ_BYTES_PER_COST, READS_TURN_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
+import { LARGE_RESULT_BYTES, READ_BYTES_PER_COST, READS_PASS_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
 import { EVERYBODY, LOCAL_READ } from "../../protocol/ordering/request.ts";
 import { requestCost } from "../consensus/queue/admission.ts";
 import { costOf } from "../consensus/queue/client-queue.ts";
@@ -38,8 +38,8 @@ export class ReadScheduler {
   readonly #watches: Watches;
   readonly #pauses: ReadPauses;
   readonly #reads = new FairTasks<Task>((client) => this.#pauses.endUs(client));
-  /** The cost of reads that may still be answered in this turn of the event loop. */
-  #readsLeft = READS_TURN_COST;
+  /** The cost of reads that may still be answered in this pass of the event loop. */
+  #readsLeft = READS_PASS_COST;
 
   constructor(parts: Parts, replica: ReadReplica, shared: SharedWithIntake) {
     this.#parts = parts;
@@ -59,7 +59,7 @@ export class ReadScheduler {
     return this.#reads.room(account, bytes);
   }
 
-  /** Answers at once while this turn's budget lasts. Otherwise the read waits for its client's turn. */
+  /** Answers at once while the budget of this pass lasts. Otherwise the read waits for its client's slot. */
   add(received: Task): void {
     const { connection, request } = received;
     if (this.#reads.size === 0 && this.#readsLeft > 0 && this.#pauses.endUs(connection.account) === null) {
@@ -86,7 +86,7 @@ export class ReadScheduler {
     this.add({ answer, ...received });
   }
 
-  /** An answer that involves many bytes waits for its client's turn, and is charged like a read. */
+  /** An answer that involves many bytes waits for its client's slot, and is charged like a read. */
   meter(received: Asking, bytes: number, send: () => void): void {
     if (bytes <= LARGE_RESULT_BYTES) {
       send();
@@ -103,8 +103,8 @@ export class ReadScheduler {
     this.add({ answer, ...received });
   }
 
-  turn(): void {
-    this.#readsLeft = READS_TURN_COST;
+  serve(): void {
+    this.#readsLeft = READS_PASS_COST;
     this.#reads.run(
       () => this.#readsLeft > 0,
       (received) => {

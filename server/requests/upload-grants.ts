@@ -1,10 +1,10 @@
 /**
- * Lets large requests upload in turn, so that a crowd of writers waits at the clients instead of on the replica's link (protocol section 3,
+ * Schedules the uploads of large requests, so that a crowd of writers waits at the clients instead of on the replica's link (protocol section 3,
  * "Uploads"). A *grant* counts against a window from the GRANT until its request leaves the queue. Grants only advise: the gateway accepts
  * an upload without one, or after it has lapsed.
  *
  * Invariants:
- * 1. Accounts take turns, one grant each.
+ * 1. Accounts are served round-robin, one grant each.
  * 2. One account's grants take at most half of the leader's window from the others.
  * 3. Only grants count, so clients that never ask cannot starve those that do.
  * 4. A grant counts only while its upload uses the link, or its request waits for nothing but the leader.
@@ -71,7 +71,7 @@ interface Line {
 
 export class UploadGrants {
   readonly #replica: GrantsReplica;
-  /** In the order of the accounts' turns. */
+  /** In round-robin order. */
   readonly #waiting = new Map<Digest, Line>();
   readonly #uploading = new Map<ClientConnection, Uploading>();
   readonly #arrived = new Set<Granted & { readonly key: string }>();
@@ -136,7 +136,7 @@ export class UploadGrants {
     this.#release();
   }
 
-  /** Runs once per turn of the event loop. */
+  /** Runs once per pass of the event loop. */
   turn(): void {
     if (this.#activeUs.size > 0 || this.#uploading.size > 0) this.#serve();
   }

@@ -139,7 +139,7 @@ export interface ServiceHooks {
    */
   readonly queryCost?: number | undefined;
   /**
-   * The cost of the last `execute`. A client with costly commands waits longer for its next turn. The cost must be
+   * The cost of the last `execute`. A client with costly commands waits longer until it is served again. The cost must be
    * counted, not measured, so that it is the same on every replica.
    */
   readonly executionCost?: number | undefined;

@@ -1,4 +1,4 @@
-/** Bounds the results of one batch, because all are hashed in one turn of the event loop (protocol section 8). */
+/** Bounds the results of one batch, because all are hashed in one pass of the event loop (protocol section 8). */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";

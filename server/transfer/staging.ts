@@ -170,7 +170,7 @@ export class Staging {
   async #pace(bytes: number): Promise<void> {
     this.#options.garbage?.read(SCAN_WEIGHT * bytes);
     // A load or a root takes long, and would otherwise block the links and timers.
-    if (this.#slices.due) await this.#slices.turn();
+    if (this.#slices.due) await this.#slices.pause();
     if (this.#abandoned) throw new Abandoned();
   }
 

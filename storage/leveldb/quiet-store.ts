@@ -28,7 +28,7 @@ export class QuietStore implements ByteStore {
     let left = entriesMax;
     const read = (start: Uint8Array): Promise<readonly Entry[]> => {
       const limits = { ...PIECE, entries: Math.min(PIECE.entries, left) };
-      const piece = this.#inTurn(() => this.#store.read({ from: start, to }, limits));
+      const piece = this.#enqueue(() => this.#store.read({ from: start, to }, limits));
       // Avoids an unhandled rejection if the reader stops early.
       piece.catch(() => undefined);
       return piece;
@@ -47,11 +47,11 @@ export class QuietStore implements ByteStore {
   }
 
   snapshot(): Promise<ByteSnapshot> {
-    return this.#inTurn(() => this.#store.snapshot());
+    return this.#enqueue(() => this.#store.snapshot());
   }
 
   write(changes: Iterable<Change>): Promise<void> {
-    return this.#inTurn(() => this.#store.write(changes));
+    return this.#enqueue(() => this.#store.write(changes));
   }
 
   compact(range: KeyRange, liveBytes?: number): Promise<boolean> {
@@ -60,7 +60,7 @@ export class QuietStore implements ByteStore {
 
   async shrink({ thorough = false, liveBytes = Number.POSITIVE_INFINITY } = {}): Promise<boolean> {
     while (!this.#closed) {
-      const rewriting = this.#inTurn(() => this.#store.rewriteSparse(thorough));
+      const rewriting = this.#enqueue(() => this.#store.rewriteSparse(thorough));
       this.#rewriting = rewriting;
       const outcome = await rewriting;
       if (outcome === "rewritten" || this.#closed) continue;
@@ -87,7 +87,7 @@ export class QuietStore implements ByteStore {
     return this.#store.close();
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  #enqueue<T>(work: () => Promise<T>): Promise<T> {
     const done = this.#last ? this.#last.then(work) : work();
     const ended: Promise<void> = done.then(
       () => this.#over(ended),
@@ -97,7 +97,7 @@ export class QuietStore implements ByteStore {
     return done;
   }
 
-  #over(turn: Promise<void>): void {
-    if (this.#last === turn) this.#last = null;
+  #over(task: Promise<void>): void {
+    if (this.#last === task) this.#last = null;
   }
 }

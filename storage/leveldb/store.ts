@@ -1,7 +1,7 @@
 /** A LevelDB directory as a `BareStore`, without the value files that `SplitStore` adds. */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import { setImmediate as turn } from "node:timers/promises";
+import { setImmediate as nextPass } from "node:timers/promises";
 import type { ClassicLevel } from "classic-level";
 import { Level } from "level";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -107,7 +107,7 @@ async function addTo(batch: WriteBatch, changes: Iterable<PlainChange>): Promise
     slice += value === null ? DELETION : 1;
     if (slice < SLICE_CHANGES) continue;
     slice = 0;
-    await turn();
+    await nextPass();
   }
 }
 

@@ -6,7 +6,7 @@ import { type FileHandle, open } from "node:fs/promises";
 import { ByteView } from "../../protocol/base/bytes.ts";
 import { type BlockHandle, blockIn, footerOf, handlesIn, TABLE_FOOTER_BYTES, TRAILER_BYTES } from "./tables.ts";
 
-/** The maximum size of one read. Under load each read waits for a turn of the event loop, so fewer, larger reads are faster. */
+/** The maximum size of one read. Under load each read waits for a pass of the event loop, so fewer, larger reads are faster. */
 const PIECE_BYTES_MAX = 512 * 1024;
 /** The *mark* after every key: a u8 type and a u56 sequence number, little-endian. */
 const MARK_BYTES = 8;

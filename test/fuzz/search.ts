@@ -23,7 +23,7 @@ async function search(args: readonly string[]): Promise<void> {
     } catch (error) {
       report(error);
     }
-    // Node.js reports unhandled rejections between turns of the event loop.
+    // Node.js reports unhandled rejections between passes of the event loop.
     await new Promise((resolve) => setImmediate(resolve));
     seed++;
   } while (Date.now() < endMs);

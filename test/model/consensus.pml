@@ -39,7 +39,7 @@ int reported[REGENCIES];            /* the records in all STOPDATAs */
 byte regency[N], wanted[N], record[N], newest[N];
 byte unerased; /* the replicas with an outdated, empty clean-stop record */
 /* Each replica's memory of its regency: the instances of its last WRITE and PROPOSE, how far it abstains, and whether it may SYNC. */
-byte wrote[N], proposed[N], abstains[N], turn[N];
+byte wrote[N], proposed[N], abstains[N], sync_state[N];
 byte learned[N]; /* the decided instance that ended its recovery, until its next restart or regency */
 #define CLOSED 0
 #define OPEN 1
@@ -91,7 +91,7 @@ inline follow(i) {
 }
 
 inline forget() {
-  wrote[p] = 0; proposed[p] = 0; abstains[p] = 0; learned[p] = 0; turn[p] = CLOSED
+  wrote[p] = 0; proposed[p] = 0; abstains[p] = 0; learned[p] = 0; sync_state[p] = CLOSED
 }
 
 /* Chooses any number of a record. Spin does not allow `select` to end directly at a d_step. */
@@ -204,7 +204,7 @@ inline testify() {
 
 inline open() {
   assert(!LEADS || !OBSOLETE(R));
-  turn[p] = (LEADS && R > 0 -> OPEN : CLOSED)
+  sync_state[p] = (LEADS && R > 0 -> OPEN : CLOSED)
 }
 
 inline stop(r) {
@@ -246,13 +246,13 @@ inline sendSync(r, x) {
 
 /* The SYNC does not wait for the journal, so it may be far ahead of it. */
 inline synchronize() {
-  turn[p] == OPEN && ENOUGH(p, VOTES - 1);
+  sync_state[p] == OPEN && ENOUGH(p, VOTES - 1);
   pick();
   d_step {
     if
     :: SELECTABLE(p, x) && (x != 1 || IN(1, named)) ->
       sendSync(p, x);
-      named = named | BIT(SYNC_INSTANCE(x)); turn[p] = SENT;
+      named = named | BIT(SYNC_INSTANCE(x)); sync_state[p] = SENT;
       if
       :: OBSOLETE(p) -> reported[p] = 0; for (k : 0 .. N - 1) { oldest[p * N + k] = 0 }; skip
       :: else
@@ -324,8 +324,8 @@ inline stopCleanly() {
     unerased = (HAS(ERASE_CLEAN_STOP) || wrote[p] || proposed[p] -> unerased & ~BIT(p) : unerased | BIT(p));
     abstains[p] = newest[p]; learned[p] = 0;
     if
-    :: HAS(ONE_SYNC_AFTER_CLEAN_STOP) -> turn[p] = CLOSED
-    :: !HAS(ONE_SYNC_AFTER_CLEAN_STOP) && turn[p] == CLOSED && REGENCY_OF(record[p]) < R -> open()
+    :: HAS(ONE_SYNC_AFTER_CLEAN_STOP) -> sync_state[p] = CLOSED
+    :: !HAS(ONE_SYNC_AFTER_CLEAN_STOP) && sync_state[p] == CLOSED && REGENCY_OF(record[p]) < R -> open()
     :: else
     fi;
     countRestart()
@@ -385,7 +385,7 @@ inline startLying() {
     :: IN(k, liar) ->
       printf("%d lies\n", k);
       regency[k] = 0; wanted[k] = 0; record[k] = 0; newest[k] = 0; wrote[k] = 0; proposed[k] = 0; abstains[k] = 0;
-      learned[k] = 0; turn[k] = CLOSED;
+      learned[k] = 0; sync_state[k] = CLOSED;
       for (y : 0 .. REGENCIES - 1) { oldest[y * N + k] = 0 }
     :: else
     fi

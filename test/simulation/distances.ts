@@ -14,7 +14,7 @@ const DELAYS_PER_TIMEOUT = 8;
 export interface Distances {
   /** One-way, from site to site. */
   readonly delaysUs: readonly (readonly number[])[];
-  /** Endpoints take these in turn. */
+  /** Endpoints take these in order. */
   readonly sites: readonly number[];
 }
 

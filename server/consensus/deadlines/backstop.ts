@@ -63,11 +63,11 @@ interface Timer {
  */
 export function backstopUs({ requestTimeoutUs, usPerByte }: BackstopSettings, place: Place, allowanceUs = 0): number {
   const { small, bytes, accounts, rank } = place;
-  const largeUs = Math.max(2 * bytes * usPerByte, TIMES_T.largeTurn * requestTimeoutUs);
+  const largeUs = Math.max(2 * bytes * usPerByte, TIMES_T.largeSlot * requestTimeoutUs);
   const [eachUs, largest] = small ? [SMALL_ENTRY_BYTES * usPerByte, 1] : [largeUs, 3];
   // Small requests share an instance, so each gets only a part of the allowance. None needs more than one whole.
-  const turnsUs = accounts * rank * (eachUs + allowanceUs * Math.min(1, eachUs / requestTimeoutUs));
-  return TIMES_T.backstop * requestTimeoutUs + largest * REQUEST_BYTES_MAX * usPerByte + 2 * allowanceUs + turnsUs;
+  const slotsUs = accounts * rank * (eachUs + allowanceUs * Math.min(1, eachUs / requestTimeoutUs));
+  return TIMES_T.backstop * requestTimeoutUs + largest * REQUEST_BYTES_MAX * usPerByte + 2 * allowanceUs + slotsUs;
 }
 
 export class Backstop {

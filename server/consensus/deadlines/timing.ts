@@ -20,7 +20,7 @@ export const TIMES_T = {
   /** The part of a request's backstop that does not depend on bytes. */
   backstop: BACKSTOP,
   /** The least that a backstop allows for each large request ahead, which may need a batch of its own and a small one after it. */
-  largeTurn: 3,
+  largeSlot: 3,
   /** The leader serves an urgent request although its account has debts. */
   debtsWaived: BACKSTOP + 3,
   /** An account's oldest request is forwarded to all members. */
@@ -97,7 +97,7 @@ export const DOUBLINGS_MAX = 5;
 export const SLOWNESS_KEPT_TIMES = 16;
 
 /**
- * The batches that may pass a request for each turn that it must wait. For a small one: the running batch, an early proposal,
+ * The batches that may pass a request for each round-robin slot that it must wait. For a small one: the running batch, an early proposal,
  * and one between two priority batches. A large one also waits for those (queue/batch-choice.ts).
  */
 export const PASSING_BATCHES = { small: 3, large: 8 } as const;

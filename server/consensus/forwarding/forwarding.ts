@@ -31,7 +31,7 @@ import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
 import { Announcer, isAnnounced } from "./announcer.ts";
 import { MissingRequests } from "./missing-requests.ts";
-import { Turns } from "./turns.ts";
+import { ForwardScheduler } from "./scheduler.ts";
 import type { Vouching } from "./vouching.ts";
 
 /** Digests kept per member; the oldest is evicted. */
@@ -54,8 +54,8 @@ type Correspondent = { readonly answered: Map<Digest, number>; verifying: number
 export class Forwarding implements Listener {
   readonly announcer: Announcer;
   readonly missing: MissingRequests;
-  readonly firstTurns: Turns;
-  readonly #laterTurns: Turns;
+  readonly firstForwards: ForwardScheduler;
+  readonly #laterForwards: ForwardScheduler;
   /** The instances of recently decided requests that are large or may repeat. */
   readonly #decided = new Map<Digest, number>();
   readonly #copies = new WeakSet<Request>();
@@ -82,8 +82,8 @@ export class Forwarding implements Listener {
     this.#ordering = ordering;
     this.#vouching = vouching;
     this.#suspicion = suspicion;
-    this.firstTurns = new Turns(new LinkBudget(context, "forward"));
-    this.#laterTurns = new Turns(new LinkBudget(context, "forwardAgain"));
+    this.firstForwards = new ForwardScheduler(new LinkBudget(context, "forward"));
+    this.#laterForwards = new ForwardScheduler(new LinkBudget(context, "forwardAgain"));
     this.announcer = new Announcer(context, queue, ordering);
     this.missing = new MissingRequests(context, ordering, vouching, catchUp);
     this.#members = new Map(context.view.members.map(({ id }) => [id, { answered: new Map(), verifying: 0 }]));
@@ -117,7 +117,7 @@ export class Forwarding implements Listener {
     if (size + (entry.announcedUs === null ? 0 : 1) >= view.weakQuorum) this.#queue.makeUrgent(entry, nowUs);
   }
 
-  /** A later FORWARD counts for longer, because repetitions back off, and wait for their turn. */
+  /** A later FORWARD counts for longer, because repetitions back off, and wait for their slot. */
   #isWitnessed({ holders, arrivedUs }: PendingRequest, allowanceUs: number): boolean {
     const { nowUs, requestTimeoutUs, view } = this.#context;
     const leastUs = TIMES_T.forwardExpiry * requestTimeoutUs + allowanceUs;
@@ -180,7 +180,7 @@ export class Forwarding implements Listener {
     }
     if (this.#isSettled(request)) {
       // The request is already executed. Confirm it anyway, so that members that missed the decision can collect enough confirmations to
-      // suspect the leader. A FORWARD would be answered in turn, so those are limited.
+      // suspect the leader. A FORWARD would be answered with another, so those are limited.
       for (const other of this.missing.forget(digest)) if (other !== from) this.announcer.echo(other, [digest]);
       if (this.announcer.takesDigests(from)) this.announcer.echo(from, [digest]);
       else {
@@ -269,7 +269,7 @@ export class Forwarding implements Listener {
     };
     const [joined, first, later]: [PendingRequest[], PendingRequest[], PendingRequest[]] = [[], [], []];
     for (const entry of this.#queue.overdue(nowUs, times, leads)) {
-      // An urgent request needs no turn, because a correct member has paid for it.
+      // An urgent request needs no slot, because a correct member has paid for it.
       const isJoined = !leads && entry.urgentUs !== null;
       const isRepeated = entry.announcedUs !== null || this.announcer.forwarded.has(entry.request.digest);
       (isRepeated ? later : isJoined ? joined : first).push(entry);
@@ -278,7 +278,7 @@ export class Forwarding implements Listener {
     const peers = view.members.filter(({ id }) => id !== self && links()?.knows(id, "FORWARD"));
     // While every link is backed up, more FORWARDs would only prolong the overload. The requests stay due.
     if (peers.length === 0 || peers.some(({ id }) => this.announcer.hasRoom(id)))
-      this.#forward([...this.firstTurns.take(first), ...this.#laterTurns.take(later)]);
+      this.#forward([...this.firstForwards.take(first), ...this.#laterForwards.take(later)]);
     this.missing.fetch();
     const allowanceUs = distanceAllowanceUs(this.#context);
     // The leader may have evicted old FORWARDs or restarted, so they no longer justify blaming it (invariant 4).

@@ -17,7 +17,7 @@ import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
 import type { Forwarding } from "./forwarding.ts";
-import { forwardedBytes } from "./turns.ts";
+import { forwardedBytes } from "./scheduler.ts";
 
 /** The leader is assumed to have missed a request after `TIMES_T.relay` plus this many instance durations. */
 const MISSED_INSTANCES = 2;
@@ -74,7 +74,7 @@ export class Relay implements Listener {
     if (!this.#follows || (arrival && !proposal)) return;
     const instanceUs = Math.max(this.#instanceUs, nowUs - (proposal?.sinceUs ?? nowUs));
     const missedUs = requestTimeoutUs * TIMES_T.relay + MISSED_INSTANCES * instanceUs;
-    const { budget } = this.#forwarding.firstTurns;
+    const { budget } = this.#forwarding.firstForwards;
     const clients = new Set<Digest>();
     let proposed: ReadonlySet<Digest> | null = null;
     let bytes = 0;

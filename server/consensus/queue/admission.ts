@@ -80,7 +80,7 @@ export class Admission {
     return Math.max(QUEUE_COST_MIN, this.#averageRequests(QUEUE_REQUESTS_MIN), us * this.#pace);
   }
 
-  /** The cost that is divided among the clients. It may exceed `capacity`, because batches serve clients in turn. */
+  /** The cost that is divided among the clients. It may exceed `capacity`, because batches serve clients round-robin. */
   get #shared(): number {
     return this.#us === 0 ? QUEUE_COST_START : Math.max(this.capacity, this.#averageRequests(QUEUE_SHARED_REQUESTS));
   }

@@ -1,19 +1,19 @@
 /**
  * Chooses the kind of the next batch (protocol section 8, "Urgent requests"). Usually it is a *fair* one, from all clients by cost.
- * Requests that have been urgent for a while get *priority* batches, in which the accounts take turns, one request each.
+ * Requests that have been urgent for a while get *priority* batches, in which the accounts are served round-robin, one request each.
  *
  * Invariants. They make a correct leader meet the backstop and the inclusion rule (suspicion/inclusion.ts).
  * 1. While such small requests wait, every second batch is a priority batch of small requests.
  * 2. While such large requests wait, they get every second one of the other batches, apart from requests that stand alone.
  * 3. After a priority batch of large requests, or a request above the batch limit, the requests within the limit go first.
- * 4. In a turn of large requests, the earliest backstop goes first. Debts delay an urgent request only for part of its backstop.
+ * 4. In a round of large requests, the earliest backstop goes first. Debts delay an urgent request only for part of its backstop.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Admission } from "./admission.ts";
 import { type BatchLimits, fillBatch, type Shares } from "./batch-filling.ts";
 import type { ClientLane, ClientQueue, PendingRequest } from "./client-queue.ts";
 
-const TURNS = { small: "smallTurnUs", large: "largeTurnUs" } as const;
+const LAST_SERVED = { small: "smallTurnUs", large: "largeTurnUs" } as const;
 
 export class BatchChoice {
   readonly #clients: Map<Digest, ClientQueue>;
@@ -21,8 +21,8 @@ export class BatchChoice {
   readonly #shares: Shares;
   /** A request that needs a batch of its own, and gets the next one. */
   #alone: PendingRequest | null = null;
-  #smallHadTurn = false;
-  #largeHadTurn = false;
+  #smallWasServed = false;
+  #largeWasServed = false;
   #smallFirst = false;
 
   constructor(clients: Map<Digest, ClientQueue>, admission: Admission, shares: Shares) {
@@ -34,7 +34,7 @@ export class BatchChoice {
   /** A new leader begins with the urgent requests, whose backstops may have ended the last regency, and with small ones. */
   restart(): void {
     this.#alone = null;
-    this.#smallHadTurn = this.#largeHadTurn = false;
+    this.#smallWasServed = this.#largeWasServed = false;
     this.#smallFirst = true;
   }
 
@@ -48,9 +48,9 @@ export class BatchChoice {
 
   #choose(limits: BatchLimits, clients: number): PendingRequest[] {
     // Priority batches alternate with others, so that urgent small requests cannot starve the rest.
-    const urgent = this.#smallHadTurn ? [] : this.#priority(limits, "small");
-    this.#smallHadTurn = urgent.length > 0;
-    if (this.#smallHadTurn) {
+    const urgent = this.#smallWasServed ? [] : this.#priority(limits, "small");
+    this.#smallWasServed = urgent.length > 0;
+    if (this.#smallWasServed) {
       this.#smallFirst = false;
       return urgent;
     }
@@ -64,9 +64,9 @@ export class BatchChoice {
     const small = this.#smallFirst ? this.#fair(limits, share, limits.bytesMax) : [];
     this.#smallFirst = false;
     if (small.length > 0) return small;
-    const large = this.#largeHadTurn ? [] : this.#priority(limits, "large");
-    this.#largeHadTurn = large.length > 0;
-    if (this.#largeHadTurn) {
+    const large = this.#largeWasServed ? [] : this.#priority(limits, "large");
+    this.#largeWasServed = large.length > 0;
+    if (this.#largeWasServed) {
       this.#smallFirst = true;
       return large;
     }
@@ -92,10 +92,10 @@ export class BatchChoice {
     return taken;
   }
 
-  #priority(limits: BatchLimits, size: keyof typeof TURNS): PendingRequest[] {
+  #priority(limits: BatchLimits, size: keyof typeof LAST_SERVED): PendingRequest[] {
     const { priority, nowUs } = limits;
     if (!priority) return [];
-    const turns: { readonly entry: PendingRequest; readonly round: number; readonly dueUs: number }[] = [];
+    const slots: { readonly entry: PendingRequest; readonly round: number; readonly dueUs: number }[] = [];
     for (const queue of this.#clients.values()) {
       if (!queue.urgent) continue;
       const owes = queue.paidUs > nowUs - priority.afterUs;
@@ -108,15 +108,15 @@ export class BatchChoice {
         if (state !== "waiting" || place.small !== (size === "small")) continue;
         // A large request's backstop grows with its size and with the competing accounts, so it is due that much later.
         const sharedUs = place.small ? 0 : place.accounts * place.bytes * priority.usPerByte;
-        turns.push({ entry, round: round++, dueUs: Math.max(urgentUs, queue[TURNS[size]]) + sharedUs });
+        slots.push({ entry, round: round++, dueUs: Math.max(urgentUs, queue[LAST_SERVED[size]]) + sharedUs });
       }
     }
-    if (turns.length === 0) return [];
-    turns.sort((a, b) => b.round - a.round || b.dueUs - a.dueUs);
-    const lane = { credit: 0, next: () => turns.at(-1)?.entry, advance: () => turns.pop() };
+    if (slots.length === 0) return [];
+    slots.sort((a, b) => b.round - a.round || b.dueUs - a.dueUs);
+    const lane = { credit: 0, next: () => slots.at(-1)?.entry, advance: () => slots.pop() };
     const { taken, alone } = fillBatch([lane], size === "small" ? { ...limits, bytesMax: priority.bytesMax } : limits);
     if (alone) this.#alone = alone;
-    for (const { queue } of taken) queue[TURNS[size]] = nowUs;
+    for (const { queue } of taken) queue[LAST_SERVED[size]] = nowUs;
     return taken;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Chooses the requests of the next batch, from all clients in turn and by cost (protocol section 8).
+ * Chooses the requests of the next batch, from all clients round-robin and by cost (protocol section 8).
  *
  * Invariants
  * 1. A batch holds at most `requestsMax` requests and `bytesMax` bytes, or one larger request.

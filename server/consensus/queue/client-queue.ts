@@ -16,7 +16,7 @@ export interface PendingRequest extends Charged {
   /** True if no correct replica refuses it, given the same backlog of its account (room.ts). */
   readonly assured: boolean;
   readonly arrivedUs: number;
-  /** The fair time (fair-time.ts) at which the request has its turn. */
+  /** The fair time (fair-time.ts) at which the request has its slot. */
   readonly fairTime: number;
   readonly state: "waiting" | "unseen" | "barred" | "proposed" | "decided";
   readonly forwardedUs: number;

@@ -10,8 +10,8 @@ export class FairTime {
   #servedAtUs = 0;
   #decidedAtUs = 0;
 
-  /** The fair time at which a new request has its turn. */
-  turnOf(queue: ClientQueue, cost: number): number {
+  /** The fair time at which a new request has its slot. */
+  slotOf(queue: ClientQueue, cost: number): number {
     return this.#served + queue.cost + cost;
   }
 
@@ -26,12 +26,12 @@ export class FairTime {
     this.#servedAtUs = nowUs;
   }
 
-  hadTurn({ fairTime }: PendingRequest): boolean {
+  hadSlot({ fairTime }: PendingRequest): boolean {
     return this.#served >= fairTime;
   }
 
   /** Since when the leader seems to be leaving the request out: not during its client's debts, nor while it serves earlier ones. */
   missedSinceUs(entry: PendingRequest): number {
-    return Math.max(entry.arrivedUs, entry.queue.paidUs, this.hadTurn(entry) ? 0 : this.#servedAtUs);
+    return Math.max(entry.arrivedUs, entry.queue.paidUs, this.hadSlot(entry) ? 0 : this.#servedAtUs);
   }
 }

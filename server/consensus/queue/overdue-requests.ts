@@ -68,7 +68,7 @@ export class OverdueRequests {
       if (arrivedUs > Math.max(beforeUs, nowUs - unseenAfterUs)) break;
       // Of those that the leader must fetch, only an account's oldest is forwarded, so that it cannot fill the leader's link.
       const isFetched = entry.request.bytes.length > PUSHED_BYTES_MAX;
-      const hasTurn = !isFetched || !withFetched.has(queue);
+      const hasSlot = !isFetched || !withFetched.has(queue);
       // A request that only a member brought, perhaps after keeping it back, must not delay one that the client sent.
       if (isFetched && !isForwarded(entry)) withFetched.add(queue);
       // A cautious leader proposes a request only once enough members have it, so an unseen one is forwarded early.
@@ -85,7 +85,7 @@ export class OverdueRequests {
       if (!isNeeded && Math.min(fairTime.missedSinceUs(entry), latestUs) > beforeUs) continue;
       const refused = this.crowded && !isNeeded && isIdle(entry) && entry.source === "client" && !isWanted;
       if (refused && (state === "unseen" || !leads)) drop(entry);
-      else if (!refused && (isNeeded || hasTurn) && (isWanted || state !== "unseen")) due.add(entry);
+      else if (!refused && (isNeeded || hasSlot) && (isWanted || state !== "unseen")) due.add(entry);
     }
     return [...due];
   }
@@ -98,7 +98,7 @@ export class OverdueRequests {
     for (const entry of arrivals()) {
       if (entry.arrivedUs > nowUs - UNSEEN_AFTER_US) break;
       // A large request may just be delayed by a slow link.
-      const isBacklog = entry.request.bytes.length > PUSHED_BYTES_MAX && !fairTime.hadTurn(entry);
+      const isBacklog = entry.request.bytes.length > PUSHED_BYTES_MAX && !fairTime.hadSlot(entry);
       if (entry.had.size === 0 && !isBacklog) unseen++;
     }
     return unseen > pending / 2 && fairTime.decidedSince(nowUs - UNSEEN_AFTER_US);

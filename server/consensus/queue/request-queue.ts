@@ -1,6 +1,6 @@
 /**
  * The requests waiting to be ordered (protocol sections 4.1 and 8). Each client's requests are taken in order of
- * arrival, and the clients in turn, by cost (round-robin.ts). Only the queue changes an entry.
+ * arrival, and the clients round-robin, by cost (round-robin.ts). Only the queue changes an entry.
  *
  * Invariants
  * 1. `waiting` counts exactly the entries that a batch can take, now or once their client's debts are paid.
@@ -200,7 +200,7 @@ export class RequestQueue {
       cost,
       assured: this.#room.isAssured(queue.account, { client: request.client, bytes: request.bytes.length, cost }),
       arrivedUs,
-      fairTime: this.#fairTime.turnOf(queue, cost),
+      fairTime: this.#fairTime.slotOf(queue, cost),
       state: "waiting",
       forwardedUs: Number.NEGATIVE_INFINITY,
       announcedUs: null,
@@ -381,7 +381,7 @@ export class RequestQueue {
     this.#states.count(entry, -1);
     this.#leaveQueue(entry);
     entry.queue = this.#queueOf(request.client);
-    entry.fairTime = this.#fairTime.turnOf(entry.queue, entry.cost);
+    entry.fairTime = this.#fairTime.slotOf(entry.queue, entry.cost);
     this.#joinQueue(entry);
     if (entry.urgentUs !== null) this.#urgent.add(entry);
     this.#states.count(entry, 1);

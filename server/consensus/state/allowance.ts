@@ -21,7 +21,7 @@ const ROUND_TRIPS = 6;
  * to a third of that for some seconds.
  */
 const CONGESTED_TIMES = 16;
-/** A member that is also fetching the log gets a proposal at half the rate, because the two lanes of a link take turns. */
+/** A member that is also fetching the log gets a proposal at half the rate, because the two lanes of a link alternate. */
 const SLOWEST_MEMBER_TIMES = 2;
 
 /** The last leader change shows the disks of a quorum. Faulty members can prolong it for f replicas, so the backstop passes 0. */

@@ -55,13 +55,13 @@ export class Inclusion {
     return waiting.some((each) => {
       const { small, backlog } = each.place;
       // Each account may be ahead with as many requests as this request's own account.
-      const turns = 1 + Math.floor((this.#accounts * backlog) / (small ? this.#smallPerBatch : 1));
+      const slots = 1 + Math.floor((this.#accounts * backlog) / (small ? this.#smallPerBatch : 1));
       // The FORWARDs must reach the leader before it can give the request priority, so earlier batches do not count.
       const graceEndUs = Math.max(this.#sinceUs(each), each.arrivedUs + this.#graceUs) + this.#graceUs;
       // If this batch came after the grace period, one more than allowed has passed the request. Large requests get
       // more time, because they are forwarded by digest and the leader may have to fetch each.
-      const excessUs = this.#passedUs.at(-1 - turns * PASSING_BATCHES[small ? "small" : "large"]);
-      return excessUs !== undefined && excessUs > graceEndUs + (small ? 0 : turns * fetchUs);
+      const excessUs = this.#passedUs.at(-1 - slots * PASSING_BATCHES[small ? "small" : "large"]);
+      return excessUs !== undefined && excessUs > graceEndUs + (small ? 0 : slots * fetchUs);
     });
   }
 

@@ -58,7 +58,7 @@ export type ProbeResult =
 export interface BareLinks {
   /** Queues a message for the next `flush`, or drops it while there is no link. */
   send(peer: ReplicaId, payload: Uint8Array): void;
-  /** Sends what this turn of the event loop queued, in one frame for each peer if the limit allows. */
+  /** Sends what this pass of the event loop queued, in one frame for each peer if the limit allows. */
   flush(): void;
   /** Closes the link after a malformed message. It reconnects with backoff. */
   punish(peer: ReplicaId, code: string): void;

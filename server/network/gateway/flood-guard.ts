@@ -84,9 +84,9 @@ export class FloodGuard {
    * windows are adjacent.
    */
   #judge(nowMs: number): void {
-    const inTurn = nowMs < this.#windowMs + 2 * WINDOW_MS;
+    const isConsecutive = nowMs < this.#windowMs + 2 * WINDOW_MS;
     const traffic = this.#traffic;
-    const strikes = inTurn ? this.#strikes : new Map<Digest, number>();
+    const strikes = isConsecutive ? this.#strikes : new Map<Digest, number>();
     this.#traffic = new Map();
     this.#strikes = new Map();
     const present = this.#present;

@@ -4,7 +4,7 @@
  * Invariants:
  * 1. Each request costs `REQUEST_MS`, and its bytes and those of its answer cost time at `BYTES_PER_MS`. A request
  *    begins only while the costs so far are less than `BURST_MS` ahead of the clock.
- * 2. Clients take turns, and each has at most `SEALED_PER_CONNECTION_MAX` requests in progress.
+ * 2. Clients are served round-robin, and each has at most `SEALED_PER_CONNECTION_MAX` requests in progress.
  * 3. At most `WAITING_MAX` requests wait. Then the client with the most loses its newest one, which is answered "busy".
  *    An administrator wins a tie, so many clients together cannot crowd it out.
  */
@@ -93,7 +93,7 @@ export class SealedQueue {
       if (client === undefined) return;
       const aheadMs = this.#paidMs - this.#time.nowMs();
       if (aheadMs >= BURST_MS) this.#pause(aheadMs - BURST_MS + 1);
-      else this.#takeTurn(client);
+      else this.#serveClient(client);
     }
   }
 
@@ -105,7 +105,7 @@ export class SealedQueue {
     });
   }
 
-  #takeTurn(client: Digest): void {
+  #serveClient(client: Digest): void {
     const [next, ...rest] = this.#waiting.get(client) ?? [];
     this.#waiting.delete(client);
     if (rest.length > 0) this.#waiting.set(client, rest);

@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. No message is queued while an equal one is queued or in flight.
- * 2. Each lane is first in, first out, and the lanes take turns piece by piece.
+ * 2. Each lane is first in, first out, and the lanes alternate piece by piece.
  * 3. Only the PROPOSE of a decided instance is ever dropped. The peer gets that batch from a log.
  */
 import { keepable, latin1, sameBytes } from "../../../protocol/base/bytes.ts";

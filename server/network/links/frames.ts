@@ -1,6 +1,6 @@
 /**
  * Frames of a replica link (protocol section 2): `length u32 | sealed frame` (protocol/crypto/frame-cipher.ts). The payload has one or more
- * messages, each `length u32 | bytes`: those that were queued in one turn of the event loop. Every length is checked before memory is
+ * messages, each `length u32 | bytes`: those that were queued in one pass of the event loop. Every length is checked before memory is
  * allocated for it. A bad frame gives a fault code and never throws.
  */
 

@@ -1,6 +1,6 @@
 /**
  * The intake stage for `workers: 0` (contract.ts), which examines requests at once on the event loop. Only a few
- * signatures are verified at a time, with clients taking turns, so a flood of signed requests does not delay the checks
+ * signatures are verified at a time, round-robin by client, so a flood of signed requests does not delay the checks
  * of consensus.
  */
 import { copyOf } from "../../../protocol/base/bytes.ts";

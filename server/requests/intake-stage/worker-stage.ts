@@ -4,7 +4,7 @@
  * costs about as much as hashing 1 KiB and checking a MAC, so small unsigned requests are judged on the event loop.
  *
  * All queues are bounded: order.ts limits the waiting requests, and a worker has at most `BATCHES_AHEAD` batches, which
- * therefore grow under load. Clients take turns (turns.ts).
+ * therefore grow under load. Clients are served round-robin (fair-queue.ts).
  */
 import { Worker } from "node:worker_threads";
 import { copyOf, type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
@@ -14,9 +14,9 @@ import type { ClientConnection } from "../../network/base/contract.ts";
 import { watchWorker, workerProgram } from "../../ports/worker-threads.ts";
 import { type Answer, type Answered, decodeAnswers, decodeRaw, encodeRaw, type Raw } from "./batches.ts";
 import type { IntakeStage, OpenIntakeStage, Outcome, StageOptions } from "./contract.ts";
+import { FairQueue } from "./fair-queue.ts";
 import { InThreadStage } from "./in-thread.ts";
 import { ConnectionOrder, type QueuedRequest } from "./order.ts";
-import { Turns } from "./turns.ts";
 
 /** A worker's startup data. Its only secret is the one from which MAC keys are derived. */
 export interface WorkerData {
@@ -61,7 +61,7 @@ class WorkerStage implements IntakeStage {
   readonly #options: StageOptions;
   readonly #order: ConnectionOrder;
   readonly #here: InThreadStage;
-  readonly #turns = new Turns<Entry>();
+  readonly #fairQueue = new FairQueue<Entry>();
   readonly #threads: readonly Thread[];
   #handOverDue = false;
   #closed = false;
@@ -90,10 +90,10 @@ class WorkerStage implements IntakeStage {
     const keys = this.#options.keysOf(client, null)?.publicBytes ?? EMPTY;
     if (large) {
       const raw = { keys, envelope: envelopeView, request: requestView };
-      this.#turns.push(account, { type: "large", place, buffer: encodeRaw(this.#options.position(), [raw]) });
+      this.#fairQueue.push(account, { type: "large", place, buffer: encodeRaw(this.#options.position(), [raw]) });
     } else {
       const [envelope, request] = [copyOf(envelopeView), copyOf(requestView)];
-      this.#turns.push(account, { type: "small", place, keys, envelope, request });
+      this.#fairQueue.push(account, { type: "small", place, keys, envelope, request });
     }
     if (!this.#handOverDue) {
       this.#handOverDue = true;
@@ -104,7 +104,7 @@ class WorkerStage implements IntakeStage {
 
   async close(): Promise<void> {
     this.#closed = true;
-    this.#turns.clear();
+    this.#fairQueue.clear();
     await Promise.all(this.#threads.map(({ worker }) => worker.terminate()));
   }
 
@@ -128,7 +128,7 @@ class WorkerStage implements IntakeStage {
   };
 
   #feed(): void {
-    while (this.#turns.size > 0) {
+    while (this.#fairQueue.size > 0) {
       const thread = this.#threads.reduce((a, b) => (b.batches.length < a.batches.length ? b : a));
       if (thread.batches.length >= BATCHES_AHEAD) return;
       const batch = this.#nextBatch();
@@ -140,12 +140,12 @@ class WorkerStage implements IntakeStage {
   }
 
   #nextBatch(): Batch {
-    const requestsMax = Math.min(BATCH_REQUESTS, Math.ceil(this.#turns.size / this.#threads.length));
+    const requestsMax = Math.min(BATCH_REQUESTS, Math.ceil(this.#fairQueue.size / this.#threads.length));
     const batch: Batch = { small: [], large: [] };
     let [requests, bytes] = [0, 0];
     const fits = ({ place }: Entry): boolean => requests === 0 || bytes + place.bytes <= BATCH_BYTES;
     while (requests < requestsMax) {
-      const entry = this.#turns.take(fits);
+      const entry = this.#fairQueue.take(fits);
       if (!entry) break;
       if (entry.type === "small") batch.small.push(entry);
       else batch.large.push(entry);

@@ -57,8 +57,8 @@ const BEHIND_ROUND_US = 10_000;
 const QUIET_US = 10_000_000;
 /** Backpressure: no more reports while this many bytes are queued for the connection. */
 const UNREAD_BYTES_MAX = 256 * 1024;
-/** Work per turn of the event loop. An examined watch or change counts 1, a report `ANSWER_WORK` plus 1 per KiB. */
-const TURN_WORK = 2_000;
+/** Work per pass of the event loop. An examined watch or change counts 1, a report `ANSWER_WORK` plus 1 per KiB. */
+const PASS_WORK = 2_000;
 const ANSWER_WORK = 4;
 /** Maximum new revisions to compare with the index. Beyond that, e.g. after a period without reads, each watch reads the history. */
 const LOOK_MAX = 20_000;
@@ -116,7 +116,7 @@ interface Watch extends Cursor {
   rights: Rights | null;
 }
 
-interface Turn {
+interface Pass {
   readonly history: StoreHistory;
   readonly nowUs: number;
 }
@@ -242,28 +242,28 @@ export class Watches {
 
   // ---- finding the watches that are due
 
-  /** Call once per event loop turn, after executing a batch. */
+  /** Call once per pass of the event loop, after executing a batch. */
   turn(): void {
     if (this.#feeds.size === 0 || !this.#replica.readiness.answersReads) return;
     const { history } = this.#parts.executor;
     if (!history) return;
-    const turn: Turn = { history, nowUs: this.#parts.clock.nowUs() };
+    const pass: Pass = { history, nowUs: this.#parts.clock.nowUs() };
     this.#look(history);
-    this.#wakeQuiet(turn);
-    if (this.#round.length === 0 && this.#due.size > 0) this.#beginRound(turn);
+    this.#wakeQuiet(pass);
+    if (this.#round.length === 0 && this.#due.size > 0) this.#beginRound(pass);
     // Serve a connection as soon as its pause ends, before one of its reads can trigger another pause.
     for (const feed of this.#paused) {
       if (this.#pauses.endUs(feed.connection.account) === null && this.#paused.delete(feed)) this.#round.push(feed);
     }
-    for (let work = TURN_WORK; work > 0; ) {
+    for (let work = PASS_WORK; work > 0; ) {
       const feed = this.#round.pop();
       if (!feed) break;
-      work -= this.#serve(feed, turn, work);
+      work -= this.#serve(feed, pass, work);
     }
-    this.#askForTurn();
+    this.#askForPass();
   }
 
-  #beginRound({ nowUs }: Turn): void {
+  #beginRound({ nowUs }: Pass): void {
     const period = Math.floor(this.#parts.executor.applied.timestampMs / PERIOD_MS);
     if (period === this.#period && nowUs < this.#nextRoundUs) return;
     this.#period = period;
@@ -273,7 +273,7 @@ export class Watches {
     for (const feed of this.#round) feed.left = ANSWERS_MAX;
   }
 
-  #askForTurn(): void {
+  #askForPass(): void {
     const [quiet] = this.#quiet;
     if (this.#round.length > 0) this.#replica.schedule();
     else if (this.#due.size > 0) this.#replica.wakeUp.by(this.#nextRoundUs);
@@ -304,7 +304,7 @@ export class Watches {
     }
   }
 
-  #wakeQuiet({ nowUs }: Turn): void {
+  #wakeQuiet({ nowUs }: Pass): void {
     for (const watch of this.#quiet) {
       if (nowUs < watch.answeredUs + QUIET_US) return;
       this.#quiet.delete(watch);
@@ -325,7 +325,7 @@ export class Watches {
   // ---- sending reports
 
   /** Sends a connection its reports, if possible in one write. Returns the work done. */
-  #serve(feed: Feed, turn: Turn, workMax: number): number {
+  #serve(feed: Feed, pass: Pass, workMax: number): number {
     const { connection, due } = feed;
     const pauseEndUs = this.#pauses.endUs(connection.account);
     if (pauseEndUs !== null) {
@@ -341,7 +341,7 @@ export class Watches {
         const [watch] = due;
         if (!watch) return;
         const before = this.#reports.lookedAt;
-        const sent = this.#answer(watch, turn);
+        const sent = this.#answer(watch, pass);
         unread += sent;
         work += 1 + this.#reports.lookedAt - before + (sent > 0 ? ANSWER_WORK + Math.floor(sent / 1024) : 0);
       }
@@ -349,13 +349,13 @@ export class Watches {
     if (connection.together && due.size > 1) connection.together(answer);
     else answer();
     this.#pauses.read(connection.account, { cost: work * ENTRY_COST, sinceUs });
-    // This turn's work is used up. The connection gets the rest later in this round, after the others.
+    // The work of this pass is used up. The connection gets the rest later in this round, after the others.
     if (work >= workMax && feed.left > 0 && due.size > 0) this.#round.unshift(feed);
     return work;
   }
 
   /** Returns the bytes sent; 0 if there was nothing to send. */
-  #answer(watch: Watch, { history, nowUs }: Turn): number {
+  #answer(watch: Watch, { history, nowUs }: Pass): number {
     const { feed, filter } = watch;
     const end = this.#endOf(watch, history);
     if (end) {

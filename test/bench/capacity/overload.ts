@@ -29,7 +29,7 @@ const POLITE_KEPT_MIN = 0.8;
 /** Memory late in the overload, in multiples of what it was early in it, and in all. */
 const RSS_GROWTH_MAX = 1.25;
 const RSS_BYTES_MAX = 1024 * 1024 * 1024;
-/** Puts under way in the closed loop, tried in turn; the first within `KNEE` of the best throughput saturates. */
+/** Puts under way in the closed loop, tried in order; the first within `KNEE` of the best throughput saturates. */
 const LOOPS = [16, 32, 64, 128, 256, 512];
 const KNEE = 0.95;
 const WARMUP_MS = 2_000;

@@ -1,6 +1,6 @@
 /**
  * Measures how long the start of a replica takes, and how much memory it needs, with one version of each key and with more of them, in
- * turn. A start ends when the replica has executed a put. Each cluster has only one replica, because the others would do the same.
+ * alternation. A start ends when the replica has executed a put. Each cluster has only one replica, because the others would do the same.
  *
  *   npm run bench -- start --keys 1000000 --versions 10 --value-bytes 100 --rounds 3
  */
@@ -23,7 +23,7 @@ import { encodeRetention } from "../../../protocol/ordering/settings.ts";
 import { compiled } from "../../support/programs.ts";
 import { BenchCluster } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { type Case, comparedInTurn, type Figure, type Rounds, ratioOf } from "../harness/in-turn.ts";
+import { type Case, compareInterleaved, type Figure, type Rounds, ratioOf } from "../harness/interleaved.ts";
 import { Records } from "../load/records.ts";
 
 const MINUTES_MAX = 60;
@@ -157,7 +157,7 @@ async function main(): Promise<void> {
   const [one, many] = (await BenchCluster.during(local, async (first) => {
     const single = await caseOf(first, 1);
     return BenchCluster.during(local, async (second) =>
-      comparedInTurn([single, await caseOf(second, options.versions)], FIGURES, options.rounds),
+      compareInterleaved([single, await caseOf(second, options.versions)], FIGURES, options.rounds),
     );
   })) as [Rounds<Starts>, Rounds<Starts>];
   const findings = new Findings();

@@ -1,6 +1,6 @@
 /**
  * The median latency over distance, in round trips, of both modes and of etcd. Every connection passes through a delaying proxy. The leader
- * stands at the first site, and etcd's clients use only its leader. The systems take turns, and each figure is the median over the rounds.
+ * stands at the first site, and etcd's clients use only its leader. The systems alternate, and each figure is the median over the rounds.
  *
  *   npm run bench -- distance --etcd FILE                  round trips of 50 ms between all hosts
  *   npm run bench -- distance --sites test/bench/sites.txt

@@ -32,7 +32,7 @@ const READ_KEY = KEYS[0] as string;
 /** The tool reports a 99th percentile only of so many operations. */
 const OPERATIONS_MIN = 200;
 /** With fewer operations for each client, most clients would be idle at the end. */
-const TURNS_MIN = 2;
+const OPERATIONS_PER_CLIENT_MIN = 2;
 /** Linux counts CPU time for /proc in hundredths of a second. */
 const TICK_US = 10_000;
 
@@ -218,7 +218,7 @@ export class EtcdCluster {
 
   async #run(tool: string, load: EtcdLoad, wanted: number): Promise<EtcdMeasured> {
     const { operation, valueBytes, clients, connections } = load;
-    const total = Math.max(OPERATIONS_MIN, TURNS_MIN * clients, Math.round(wanted));
+    const total = Math.max(OPERATIONS_MIN, OPERATIONS_PER_CLIENT_MIN * clients, Math.round(wanted));
     const endpoints = this.urls.slice(0, this.#endpoints).join(",");
     const shared = [
       "--endpoints",

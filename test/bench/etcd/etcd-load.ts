@@ -1,6 +1,6 @@
 /**
  * The load of `kv bench` for etcd, where etcd's own benchmark tool is missing: the same closed loop, in the same language, over etcd's
- * gRPC interface. It needs more CPU time than etcd's tool. Like etcd's client, each set of connections has one to every member and takes turns. Guarantees: an operation counts
+ * gRPC interface. It needs more CPU time than etcd's tool. Like etcd's client, each set of connections has one to every member and uses them round-robin. Guarantees: an operation counts
  * only with the status 0.
  */
 import { once } from "node:events";
@@ -45,12 +45,12 @@ export async function loadFromNode(
     const value = Buffer.alloc(load.valueBytes, "v");
     const operations = Array.from({ length: load.clients }, (_, client) => {
       const set = sets[client % sets.length] as ClientHttp2Session[];
-      let turn = client;
+      let cursor = client;
       return (): Promise<void> => {
         const key = keys[Math.floor(Math.random() * keys.length)] as string;
-        turn += 1;
+        cursor += 1;
         return call(
-          set[turn % set.length] as ClientHttp2Session,
+          set[cursor % set.length] as ClientHttp2Session,
           path,
           framed(requestOf(load.operation, Buffer.from(key), value)),
         );

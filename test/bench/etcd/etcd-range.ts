@@ -8,7 +8,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { comparedInTurn, type Figure, type Rounds, ratioOf } from "../harness/in-turn.ts";
+import { compareInterleaved, type Figure, type Rounds, ratioOf } from "../harness/interleaved.ts";
 import { cpuOf, type System, startApiServer, startEtcd } from "./api-systems.ts";
 import { findEtcd } from "./etcd-cluster.ts";
 import { type Data, listKeys, writeKeys } from "./large-range.ts";
@@ -48,7 +48,7 @@ async function main(): Promise<void> {
     for (const { limit, text } of FORMS) {
       process.stdout.write(`\n${text}\n`);
       const cases = systems.map((system) => ({ name: system.name, measure: () => listed(system, options, limit) }));
-      const [etcd, ours] = await comparedInTurn(cases, [CPU, WALL], options.rounds);
+      const [etcd, ours] = await compareInterleaved(cases, [CPU, WALL], options.rounds);
       const ratio = ratioOf(CPU, ours as Rounds<Listing>, etcd as Rounds<Listing>);
       findings.require(`${text}: CPU time / etcd's`, `at most ${RATIO_MAX}`, ratio.toFixed(2), ratio <= RATIO_MAX);
     }

@@ -1,4 +1,4 @@
-/** Clusters of etcd and of Quorate behind one interface, and their measurement in turn. */
+/** Clusters of etcd and of Quorate behind one interface, and their measurement in alternation. */
 import { median } from "../../../cli/bench/report.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";
 import { BenchCluster } from "../harness/bench-cluster.ts";

@@ -1,5 +1,5 @@
 /**
- * The leader fails under load: kv-server processes, `kv bench` on them, and each leader in turn ended with SIGKILL and
+ * The leader fails under load: kv-server processes, `kv bench` on them, and one leader after another ended with SIGKILL and
  * started again, or frozen with SIGSTOP and thawed. Shows the benchmark's timeline before, during and after, and how long
  * no write was acknowledged, in request timeouts T. Then holds the cluster to its promises: every acknowledged write is
  * there, and what recording clients saw is linearizable.

@@ -102,7 +102,7 @@ async function recover(
   const kv = await connect({ cluster: cluster.clusterPath, timeoutMs: 60_000, codec: bytes });
   try {
     await records.fill([kv], () => {});
-    await takeTurns(cluster, kv, victim);
+    await staggerCheckpoints(cluster, kv, victim);
     await cluster.wipe(victim);
     const [, recovery] = await Promise.all([
       liarsAnswerFirst(cluster, { victim, liars: liars.length }),
@@ -160,20 +160,20 @@ async function liarsAnswerFirst(
 }
 
 /** Writes until the replicas took their newest checkpoints in the order of their ids, the victim left out. */
-async function takeTurns(cluster: BenchCluster, kv: Kv<Uint8Array>, victim: number): Promise<void> {
+async function staggerCheckpoints(cluster: BenchCluster, kv: Kv<Uint8Array>, victim: number): Promise<void> {
   const ids = cluster.ids.filter((id) => id !== victim);
   for (let put = 0; put < PUTS_MAX; put++) {
     await kv.put("turn", Buffer.from(String(put)));
     if (put < PUTS_MIN || put % 4 !== 0) continue;
-    if (!inTurn(await Promise.all(ids.map((id) => cluster.detail(id))))) continue;
+    if (!areStaggered(await Promise.all(ids.map((id) => cluster.detail(id))))) continue;
     // Whoever had not executed the last put yet may begin another checkpoint with it.
     await cluster.agreement(ids);
-    if (inTurn(await Promise.all(ids.map((id) => cluster.status(id))))) return;
+    if (areStaggered(await Promise.all(ids.map((id) => cluster.status(id))))) return;
   }
   throw new Error(`after ${PUTS_MAX} puts the replicas still did not take checkpoints in turn`);
 }
 
-function inTurn(details: readonly (StatusDocument | null)[]): boolean {
+function areStaggered(details: readonly (StatusDocument | null)[]): boolean {
   const instances = details.map((detail) => detail?.checkpoints?.newest?.instance ?? 0);
   const rise = instances.every((instance, index) => instance > (instances[index - 1] ?? 0));
   return rise && details.every((detail) => detail?.checkpoints?.computing === false);

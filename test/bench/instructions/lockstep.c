@@ -1,7 +1,7 @@
 /*
  * Preloaded into unmodified Node.js processes, this makes a cluster with real sockets and disks repeat its schedule:
- * - One process runs at a time, until its event loop would block. Then the next one in the ring has its turn.
- * - The main threads see a common clock, which advances by a fixed step with each turn.
+ * - One process runs at a time, until its event loop would block. Then the next one in the ring gets the token.
+ * - The main threads see a common clock, which advances by a fixed step with each time slice.
  * - Other threads run only just before the event loop polls, so a disk write or a compilation always completes at the same point.
  * Under callgrind, instructions are counted while `counting` is set, and each such period is written to its own file.
  */
@@ -22,7 +22,7 @@
 
 #define THREADS_MAX 64
 /* A process that never blocks must not stop the clock. */
-#define POLLS_PER_TURN_MAX 1000
+#define POLLS_PER_SLICE_MAX 1000
 #define STANDSTILL_CPU_NS_MAX 10000000
 #define WALL_START_US 1800000000000000
 #define MONOTONIC_START_US 1000000000
@@ -35,7 +35,7 @@ static struct {
   atomic_int may_run[];
 } *ring;
 
-static int place, places, has_turn, counting, polls;
+static int place, places, has_token, counting, polls;
 static int64_t now_us;
 static __thread int is_main, slot = -1;
 static atomic_int threads, busy_threads;
@@ -59,12 +59,12 @@ __attribute__((constructor)) static void join_ring(void) {
   if (ring == MAP_FAILED) abort();
   close(file);
   is_main = 1;
-  has_turn = place == 0;
+  has_token = place == 0;
 }
 
-static void await_turn(void) {
+static void await_token(void) {
   while (!atomic_exchange(&ring->may_run[place], 0)) syscall(SYS_futex, &ring->may_run[place], FUTEX_WAIT, 0, NULL);
-  has_turn = 1;
+  has_token = 1;
   polls = 0;
   now_us = ring->now_us += ring->step_us;
   if (counting == ring->counting) return;
@@ -77,11 +77,11 @@ static void await_turn(void) {
   }
 }
 
-static void pass_turn(void) {
+static void pass_token(void) {
   atomic_int *next = &ring->may_run[(place + 1) % places];
   *next = 1;
   wake(next);
-  await_turn();
+  await_token();
 }
 
 static void mark_busy(pthread_cond_t *condition) {
@@ -121,9 +121,9 @@ int epoll_pwait(int epoll, struct epoll_event *events, int max, int timeout_ms, 
   if (!is_main) return REAL(epoll_pwait)(epoll, events, max, timeout_ms, signals);
   int64_t due_us = timeout_ms < 0 ? INT64_MAX : now_us + timeout_ms * (int64_t)1000;
   run_threads();
-  if (!has_turn) await_turn();
-  if (++polls > POLLS_PER_TURN_MAX) pass_turn();
-  for (;; pass_turn()) {
+  if (!has_token) await_token();
+  if (++polls > POLLS_PER_SLICE_MAX) pass_token();
+  for (;; pass_token()) {
     int ready = REAL(epoll_pwait)(epoll, events, max, 0, signals);
     if (ready != 0 || now_us >= due_us) return ready;
   }

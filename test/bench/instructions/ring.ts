@@ -9,7 +9,7 @@ export function createRing(path: string): void {
   steerRing(path, { stepUs: STARTUP_STEP_US, counting: false });
 }
 
-/** Takes effect in each process at its next turn. */
+/** Takes effect in each process at its next time slice. */
 export function steerRing(path: string, { stepUs, counting }: { stepUs: number; counting: boolean }): void {
   writeFileSync(path, Int32Array.of(stepUs, Number(counting)), { flag: "r+" });
 }

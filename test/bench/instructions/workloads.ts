@@ -7,7 +7,7 @@ export interface Workload {
   /** Operations of each client before the count, and during it. */
   readonly warmup: number;
   readonly counted: number;
-  /** The time of one turn in lockstep. It gives about the real throughput, and so periodic work its real share. */
+  /** The time of one time slice in lockstep. It gives about the real throughput, and so periodic work its real share. */
   readonly stepUs: number;
 }
 

@@ -8,7 +8,7 @@
  *                     catch-up, delete, compact. Default: all; none only loads the data
  *   --keys 100000     of 20 bytes, written in random order, with --value-bytes 256
  *   --rate 500        puts per second during wiped-writes and backup-writes; 20 during list-writes, delete and compact
- *   --rounds 3        in each round the systems run in turn, each on a fresh copy of its data
+ *   --rounds 3        in each round the systems run in alternation, each on a fresh copy of its data
  *   --repeats 1       how often a row runs in a round. A figure is the median of all runs
  *   --etcd FILE       also measures etcd 3.6 or later. Its folder must have etcdctl and etcdutl
  *   --against FOLDER  also measures this built checkout, on the same data

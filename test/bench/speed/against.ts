@@ -1,6 +1,6 @@
 /**
  * Compares this tree with the best release for each workload, so that small losses cannot add up unnoticed. In each round, every release
- * gets the same closed loop, one after the other (in-turn.ts). Each is measured with its own clients and a new cluster: the operating system
+ * gets the same closed loop, one after the other (interleaved.ts). Each is measured with its own clients and a new cluster: the operating system
  * distributes the processes of a cluster among the processors, and one cluster can stay 20% faster than another one of the same release.
  *
  *   npm run bench -- against --etcd FILE --warmup 30 --rounds 5
@@ -26,12 +26,12 @@ import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.t
 import {
   BENCH_FIGURES,
   type Case,
-  comparedInTurn,
+  compareInterleaved,
   type Rounds,
   ratioOf,
   reportErrors,
   THROUGHPUT,
-} from "../harness/in-turn.ts";
+} from "../harness/interleaved.ts";
 import { Sites } from "../harness/sites.ts";
 import { type Measured, measuredBy } from "../load/bench-once.ts";
 import { benchWithKeys, type Release, takePlace, withRival, withRivals } from "./rivals.ts";
@@ -124,7 +124,7 @@ async function compare(releases: readonly Release[], folder: string): Promise<vo
       ...releases.map((release) => releaseCase(release, workload, folder)),
       ...etcd.map((programs) => etcdCase(programs, workload)),
     ];
-    const all = await comparedInTurn(cases, BENCH_FIGURES, options.rounds);
+    const all = await compareInterleaved(cases, BENCH_FIGURES, options.rounds);
     reportErrors(all);
     const today = all[releases.length - 1] as Rounds<Measured>;
     const ratios = all.map((other) => ({ name: other.name, ratio: ratioOf(THROUGHPUT, today, other) }));

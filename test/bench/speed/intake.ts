@@ -1,6 +1,6 @@
 /**
  * What worker threads do for the intake: recorded requests, signed ones of 1 KiB, MACed ones of 1 KiB and of 64 KiB, into the real
- * intake and its stage in one process, without network and consensus around it, with workers 0, 1 and 2 in turn. What counts is CPU
+ * intake and its stage in one process, without network and consensus around it, with workers 0, 1 and 2 in alternation. What counts is CPU
  * of the main thread per request, because that thread orders; how long a check of two consensus signatures takes meanwhile; and that
  * the process needs no more CPU than before. (Requests per second depend on what else runs: the thread pool has four threads.)
  *
@@ -33,8 +33,8 @@ const REPLICAS = 4;
 const SELF = 1;
 const CLIENTS = 32;
 const COMMAND_BYTES = { signed: 1_024, maced: 1_024, large: 64 * 1_024 } as const;
-/** What a busy socket poll brings in one turn of the event loop. */
-const FRAMES_PER_TURN = 32;
+/** What a busy socket poll brings in one pass of the event loop. */
+const FRAMES_PER_PASS = 32;
 /** Sent and not admitted yet, of all clients together. */
 const WINDOW = 512;
 /** A replica checks the signatures of an instance about so often under load. */
@@ -212,12 +212,12 @@ class Feed {
   #schedule(): void {
     if (this.#due) return;
     this.#due = true;
-    setImmediate(this.#turn);
+    setImmediate(this.#runPass);
   }
 
-  readonly #turn = (): void => {
+  readonly #runPass = (): void => {
     this.#due = false;
-    const until = Math.min(this.#frames.length, this.#next + FRAMES_PER_TURN);
+    const until = Math.min(this.#frames.length, this.#next + FRAMES_PER_PASS);
     while (this.#next < until && this.#next - this.#admitted < WINDOW) {
       const { connection, envelope, request } = this.#frames[this.#next++] as Frame;
       this.#intake.receive(connection, envelope, request);

@@ -12,7 +12,7 @@ import { bundled } from "../../support/bundled.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { BenchCluster } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { type Case, comparedInTurn, type Figure, ratioOf } from "../harness/in-turn.ts";
+import { type Case, compareInterleaved, type Figure, ratioOf } from "../harness/interleaved.ts";
 import { programsIn } from "../harness/programs.ts";
 import { measuredBy } from "../load/bench-once.ts";
 
@@ -59,7 +59,7 @@ await evaluate("lone-put", MINUTES_MAX, async () => {
     { name: "skeleton", measure: () => ofSkeleton(options.seconds) },
     { name: "Quorate", measure: () => ofCluster(server, options) },
   ];
-  const [skeleton, quorate] = await comparedInTurn(cases, FIGURES, options.rounds);
+  const [skeleton, quorate] = await compareInterleaved(cases, FIGURES, options.rounds);
   if (!skeleton || !quorate) return;
   const findings = new Findings();
   for (const figure of FIGURES) {

@@ -14,7 +14,14 @@ import { clientIdOf, publicKeysBytes } from "../../../protocol/crypto/identity.t
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { BenchCluster } from "../harness/bench-cluster.ts";
 import { evaluate, numbersFrom } from "../harness/findings.ts";
-import { BENCH_FIGURES, comparedInTurn, type Rounds, ratioOf, reportErrors, THROUGHPUT } from "../harness/in-turn.ts";
+import {
+  BENCH_FIGURES,
+  compareInterleaved,
+  type Rounds,
+  ratioOf,
+  reportErrors,
+  THROUGHPUT,
+} from "../harness/interleaved.ts";
 import { type Measured, measuredBy } from "../load/bench-once.ts";
 import { type Release, takePlace, withRival } from "./rivals.ts";
 
@@ -56,7 +63,7 @@ async function main(): Promise<void> {
       caseOf(today, "no rules", false),
       caseOf(today, "owned, quota", true),
     ];
-    return comparedInTurn(cases, BENCH_FIGURES, options.rounds);
+    return compareInterleaved(cases, BENCH_FIGURES, options.rounds);
   });
   reportErrors(all);
   const [before, plain, owned] = all as [Rounds<Measured>, Rounds<Measured>, Rounds<Measured>];

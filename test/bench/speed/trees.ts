@@ -1,7 +1,7 @@
 /**
  * Measures what the tree of a mirrored prefix costs a replica: puts, memory, and the time of a start. The cluster has one replica, because
- * the others would do the same. Three cases take turns: another commit; today's replica, which mirrors another prefix; and today's
- * replica, which mirrors the prefix of all keys. Each turn starts from a copy of the same data, and then overwrites random keys.
+ * the others would do the same. Three cases alternate: another commit; today's replica, which mirrors another prefix; and today's
+ * replica, which mirrors the prefix of all keys. Each trial starts from a copy of the same data, and then overwrites random keys.
  *
  *   npm run bench -- trees COMMIT
  *   npm run bench -- trees --keys 100000 --rounds 5 --seconds 10
@@ -18,7 +18,14 @@ import { keyOf } from "../../../cli/bench/workload.ts";
 import { bytes, connect, type Kv, op } from "../../../client/index.ts";
 import { BenchCluster, untilFound } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { type Case, comparedInTurn, type Figure, type Rounds, ratioOf, reportErrors } from "../harness/in-turn.ts";
+import {
+  type Case,
+  compareInterleaved,
+  type Figure,
+  type Rounds,
+  ratioOf,
+  reportErrors,
+} from "../harness/interleaved.ts";
 import { programsIn } from "../harness/programs.ts";
 import { type Load, type Measured, measuredBy } from "../load/bench-once.ts";
 import { type Release, takePlace, withRival } from "./rivals.ts";
@@ -37,7 +44,7 @@ interface Options extends Load {
   readonly settle: number;
 }
 
-interface Turn extends Measured {
+interface Trial extends Measured {
   readonly startSeconds: number;
   /** Since the start began; NaN without a tree, like `treeBytes`. */
   readonly headSeconds: number;
@@ -49,14 +56,14 @@ interface Turn extends Measured {
   readonly waitingCuts: number;
 }
 
-const PUTS: Figure<Turn> = { name: "puts/s", digits: 0, of: (turn) => turn.opsPerSecond };
-const START: Figure<Turn> = { name: "start s", digits: 1, of: (turn) => turn.startSeconds };
-const FIGURES: readonly Figure<Turn>[] = [
+const PUTS: Figure<Trial> = { name: "puts/s", digits: 0, of: (trial) => trial.opsPerSecond };
+const START: Figure<Trial> = { name: "start s", digits: 1, of: (trial) => trial.startSeconds };
+const FIGURES: readonly Figure<Trial>[] = [
   PUTS,
-  { name: "p99 ms", digits: 1, of: (turn) => turn.latencyMs.p99 },
-  { name: "replica's CPU us/put", digits: 1, of: (turn) => turn.cpuMicrosPerOp.replicas ?? Number.NaN },
+  { name: "p99 ms", digits: 1, of: (trial) => trial.latencyMs.p99 },
+  { name: "replica's CPU us/put", digits: 1, of: (trial) => trial.cpuMicrosPerOp.replicas ?? Number.NaN },
   START,
-  { name: "MiB", digits: 0, of: (turn) => turn.memoryBytes / 2 ** 20 },
+  { name: "MiB", digits: 0, of: (trial) => trial.memoryBytes / 2 ** 20 },
 ];
 
 async function withClient(cluster: BenchCluster, use: (kv: Kv<Uint8Array>) => Promise<unknown>): Promise<void> {
@@ -97,7 +104,7 @@ function reset(cluster: BenchCluster, prefix: string | null): void {
   writeFileSync(file, yamlText(prefix === null ? node : { ...node, mirrored: [prefix] }));
 }
 
-async function turn(cluster: BenchCluster, kv: URL, prefix: string | null, options: Options): Promise<Turn> {
+async function runTrial(cluster: BenchCluster, kv: URL, prefix: string | null, options: Options): Promise<Trial> {
   reset(cluster, prefix);
   const sinceMs = performance.now();
   const seconds = (): number => (performance.now() - sinceMs) / 1_000;
@@ -130,7 +137,7 @@ async function turn(cluster: BenchCluster, kv: URL, prefix: string | null, optio
   return { ...(await measuring), startSeconds, headSeconds, memoryBytes, treeBytes, waitingCuts };
 }
 
-async function compare(rival: Release | undefined, options: Options): Promise<Rounds<Turn>[]> {
+async function compare(rival: Release | undefined, options: Options): Promise<Rounds<Trial>[]> {
   const today = programsIn("dist");
   const clusters: BenchCluster[] = [];
   const filled = async (server: URL): Promise<BenchCluster> => {
@@ -143,20 +150,20 @@ async function compare(rival: Release | undefined, options: Options): Promise<Ro
   try {
     const own = await filled(today.server);
     const other = rival ? await filled(rival.server) : own;
-    const cases: Case<Turn>[] = [
-      { name: rival?.name ?? "no tree", measure: () => turn(other, (rival ?? today).kv, null, options) },
-      { name: "outside", measure: () => turn(own, today.kv, "pub/", options) },
-      { name: "mirrored", measure: () => turn(own, today.kv, "bench/", options) },
+    const cases: Case<Trial>[] = [
+      { name: rival?.name ?? "no tree", measure: () => runTrial(other, (rival ?? today).kv, null, options) },
+      { name: "outside", measure: () => runTrial(own, today.kv, "pub/", options) },
+      { name: "mirrored", measure: () => runTrial(own, today.kv, "bench/", options) },
     ];
-    return await comparedInTurn(cases, FIGURES, options.rounds);
+    return await compareInterleaved(cases, FIGURES, options.rounds);
   } finally {
     for (const cluster of clusters) await cluster.close();
   }
 }
 
-function findingsOf(all: readonly Rounds<Turn>[], { keys }: Options): Findings {
-  const [before, outside, mirrored] = all as [Rounds<Turn>, Rounds<Turn>, Rounds<Turn>];
-  const medianOf = ({ rounds }: Rounds<Turn>, field: "memoryBytes" | "treeBytes" | "headSeconds"): number =>
+function findingsOf(all: readonly Rounds<Trial>[], { keys }: Options): Findings {
+  const [before, outside, mirrored] = all as [Rounds<Trial>, Rounds<Trial>, Rounds<Trial>];
+  const medianOf = ({ rounds }: Rounds<Trial>, field: "memoryBytes" | "treeBytes" | "headSeconds"): number =>
     median(rounds.map((each) => each[field]));
   const findings = new Findings();
   const [beside, under] = [ratioOf(PUTS, outside, before), ratioOf(PUTS, mirrored, before)];

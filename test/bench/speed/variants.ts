@@ -1,5 +1,5 @@
 /**
- * Shows what one difference does to the speed of puts. The variants get a closed loop of puts in turn (in-turn.ts), each time on a new cluster.
+ * Shows what one difference does to the speed of puts. The variants get a closed loop of puts in alternation (interleaved.ts), each time on a new cluster.
  *
  *   npm run bench -- replicas      7 replicas beside 4 (in crash mode 5 beside 3)
  *   npm run bench -- connections   1,000 clients beside 100, each with its own connections
@@ -13,7 +13,7 @@ import { KEYS_DEFAULT } from "../../../cli/bench/workload.ts";
 import { bundled } from "../../support/bundled.ts";
 import { BenchCluster, type BenchClusterOptions, sizeFrom, untilFound } from "../harness/bench-cluster.ts";
 import { evaluate, numbersFrom } from "../harness/findings.ts";
-import { BENCH_FIGURES, type Case, comparedInTurn, reportErrors } from "../harness/in-turn.ts";
+import { BENCH_FIGURES, type Case, compareInterleaved, reportErrors } from "../harness/interleaved.ts";
 import { programsIn } from "../harness/programs.ts";
 import { type Load, type Measured, measuredBy } from "../load/bench-once.ts";
 
@@ -108,7 +108,7 @@ async function compare(options: Options, variants: readonly Variant[]): Promise<
         }),
     }),
   );
-  reportErrors(await comparedInTurn(cases, BENCH_FIGURES, options.rounds));
+  reportErrors(await compareInterleaved(cases, BENCH_FIGURES, options.rounds));
 }
 
 const COMPARISONS = new Map(Object.entries({ replicas, connections, collector }));

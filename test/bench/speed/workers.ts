@@ -10,7 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { cpuUsOfStat } from "../../../cli/bench/cpu.ts";
 import { BenchCluster, untilFound } from "../harness/bench-cluster.ts";
 import { evaluate, numbersFrom } from "../harness/findings.ts";
-import { BENCH_FIGURES, type Case, comparedInTurn, type Figure, reportErrors } from "../harness/in-turn.ts";
+import { BENCH_FIGURES, type Case, compareInterleaved, type Figure, reportErrors } from "../harness/interleaved.ts";
 import { programsIn } from "../harness/programs.ts";
 import { type Load, type Measured, measuredBy } from "../load/bench-once.ts";
 
@@ -73,6 +73,6 @@ await evaluate("workers", MINUTES_MAX, async () => {
           }),
       }),
     );
-    reportErrors(await comparedInTurn(cases, FIGURES, rounds));
+    reportErrors(await compareInterleaved(cases, FIGURES, rounds));
   }
 });

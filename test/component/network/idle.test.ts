@@ -2,7 +2,7 @@
 /** Idle timeouts of the ws gateway (docs/reference/limits.md, "Timeouts"). uWebSockets.js implements its own. */
 import { once } from "node:events";
 import type { Socket } from "node:net";
-import { setImmediate as turn } from "node:timers/promises";
+import { setImmediate as nextPass } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { WebSocket } from "ws";
 import { GATEWAY_LIMITS } from "../../../server/network/gateway/client-sessions.ts";
@@ -29,7 +29,7 @@ test("the gateway pings and then disconnects a silent client, but keeps one that
   for (let passedMs = 0; passedMs < 2 * GATEWAY_LIMITS.idleMs; passedMs += 1_000) {
     slow.stream?.write(Uint8Array.of(0));
     vi.advanceTimersByTime(1_000);
-    for (let turns = 0; turns < 5; turns++) await turn();
+    for (let passes = 0; passes < 5; passes++) await nextPass();
   }
   expect([silent, answering, slow].map(({ socket }) => socket.readyState === WebSocket.OPEN)).toEqual([
     false,

@@ -9,11 +9,11 @@ import { type ChildResolver, inChildProcess, startLookupProcess } from "../../..
 import {
   type NameQuery,
   oneAtATime,
+  QUEUE_WAIT_MS,
   type Resolve,
   SLOW_LOOKUP_MS,
   sharedLookup,
   slowNames,
-  TURN_WAIT_MS,
 } from "../../../platform/name-lookup.ts";
 
 const FOUND: LookupAddress[] = [{ address: "127.0.0.1", family: 4 }];
@@ -72,7 +72,7 @@ test.each([1, 2, 10])(
     const dead = Array.from({ length: f }, (_, index) => `dead-${index}`);
     for (const host of [...dead, ...dead]) void ask(lookup, host);
     const healthy = ask(lookup, "a");
-    vi.advanceTimersByTime(TURN_WAIT_MS);
+    vi.advanceTimersByTime(QUEUE_WAIT_MS);
     expect(await healthy).toEqual([FOUND]);
     expect([own.asked, child.asked]).toEqual([["dead-0"], [...dead.slice(1), "a"]]);
 

@@ -23,7 +23,7 @@ export const BUGS: readonly Mutation[] = [
   {
     name: "backlog-deposes",
     breaks: "availability",
-    rule: "5: a request waits a turn for each account that is ahead",
+    rule: "5: a request waits a slot for each account that is ahead",
     foundBy: "test/unit/consensus/suspicion/inclusion.test.ts",
     file: "server/consensus/suspicion/inclusion.ts",
     find: "this.#accounts * backlog",
@@ -224,7 +224,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "8: every second batch is a priority batch of small requests",
     foundBy: "test/unit/consensus/suspicion/inclusion.test.ts",
     file: "server/consensus/queue/batch-choice.ts",
-    find: 'this.#smallHadTurn ? [] : this.#priority(limits, "small")',
+    find: 'this.#smallWasServed ? [] : this.#priority(limits, "small")',
     replace: "[] as PendingRequest[]",
   },
   {

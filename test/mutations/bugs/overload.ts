@@ -219,9 +219,9 @@ export const BUGS: readonly Mutation[] = [
     replace: "this.#router.waitsLong(entry);",
   },
   {
-    name: "turns-without-end",
+    name: "served-account-stays-first",
     breaks: "availability",
-    rule: "8: who had its turn goes last",
+    rule: "8: who was served goes last",
     foundBy: "test/unit/consensus/queue/round-robin.test.ts",
     file: "server/consensus/queue/round-robin.ts",
     find: "open.slice(0, served > 0 ? at + 1 : at);",

@@ -179,7 +179,7 @@ export const BUGS: readonly Mutation[] = [
     name: "no-bound-per-client-in-intake",
     breaks: "availability",
     rule: "8: what waits to be judged is bounded per client",
-    foundBy: "test/unit/requests/turns.test.ts",
+    foundBy: "test/unit/requests/fair-queue.test.ts",
     file: "server/requests/intake-stage/order.ts",
     find: "requests: INTAKE_REQUESTS_PER_CLIENT_MAX",
     replace: "requests: INTAKE_REQUESTS_MAX",

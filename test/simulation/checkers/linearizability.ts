@@ -1,6 +1,6 @@
 /**
  * Is this history linearizable? Validates it, splits it where the model allows (P-compositionality), and searches the
- * partitions in turn with growing budgets of steps (`search.ts`), so that a short counterexample in one is found before a
+ * partitions round-robin with growing budgets of steps (`search.ts`), so that a short counterexample in one is found before a
  * long proof in another is finished. Intervals are closed: an operation may take effect at the very time of its call or
  * return.
  *

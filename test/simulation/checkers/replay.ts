@@ -163,7 +163,7 @@ export class Replay {
     return this.#service;
   }
 
-  /** The same instance may come from every replica: it is replayed once, in its turn. */
+  /** The same instance may come from every replica: it is replayed once, in order. */
   decided(event: DecidedInstance): void {
     if (event.instance <= this.instance) return;
     this.#waiting.set(event.instance, event);

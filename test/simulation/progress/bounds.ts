@@ -31,10 +31,10 @@ const BOUNDS_S = {
 export type CallKind = keyof typeof BOUNDS_S;
 export const CALL_KINDS = Object.keys(BOUNDS_S) as readonly CallKind[];
 
-/** The bounds allow an account one large request. Each earlier one adds a turn for every account. */
+/** The bounds allow an account one large request. Each earlier one adds a slot for every account. */
 export function computeQueueingUs(kind: CallKind, earlier: number): number {
-  const turnUs = TIMES_T.largeTurn * RELEASE_CONSENSUS.requestTimeoutMs * 1_000;
-  return kind === "put2kB" || kind === "put300kB" ? earlier * (OWN_ACCOUNTS + 1) * turnUs : 0;
+  const slotUs = TIMES_T.largeSlot * RELEASE_CONSENSUS.requestTimeoutMs * 1_000;
+  return kind === "put2kB" || kind === "put300kB" ? earlier * (OWN_ACCOUNTS + 1) * slotUs : 0;
 }
 
 export function boundUs(

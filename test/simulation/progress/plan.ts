@@ -39,7 +39,7 @@ export interface FaultyPlan extends Cluster {
   readonly policy: Policy;
   /** Only the deadlines cause a leader change (deadlines-only.ts). */
   readonly deadlinesOnly: boolean;
-  /** One caller makes these in turn. A "removal" needs a spare member, and a "recovery" a spare fault. */
+  /** One caller makes these in order. A "removal" needs a spare member, and a "recovery" a spare fault. */
   readonly calls: readonly CallKind[];
   /** The other callers make small puts and reads meanwhile. */
   readonly callers: number;

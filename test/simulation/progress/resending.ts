@@ -26,7 +26,7 @@ const SESSION_OFFSET = 500;
 
 export function drawResending(random: Random, setting: Setting): Resending {
   const first = random.below(setting.n - 1);
-  // All followers get it, and then each in turn, which lets their FORWARDs add up.
+  // All followers get it, and then one after another, which lets their FORWARDs add up.
   const drawStep = (_: unknown, at: number): Step => ({
     followers: at === 0 ? allPeers(setting) - 1 : 2 << (random.chance(0.9) ? (first + at) % (setting.n - 1) : first),
     delayMs: random.pick(at < setting.n - 1 ? [300, 1_200, 1_200, 1_200, 1_200] : [1_200, 3_000, 3_000, 3_000]),

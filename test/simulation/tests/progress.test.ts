@@ -228,7 +228,7 @@ describe("a call succeeds within its bound, although the leader", () => {
   });
 });
 
-it("a small put succeeds within its bound, although two of seven members ignore it as leaders in turn", async () => {
+it("a small put succeeds within its bound, although two of seven members ignore it as consecutive leaders", async () => {
   const plan = faultyLeader({ ignores: "all", emptyEveryMs: 1_500 });
   const { failure, leaderChanges, longestUs } = await judge({ ...plan, n: 7, faulty: [0, 1], deadlinesOnly: true });
   expect({ failure, leaderChanges }).toEqual({ failure: null, leaderChanges: 2 });

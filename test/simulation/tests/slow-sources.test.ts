@@ -101,7 +101,7 @@ test("a load of pages, as a mirror makes it, loses under 5 s to a replica that n
       keys += page.entries.length;
       continuation = page.continuation ?? undefined;
     }
-    // The lower bound shows that the slow replica had its turn.
+    // The lower bound shows that the slow replica was asked.
     expect(world.nowUs - sinceUs).toBeGreaterThan(SECOND_US);
     expect(world.nowUs - sinceUs).toBeLessThan(5 * SECOND_US);
   });

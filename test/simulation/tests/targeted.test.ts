@@ -19,7 +19,7 @@ const SITUATIONS: Readonly<Record<string, string>> = {
   forgetting: "a restarted replica is urged to vote differently than before its restart",
   "late verification": "an older quorum certificate is verified after a newer one",
   "leader pushes time": "the leader advances the timestamp in every batch",
-  "lost regencies": "each leader in turn is deposed before anybody receives its batch",
+  "lost regencies": "one leader after another is deposed before anybody receives its batch",
   "lying proposer": "the leader proposes an invalid batch that all lying replicas vote for",
   "old regencies": "votes and certificates of an earlier leader term appear in a later one",
   reads: "lying replicas answer reads while a write reaches the others one by one",

@@ -234,7 +234,7 @@ describe("membership (view) changes under load", () => {
   });
 
   if (SOAK)
-    it("the cluster keeps deciding while each member in turn rotates its keys", async () => {
+    it("the cluster keeps deciding while one member after another rotates its keys", async () => {
       const at = worldOf();
       at.world.start();
       await at.world.run({ untilUs: 2_000_000 });

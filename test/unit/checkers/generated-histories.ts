@@ -60,21 +60,21 @@ export function generateHistory(random: Random, options: GeneratorOptions = {}):
   const { processes = 4, keys = 3, operations = 60, lossless = false } = options;
   const store = new PlainStore();
   const generated: GeneratedRecord[] = [];
-  interface Turn {
+  interface Timing {
     readonly process: string;
     readonly callUs: number;
     readonly effectUs: number;
     readonly returnUs: number;
   }
-  const turn = (process: string, fromUs: number): Turn => {
+  const schedule = (process: string, fromUs: number): Timing => {
     const callUs = fromUs + random.below(20);
     const effectUs = callUs + random.below(40);
     return { process, callUs, effectUs, returnUs: effectUs + random.below(40) };
   };
-  const turns = Array.from({ length: processes }, (_, at) => turn(`c${at}`, 0));
+  const timings = Array.from({ length: processes }, (_, at) => schedule(`c${at}`, 0));
   for (let count = 0; count < operations; count++) {
-    turns.sort((a, b) => a.effectUs - b.effectUs);
-    const { process, callUs, effectUs, returnUs } = turns.shift() as Turn;
+    timings.sort((a, b) => a.effectUs - b.effectUs);
+    const { process, callUs, effectUs, returnUs } = timings.shift() as Timing;
     const key = `k${random.below(keys)}`;
     const op = randomOperation(random, { value: `v${count}`, modRevision: store.modRevision(key) });
     const call = { process, key, op, callUs };
@@ -85,14 +85,14 @@ export function generateHistory(random: Random, options: GeneratorOptions = {}):
       if (applied) store.apply(key, op);
       const record: HistoryRecord = { ...call, returnUs: null, outcome: { type: "unknown" } };
       generated.push({ record, effectUs: applied ? effectUs : null });
-      turns.push(turn(`${process}'`, returnUs));
+      timings.push(schedule(`${process}'`, returnUs));
     } else if (fate < 0.1) {
       generated.push({ record: { ...call, returnUs, outcome: { type: "failed" } }, effectUs: null });
-      turns.push(turn(process, returnUs + 1));
+      timings.push(schedule(process, returnUs + 1));
     } else {
       const answer = store.apply(key, op);
       generated.push({ record: { ...call, returnUs, outcome: { type: "ok", answer } }, effectUs });
-      turns.push(turn(process, returnUs + 1));
+      timings.push(schedule(process, returnUs + 1));
     }
   }
   return generated;

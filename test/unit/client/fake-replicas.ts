@@ -67,11 +67,11 @@ import { Reconfigured } from "../protocol/view-fixture.ts";
 
 export { crypto };
 
-/** A deterministic clock: time passes only in `advance`, and turns of the event loop end only in `settle`. */
+/** A deterministic clock: time passes only in `advance`, and passes of the event loop end only in `settle`. */
 export class FakeClock implements Clock {
   now = 1_000;
   readonly #timers = new Set<{ at: number; run: () => void }>();
-  readonly #turn: (() => void)[] = [];
+  readonly #deferred: (() => void)[] = [];
   #seed = 1;
 
   monotonicMs(): number {
@@ -89,7 +89,7 @@ export class FakeClock implements Clock {
   }
 
   turnEnd(run: () => void): void {
-    this.#turn.push(run);
+    this.#deferred.push(run);
   }
 
   random(): number {
@@ -105,8 +105,8 @@ export class FakeClock implements Clock {
   async settle(): Promise<void> {
     for (let idle = 0; idle < 40; idle++) {
       await Promise.resolve();
-      if (this.#turn.length > 0) idle = 0;
-      for (const run of this.#turn.splice(0)) run();
+      if (this.#deferred.length > 0) idle = 0;
+      for (const run of this.#deferred.splice(0)) run();
     }
   }
 

@@ -115,7 +115,7 @@ class Bench {
   readonly verifying: (() => void)[] = [];
   room = true;
   nowUs = 0;
-  turns = 0;
+  passes = 0;
   resultBytes = 10;
   readonly intake: Intake;
   readonly authenticity: Authenticity;
@@ -161,7 +161,7 @@ class Bench {
         },
         input: ({ request }) => this.submitted.push(request),
         schedule: () => {
-          this.turns++;
+          this.passes++;
         },
       },
     );
@@ -230,11 +230,11 @@ describe("fair scheduling in a replica's request intake", () => {
     expect(bench.intake.readsWaiting).toBe(WAITING_PER_CLIENT_MAX);
     expect(bench.intake.counts).toMatchObject({ busy: BUSY_PER_CLIENT_MAX });
     bench.receive(polite, polite.request(1, "unordered"));
-    expect(bench.turns).toBeGreaterThan(0);
+    expect(bench.passes).toBeGreaterThan(0);
     bench.intake.turn();
-    const inTurn = bench.read.slice(atOnce);
-    expect(inTurn.length).toBeLessThan(20);
-    expect(inTurn).toContain(polite.client);
+    const inPass = bench.read.slice(atOnce);
+    expect(inPass.length).toBeLessThan(20);
+    expect(inPass).toContain(polite.client);
     while (bench.intake.readsWaiting > 0) bench.intake.turn();
     expect(polite.replies.map(({ status }) => status)).toEqual(["OK"]);
   });

@@ -208,7 +208,7 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
           sent.get(on)?.push(`${sequenceOf(one)} ${proof} ${signed ? "signature" : "vector"} in 0`);
           expect(stage.submit(on, one)).toBe(true);
         }
-        // Some arrive together, some in turns of their own.
+        // Some arrive together, some in passes of their own.
         if (round % 4 === 0) await new Promise((resolve) => setImmediate(resolve));
       }
       await stage.words(ROUNDS * lines.length);

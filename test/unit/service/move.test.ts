@@ -27,8 +27,8 @@ test("the command to move the leader is refused for a non-member, for a malforme
   const at = benchAt(LEVEL_6);
   expect(order(at, encodeMove(99), 10)).toMatchObject([{ code: "REFUSED" }, null]);
   expect(order(at, Uint8Array.of(0), 11)).toMatchObject([{ code: "INVALID_ARGUMENT" }, null]);
-  const inTurn = { ...at.executor.view, rotation: 100 };
-  expect(judgeMove(inTurn, encodeMove(0))).toMatchObject({ result: { code: "REFUSED" }, leader: null });
+  const rotating = { ...at.executor.view, rotation: 100 };
+  expect(judgeMove(rotating, encodeMove(0))).toMatchObject({ result: { code: "REFUSED" }, leader: null });
 });
 
 test("below protocol level 6, the command to move the leader is rejected as unknown, as in older releases", () => {

@@ -4,7 +4,7 @@
  *
  * Invariants:
  * 1. The frames and events of a connection keep their order, in both directions.
- * 2. The event loop gets at most one message with events in each turn, so clients cannot keep it from its other work.
+ * 2. The event loop gets at most one message with events in each pass, so clients cannot keep it from its other work.
  * 3. The event loop never waits for the thread, except when the process exits.
  * 4. A frame counts as unread from `send` until the operating system has taken it, including while it is in transit to the
  *    thread.

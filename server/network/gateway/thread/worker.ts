@@ -47,7 +47,7 @@ function obey(message: ToThread): void {
     case "certificate":
       pem = message.pem;
       return;
-    // The library may be in the middle of a read, so the server is closed in the next turn.
+    // The library may be in the middle of a read, so the server is closed in the next pass of the event loop.
     case "close":
       setImmediate(() => void server?.close().then(() => process.exit()));
       return;

@@ -41,7 +41,7 @@ import { OPEN_GATEWAY_EVENTS } from "../../../support/network-stubs.ts";
 import { madeCertificate } from "../certificates.ts";
 import { until } from "../links/tcp-harness.ts";
 
-const nextTurn = () => new Promise((resolve) => setImmediate(resolve));
+const nextPass = () => new Promise((resolve) => setImmediate(resolve));
 
 function recordsOf(buffer: ArrayBuffer) {
   const records: [number, number, string][] = [];
@@ -96,12 +96,12 @@ function relayed({ room = Number.POSITIVE_INFINITY } = {}) {
 describe("the client gateway's worker thread", () => {
   test("posts the next batch of events only after the main thread has handled the previous one", async () => {
     const { posted, receiver, ready } = relayed();
-    await nextTurn();
+    await nextPass();
     for (const text of ["a", "b"]) {
       const bytes = Buffer.from(text);
       receiver.received(bytes, true);
       bytes.fill(0);
-      await nextTurn();
+      await nextPass();
     }
     expect(posted.map(({ records }) => recordsOf(records))).toEqual([[[EVENT.opened, 1, "there"]]]);
     ready();
@@ -128,7 +128,7 @@ describe("the client gateway's worker thread", () => {
     expect(first.map(latin1)).toEqual(["welcome"]);
     expect(second.map((frame) => latin1(payloadOf(client.open(frame)) ?? new Uint8Array()))).toEqual(["one", "two"]);
     for (const frame of [client.seal(one), two, client.seal(two)]) receiver.received(frame, true);
-    await nextTurn();
+    await nextPass();
     expect(events().slice(1)).toEqual([
       [EVENT.decrypted, 1, "one"],
       [EVENT.forged, 1, ""],
@@ -137,7 +137,7 @@ describe("the client gateway's worker thread", () => {
 
   test("counts outgoing bytes as queued until the WebSocket library has flushed them", async () => {
     const { posted, library, order } = relayed();
-    await nextTurn();
+    await nextPass();
     const unread = posted[0]?.counters[0] as Int32Array;
     Atomics.add(unread, 0, 100);
     library.queuedBytes = 30;
@@ -150,7 +150,7 @@ describe("the client gateway's worker thread", () => {
   test("closes a connection whose send buffer is full instead of dropping a frame", async () => {
     const { library, order, events } = relayed({ room: 1 });
     order(...[1, 2, 3].map((length): [number, Uint8Array] => [ORDER.send, new Uint8Array(length)]));
-    await nextTurn();
+    await nextPass();
     expect([library.writes.flat().length, library.ends.length]).toEqual([1, 1]);
     expect(events().at(-1)).toEqual([EVENT.gone, 1, "TOO_SLOW"]);
   });
@@ -210,15 +210,15 @@ describe("a client gateway on a worker thread", () => {
   test("delivers a bounded number of requests per event loop iteration, and loses none", async () => {
     const total = 10 * WAITING_RECORDS_MAX;
     const heard: number[] = [];
-    let [inTurn, most] = [0, 0];
+    let [inPass, most] = [0, 0];
     let connection: ClientConnection | undefined;
     const { gateway } = await opened({}, (from, request) => {
       connection = from;
-      if (inTurn++ === 0)
+      if (inPass++ === 0)
         setImmediate(() => {
-          inTurn = 0;
+          inPass = 0;
         });
-      most = Math.max(most, inTurn);
+      most = Math.max(most, inPass);
       heard.push(Number(latin1(request)));
       from.send(Uint8Array.from(request));
     });

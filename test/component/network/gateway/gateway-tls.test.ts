@@ -114,7 +114,7 @@ test("the TLS gateway survives connection resets at any stage of the handshake",
   for (let round = 0; round < 10; round++) {
     const secure = connectTls({ port, host: "127.0.0.1", ca: first.cert }).on("error", () => undefined);
     if (round % 2 === 0) await new Promise((resolve) => secure.once("secureConnect", resolve));
-    else for (let turn = 0; turn < round; turn++) await new Promise(setImmediate);
+    else for (let pass = 0; pass < round; pass++) await new Promise(setImmediate);
     secure.destroy();
   }
   expect(await hello(`wss://127.0.0.1:${port}/`, first.cert)).toBeGreaterThan(32);

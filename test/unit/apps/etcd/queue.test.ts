@@ -1,7 +1,7 @@
 /** Calls of etcd's Lock and Campaign with one lease share one key. A call that fails must not release another's lock. */
 import Long from "long";
 import { expect, test, vi } from "vitest";
-import { entriesOf, queueOf, waitForTurn } from "../../../../apps/etcd/queue.ts";
+import { entriesOf, queueOf, waitUntilFirst } from "../../../../apps/etcd/queue.ts";
 import { EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { awaitResult } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
@@ -16,7 +16,7 @@ async function startServers() {
   for (const ID of [1, 2]) await one.call("etcdserverpb.Lease/LeaseGrant", { ID, TTL: 60 });
   const lock = (lease: number, { store } = one) => {
     const gone = new AbortController();
-    const outcome = waitForTurn(store, { name, lease: Long.fromNumber(lease), value: EMPTY }, gone.signal).then(
+    const outcome = waitUntilFirst(store, { name, lease: Long.fromNumber(lease), value: EMPTY }, gone.signal).then(
       () => "held",
       () => "failed",
     );

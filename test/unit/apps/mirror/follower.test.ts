@@ -85,13 +85,13 @@ class Cluster extends SignedStore implements Omit<Source, "head" | "changes"> {
 
   async *#watch(after: number, signal: AbortSignal) {
     this.calls.changes++;
-    for (let next = this.changes.filter(({ revision }) => revision <= after).length, turn = 1; ; turn++) {
+    for (let next = this.changes.filter(({ revision }) => revision <= after).length, round = 1; ; round++) {
       await this.#call("changes", signal);
       for (const change of this.changes.slice(next, this.delivered)) {
         next++;
         if (change.key.startsWith(this.prefix) && change.key !== this.lost) yield change;
       }
-      if (turn % 1_000 === 0 && next === this.changes.length) yield this.revision;
+      if (round % 1_000 === 0 && next === this.changes.length) yield this.revision;
     }
   }
 }

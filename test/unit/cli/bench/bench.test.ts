@@ -16,7 +16,7 @@ import { decodeResults, encodeCommand } from "../../../../protocol/store/command
 import { decodeCommand } from "../../service/fixtures.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 
-const turn = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 1));
+const pause = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 1));
 const run: typeof runPhase = (phase) => inVirtualTime(() => runPhase(phase));
 
 describe("the load generator of kv bench", () => {
@@ -26,7 +26,7 @@ describe("the load generator of kv bench", () => {
     const operations = inFlight.map((_, client) => async () => {
       inFlight[client] = (inFlight[client] ?? 0) + 1;
       most = Math.max(most, inFlight[client] ?? 0);
-      await turn();
+      await pause();
       inFlight[client] = (inFlight[client] ?? 0) - 1;
     });
     const histogram = latencyHistogram();
@@ -60,7 +60,7 @@ describe("the load generator of kv bench", () => {
     let measuring = false;
     let during = 0;
     const operation = async (): Promise<void> => {
-      await turn();
+      await pause();
       if (measuring) during += 1;
     };
     const onMeasure = {
@@ -84,7 +84,7 @@ describe("the load generator of kv bench", () => {
   test("counts errors separately, and throws the error if no operation ever succeeds", async () => {
     let calls = 0;
     const flaky = async (): Promise<void> => {
-      await turn();
+      await pause();
       if (++calls % 2 === 0) throw new Error("lost");
     };
     const phase = { warmupMs: 0, measureMs: 1_500, histogram: latencyHistogram() };
@@ -185,12 +185,12 @@ describe("the workload of kv bench", () => {
     };
     const kv = { put: count("put"), get: count("get") } as unknown as BytesKv;
     const mixed = operationOn(kv, { type: "mix", mix: { put: 1, get: 3 }, valueBytes: 10, keys: 10 });
-    for (let turns = 0; turns < 2_000; turns++) await mixed();
+    for (let call = 0; call < 2_000; call++) await mixed();
     expect(seen.put).toBeGreaterThan(300);
     expect(seen.get).toBeGreaterThan(1_200);
     seen.get = 0;
     const puts = operationOn(kv, { type: "mix", mix: { put: 1, get: 0 }, valueBytes: 10, keys: 10 });
-    for (let turns = 0; turns < 100; turns++) await puts();
+    for (let call = 0; call < 100; call++) await puts();
     expect(seen.get).toBe(0);
   });
 
@@ -206,7 +206,7 @@ describe("the workload of kv bench", () => {
     await prefill(kv, workload);
     expect([...written]).toEqual(["bench/00000000", "bench/00000001", "bench/00000002"]);
     const get = operationOn(kv, workload);
-    for (let turns = 0; turns < 200; turns++) await get();
+    for (let call = 0; call < 200; call++) await get();
     expect([...read].sort()).toEqual([...written]);
   });
 });

@@ -24,7 +24,7 @@ async function* stream(text: string, pieceBytes = 64 * 1024): AsyncGenerator<Uin
 const unknown = (sequence: number): UnknownOutcomeError =>
   new UnknownOutcomeError("UNKNOWN_OUTCOME", "timed out", { requestId: { session: 1, sequence } });
 
-/** A store whose puts take a few turns of the event loop, in any order, and fail as `fail` says. */
+/** A store whose puts take a few passes of the event loop, in any order, and fail as `fail` says. */
 class Store {
   readonly entries = new Map<string, string>();
   readonly asked: number[] = [];
@@ -44,7 +44,7 @@ class Store {
       this.bytesInFlight += size;
       this.inFlightMax = Math.max(this.inFlightMax, this.inFlight);
       this.bytesInFlightMax = Math.max(this.bytesInFlightMax, this.bytesInFlight);
-      for (let turn = 0; turn < (number * 7) % 5; turn++) await new Promise((next) => setImmediate(next));
+      for (let pass = 0; pass < (number * 7) % 5; pass++) await new Promise((next) => setImmediate(next));
       this.inFlight -= 1;
       this.bytesInFlight -= size;
       const name = Buffer.from(key).toString("latin1");

@@ -6,16 +6,16 @@ import type { Lock, LockOptions } from "../../../../client/locking/lock.ts";
 import { behaviours } from "../fake-replicas.ts";
 import { awaitResult, connectedToStore, errorOf, type Fixture, opened } from "../fixture.ts";
 
-/** Requests the lock, and appends `name` to `turns` when it is acquired. */
+/** Requests the lock, and appends `name` to `acquired` when it is acquired. */
 function requestLock(
   kv: Kv<string>,
-  turns: string[],
+  acquired: string[],
   { name, ...options }: LockOptions & { name: string },
 ): Promise<Lock> {
   const lock = kv.lock("l", options);
   lock.then(
-    () => turns.push(name),
-    () => turns.push(`not ${name}`),
+    () => acquired.push(name),
+    () => acquired.push(`not ${name}`),
   );
   return lock;
 }
@@ -32,16 +32,16 @@ describe("an SDK lock", () => {
   test("is granted in request order, each time with a higher fencing token", async () => {
     const fixture = await connectedToStore();
     const { clock, store } = fixture;
-    const turns: string[] = [];
+    const acquired: string[] = [];
     const locks: Promise<Lock>[] = [];
     for (const [index, kv] of (await clients(fixture, 4)).entries()) {
-      locks.push(requestLock(kv, turns, { name: `${index}` }));
+      locks.push(requestLock(kv, acquired, { name: `${index}` }));
       await clock.advance(5);
     }
     const numbers: bigint[] = [];
     for (const [index, lock] of locks.entries()) {
       const held = await awaitResult(clock, lock, 3_000);
-      expect(turns).toEqual(Array.from({ length: index + 1 }, (_, turn) => `${turn}`));
+      expect(acquired).toEqual(Array.from({ length: index + 1 }, (_, place) => `${place}`));
       numbers.push(held.fencingNumber);
       await awaitResult(clock, held.release());
     }
@@ -63,10 +63,10 @@ describe("an SDK lock", () => {
     const [first, second] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];
     const lease = await awaitResult(clock, first.lease(3_600));
     await awaitResult(clock, first.put(`l/${BigInt(`0x${lease.id}`).toString(16)}`, "", { lease }));
-    const turns: string[] = [];
-    const waiting = requestLock(second, turns, { name: "second" });
+    const acquired: string[] = [];
+    const waiting = requestLock(second, acquired, { name: "second" });
     await clock.advance(10_000);
-    expect(turns).toEqual([]);
+    expect(acquired).toEqual([]);
     await awaitResult(clock, lease.release());
     await awaitResult(clock, waiting, 3_000);
   });
@@ -90,10 +90,10 @@ describe("an SDK lock", () => {
     const [first, second] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];
     const frozen = await awaitResult(clock, first.lock("l"));
     expect(await awaitResult(clock, write(first, frozen, "first"))).toMatchObject({ succeeded: true });
-    const turns: string[] = [];
-    const waiting = requestLock(second, turns, { name: "second" });
+    const acquired: string[] = [];
+    const waiting = requestLock(second, acquired, { name: "second" });
     await clock.advance(25_000);
-    expect(turns).toEqual([]);
+    expect(acquired).toEqual([]);
 
     // The frozen holder renews nothing. It believes that it has the lock, because nothing has told it otherwise.
     const holder = [...store.leases.keys()][0];
@@ -113,21 +113,21 @@ describe("an SDK lock", () => {
     const fixture = await connectedToStore();
     const { clock, store } = fixture;
     const [first, second, third] = (await clients(fixture, 3)) as [Kv<string>, Kv<string>, Kv<string>];
-    const turns: string[] = [];
+    const acquired: string[] = [];
     const lease = await awaitResult(clock, second.lease(60));
-    const held = await awaitResult(clock, requestLock(first, turns, { name: "1" }));
+    const held = await awaitResult(clock, requestLock(first, acquired, { name: "1" }));
     const controller = new AbortController();
-    const impatient = requestLock(second, turns, { name: "2", signal: controller.signal, lease });
+    const impatient = requestLock(second, acquired, { name: "2", signal: controller.signal, lease });
     await clock.advance(100);
-    const last = requestLock(third, turns, { name: "3" });
+    const last = requestLock(third, acquired, { name: "3" });
     await clock.advance(100);
     controller.abort(new Error("enough"));
     expect(await errorOf(clock, impatient)).toMatchObject({ code: "ABORTED", cause: { message: "enough" } });
     await clock.advance(5_000);
-    expect(turns).toEqual(["1", "not 2"]);
+    expect(acquired).toEqual(["1", "not 2"]);
     await awaitResult(clock, held.release());
     await awaitResult(clock, last, 3_000);
-    expect(turns).toEqual(["1", "not 2", "3"]);
+    expect(acquired).toEqual(["1", "not 2", "3"]);
     // The lease that the second client supplied is not revoked.
     expect(lease.signal.aborted).toBe(false);
     expect([...store.store.scan({ from: "l/", to: "l0", reverse: false })]).toHaveLength(1);
@@ -155,14 +155,14 @@ describe("an SDK lock", () => {
   test("is exclusive also between two callers with the same lease", async () => {
     const { clock, kv } = await connectedToStore();
     const lease = await awaitResult(clock, kv.lease(60));
-    const turns: string[] = [];
-    const held = await awaitResult(clock, requestLock(kv, turns, { name: "a", lease }));
-    const next = requestLock(kv, turns, { name: "b", lease });
+    const acquired: string[] = [];
+    const held = await awaitResult(clock, requestLock(kv, acquired, { name: "a", lease }));
+    const next = requestLock(kv, acquired, { name: "b", lease });
     await clock.advance(3_000);
-    expect(turns).toEqual(["a"]);
+    expect(acquired).toEqual(["a"]);
     await awaitResult(clock, held.release());
     await awaitResult(clock, next, 3_000);
-    expect(turns).toEqual(["a", "b"]);
+    expect(acquired).toEqual(["a", "b"]);
   });
 
   test("is independent of locks with a longer name or with the same name in a namespace", async () => {

@@ -48,8 +48,8 @@ function corrupt(
   lies: readonly ((honest: Answer) => ReturnType<Behaviour>)[],
 ) {
   for (const id of liars) {
-    let turn = 0;
-    cluster.replica(id).behaviour = (honest) => (lies[turn++ % lies.length] ?? behaviours.silent)(honest);
+    let cursor = 0;
+    cluster.replica(id).behaviour = (honest) => (lies[cursor++ % lies.length] ?? behaviours.silent)(honest);
   }
 }
 
@@ -136,9 +136,9 @@ describe("a client with faulty replicas", () => {
         const { clock, cluster, kv } = await connected({ timeoutMs: 1_500 });
         // Every replica fails to answer in some way, none of them forges.
         for (const [id, mine] of lies.entries()) {
-          let turn = 0;
+          let cursor = 0;
           cluster.replica(id).behaviour = (honest, request) => {
-            const said = (mine[turn++ % mine.length] ?? behaviours.silent)(honest);
+            const said = (mine[cursor++ % mine.length] ?? behaviours.silent)(honest);
             const harmless = request.kind === "ordered" && said !== null && !Array.isArray(said) && said.delayMs;
             return harmless ? said : null;
           };

@@ -15,7 +15,7 @@ describe("a client session", () => {
     expect(cluster.executed).toHaveLength(1);
   });
 
-  test("bundles the calls of one event loop turn into one request each for writes, quorum reads and consensus reads", async () => {
+  test("bundles the calls of one pass of the event loop into one request each for writes, quorum reads and consensus reads", async () => {
     const { clock, cluster, kv } = await connected();
     const writes = Array.from({ length: 50 }, (_, at) => kv.put(`k${at}`, "v"));
     const reads = Array.from({ length: 30 }, (_, at) => kv.get(`k${at}`));

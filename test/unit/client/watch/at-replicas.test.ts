@@ -49,7 +49,7 @@ class Replica {
 
   #open(): Watches {
     const executed = (): number => this.executed;
-    const turn = (): void => {
+    const serve = (): void => {
       if (this.#watches === watches) watches.turn();
     };
     const clock = { nowUs: () => this.#clock.now * 1_000 };
@@ -70,8 +70,8 @@ class Replica {
       },
       {
         readiness: { answersReads: true, admits: () => true },
-        schedule: () => this.#clock.turnEnd(turn),
-        wakeUp: { by: (atUs) => void this.#clock.after(Math.max(1, atUs / 1_000 - this.#clock.now), turn) },
+        schedule: () => this.#clock.turnEnd(serve),
+        wakeUp: { by: (atUs) => void this.#clock.after(Math.max(1, atUs / 1_000 - this.#clock.now), serve) },
       },
       {
         send: (_, { digest }, { status, position, result }) =>

@@ -189,7 +189,7 @@ class Run {
   finish(): void {
     for (let round = 0; round <= this.#view.n && this.delivered < NEWEST; round++) {
       this.#nextSender();
-      for (let turn = 0; turn < 2 * NEWEST; turn++) {
+      for (let step = 0; step < 2 * NEWEST; step++) {
         for (const [position, member] of this.#members.entries()) {
           if (member.lies) continue;
           member.executed = NEWEST;

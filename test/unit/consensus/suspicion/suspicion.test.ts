@@ -188,7 +188,7 @@ describe("the leader failure detector under leader rotation", () => {
   const PATIENT = { requestSinceUs: START_US };
   const LED: LedInstance = { leader: 0, startedUs: null, requests: 1, bytes: 100 };
 
-  function inTurn(rotation = 10): Suspicion {
+  function withRotation(rotation = 10): Suspicion {
     const record = new LeaderRecord({ f: 1, rotation, requestTimeoutMs: T_US / 1000 });
     const suspicion = new Suspicion(TIMES, record);
     suspicion.regencyInstalled(START_US, null);
@@ -200,7 +200,7 @@ describe("the leader failure detector under leader rotation", () => {
   }
 
   it("times a request from the last rotation, but a missing SYNC from the last leader change", () => {
-    const suspicion = inTurn();
+    const suspicion = withRotation();
     suspicion.handedOver(START_US + T_US);
     expect(judge(suspicion, 3 * T_US - 1, PATIENT)).toBeNull();
     expect(judge(suspicion, 3 * T_US, PATIENT)).toBe("REQUEST_OVERDUE");
@@ -208,7 +208,7 @@ describe("the leader failure detector under leader rotation", () => {
   });
 
   it("gives a recently failed leader 1/16 of the usual time for requests and proposals, and 1/4 for its SYNC", () => {
-    const suspicion = inTurn();
+    const suspicion = withRotation();
     suspicion.decided(START_US, null);
     suspicion.regencyInstalled(START_US, 2);
     expect(suspicion.onProbation).toEqual([2]);
@@ -225,7 +225,7 @@ describe("the leader failure detector under leader rotation", () => {
   });
 
   it("suspects a recently failed leader while its slow batch is still arriving, and no other", () => {
-    const suspicion = inTurn();
+    const suspicion = withRotation();
     suspicion.decided(START_US, null);
     suspicion.regencyInstalled(START_US, 2);
     const transfer = { fromUs: START_US, untilUs: START_US + 10 * T_US };
@@ -234,7 +234,7 @@ describe("the leader failure detector under leader rotation", () => {
   });
 
   it("also backs off a recently failed leader's shorter timeout, so a slow network does not exclude it forever", () => {
-    const suspicion = inTurn();
+    const suspicion = withRotation();
     suspicion.regencyInstalled(START_US, 2);
     expect(suspicion.timeout.doubledUs).toBe(2 * T_US);
     suspicion.regencyInstalled(START_US, 2);
@@ -244,7 +244,7 @@ describe("the leader failure detector under leader rotation", () => {
   });
 
   it("times an instance from when the leader took over, and suspects a leader whose delays add up too far", () => {
-    const suspicion = inTurn();
+    const suspicion = withRotation();
     suspicion.handedOver(START_US + T_US);
     suspicion.decided(START_US + T_US + 1_000, { ...LED, startedUs: START_US });
     expect(judge(suspicion, T_US + 1_000, {})).toBeNull();

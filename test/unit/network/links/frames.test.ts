@@ -49,17 +49,21 @@ const messages = fc.array(fc.uint8Array({ maxLength: 300 }), { minLength: 1, max
 describe("frames between replicas", () => {
   test("decode to the original messages however the byte stream is split", () => {
     fc.assert(
-      fc.property(fc.array(messages, { minLength: 1, maxLength: 5 }), fc.infiniteStream(fc.nat(700)), (turns, cuts) => {
-        const sealer = plain();
-        const stream = Buffer.concat(turns.flatMap((turn) => packMessages(sealer, turn)));
-        const end = receiver();
-        for (let at = 0; at < stream.length; ) {
-          const next = Math.min(stream.length, at + 1 + (cuts.next().value as number));
-          expect(end.push(stream.subarray(at, next))).toBeNull();
-          at = next;
-        }
-        expect(end.got).toEqual(turns.flat().map((message) => Buffer.from(message)));
-      }),
+      fc.property(
+        fc.array(messages, { minLength: 1, maxLength: 5 }),
+        fc.infiniteStream(fc.nat(700)),
+        (groups, cuts) => {
+          const sealer = plain();
+          const stream = Buffer.concat(groups.flatMap((group) => packMessages(sealer, group)));
+          const end = receiver();
+          for (let at = 0; at < stream.length; ) {
+            const next = Math.min(stream.length, at + 1 + (cuts.next().value as number));
+            expect(end.push(stream.subarray(at, next))).toBeNull();
+            at = next;
+          }
+          expect(end.got).toEqual(groups.flat().map((message) => Buffer.from(message)));
+        },
+      ),
       { numRuns: 200 },
     );
   });
@@ -69,7 +73,7 @@ describe("frames between replicas", () => {
     ["with AES-CTR", "no"],
   ] as const)("keep their length, hide their messages and cannot be replayed when encrypted %s", (_, gcm) => {
     const large = Buffer.alloc(70_000, "secret");
-    const turns = [
+    const groups = [
       [Buffer.from("secret")],
       [Buffer.from("one"), large, Buffer.from("two")],
       [large],
@@ -77,17 +81,17 @@ describe("frames between replicas", () => {
     ];
     const [sealer, opener] = [encrypting(gcm), encrypting(gcm)];
     const got: Buffer[] = [];
-    for (const turn of turns) {
-      const stream = Buffer.concat(packMessages(sealer, turn));
-      expect(stream.length).toBe(Buffer.concat(packMessages(plain(), turn)).length);
+    for (const group of groups) {
+      const stream = Buffer.concat(packMessages(sealer, group));
+      expect(stream.length).toBe(Buffer.concat(packMessages(plain(), group)).length);
       expect(stream.includes("secret")).toBe(false);
-      expect(stream[20]).toBe(gcm === "yes" && turn !== turns[0] ? GCM_MARK : 0);
+      expect(stream[20]).toBe(gcm === "yes" && group !== groups[0] ? GCM_MARK : 0);
       const open = (body: Uint8Array) => unpackMessages(opener, body, (message) => got.push(Buffer.from(message)) > 0);
       expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBeNull();
       expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBe("LINK_COUNTER");
     }
     expect(got.map((message) => message.toString("latin1"))).toEqual(
-      turns.flat().map((message) => message.toString("latin1")),
+      groups.flat().map((message) => message.toString("latin1")),
     );
   });
 
@@ -107,7 +111,7 @@ describe("frames between replicas", () => {
     ["not encrypted", plain(), "80641511de7de110c8e1292692b6da5a"],
   ])("are byte-identical to those of released versions when %s", (_name, cipher, digest) => {
     const all = [1, 1_023, 1_024, 20_000, 300_000, 5].map((bytes) => new Uint8Array(bytes).fill(7));
-    const parts = [...all.map((one) => [one]), all].flatMap((turn) => packMessages(cipher, turn));
+    const parts = [...all.map((one) => [one]), all].flatMap((group) => packMessages(cipher, group));
     expect(hex(nodeCrypto.sha256(Buffer.concat(parts))).slice(0, 32)).toBe(digest);
   });
 

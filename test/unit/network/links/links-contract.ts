@@ -100,11 +100,11 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
 
     test("delivers messages whole, in order and with the right sender", async () => {
       const expected: string[] = [];
-      for (let turn = 0; turn < 50; turn++) {
-        for (let index = 0; index <= turn % 5; index++) {
-          expected.push(`${turn}.${index}`);
-          at(0).links.send(2, text(`${turn}.${index}`));
-          at(1).links.send(2, text(`${turn}.${index}`));
+      for (let round = 0; round < 50; round++) {
+        for (let index = 0; index <= round % 5; index++) {
+          expected.push(`${round}.${index}`);
+          at(0).links.send(2, text(`${round}.${index}`));
+          at(1).links.send(2, text(`${round}.${index}`));
         }
         at(0).links.flush();
         at(1).links.flush();

@@ -62,8 +62,8 @@ class Replica {
     this.store.commit([{ key, value: bytesOf(value), lease: "" }]);
   }
 
-  /** The verified replies of the next turn. */
-  turn(): Reply[] {
+  /** The verified replies of the next pass. */
+  runPass(): Reply[] {
     this.#nowUs += 30_000;
     this.intake.turn();
     return this.connection.frames.splice(0).map((frame) => {
@@ -79,10 +79,10 @@ describe("a client's watch request to a replica", () => {
   test("gets a new reply to the same request for each change, until unwatch", () => {
     const replica = new Replica({ hasHistory: true });
     replica.send(watchOf());
-    const [first] = replica.turn();
+    const [first] = replica.runPass();
     for (const value of ["1", "2"]) {
       replica.put("a", value);
-      const replies = replica.turn();
+      const replies = replica.runPass();
       expect(replies).toMatchObject([{ status: "OK", kind: "unordered", sequence: 1, position: Number(value) }]);
       expect(replies[0]?.requestDigest).toBe(first?.requestDigest);
       expect(resultIn(replies[0]?.result as Uint8Array)).toMatchObject({
@@ -90,11 +90,11 @@ describe("a client's watch request to a replica", () => {
         upTo: Number(value),
       });
     }
-    expect(replica.turn()).toEqual([]);
+    expect(replica.runPass()).toEqual([]);
     replica.send({ type: "unwatch", sequence: 1 });
-    expect(replica.turn()).toMatchObject([{ status: "OK", sequence: 2 }]);
+    expect(replica.runPass()).toMatchObject([{ status: "OK", sequence: 2 }]);
     replica.put("a", "3");
-    expect(replica.turn()).toEqual([]);
+    expect(replica.runPass()).toEqual([]);
   });
 
   test("gets large changes in full only from the designated replica, and a digest from the others", () => {
@@ -102,7 +102,7 @@ describe("a client's watch request to a replica", () => {
     replica.put("a", "v".repeat(5_000));
     replica.send(watchOf(), SELF);
     replica.send(watchOf(), SELF + 1);
-    const [full, digest] = replica.turn();
+    const [full, digest] = replica.runPass();
     expect([full?.body, digest?.body]).toEqual(["full", "digest"]);
     expect(digest?.resultDigest).toBe(full?.resultDigest);
   });
@@ -110,10 +110,10 @@ describe("a client's watch request to a replica", () => {
   test("gets a single unknown-command reply if the replicated service keeps no history", () => {
     const replica = new Replica({ hasHistory: false });
     replica.send(watchOf());
-    const [reply] = replica.turn();
+    const [reply] = replica.runPass();
     expect(reply?.status).toBe("OK");
     expect(resultIn(reply?.result as Uint8Array)).toEqual(NO_COMMAND);
     replica.put("a", "1");
-    expect(replica.turn()).toEqual([]);
+    expect(replica.runPass()).toEqual([]);
   });
 });

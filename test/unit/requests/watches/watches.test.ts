@@ -106,10 +106,10 @@ describe("a watch at a replica", () => {
     lost.gone = true;
     replica.settle();
     expect(replica.watches.count).toBe(0);
-    const { turns } = replica;
+    const { passes } = replica;
     replica.commit({ a: "1" });
     replica.settle(60_000);
-    expect([reader.sent.length, other.sent.length, replica.turns]).toEqual([2, 0, turns]);
+    expect([reader.sent.length, other.sent.length, replica.passes]).toEqual([2, 0, passes]);
   });
 
   test("pauses while the replica may not answer reads, and resumes without a gap", () => {
@@ -400,7 +400,7 @@ describe("a replica serving watches", () => {
       most = Math.max(most, read);
       read = 0;
       replica.nowUs += 30_000;
-    } while (replica.turn());
+    } while (replica.runPass());
     expect(most).toBeLessThan(5_000);
     expect(reader.results.at(-1)).toMatchObject({ after: 0, upTo: revision, changes: [{ revision }] });
   });
@@ -449,7 +449,7 @@ describe("a replica serving watches", () => {
     };
     replica.commit({ a: "1" });
     replica.settle(60_000);
-    expect(replica.turns).toBe(0);
+    expect(replica.passes).toBe(0);
   });
 
   test("limits the watched ranges per connection and per client", () => {

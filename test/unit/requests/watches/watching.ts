@@ -95,7 +95,7 @@ export class WatchedStore {
   hasHistory = true;
   rights: Rights | null = ALL_RIGHTS;
   admits = true;
-  turns = 0;
+  passes = 0;
   readonly watches: Watches;
   #wakeUs = Number.POSITIVE_INFINITY;
   #sequence = 0;
@@ -177,21 +177,21 @@ export class WatchedStore {
     return this.#sequence;
   }
 
-  /** One turn of the event loop, if the watches have asked for it. */
-  turn(): boolean {
+  /** One pass of the event loop, if the watches have asked for it. */
+  runPass(): boolean {
     if (this.#wakeUs > this.nowUs) return false;
     this.#wakeUs = Number.POSITIVE_INFINITY;
-    this.turns++;
+    this.passes++;
     this.watches.turn();
     return true;
   }
 
-  /** The turn after a batch, and all turns until this time has passed. */
+  /** The pass after a batch, and all passes until this time has passed. */
   settle(forMs = 100): void {
     const untilUs = this.nowUs + forMs * 1000;
     this.watches.turn();
     for (;;) {
-      while (this.turn()) if (this.turns > 1_000_000) throw new Error("the watches never rest");
+      while (this.runPass()) if (this.passes > 1_000_000) throw new Error("the watches never rest");
       if (this.#wakeUs > untilUs) break;
       this.nowUs = this.#wakeUs;
     }

@@ -47,7 +47,7 @@ async function crashAfter(
     finished = true;
   });
   for (let write = 1; ; write++) {
-    // Only promises are pending, so after one event loop turn the next write has been issued, or none will be.
+    // Only promises are pending, so after one pass of the event loop the next write has been issued, or none will be.
     await new Promise((resolve) => setImmediate(resolve));
     if (write >= writes || held.length === 0) break;
     for (const complete of held.splice(0)) complete();

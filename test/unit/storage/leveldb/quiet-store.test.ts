@@ -1,4 +1,4 @@
-/** Reads and writes take turns, on a disk that returns stale values if they overlap (decision 050). */
+/** Reads and writes alternate, on a disk that returns stale values if they overlap (decision 050). */
 import { describe, expect, it } from "vitest";
 import { SimulatedDisk } from "../../../simulation/disk.ts";
 import { appendAll, FOUNDING, historyOf } from "../history.ts";

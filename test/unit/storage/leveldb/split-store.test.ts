@@ -6,7 +6,7 @@
 import { fstatSync, readdirSync } from "node:fs";
 import { cp, type FileHandle, mkdir, open, readdir, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
-import { setImmediate as turn } from "node:timers/promises";
+import { setImmediate as nextPass } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import * as sync from "../../../../platform/sync.ts";
 import { latin1 } from "../../../../protocol/base/bytes.ts";
@@ -27,12 +27,12 @@ let synced: { names: Set<string>; bytes: Map<number, number> };
 function watchSyncs(): void {
   synced = { names: new Set(), bytes: new Map() };
   vi.spyOn(sync, "syncFile").mockImplementation(async ({ fd }) => {
-    await turn();
+    await nextPass();
     const { ino, size } = fstatSync(fd);
     synced.bytes.set(ino, size);
   });
   vi.spyOn(sync, "syncPath").mockImplementation(async (directory) => {
-    await turn();
+    await nextPass();
     synced.names = new Set(readdirSync(directory));
   });
 }

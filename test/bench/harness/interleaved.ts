@@ -36,7 +36,7 @@ export const BENCH_FIGURES: readonly Figure<Measured>[] = [
 ];
 
 /** Prints each measurement when it ends, and at the end a table of the medians and the ratios. */
-export async function comparedInTurn<T>(
+export async function compareInterleaved<T>(
   cases: readonly Case<T>[],
   figures: readonly Figure<T>[],
   rounds: number,

@@ -15,31 +15,31 @@ import {
   encodeAnswers,
   encodeRaw,
 } from "../../../server/requests/intake-stage/batches.ts";
+import { FairQueue } from "../../../server/requests/intake-stage/fair-queue.ts";
 import { ConnectionOrder } from "../../../server/requests/intake-stage/order.ts";
-import { Turns } from "../../../server/requests/intake-stage/turns.ts";
 import { TestConnection } from "./intake-requests.ts";
 
 describe("the round-robin queue of requests that wait for authentication", () => {
-  test("takes one item per client in turn, and each client's items in order", () => {
-    const turns = new Turns<string>();
-    for (const item of ["a1", "a2", "a3", "a4", "b1", "b2", "c1"]) turns.push(item.slice(0, 1), item);
+  test("takes one item per client in each round, and each client's items in order", () => {
+    const queue = new FairQueue<string>();
+    for (const item of ["a1", "a2", "a3", "a4", "b1", "b2", "c1"]) queue.push(item.slice(0, 1), item);
     const taken: (string | undefined)[] = [];
-    for (let count = 0; count < 4; count++) taken.push(turns.take(() => true));
+    for (let count = 0; count < 4; count++) taken.push(queue.take(() => true));
     // A client that arrives later does not wait for the whole backlog.
-    turns.push("d", "d1");
-    while (turns.size > 0) taken.push(turns.take(() => true));
+    queue.push("d", "d1");
+    while (queue.size > 0) taken.push(queue.take(() => true));
     expect(taken).toEqual(["a1", "b1", "c1", "a2", "b2", "a3", "d1", "a4"]);
-    expect(turns.take(() => true)).toBeUndefined();
+    expect(queue.take(() => true)).toBeUndefined();
   });
 
   test("keeps an item that is too large to take at the head, and lets no smaller one overtake it", () => {
-    const turns = new Turns<string>();
-    turns.push("a", "large");
-    turns.push("b", "small");
-    expect(turns.take((item) => item !== "large")).toBeUndefined();
-    expect(turns.size).toBe(2);
-    expect(turns.take(() => true)).toBe("large");
-    expect(turns.take(() => true)).toBe("small");
+    const queue = new FairQueue<string>();
+    queue.push("a", "large");
+    queue.push("b", "small");
+    expect(queue.take((item) => item !== "large")).toBeUndefined();
+    expect(queue.size).toBe(2);
+    expect(queue.take(() => true)).toBe("large");
+    expect(queue.take(() => true)).toBe("small");
   });
 });
 

@@ -1,7 +1,7 @@
 /** The budgets for what timers send (protocol section 8, "Waiting creates no work"). */
 import { describe, expect, it } from "vitest";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
-import { forwardedBytes, Turns } from "../../../../server/consensus/forwarding/turns.ts";
+import { ForwardScheduler, forwardedBytes } from "../../../../server/consensus/forwarding/scheduler.ts";
 import type { PendingRequest } from "../../../../server/consensus/queue/client-queue.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import { LINK_SHARES, LinkBudget, Repeats } from "../../../../server/consensus/state/link-budget.ts";
@@ -13,14 +13,14 @@ function senderOf() {
   return { nowUs: 1, linkBytesPerSMin: BYTES_PER_S };
 }
 
-describe("turns to forward", () => {
+describe("the scheduler of FORWARDs", () => {
   function forwardFor(seconds: number, queue: RequestQueue): PendingRequest[] {
     const sender = senderOf();
-    const turns = new Turns(new LinkBudget(sender, "forward"));
+    const scheduler = new ForwardScheduler(new LinkBudget(sender, "forward"));
     const all = queue.pendingRequests().flatMap(({ key }) => queue.find(key) ?? []);
     const taken = new Set<PendingRequest>();
     for (; sender.nowUs < seconds * 1e6; sender.nowUs += 50_000)
-      for (const entry of turns.take(all.filter((each) => !taken.has(each)))) taken.add(entry);
+      for (const entry of scheduler.take(all.filter((each) => !taken.has(each)))) taken.add(entry);
     return [...taken];
   }
 

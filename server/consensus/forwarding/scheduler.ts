@@ -1,7 +1,7 @@
 /**
  * Divides a budget for FORWARDs among the accounts, round robin (protocol section 8, "Waiting creates no work").
  *
- * Invariant: between two turns of an account, each other one forwards at most `TURN_BYTES` or one request.
+ * Invariant: between two slots of an account, each other one forwards at most `SLOT_BYTES` or one request.
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import { SMALL_ENTRY_BYTES } from "../deadlines/timing.ts";
@@ -10,7 +10,7 @@ import { PUSHED_BYTES_MAX } from "../queue/confirmation.ts";
 import { isForwarded } from "../queue/quotas.ts";
 import type { LinkBudget } from "../state/link-budget.ts";
 
-const TURN_BYTES = 2 * SMALL_ENTRY_BYTES;
+const SLOT_BYTES = 2 * SMALL_ENTRY_BYTES;
 /** An ANNOUNCE with one digest, which also covers the header of a FORWARD. */
 const MESSAGE_BYTES = 48;
 
@@ -25,7 +25,7 @@ function rankOf(entry: PendingRequest): number {
   return entry.holders.size > 0 ? 1 : 2;
 }
 
-export class Turns {
+export class ForwardScheduler {
   readonly budget: LinkBudget;
   /** The accounts with a due request, the next one first. */
   readonly #order = new Set<ClientQueue>();
@@ -47,11 +47,11 @@ export class Turns {
       let [count, bytes] = [0, 0];
       for (const entry of entries) {
         // The first request is always taken, or one above the limit would never be forwarded.
-        if (count > 0 && bytes + forwardedBytes(entry) > TURN_BYTES) break;
+        if (count > 0 && bytes + forwardedBytes(entry) > SLOT_BYTES) break;
         bytes += forwardedBytes(entry);
         count++;
       }
-      assert(count <= 1 || bytes <= TURN_BYTES, "a turn is bounded");
+      assert(count <= 1 || bytes <= SLOT_BYTES, "a turn is bounded");
       taken.push(...entries.splice(0, count));
       this.budget.spend(bytes);
       this.#order.delete(queue);

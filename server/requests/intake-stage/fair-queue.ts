@@ -1,7 +1,7 @@
-/** A round-robin queue: FIFO for each client, one item per turn. A client that sends too much delays only itself. */
+/** A round-robin queue: FIFO for each client, one item per round. A client that sends too much delays only itself. */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 
-export class Turns<T> {
+export class FairQueue<T> {
   readonly #lines = new Map<Digest, T[]>();
   #size = 0;
 
