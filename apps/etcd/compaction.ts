@@ -31,8 +31,8 @@ const FILLER = utf8("quorate/etcd");
 /** If the compaction revision has more changes than this, they are removed too, because they pin the values they replaced. */
 const KEPT_CHANGES_MAX = 16;
 const CHANGES_MS = 10_000;
-const LOOK_EVERY_MS = 5_000;
-const LOOK_MS = 1_000;
+const POLL_EVERY_MS = 5_000;
+const READ_TIMEOUT_MS = 1_000;
 const MARK = { type: "compactionMark" } as const;
 
 export function isFiller(key: Uint8Array): boolean {
@@ -46,7 +46,7 @@ export class Compaction {
   #compacted = -1;
   /** When the cluster's level was last too low for the compaction mark. */
   #markMissingMs = Number.NEGATIVE_INFINITY;
-  #lookedMs = Number.NEGATIVE_INFINITY;
+  #polledMs = Number.NEGATIVE_INFINITY;
   #filling: Promise<void> | null = null;
 
   constructor(store: Store, clock: Clock) {
@@ -75,7 +75,7 @@ export class Compaction {
 
   /** Null if the cluster's level has no compaction mark. */
   async #ifMarked(send: () => Promise<StoreResult>): Promise<StoreResult | null> {
-    if (this.#clock.monotonicMs() < this.#markMissingMs + LOOK_EVERY_MS) return null;
+    if (this.#clock.monotonicMs() < this.#markMissingMs + POLL_EVERY_MS) return null;
     try {
       return await send();
     } catch (error) {
@@ -121,10 +121,10 @@ export class Compaction {
    */
   async beforeRead(): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs < this.#lookedMs + LOOK_EVERY_MS) return;
-    this.#lookedMs = nowMs;
+    if (nowMs < this.#polledMs + POLL_EVERY_MS) return;
+    this.#polledMs = nowMs;
     try {
-      const { oldest, revision } = await this.#store.history({ timeoutMs: LOOK_MS });
+      const { oldest, revision } = await this.#store.history({ timeoutMs: READ_TIMEOUT_MS });
       if (oldest > 0 && oldest === revision) await this.firstRevision();
     } catch {
       // Ignored: the read that follows reports the failure.

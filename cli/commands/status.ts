@@ -122,7 +122,11 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const asking = { timeoutMs, asker, namesIn, needsProposals };
       await pollUntil(waitEndMs, async (leftMs) => {
         const timeout = Math.min(timeoutMs, leftMs);
-        const seen = await look(await newestFile(choice), { ...asking, timeoutMs: timeout, namesIn: async () => null });
+        const seen = await fetchStatus(await newestFile(choice), {
+          ...asking,
+          timeoutMs: timeout,
+          namesIn: async () => null,
+        });
         if (missingQuorum(seen.replicas, seen) === null) return true;
         if (await isOutdated(seen, choice)) await followViews(globals, io, choice);
         // The admin ports may be closed to this machine.
@@ -131,7 +135,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const known = await newestFile(choice);
       const { probeAnswers } = await import("../cluster/probe-answers.ts");
       const findLiars = remembering((seen) => probeAnswers(globals, io, choice, { seen, timeoutMs }));
-      const first = await look(known, asking);
+      const first = await fetchStatus(known, asking);
       const { editedLines } = await import("../cluster/edited-file.ts");
       for (const line of await editedLines(choice, first.replicas, asking)) writeErr(io, `kv: ${line}\n`);
       if (await isOutdated(first, choice)) await followViews(globals, io, choice);
@@ -139,15 +143,15 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const unlimited = first.replicas.filter(({ status }) => status?.usage?.some((u) => !u.party && u.quota === null));
       if (isChartered(file) && unlimited.length >= first.quorum) writeErr(io, NO_QUOTA);
       const serves = (): Promise<boolean> => orders(globals, io, choice);
-      const judged = async (cluster: ClusterFile, looking: ClusterStatus | Promise<ClusterStatus>) => {
+      const judged = async (cluster: ClusterFile, fetching: ClusterStatus | Promise<ClusterStatus>) => {
         // The reports come first, because they say whether the service understands the probe's reads.
-        const seen = await looking;
+        const seen = await fetching;
         const { wrongAnswers, answerCheck } = await findLiars(cluster, seen);
         const verdicts = judge({ cluster, reports: seen.replicas, wrongAnswers, nowMs: Date.now() });
         return { ...seen, verdicts, answerCheck };
       };
       if (!options.watch) {
-        const seen = await judged(file, isDeepStrictEqual(file, known) ? first : look(file, asking));
+        const seen = await judged(file, isDeepStrictEqual(file, known) ? first : fetchStatus(file, asking));
         const invocation = { io, format, cluster: choice, globals: { ...globals, timeout: timeoutMs } };
         const asks = seen.needsProposals && missingQuorum(seen.replicas, seen) === null;
         const cluster = { ...seen, proposals: asks ? await openProposals(invocation, timeoutMs) : undefined };
@@ -158,7 +162,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
         end(await verdictOn(io, cluster, serves));
         return;
       }
-      const next = () => newestFile(choice).then((newest) => judged(newest, look(newest, asking)));
+      const next = () => newestFile(choice).then((newest) => judged(newest, fetchStatus(newest, asking)));
       const last = await watch(io, { next, format, ...options });
       if (last) end(await verdictOn(io, last, serves));
     });
@@ -195,7 +199,10 @@ function refuseWatchOptions({ interval, count }: StatusOptions): void {
     throw usageError("--interval and --count can be used only with --watch");
 }
 
-async function look(file: ClusterFile, { timeoutMs, asker, namesIn, needsProposals }: Asking): Promise<ClusterStatus> {
+async function fetchStatus(
+  file: ClusterFile,
+  { timeoutMs, asker, namesIn, needsProposals }: Asking,
+): Promise<ClusterStatus> {
   const { askReplicas } = await import("../../client/admin/replica-status.ts");
   const reports = await askReplicas(file, timeoutMs, asker);
   const names = await namesIn(reports);

@@ -26,7 +26,7 @@ import { type Io, writeOut } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { levelsOf, requireEverybody } from "../view/levels.ts";
 
-const LOOK_AGAIN_MS = 200;
+const POLL_MS = 200;
 
 interface UpgradeOptions extends ProposeOptions {
   readonly to?: number;
@@ -137,6 +137,6 @@ async function reached(network: Network, view: View, wanted: { level: number; ti
   for (;;) {
     if (((await levelsOf(network, view)).inForce ?? FOUNDING_LEVEL) >= wanted.level) return true;
     if (performance.now() >= end) return false;
-    await pause(LOOK_AGAIN_MS);
+    await pause(POLL_MS);
   }
 }

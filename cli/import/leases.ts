@@ -10,7 +10,7 @@ import { LEASE_SECONDS_MIN, LEASES_PER_COMMAND_MAX } from "../../protocol/base/l
 import type { StoreCommand, StoreResult } from "../../protocol/store/store-commands.ts";
 import type { BytesKv } from "../cluster/session.ts";
 
-const LOOK_MS = 1_000;
+const CHECK_MS = 1_000;
 const AT_ONCE = 200;
 
 interface Copy {
@@ -24,7 +24,7 @@ export class CopiedLeases {
   readonly #secondsOf: (id: string) => Promise<number | null>;
   /** Copies by etcd lease id; null if the lease has ended in etcd. */
   readonly #copies = new Map<string, Copy | null>();
-  readonly #timer = setInterval(() => void this.#renew(1 / 3).catch(() => undefined), LOOK_MS);
+  readonly #timer = setInterval(() => void this.#renew(1 / 3).catch(() => undefined), CHECK_MS);
 
   constructor(kv: BytesKv, secondsOf: (id: string) => Promise<number | null>) {
     this.#commands = new Commands(kv.service, {

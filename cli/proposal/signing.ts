@@ -82,7 +82,7 @@ export async function awaitReady(
       const recovery = (await askStatus(network, at))?.recovery;
       return recovery ? recoveryText(recovery) : null;
     },
-    async look() {
+    async readJoining() {
       const view = await administration.follow(FOLLOW_MS);
       line.erase();
       await replan?.();

@@ -7,7 +7,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 
 export const GRACE_MS = 5_000;
-const LOOK_MS = 100;
+const POLL_MS = 100;
 const DETACH_MS = 500;
 const KILLS_MAX = 10;
 
@@ -38,15 +38,15 @@ export async function endTree(tree: Tree): Promise<readonly number[]> {
   let left = find();
   // After `setsid PROGRAM &`, a shell can exit before its child has called setsid.
   const detachedAt = performance.now() + (tree.sparesDaemons ? DETACH_MS : 0);
-  for (; left.length > 0 && performance.now() < detachedAt; left = find()) await pause(LOOK_MS);
+  for (; left.length > 0 && performance.now() < detachedAt; left = find()) await pause(POLL_MS);
   // A stopped process handles SIGTERM only when it continues.
   for (const signal of ["SIGTERM", "SIGCONT"] as const) send(left, signal);
   for (const endsAt = performance.now() + GRACE_MS; left.length > 0 && performance.now() < endsAt; left = find()) {
-    await pause(LOOK_MS);
+    await pause(POLL_MS);
   }
   for (let kills = 0; left.length > 0 && kills < KILLS_MAX; kills++, left = find()) {
     send(left, "SIGKILL");
-    await pause(LOOK_MS);
+    await pause(POLL_MS);
   }
   return left;
 }

@@ -33,7 +33,7 @@ const VALID_MS = 60_000;
 const SIGNING_MS = 10 * 60_000;
 const ATTEMPTS_MAX = 8;
 /** How often `moveLeader` polls for the new leader. */
-const LOOK_MS = 5;
+const POLL_MS = 5;
 /** Higher than every client's id. Listing from here returns only the highest statement number. */
 const LAST_ID = latin1(new Uint8Array(32).fill(0xff));
 
@@ -232,7 +232,7 @@ export class Administration implements AsyncDisposable {
     const untilMs = this.#clock.monotonicMs() + timeoutMs;
     while (this.#session.leader !== replica && this.#clock.monotonicMs() < untilMs) {
       if (signal?.aborted || this.#closing.signal.aborted) break;
-      await pause(this.#clock, LOOK_MS, signal);
+      await pause(this.#clock, POLL_MS, signal);
     }
     // Only an ordered request proves that the new leader works.
     await this.#highest(options, 0);

@@ -17,7 +17,7 @@ import type { MemberRequest } from "./member-requests.ts";
 
 const WAIT_MS = 10 * 60_000;
 const POLL_MS = 500;
-const LOOK_EVERY_MS = 5_000;
+const POLL_EVERY_MS = 5_000;
 const LIMITS = { timeoutMs: 2_000, bytesMax: 64 * 1024 };
 const FETCHING = "it is fetching the state";
 
@@ -48,7 +48,7 @@ export interface ReadinessOptions {
   /**
    * Called repeatedly, because the view may change. @throws QuorateError REFUSED if the change has become impossible
    */
-  readonly look: () => Promise<Joining>;
+  readonly readJoining: () => Promise<Joining>;
   /** Whether the cluster would accept the change with this READY. */
   accepts(ready: Ready): boolean;
   /** 10 minutes by default. */
@@ -63,7 +63,7 @@ export async function readiness(options: ReadinessOptions): Promise<Ready> {
   const { clock, waitMs = WAIT_MS, signal } = options;
   const end = clock.monotonicMs() + waitMs;
   let joining = await invited(options);
-  let lookedAt = clock.monotonicMs();
+  let polledAt = clock.monotonicMs();
   for (;;) {
     const { view, member, at } = joining;
     const told = await askReady(options, at);
@@ -80,14 +80,14 @@ export async function readiness(options: ReadinessOptions): Promise<Ready> {
     options.onProgress(`waiting for replica ${member.id}: ${said}`, detail);
     await pause(clock, Math.min(POLL_MS, Math.max(1, end - clock.monotonicMs())), signal);
     if (signal?.aborted) throw aborted(signal);
-    if (clock.monotonicMs() - lookedAt < LOOK_EVERY_MS) continue;
+    if (clock.monotonicMs() - polledAt < POLL_EVERY_MS) continue;
     joining = await invited(options);
-    lookedAt = clock.monotonicMs();
+    polledAt = clock.monotonicMs();
   }
 }
 
-async function invited({ ask, look }: ReadinessOptions): Promise<Joining> {
-  const joining = await look();
+async function invited({ ask, readJoining }: ReadinessOptions): Promise<Joining> {
+  const joining = await readJoining();
   const { view, invitation: body } = joining;
   if (body) await Promise.all(view.members.map((member) => ask(member, { path: "/invitation", body, ...LIMITS })));
   return joining;

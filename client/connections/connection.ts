@@ -253,7 +253,7 @@ export class Connection {
   }
 
   look(stepMs: number): void {
-    if (this.#heartbeat?.look(stepMs) !== false) return;
+    if (this.#heartbeat?.tick(stepMs) !== false) return;
     this.#attempts = 0;
     this.#fail(SILENT);
   }

@@ -1,7 +1,7 @@
 /**
  * Detects a dead channel (protocol section 2, "Pings"). A quiet channel is pinged. An unanswered ping may mean a busy replica, so a test
  * channel is opened: if that one is answered while the first stays silent, the first is dead.
- * Time is counted in calls of `look`, so time with a blocked event loop does not count.
+ * Time is counted in calls of `tick`, so time with a blocked event loop does not count.
  */
 
 import { CLIENT_SILENCE_MS_MAX, IDLE_CONNECTION_MS_MAX } from "../../protocol/base/limits.ts";
@@ -72,7 +72,7 @@ export class Heartbeat {
   }
 
   /** Must run every `stepMs`. Returns false if the channel is dead. */
-  look(stepMs: number): boolean {
+  tick(stepMs: number): boolean {
     const { arrivingBytes = 0 } = this.#channel;
     const alive = this.#heard || arrivingBytes !== this.#arrivingBytes;
     this.#heard = false;

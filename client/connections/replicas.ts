@@ -5,7 +5,7 @@
 
 import { sameBytes } from "../../protocol/base/bytes.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
-import { CLIENT_LOOK_MS } from "../../protocol/base/limits.ts";
+import { CLIENT_TICK_MS } from "../../protocol/base/limits.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
@@ -37,7 +37,7 @@ const EXPIRED_TEXT =
 
 const SUSPECT_MS = 10_000;
 /** Four heartbeat checks to detect a dead connection (heartbeat.ts), and two to reconnect. */
-const LOOKS_TO_REPLACE = 6;
+const TICKS_TO_REPLACE = 6;
 
 /** The state of one replica, as `Kv.replicas()` returns it. */
 export interface ReplicaState {
@@ -70,7 +70,7 @@ export interface ReplicasEvents extends ConnectionEvents {
   /** Called when the replica becomes temporarily unusable. */
   onFault(position: number): void;
   /** Called after each check of the connections, which happens every `stepMs`. */
-  onLook?(stepMs: number, whyNoQuorum: string | null): void;
+  onTick?(stepMs: number, whyNoQuorum: string | null): void;
 }
 
 export class Replicas {
@@ -90,8 +90,8 @@ export class Replicas {
   #slowLinkBudget: SlowLinkBudget | null = null;
   #next = 0;
   #session = 0;
-  #lookMs = CLIENT_LOOK_MS;
-  #nextLook: Scheduled | null = null;
+  #tickMs = CLIENT_TICK_MS;
+  #nextTick: Scheduled | null = null;
   #closed: Promise<unknown> | null = null;
 
   constructor(options: {
@@ -145,27 +145,27 @@ export class Replicas {
   open(session: number): void {
     this.#session = session;
     for (const connection of this.#connections) connection.open(session);
-    if (this.#nextLook === null) this.#lookLater();
+    if (this.#nextTick === null) this.#scheduleTick();
   }
 
   /** Speeds up heartbeats so that a dead connection is replaced within `ms`. */
   noticeWithin(ms: number): void {
-    const lookMs = Math.floor(ms / LOOKS_TO_REPLACE);
-    if (lookMs >= this.#lookMs || this.#closed) return;
-    this.#lookMs = lookMs;
-    this.#lookLater();
+    const tickMs = Math.floor(ms / TICKS_TO_REPLACE);
+    if (tickMs >= this.#tickMs || this.#closed) return;
+    this.#tickMs = tickMs;
+    this.#scheduleTick();
   }
 
-  #lookLater(): void {
-    const stepMs = this.#lookMs;
-    this.#nextLook?.cancel();
-    this.#nextLook = this.#clock.after(stepMs, () => {
-      this.#lookLater();
+  #scheduleTick(): void {
+    const stepMs = this.#tickMs;
+    this.#nextTick?.cancel();
+    this.#nextTick = this.#clock.after(stepMs, () => {
+      this.#scheduleTick();
       for (const connection of this.#connections) connection.look(stepMs);
       const serving = this.#connections.filter(({ serves }) => serves).length;
       const why = serving >= this.#view.quorum ? null : this.#whyNoQuorum;
       this.news.look(stepMs, why);
-      this.#events.onLook?.(stepMs, why);
+      this.#events.onTick?.(stepMs, why);
     });
   }
 
@@ -355,7 +355,7 @@ export class Replicas {
   /** Resolves when all channels are closed. */
   close(): Promise<unknown> {
     this.#closed ??= Promise.all([...this.#connections.map((connection) => connection.close()), ...this.#leaving]);
-    this.#nextLook?.cancel();
+    this.#nextTick?.cancel();
     this.#changed();
     return this.#closed;
   }

@@ -28,7 +28,7 @@ const STATUS_MS_MAX = 10_000;
 /** How long to wait for a member that is not voting, as happens briefly after startup or a view change. */
 const SETTLE_MS = 1_000;
 /** A joiner that has a single source can pause for a few seconds between answers. */
-const JOINER_LOOKS = 7;
+const JOINER_POLLS = 7;
 
 export interface AbsenceSources {
   readonly crypto: Crypto;
@@ -177,9 +177,9 @@ async function examine(
   sources: AbsenceSources,
   member: Member,
   judge: (status: ReportedStatus, earlier: ReportedStatus | null) => string | null,
-  looks = 2,
+  polls = 2,
 ): Promise<(Absence & { readonly isSilent?: boolean }) | null> {
-  for (let left = looks - 1, earlier: ReportedStatus | null = null; ; left--) {
+  for (let left = polls - 1, earlier: ReportedStatus | null = null; ; left--) {
     const answer = await sources.members.ask(member, statusRequestOf(sources));
     if (answer.problem !== null)
       return answer.cause === "unsupported" ? null : { why: answer.problem, isSilent: answer.cause !== "refused" };
@@ -221,7 +221,7 @@ async function whyNotMoved(sources: AbsenceSources, member: Member, before: Memb
 
 /** Adds to `notes` if the joiner answers only at its admin port. */
 async function whyNotJoining(sources: AbsenceSources, member: Member, notes: Finding[]): Promise<Absence | null> {
-  const absence = await examine(sources, member, judgeJoiner, JOINER_LOOKS);
+  const absence = await examine(sources, member, judgeJoiner, JOINER_POLLS);
   if (!absence?.isSilent) return absence;
   const ask = async (): Promise<MemberAnswer> => {
     const status = await sources.askAnyPort?.(member, statusRequestOf(sources).timeoutMs);
@@ -229,7 +229,7 @@ async function whyNotJoining(sources: AbsenceSources, member: Member, notes: Fin
       ? { problem: null, status: 200, body: utf8(JSON.stringify(status)) }
       : { problem: "", cause: "timeout" };
   };
-  const atAdminPort = await examine({ ...sources, members: { ask } }, member, judgeJoiner, JOINER_LOOKS);
+  const atAdminPort = await examine({ ...sources, members: { ask } }, member, judgeJoiner, JOINER_POLLS);
   if (atAdminPort) return atAdminPort.isSilent ? silentAt(member) : atAdminPort;
   const text = `replica ${member.id} runs, but it is unchecked whether clients reach it: ${silentAt(member).why}`;
   notes.push({ code: "CLIENT_PORT_UNCHECKED", text });

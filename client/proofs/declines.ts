@@ -3,7 +3,7 @@ import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { NOTE_BYTES_MAX, NOTE_ENTRIES_MAX } from "../../protocol/proofs/note.ts";
-import { type Decline, NOTE_AHEAD_MS_MAX, NOTE_LOOKS_MAX, NOTE_VALUE_BYTES_MAX } from "../../protocol/proofs/sign.ts";
+import { type Decline, NOTE_AHEAD_MS_MAX, NOTE_SCANNED_MAX, NOTE_VALUE_BYTES_MAX } from "../../protocol/proofs/sign.ts";
 import { levelTooLow } from "../base/results.ts";
 
 /** LEVEL_TOO_LOW means that the replica does not support the `sign` command. */
@@ -39,7 +39,7 @@ export function declinedError(reason: Reason, oldest = 0): QuorateError {
     case "NOTE_TOO_LARGE":
       return new QuorateError(
         reason,
-        `a receipt is limited to ${SIZES}, and to scanning ${NOTE_LOOKS_MAX} keys or changes; ask for fewer keys or revisions at a time`,
+        `a receipt is limited to ${SIZES}, and to scanning ${NOTE_SCANNED_MAX} keys or changes; ask for fewer keys or revisions at a time`,
       );
     case "LEVEL_TOO_LOW":
       return levelTooLow(SINCE.receipts);

@@ -115,7 +115,7 @@ export class RetryTimer {
     this.#timer = null;
     this.#tickAt = Number.POSITIVE_INFINITY;
     let repeats = Math.ceil(this.#congestion.requests);
-    this.#timeouts.look(this.#table.ordered.values(), now);
+    this.#timeouts.trackOldest(this.#table.ordered.values(), now);
     const { oldest } = this.#timeouts;
     if (oldest && now >= this.#slowLinks.reports.dueAt(oldest)) this.#slowLinks.reports.ask(oldest, now);
     let newest = oldest;

@@ -42,13 +42,13 @@ export class Timeouts {
     this.served(entry, Math.max(at, isUnordered(entry.lane) ? this.#unordered : this.#ordered));
   }
 
-  /** The oldest pending ordered request, as of the last `look`. */
+  /** The oldest pending ordered request, as of the last `trackOldest`. */
   get oldest(): InFlight | undefined {
     return this.#oldest;
   }
 
   /** Tracks the oldest pending request. `ordered` is sorted by sequence number. */
-  look(ordered: Iterable<InFlight>, now: number): void {
+  trackOldest(ordered: Iterable<InFlight>, now: number): void {
     let oldest: InFlight | undefined;
     for (const entry of ordered) {
       if (entry.open === 0 || entry.abandoned) continue;

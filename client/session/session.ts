@@ -125,7 +125,7 @@ export class Session {
         onAddresses: (list) => {
           if (list && this.#views.takeAddresses(list)) this.#replicas.followAddresses();
         },
-        onLook: (stepMs, whyNoQuorum) => this.#watches.look(stepMs, whyNoQuorum),
+        onTick: (stepMs, whyNoQuorum) => this.#watches.tick(stepMs, whyNoQuorum),
         onFault: (position) => {
           this.#requests.disconnected(position);
           this.#watches.disconnected(position);

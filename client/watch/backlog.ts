@@ -1,6 +1,6 @@
 /**
  * Measures how far a stream is behind, and how fast it advances meanwhile (protocol section 3, "Slow sources"). Only
- * proven changes reduce the lag: neither a message nor a new sender resets it. The lag is counted in calls of `look`,
+ * proven changes reduce the lag: neither a message nor a new sender resets it. The lag is counted in calls of `tick`,
  * so time with a blocked event loop does not count.
  */
 import { bytesOf, type Proven } from "./proof.ts";
@@ -12,9 +12,9 @@ const CAUGHT_UP_MS = 5_000;
 const MARKS_MAX = 1_024;
 
 export class Backlog {
-  /** Revisions that were reported but are not delivered, ascending, each with the value of `#lookedMs` at that time. */
+  /** Revisions that were reported but are not delivered, ascending, each with the value of `#elapsedMs` at that time. */
   #marks: { readonly revision: number; readonly atMs: number }[] = [];
-  #lookedMs = 0;
+  #elapsedMs = 0;
   /** The start of the current measurement, and the bytes proven since. */
   #since = 0;
   #bytes = 0;
@@ -27,17 +27,17 @@ export class Backlog {
 
   /** How long the oldest undelivered change has been known. */
   get lagMs(): number {
-    return this.#lookedMs - (this.#marks[0]?.atMs ?? this.#lookedMs);
+    return this.#elapsedMs - (this.#marks[0]?.atMs ?? this.#elapsedMs);
   }
 
   /** `pending` and `missing` are those of the stream's `Proof`. */
-  look({ stepMs, pending, missing, now }: { stepMs: number; pending: number; missing: number; now: number }): void {
-    this.#lookedMs += stepMs;
+  tick({ stepMs, pending, missing, now }: { stepMs: number; pending: number; missing: number; now: number }): void {
+    this.#elapsedMs += stepMs;
     // Time in which there was nothing to send says nothing about the sender. Otherwise a wait for a quorum would
     // replace it, and prolong the next sender's timeout.
     if (this.#marks.length === 0 || missing === 0) this.measureFrom(now);
     if (this.#marks.length === 0 && pending === 0) this.#measuredMs = 0;
-    if (pending > (this.#marks.at(-1)?.revision ?? 0)) this.#marks.push({ revision: pending, atMs: this.#lookedMs });
+    if (pending > (this.#marks.at(-1)?.revision ?? 0)) this.#marks.push({ revision: pending, atMs: this.#elapsedMs });
     if (this.#marks.length > MARKS_MAX) this.#marks = this.#marks.filter((_, at) => at % 2 === 0);
   }
 

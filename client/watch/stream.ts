@@ -147,7 +147,7 @@ export class Stream {
   /** Must run every `stepMs`. */
   measureLag(stepMs: number): void {
     const { pending = 0, missing = 0 } = this.#proof ?? {};
-    this.#backlog.look({ stepMs, pending, missing, now: this.#now });
+    this.#backlog.tick({ stepMs, pending, missing, now: this.#now });
   }
 
   /** Starts the stream, or restarts it after a membership change. */
@@ -429,7 +429,7 @@ export class Stream {
     }
     if (at === Number.POSITIVE_INFINITY || (this.#timer !== null && this.#timer.at <= at)) return;
     this.#timer?.scheduled.cancel();
-    this.#timer = { at, scheduled: clock.after(Math.max(0, at - this.#now), this.#look) };
+    this.#timer = { at, scheduled: clock.after(Math.max(0, at - this.#now), this.#checkDeadlines) };
   }
 
   /** Postpones retries on slow links, where a replica would resend data that is still in transit. */
@@ -442,7 +442,7 @@ export class Stream {
     }
   }
 
-  readonly #look = (): void => {
+  readonly #checkDeadlines = (): void => {
     this.#timer = null;
     const now = this.#now;
     if (now >= this.#roundAt) {

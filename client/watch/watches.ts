@@ -21,7 +21,7 @@ import { SharedStream } from "./shared-stream.ts";
 import type { Post, Stream, Wanted } from "./stream.ts";
 
 /** How often busy streams are merged. */
-const LOOK_MS = 1_000;
+const MERGE_EVERY_MS = 1_000;
 /** Interval at which the limit on watches per stream doubles, since the replicas may have capacity again. */
 const GROW_MS = 60_000;
 
@@ -50,7 +50,7 @@ export class Watches implements Post {
   readonly #streams = new Set<SharedStream>();
   /** Watches to assign to streams at the end of this pass of the event loop. */
   readonly #joining = new Set<Watch>();
-  #lookedAt = 0;
+  #mergedAt = 0;
   #grownAt = 0;
   /** Streams, keyed by member position and request digest. */
   readonly #waiting = new Map<string, Stream>();
@@ -84,7 +84,7 @@ export class Watches implements Post {
   }
 
   /** Tells each watch its lag, and whether a quorum serves it, which open connections do not show. */
-  look(stepMs: number, whyNoQuorum: string | null): void {
+  tick(stepMs: number, whyNoQuorum: string | null): void {
     const { revision } = this.#options.floor;
     for (const { stream } of this.#streams) stream.measureLag(stepMs);
     for (const [watch, shared] of [...this.#watches]) {
@@ -140,12 +140,12 @@ export class Watches implements Post {
     for (const watch of watches) if (watch.feed.full) this.#leave(watch);
     if (stream.isWasteful && this.#streams.has(stream)) this.#release(stream);
     const now = this.#options.clock.monotonicMs();
-    if (now >= this.#lookedAt + LOOK_MS) this.#merge(now);
+    if (now >= this.#mergedAt + MERGE_EVERY_MS) this.#merge(now);
   };
 
   #merge(now: number): void {
-    const seconds = (now - this.#lookedAt) / 1_000;
-    this.#lookedAt = now;
+    const seconds = (now - this.#mergedAt) / 1_000;
+    this.#mergedAt = now;
     if (now >= this.#grownAt + GROW_MS) {
       this.#grownAt = now;
       for (const watch of this.#watches.keys()) watch.groupMax = Math.min(WATCH_RANGES_MAX, 2 * watch.groupMax);

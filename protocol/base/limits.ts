@@ -300,7 +300,7 @@ export const SEAL_BYTES_MAX = 256;
 /** Maximum unanswered sealed requests per connection. A client that sends more is disconnected. */
 export const SEALED_PER_CONNECTION_MAX = 2;
 /** How often a client checks its connections. "Timeouts" in docs/reference/limits.md explains how these timeouts relate. */
-export const CLIENT_LOOK_MS = 1_000;
+export const CLIENT_TICK_MS = 1_000;
 /** A client abandons a silent connection after this time, even if no new one can be opened. */
 export const CLIENT_SILENCE_MS_MAX = 15_000;
 /** A gateway closes a connection that sends nothing, not even a pong, for this long. */

@@ -12,7 +12,7 @@ import { NOTE_BYTES_MAX, NOTE_ENTRIES_MAX, NOTE_RANGES_MAX, rangesFault } from "
 
 /** For one note, a replica hashes at most this many bytes of values, and examines at most this many keys or changes. */
 export const NOTE_VALUE_BYTES_MAX = 4 * 1024 * 1024;
-export const NOTE_LOOKS_MAX = 100_000;
+export const NOTE_SCANNED_MAX = 100_000;
 /** Up to this size, every replica sends the values with its note. Above it, only `Envelope.replier` does. */
 export const SMALL_VALUES_BYTES = 16 * 1024;
 /** Replicas refuse to sign a time further ahead than this, because such a note would still look fresh when it is stale. */

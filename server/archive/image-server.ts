@@ -20,7 +20,7 @@ const WAITING_MAX = 8;
 const SERVING_MAX = 2;
 /** Backpressure: a receiver gets no answer while its link has more bytes queued. */
 const LINK_BYTES_MAX = CHUNK_BYTES_MAX;
-const LINK_LOOK_US = 5_000;
+const LINK_POLL_US = 5_000;
 
 /** The receiver id used for clients. */
 const NO_REPLICA: ReplicaId = -1;
@@ -96,7 +96,7 @@ export class ImageServer {
       if (ready.length === 0) return;
       const next = ready.find(({ id }) => this.#port.queuedBytes(id) <= LINK_BYTES_MAX);
       const nowUs = this.#clock.nowUs();
-      const fromUs = next ? this.#freeUs : nowUs + LINK_LOOK_US;
+      const fromUs = next ? this.#freeUs : nowUs + LINK_POLL_US;
       if (!next || (nowUs < fromUs && this.#port.busy())) {
         this.#later(fromUs);
         return;

@@ -15,10 +15,10 @@ const MIB = 1024 * 1024;
 const SHARE = 1 / 8;
 const FREED_BYTES_MIN = 4 * MIB;
 /**
- * Reclaiming space keeps this much log for lagging replicas, plus `SHARE` of the state, and everything from the last `LOOKS_KEPT` checks.
+ * Reclaiming space keeps this much log for lagging replicas, plus `SHARE` of the state, and everything from the last `CHECKS_KEPT` checks.
  */
 const LOG_BYTES_KEPT = 2 * MIB;
-const LOOKS_KEPT = 10;
+const CHECKS_KEPT = 10;
 /** At startup, space is reclaimed if the reclaimable bytes exceed this plus four times the state's size. */
 const START_WASTE_BYTES = 64 * MIB;
 const PAUSE_US_MIN = 5_000_000;
@@ -86,7 +86,7 @@ export class Reclaim {
    */
   async look(low: boolean): Promise<void> {
     const { executor, clock } = this.#parts;
-    if (this.#executed.push(executor.applied.instance) > LOOKS_KEPT) this.#executed.shift();
+    if (this.#executed.push(executor.applied.instance) > CHECKS_KEPT) this.#executed.shift();
     const before = this.#space;
     const space = this.#measured();
     this.#space = space;
@@ -94,7 +94,7 @@ export class Reclaim {
     const { storedBytes } = space;
     this.#peakBytes = Math.max(this.#peakBytes, storedBytes);
     const shrinks = before === null || storedBytes < before.storedBytes * (1 - SHARE / 16);
-    if (shrinks || this.#executed.length < LOOKS_KEPT || this.#active || clock.nowUs() < this.#notBeforeUs) return;
+    if (shrinks || this.#executed.length < CHECKS_KEPT || this.#active || clock.nowUs() < this.#notBeforeUs) return;
     this.#active = true;
     await this.#judge(space, low);
     this.#active = false;

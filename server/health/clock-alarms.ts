@@ -28,7 +28,7 @@ export class ClockAlarms {
   }
 
   /** `time` is null while no replica runs in this process. */
-  look(time: Times | null, wallMs: number): void {
+  check(time: Times | null, wallMs: number): void {
     const { aheadMs, clockCorrectionMs } = time ?? { aheadMs: 0, clockCorrectionMs: 0 };
     this.#set("TIME_AHEAD", wallMs, aheadMs >= AHEAD_MS_MIN ? aheadText(aheadMs) : null);
     this.#wrongChecks = clockCorrectionMs === 0 ? 0 : this.#wrongChecks + 1;

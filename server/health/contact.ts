@@ -14,11 +14,11 @@ import type { DriverLogger } from "../ports/logger.ts";
 import type { Stage } from "./host-view.ts";
 
 /** A member counts as silent after 2 s without a message. Even an idle member sends a STATUS every 500 ms. */
-const SILENT_LOOKS = 4;
+const SILENT_TICKS = 4;
 /** A single outage raises the alarm after this many checks. */
-const OUTAGE_LOOKS = 6;
+const OUTAGE_TICKS = 6;
 /** An outage this soon after another means that the link flaps. It raises the alarm at once, and for this long after its end. */
-const FLAPPING_LOOKS = 30;
+const FLAPPING_TICKS = 30;
 
 export interface Surroundings {
   readonly view: Pick<View, "n" | "quorum" | "rotation">;
@@ -44,7 +44,7 @@ export function surroundingsIn(stage: Stage, self: ReplicaId): Surroundings | nu
 }
 
 interface Peer {
-  heardLook: number;
+  heardTick: number;
   /** True if it fell silent while its link was open, and has not been heard since. */
   lost: boolean;
 }
@@ -52,10 +52,10 @@ interface Peer {
 export class Contact {
   readonly #logger: DriverLogger;
   readonly #peers = new Map<ReplicaId, Peer>();
-  #looks = 0;
-  #decided = { instance: 0, look: 0 };
-  #leader = { id: -1, look: 0 };
-  #outage: { readonly firstLook: number; readonly isRepeat: boolean; lastLook: number } | null = null;
+  #ticks = 0;
+  #decided = { instance: 0, tick: 0 };
+  #leader = { id: -1, tick: 0 };
+  #outage: { readonly firstTick: number; readonly isRepeat: boolean; lastTick: number } | null = null;
   #alarm: Alarm | null = null;
 
   constructor(logger: DriverLogger) {
@@ -69,19 +69,19 @@ export class Contact {
   heard(from: ReplicaId): void {
     const peer = this.#peers.get(from);
     if (!peer) return;
-    peer.heardLook = this.#looks;
+    peer.heardTick = this.#ticks;
     peer.lost = false;
   }
 
-  look(at: Surroundings | null, wallMs: number): void {
-    const look = ++this.#looks;
+  check(at: Surroundings | null, wallMs: number): void {
+    const tick = ++this.#ticks;
     if (!at) this.#peers.clear();
     const cause = at && this.#cause(at);
-    if (!at || look - (this.#outage?.lastLook ?? look) > FLAPPING_LOOKS) this.#outage = null;
-    if (cause && this.#outage?.lastLook === look - 1) this.#outage.lastLook = look;
-    else if (cause) this.#outage = { firstLook: look, lastLook: look, isRepeat: this.#outage !== null };
+    if (!at || tick - (this.#outage?.lastTick ?? tick) > FLAPPING_TICKS) this.#outage = null;
+    if (cause && this.#outage?.lastTick === tick - 1) this.#outage.lastTick = tick;
+    else if (cause) this.#outage = { firstTick: tick, lastTick: tick, isRepeat: this.#outage !== null };
     const outage = this.#outage;
-    if (!outage || !(outage.isRepeat || (cause && look - outage.firstLook >= OUTAGE_LOOKS))) {
+    if (!outage || !(outage.isRepeat || (cause && tick - outage.firstTick >= OUTAGE_TICKS))) {
       if (this.#alarm) this.#logger.info({}, "CUT_OFF alarm cleared");
       this.#alarm = null;
     } else if (!this.#alarm) {
@@ -94,22 +94,22 @@ export class Contact {
 
   /** Whom this replica does not hear, or null if there is no outage. */
   #cause({ view, peers, leader, decided }: Surroundings): string | null {
-    const look = this.#looks;
-    if (decided > this.#decided.instance) this.#decided = { instance: decided, look };
-    if (leader !== this.#leader.id) this.#leader = { id: leader, look };
+    const tick = this.#ticks;
+    if (decided > this.#decided.instance) this.#decided = { instance: decided, tick };
+    if (leader !== this.#leader.id) this.#leader = { id: leader, tick };
     const lost = peers.filter(({ id, connected }) => this.#isLost(id, connected)).map(({ id }) => id);
     if (view.n - lost.length < view.quorum) return `${lost.length > 1 ? "replicas" : "replica"} ${lost.join(", ")}`;
-    const heardLook = this.#peers.get(leader)?.heardLook;
+    const heardTick = this.#peers.get(leader)?.heardTick;
     // A replica that misses one rotating leader still votes under the others.
-    if (heardLook === undefined || view.rotation > 0) return null;
-    const sinceLook = Math.max(Math.max(heardLook, this.#leader.look) + SILENT_LOOKS, look - FLAPPING_LOOKS);
-    return this.#decided.look > sinceLook ? `the leader, replica ${leader}` : null;
+    if (heardTick === undefined || view.rotation > 0) return null;
+    const sinceTick = Math.max(Math.max(heardTick, this.#leader.tick) + SILENT_TICKS, tick - FLAPPING_TICKS);
+    return this.#decided.tick > sinceTick ? `the leader, replica ${leader}` : null;
   }
 
   #isLost(id: ReplicaId, connected: boolean): boolean {
-    const peer = this.#peers.get(id) ?? { heardLook: this.#looks, lost: false };
+    const peer = this.#peers.get(id) ?? { heardTick: this.#ticks, lost: false };
     this.#peers.set(id, peer);
-    peer.lost ||= connected && this.#looks - peer.heardLook > SILENT_LOOKS;
+    peer.lost ||= connected && this.#ticks - peer.heardTick > SILENT_TICKS;
     return peer.lost;
   }
 }

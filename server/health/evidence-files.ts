@@ -37,7 +37,7 @@ export class EvidenceFiles {
   readonly #folder: string;
   #stored = new Map<string, Held>();
   readonly #unwritten = new Map<string, Unwritten>();
-  #looking: Promise<void> | null = null;
+  #refreshing: Promise<void> | null = null;
 
   constructor(parts: EvidenceParts) {
     this.#parts = parts;
@@ -53,17 +53,17 @@ export class EvidenceFiles {
   }
 
   /** Writes pending evidence, and detects added or removed files. Never rejects. */
-  look(): Promise<void> {
-    this.#looking ??= this.#look().finally(() => {
-      this.#looking = null;
+  refresh(): Promise<void> {
+    this.#refreshing ??= this.#refresh().finally(() => {
+      this.#refreshing = null;
     });
-    return this.#looking;
+    return this.#refreshing;
   }
 
   /** Writes the evidence that arrived since the last check began. */
   async close(): Promise<void> {
-    await this.#looking;
-    if (this.#unwritten.size > 0) await this.look();
+    await this.#refreshing;
+    if (this.#unwritten.size > 0) await this.refresh();
   }
 
   get accused(): ReplicaId[] {
@@ -89,7 +89,7 @@ export class EvidenceFiles {
     return [...new Map<string, Held>([...this.#unwritten, ...this.#stored])];
   }
 
-  async #look(): Promise<void> {
+  async #refresh(): Promise<void> {
     for (const [name, unwritten] of this.#unwritten) {
       try {
         await this.#write(name, unwritten.text);

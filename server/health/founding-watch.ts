@@ -13,7 +13,7 @@ const SILENCE_MS = 5_000;
 /** How long server startup waits for the verdict if no other replica answers. */
 const ALONE_MS = 10_000;
 
-export interface Look {
+export interface Observation {
   readonly core: Pick<CoreState, "forgotten" | "heard" | "lastDecided">;
   readonly view: Pick<View, "members" | "n" | "rememberers">;
   /** The last instance that a replica claims to have decided; undefined before its first claim. */
@@ -58,14 +58,14 @@ export class FoundingWatch {
     if (stage.type === "replica") {
       const { core } = stage.replica;
       const decidedBy = (id: ReplicaId): number | undefined => core.statusOf(id)?.decided;
-      verdict = this.look({ core: core.state, view: stage.executor.view, decidedBy, nowMs });
+      verdict = this.judge({ core: core.state, view: stage.executor.view, decidedBy, nowMs });
     }
     this.#over = verdict === "begun" || verdict instanceof QuorateError;
     if (verdict instanceof QuorateError) this.#lost(verdict);
     else if (verdict !== "unknown" || nowMs - this.#firstCheckMs >= ALONE_MS) this.#start();
   }
 
-  look({ core, view, decidedBy, nowMs }: Look): Verdict {
+  judge({ core, view, decidedBy, nowMs }: Observation): Verdict {
     const others = view.members.filter(({ id }) => id !== this.#self).map(({ id }) => id);
     const decided = [core.lastDecided.instance, ...others.map((id) => decidedBy(id) ?? 0)];
     this.#begun ||= !core.forgotten || core.heard || decided.some((instance) => instance > 0);

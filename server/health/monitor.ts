@@ -20,20 +20,20 @@ import type { Settings } from "./settings.ts";
 import type { Voters } from "./voters.ts";
 import { VotingWatch } from "./voting-watch.ts";
 
-const LOOK_MS = 500;
+const CHECK_MS = 500;
 /** The interval for checking free space while it is close to the reserve. */
-const NEAR_LOOK_MS = 40;
+const NEAR_CHECK_MS = 40;
 
 export interface MonitorParts {
   readonly host: HostView;
   readonly founding: FoundingWatch;
   readonly voters: Voters;
   readonly contact: Contact;
-  readonly evidence: Pick<EvidenceFiles, "look" | "alarm">;
+  readonly evidence: Pick<EvidenceFiles, "refresh" | "alarm">;
   readonly config: Pick<ServerConfig, "replica" | "dataDir" | "diskReserveBytes">;
   readonly heapBytes: number;
   readonly disk: Pick<DiskLatency, "stalled" | "during">;
-  readonly settings: Pick<Settings, "look">;
+  readonly settings: Pick<Settings, "check">;
   readonly logger: DriverLogger;
 }
 
@@ -52,9 +52,9 @@ export class Monitor {
   readonly #catchingUp: CatchingUpReport;
   readonly #heapBytes: number;
   #quotas: Alarm | null = null;
-  #looks = 0;
-  #lookingAtDisk = false;
-  #lookingAtStores = false;
+  #checks = 0;
+  #checkingDisk = false;
+  #checkingStores = false;
   #timer: NodeJS.Timeout | null = null;
   #nearTimer: NodeJS.Timeout | null = null;
   #closed = false;
@@ -86,10 +86,10 @@ export class Monitor {
 
   /** Resolves after the first disk check and the first check that the cluster can start. */
   async start(): Promise<void> {
-    await this.#lookAtDisk();
-    await this.#evidence.look();
+    await this.#checkDisk();
+    await this.#evidence.refresh();
     this.#founding.check(this.#host);
-    this.#timer = setInterval(() => this.#look(), LOOK_MS);
+    this.#timer = setInterval(() => this.#check(), CHECK_MS);
   }
 
   close(): void {
@@ -98,58 +98,58 @@ export class Monitor {
     if (this.#nearTimer) clearTimeout(this.#nearTimer);
   }
 
-  #look(): void {
-    this.#looks++;
+  #check(): void {
+    this.#checks++;
     const { stage } = this.#host;
     if (stage.type === "replica") stage.replica.space.diskStalled = this.#disk.stalled;
     this.#host.lookAtHeap();
     this.#host.lookAtInvitations();
     this.#founding.check(this.#host);
-    this.#contact.look(surroundingsIn(stage, this.#self), Date.now());
-    this.#voters.look(this.#host, performance.now());
-    if (this.#looks % 2 === 0) this.#lookEverySecond();
-    void this.#lookAtDisk();
+    this.#contact.check(surroundingsIn(stage, this.#self), Date.now());
+    this.#voters.check(this.#host, performance.now());
+    if (this.#checks % 2 === 0) this.#checkEverySecond();
+    void this.#checkDisk();
   }
 
-  #lookEverySecond(): void {
+  #checkEverySecond(): void {
     const { stage, recovery } = this.#host;
     const replica = stage.type === "replica" ? stage.replica : null;
     const wallMs = Date.now();
-    this.#voting.look({ state: stateOf(stage), nowMs: performance.now(), wallMs });
-    this.#clocks.look(replica?.core.time ?? null, wallMs);
+    this.#voting.check({ state: stateOf(stage), nowMs: performance.now(), wallMs });
+    this.#clocks.check(replica?.core.time ?? null, wallMs);
     const sizes = { diskBytes: this.#reserve.sizeBytes, heapBytes: this.#heapBytes };
     const sinceMs = this.#quotas?.sinceMs ?? wallMs;
     if (stage.type === "replica") this.#quotas = quotaAlarm(stage.executor, { sinceMs, ...sizes });
-    if (stage.type === "replica") this.#settings.look({ level: stage.executor.level, diskBytes: sizes.diskBytes });
+    if (stage.type === "replica") this.#settings.check({ level: stage.executor.level, diskBytes: sizes.diskBytes });
     this.#host.checkRecovery();
-    this.#catchingUp.look(replica ? recovery : null);
+    this.#catchingUp.update(replica ? recovery : null);
     replica?.archive.lookAtSpace(this.#host.diskLow);
-    void this.#lookAtStores();
-    if (this.#evidence.alarm) void this.#evidence.look();
+    void this.#checkStores();
+    if (this.#evidence.alarm) void this.#evidence.refresh();
   }
 
   /** Checks never overlap, so a hanging disk blocks only one thread. */
-  async #lookAtDisk(): Promise<void> {
-    if (this.#lookingAtDisk) return;
-    this.#lookingAtDisk = true;
+  async #checkDisk(): Promise<void> {
+    if (this.#checkingDisk) return;
+    this.#checkingDisk = true;
     this.#host.diskLow = await this.#disk.during("stat", null, this.#reserve.isTouched());
-    this.#lookingAtDisk = false;
+    this.#checkingDisk = false;
     const { stage, diskLow } = this.#host;
     if (stage.type === "replica") stage.replica.archive.reclaim.guard(diskLow, this.#reserve.freeBytes);
     if (!this.#reserve.isNear || this.#closed) return;
     this.#nearTimer ??= setTimeout(() => {
       this.#nearTimer = null;
-      void this.#lookAtDisk();
-    }, NEAR_LOOK_MS);
+      void this.#checkDisk();
+    }, NEAR_CHECK_MS);
   }
 
-  async #lookAtStores(): Promise<void> {
-    if (this.#lookingAtStores) return;
-    this.#lookingAtStores = true;
+  async #checkStores(): Promise<void> {
+    if (this.#checkingStores) return;
+    this.#checkingStores = true;
     try {
       await this.#host.lookAtStores();
     } finally {
-      this.#lookingAtStores = false;
+      this.#checkingStores = false;
     }
   }
 }

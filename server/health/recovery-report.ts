@@ -4,7 +4,7 @@ import type { TransferProgress } from "../../protocol/status.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { LogProgress } from "../recovery/log-progress.ts";
 
-const LOOKS_PER_LINE = 5;
+const UPDATES_PER_LINE = 5;
 
 /** Progress without a donor. The total size is extrapolated from the bytes received. */
 export function byLog(
@@ -31,7 +31,7 @@ export function byLog(
 /** Logs the progress of catching up every five seconds, and its end. */
 export class CatchingUpReport {
   readonly #logger: DriverLogger;
-  #looks = 0;
+  #updates = 0;
   #last: TransferProgress | null = null;
 
   constructor(logger: DriverLogger) {
@@ -39,15 +39,15 @@ export class CatchingUpReport {
   }
 
   /** Call once a second. `now` is null while the replica is not behind. */
-  look(now: TransferProgress | null): void {
-    if (now && this.#looks++ % LOOKS_PER_LINE === 0) {
+  update(now: TransferProgress | null): void {
+    if (now && this.#updates++ % UPDATES_PER_LINE === 0) {
       this.#logger.info({ ...now }, "catching up from the other replicas' logs");
     }
     if (!now && this.#last) {
       const { startedMs, bytes, instance } = this.#last;
       const seconds = (Date.now() - startedMs) / 1_000;
       this.#logger.info({ instance, bytes, seconds }, "caught up with the other replicas");
-      this.#looks = 0;
+      this.#updates = 0;
     }
     this.#last = now;
   }

@@ -81,7 +81,7 @@ export class Settings {
     };
   }
 
-  look(circumstances: Circumstances): void {
+  check(circumstances: Circumstances): void {
     const warnings = runtimeWarnings(this.#config, circumstances);
     for (const warning of warnings) if (!this.#changing.includes(warning)) this.#logger.warn({}, warning);
     this.#changing = warnings;

@@ -18,7 +18,7 @@ import { stateOf } from "./replica-state.ts";
 import { RoundTrips } from "./round-trips.ts";
 
 /** A member silent for this many checks is frozen or partitioned. Counting checks, not time, ignores suspensions of this process. */
-const SILENT_LOOKS = 10;
+const SILENT_TICKS = 10;
 /** A leader change is normal. Ordering is stuck if one takes longer than both this and `STUCK_TIMEOUTS` times T. */
 const STUCK_MS = 10_000;
 const STUCK_TIMEOUTS = 5;
@@ -31,10 +31,10 @@ export class Voters {
   readonly #stuckMs: number;
   readonly #genesis: number;
   /** `differs`: the member was started with another cluster file, so its votes are for another history. */
-  readonly #said = new Map<ReplicaId, { readonly votes: boolean; readonly differs: boolean; look: number }>();
+  readonly #said = new Map<ReplicaId, { readonly votes: boolean; readonly differs: boolean; tick: number }>();
   #alarm: Alarm | null = null;
   #links: Links | null = null;
-  #looks = 0;
+  #ticks = 0;
   #told = false;
   /** Set while requests or a leader change are pending and nothing is decided. */
   #waiting: { readonly sinceMs: number; readonly decided: number; readonly regency: number } | null = null;
@@ -56,7 +56,7 @@ export class Voters {
   /** Any message shows that its sender is alive. */
   heard(from: ReplicaId): void {
     const said = this.#said.get(from);
-    if (said) said.look = this.#looks;
+    if (said) said.tick = this.#ticks;
   }
 
   receive(from: ReplicaId, message: MessageFor<"health">): void {
@@ -65,7 +65,7 @@ export class Voters {
       return;
     }
     const differs = message.genesis !== this.#genesis;
-    this.#said.set(from, { votes: message.votes && !differs, differs, look: this.#looks });
+    this.#said.set(from, { votes: message.votes && !differs, differs, tick: this.#ticks });
   }
 
   #onTiming(from: ReplicaId, timing: MessageOf<"TIMING">): void {
@@ -80,7 +80,7 @@ export class Voters {
   votes(peer: ReplicaId, links: Links): boolean {
     if (!links.knows(peer, "HEALTH")) return links.connected().includes(peer);
     const said = this.#said.get(peer);
-    return said?.votes === true && this.#looks - said.look <= SILENT_LOOKS;
+    return said?.votes === true && this.#ticks - said.tick <= SILENT_TICKS;
   }
 
   /**
@@ -90,9 +90,9 @@ export class Voters {
     return this.#hindrance(stage) ?? (this.#told ? null : "it has only just started");
   }
 
-  look({ stage, views }: Pick<HostView, "stage" | "views">, nowMs: number): void {
-    this.#looks++;
-    const others = [...this.#said].filter(([, { differs, look }]) => differs && this.#looks - look <= SILENT_LOOKS);
+  check({ stage, views }: Pick<HostView, "stage" | "views">, nowMs: number): void {
+    this.#ticks++;
+    const others = [...this.#said].filter(([, { differs, tick }]) => differs && this.#ticks - tick <= SILENT_TICKS);
     const isOdd = others.length > 0 && others.length >= views.chain.newest.weakQuorum;
     this.#alarm = isOdd ? (this.#alarm ?? { code: "CLUSTER_MISMATCH", detail: OTHER_FILE, sinceMs: Date.now() }) : null;
     const replica = stage.type === "replica" ? stage.replica : null;

@@ -36,7 +36,7 @@ export class VotingWatch {
   }
 
   /** `nowMs` is monotonic. */
-  look({ state, nowMs, wallMs }: { readonly state: string; readonly nowMs: number; readonly wallMs: number }): void {
+  check({ state, nowMs, wallMs }: { readonly state: string; readonly nowMs: number; readonly wallMs: number }): void {
     if (EXCUSED.has(state)) {
       if (this.#alarm) this.#logger.info({ state }, "NOT_VOTING alarm cleared");
       this.#silence = null;

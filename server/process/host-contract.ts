@@ -92,7 +92,7 @@ export interface HostParts {
   /** Called when the process must exit, because the replica cannot keep its guarantees. */
   readonly fatal: (error: unknown) => void;
   /** If unset, the heap is assumed to be large enough. */
-  readonly heap?: Omit<Heap, "bytesMax" | "look" | "close">;
+  readonly heap?: Omit<Heap, "bytesMax" | "measure" | "close">;
   /** If unset, garbage collection is left to V8. */
   readonly garbage?: Pick<GcTrigger, "passed" | "read" | "collect">;
   readonly incarnated?: (replica: Driver, executor: Executor, start: Start) => void;

@@ -11,7 +11,7 @@ import {
   type NotedPut,
   type NoteEntry,
 } from "../../protocol/proofs/note.ts";
-import { type Decline, NOTE_LOOKS_MAX, NOTE_VALUE_BYTES_MAX } from "../../protocol/proofs/sign.ts";
+import { type Decline, NOTE_SCANNED_MAX, NOTE_VALUE_BYTES_MAX } from "../../protocol/proofs/sign.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 import type { StoredChange, StoreHistory, Version } from "../service/store/contract.ts";
 
@@ -25,7 +25,7 @@ export interface Listed<E extends NoteEntry> {
 export class Facts {
   readonly #history: StoreHistory;
   readonly #crypto: Pick<Crypto, "sha256">;
-  #looks = 0;
+  #scanned = 0;
   #entries = 0;
   #keyBytes = 0;
   #valueBytes = 0;
@@ -40,7 +40,7 @@ export class Facts {
   /** The cost of the work so far, in `REQUEST_COST` units. A value is read, and then hashed. */
   get cost(): number {
     const bytes = 2 * this.#valueBytes + this.#openedBytes;
-    return this.#looks * KEY_COST + this.#entries * ENTRY_COST + bytes / READ_BYTES_PER_COST;
+    return this.#scanned * KEY_COST + this.#entries * ENTRY_COST + bytes / READ_BYTES_PER_COST;
   }
 
   /**
@@ -77,7 +77,7 @@ export class Facts {
     const listed: Listed<NotedPut> = { entries: [], values: [] };
     for (const range of ranges) {
       for (const [key, version] of this.#history.scanAll({ reverse: false, ...range }, revision)) {
-        this.#looks++;
+        this.#scanned++;
         if (version) listed.entries.push(this.#put(key, version, listed.values));
         if (this.#isTooLarge) return "NOTE_TOO_LARGE";
       }
@@ -93,7 +93,7 @@ export class Facts {
     const last = new Map<string, StoredChange>();
     for (const change of this.#history.changes(after)) {
       if (change.revision > revision) break;
-      this.#looks++;
+      this.#scanned++;
       if (inRanges(ranges, change.key)) last.set(`${change.revision} ${change.key}`, change);
       if (last.size > NOTE_ENTRIES_MAX || this.#isTooLarge) return "NOTE_TOO_LARGE";
     }
@@ -107,7 +107,7 @@ export class Facts {
   }
 
   get #isTooLarge(): boolean {
-    if (this.#looks > NOTE_LOOKS_MAX || this.#entries > NOTE_ENTRIES_MAX) return true;
+    if (this.#scanned > NOTE_SCANNED_MAX || this.#entries > NOTE_ENTRIES_MAX) return true;
     return this.#keyBytes > NOTE_BYTES_MAX || this.#valueBytes > NOTE_VALUE_BYTES_MAX;
   }
 

@@ -104,7 +104,7 @@ export class Execution {
 
   write(): void {
     if (!this.aheadOfLinks) this.#writeBehind.write();
-    if (!this.#unsettled) this.#indexWriter.look();
+    if (!this.#unsettled) this.#indexWriter.advance();
   }
 
   cut(then: (snapshot: StateSnapshot) => void): boolean {

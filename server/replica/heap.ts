@@ -37,7 +37,7 @@ const PAUSE_TIMES = 100;
 /** Maximum size of each cache, reached with a heap of 1 GiB or more. */
 const CACHE_BYTES_MAX = 32 * MIB;
 /** The process is measured after this many bytes of requests or batches. */
-const LOOK_BYTES = 2 * MIB;
+const CHECK_BYTES = 2 * MIB;
 /** The garbage that bulk changes may leave, as a share of the live heap. V8 alone lets a large heap grow fourfold. */
 const BULK_GARBAGE_SHARE = 1 / 4;
 const BULK_GARBAGE_BYTES_MIN = 32 * MIB;
@@ -135,19 +135,19 @@ export class Heap {
   /** Accounts for requests, batches or stored entries that were read into memory. */
   passed(bytes: number): void {
     this.#passedBytes += bytes;
-    if (this.#passedBytes >= LOOK_BYTES) this.#lookAtProcess();
+    if (this.#passedBytes >= CHECK_BYTES) this.#checkProcess();
   }
 
   /** Called after a batch that has deleted a range or compacted, which `passed` does not see. */
   changedInBulk(): void {
-    this.#lookAtProcess();
+    this.#checkProcess();
     const garbageBytesMax = Math.max(BULK_GARBAGE_BYTES_MIN, this.#live * BULK_GARBAGE_SHARE);
     if (this.#figures.used() > this.#live + garbageBytesMax) this.#figures.collectSoon?.();
   }
 
-  #lookAtProcess(): void {
+  #checkProcess(): void {
     this.#passedBytes = 0;
-    if (this.#process?.look()) this.#collect();
+    if (this.#process?.measure()) this.#collect();
   }
 
   get alarm(): Alarm | null {
@@ -155,7 +155,7 @@ export class Heap {
   }
 
   /** `heldBytes` estimates the service's heap use. */
-  look(heldBytes: number): HeapUse {
+  measure(heldBytes: number): HeapUse {
     this.#heldThen ??= heldBytes;
     const heapBytes = Math.min(this.#figures.used(), Math.max(0, this.#live + heldBytes - this.#heldThen));
     const heapBytesMax = this.#figures.bytesMax;
@@ -175,8 +175,8 @@ export class Heap {
   /** Makes the replica refuse new keys while the heap is almost full, and halts it when the state does not fit. */
   guard(replica: Guarded, heldBytes: number): void {
     this.#heldWhenGuarded = heldBytes;
-    this.#lookAtProcess();
-    const { low } = this.look(heldBytes);
+    this.#checkProcess();
+    const { low } = this.measure(heldBytes);
     const idleMs = this.#figures.nowMs() - this.#collectedAtMs;
     if (low && idleMs >= Math.max(COLLECTED_MS_MAX, PAUSE_TIMES * this.#collectionMs)) this.#collect();
     const detail = this.#isCramped ? PROCESS_ALARM : HEAP_ALARM;

@@ -31,7 +31,7 @@ export class IndexWriter {
   /** An update whose parts are on disk, but which is not committed yet. */
   #written: { readonly update: IndexUpdate; readonly instance: number } | null = null;
   /** The instance last checked. An update can become due only after a batch or another update. */
-  #lookedAt = -1;
+  #checkedInstance = -1;
 
   constructor(parts: Parts, replica: SavingReplica) {
     this.#parts = parts;
@@ -39,7 +39,7 @@ export class IndexWriter {
   }
 
   /** Call in each pass of the event loop, between batches. */
-  look(): void {
+  advance(): void {
     const { executor, storage } = this.#parts;
     const { space } = this.#replica;
     if (this.#busy || space.diskFull) return;
@@ -48,8 +48,8 @@ export class IndexWriter {
       if (storage.state.applied.instance < this.#written.instance) return;
       this.#await(storage.state.writeIndex(this.#written.update.commit()));
       this.#written = null;
-    } else if (instance !== this.#lookedAt) {
-      this.#lookedAt = instance;
+    } else if (instance !== this.#checkedInstance) {
+      this.#checkedInstance = instance;
       const update = executor.savedIndex?.update({ instance, mayGrow: space.shortage === 0 });
       if (update) this.#await(this.#write(update, instance));
     }
@@ -60,7 +60,7 @@ export class IndexWriter {
     work.then(
       () => {
         this.#busy = false;
-        this.#lookedAt = -1;
+        this.#checkedInstance = -1;
         this.#replica.schedule();
       },
       (error: unknown) => {

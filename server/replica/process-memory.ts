@@ -94,7 +94,7 @@ export class ProcessMemory {
   }
 
   /** Measures the process. True if the caller must collect garbage now. */
-  look(): boolean {
+  measure(): boolean {
     const { limitBytes } = this;
     const resident = this.#figures.resident();
     const outside = Math.max(0, resident - this.#figures.heap());

@@ -25,9 +25,9 @@ const OPEN_BYTES_MIN = 24 * 1024 * 1024;
 /** A follower's window is smaller, and may be one request: its link must carry the proposals, and the other members fetch what it holds. */
 const FOLLOWER_SHARE = 1 / 8;
 /** The interval at which uploads must show progress. Longer than two TCP retransmission timeouts. */
-const LOOK_US = 2_000_000;
+const CHECK_US = 2_000_000;
 /** If all uploads together are slower than half of the minimum bandwidth, the gateway's link is not what delays them. */
-const LOOK_BYTES_MIN = (BANDWIDTH_MBIT_MIN * LOOK_US) / 8 / 2;
+const CHECK_BYTES_MIN = (BANDWIDTH_MBIT_MIN * CHECK_US) / 8 / 2;
 const RISE = 1.1;
 /** How long an account stays *active*. Longer than a client waits for the leader alone, so that a follower counts the whole crowd. */
 const ACTIVE_US = 30_000_000;
@@ -81,10 +81,10 @@ export class UploadGrants {
   #bytes = 0;
   #executedBytes = 0;
   #executedUs = 0;
-  #lookUs = 0;
-  /** What all uploads received between the last two looks. */
-  #lookBytes = 0;
-  /** What finished uploads have received since the last look. */
+  #nextCheckUs = 0;
+  /** What all uploads received between the last two checks. */
+  #intervalBytes = 0;
+  /** What finished uploads have received since the last check. */
   #finishedBytes = 0;
 
   constructor(replica: GrantsReplica) {
@@ -142,7 +142,7 @@ export class UploadGrants {
   }
 
   /** Lets grants lapse that hold up others although the link has room. */
-  #look(): void {
+  #lapseGrants(): void {
     const nowUs = this.#replica.nowUs();
     let bytes = this.#finishedBytes;
     this.#expireActive(nowUs);
@@ -155,19 +155,19 @@ export class UploadGrants {
     }
     this.#release();
     const leads = this.#replica.leads();
-    const idle = bytes < LOOK_BYTES_MIN * (leads ? 1 : FOLLOWER_SHARE);
+    const idle = bytes < CHECK_BYTES_MIN * (leads ? 1 : FOLLOWER_SHARE);
     const old = [...this.#uploading.values()].filter(
-      ({ lapsed, sinceUs }) => !lapsed && nowUs - sinceUs >= LOOK_US / 2,
+      ({ lapsed, sinceUs }) => !lapsed && nowUs - sinceUs >= CHECK_US / 2,
     );
     // The clients' own links may be the bottleneck, so the leader adds uploads for as long as that raises the rate.
-    const rises = leads && bytes > RISE * this.#lookBytes && this.#arrived.size < this.#uploading.size;
+    const rises = leads && bytes > RISE * this.#intervalBytes && this.#arrived.size < this.#uploading.size;
     for (const [at, upload] of old.entries()) {
       upload.lapsed = idle || silent.has(upload) || (rises && at < old.length / 2);
       if (upload.lapsed) this.#count(upload, -1);
     }
     this.#finishedBytes = 0;
-    this.#lookBytes = bytes;
-    this.#lookUs = nowUs + LOOK_US;
+    this.#intervalBytes = bytes;
+    this.#nextCheckUs = nowUs + CHECK_US;
   }
 
   #release(closed?: ClientConnection): void {
@@ -180,8 +180,8 @@ export class UploadGrants {
 
   #serve(): void {
     const nowUs = this.#replica.nowUs();
-    if (nowUs >= this.#lookUs) this.#look();
-    let wakeUs = this.#lookUs;
+    if (nowUs >= this.#nextCheckUs) this.#lapseGrants();
+    let wakeUs = this.#nextCheckUs;
     let full = false;
     // An account that is served moves to the end, where this loop finds it again.
     for (const [account, { uploads, sinceUs }] of this.#waiting) {

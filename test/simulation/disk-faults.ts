@@ -49,7 +49,7 @@ export class DiskFaults {
   }
 
   /** Notes who has recovered. Crashes alone must damage no store: a repair would hide a missing sync. Nor may they lose a view link. */
-  look(): void {
+  check(): void {
     for (const machine of this.#world.machines) {
       if (!machine.trusted || this.#harmed.has(machine)) continue;
       if (machine.awaitedLinks)
@@ -65,7 +65,7 @@ export class DiskFaults {
 
   /** Replicas that may have said what they do not know any more. */
   get recovering(): ReadonlySet<Machine> {
-    this.look();
+    this.check();
     return new Set(this.#recovering.keys());
   }
 

@@ -52,7 +52,7 @@ export class Faults {
       this.#ambushes?.onWrite(machine, store);
     };
     world.onStarted = (machine) => this.#disks.started(machine);
-    world.onSample = () => this.#disks.look();
+    world.onSample = () => this.#disks.check();
   }
 
   start(): void {

@@ -17,7 +17,7 @@ const USAGE = `npm run sim -- --guided [options]
   --random       without guidance, for comparison`;
 
 /** Every so many steps the danger is looked at. */
-const LOOK_STEPS = 4;
+const CHECK_STEPS = 4;
 /** Share of schedules that begin anew. */
 const FRESH_SHARE = 0.25;
 /** Another future begins up to so many steps before the danger was reached. */
@@ -120,7 +120,7 @@ class ScheduleWatch {
   }
 
   step(cluster: Parameters<DangerWatch["at"]>[0], step: number): void {
-    if (step % LOOK_STEPS !== 0) return;
+    if (step % CHECK_STEPS !== 0) return;
     if (!this.#watch) {
       this.#watch = new DangerWatch(cluster.view);
       for (const sent of this.#early) this.#watch.sent(...sent);

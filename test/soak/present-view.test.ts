@@ -12,11 +12,11 @@ const TIMEOUT_MS = 400_000;
 
 async function votes(cluster: TestCluster, id: number): Promise<void> {
   let shown = "";
-  const look = async (): Promise<true | null> => {
+  const probe = async (): Promise<true | null> => {
     shown = (await cluster.kv(["status"])).stdout;
     return new RegExp(`^${id} .*voting`, "m").test(shown) || null;
   };
-  await eventually(look, { what: () => `replica ${id} to vote:\n${shown}`, everyMs: 500 });
+  await eventually(probe, { what: () => `replica ${id} to vote:\n${shown}`, everyMs: 500 });
 }
 
 test(

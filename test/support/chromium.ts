@@ -104,7 +104,7 @@ export class Browser {
   }
 
   /** Like `ask`, but null while the page is being replaced by another. */
-  async #look<T>(expression: string): Promise<T | null> {
+  async #tryEvaluate<T>(expression: string): Promise<T | null> {
     try {
       return await this.ask<T>(expression);
     } catch (error) {
@@ -115,17 +115,17 @@ export class Browser {
 
   /** The text that the page shows. */
   async text(): Promise<string> {
-    return (await this.#look<string>(`document.body?.innerText`)) ?? "";
+    return (await this.#tryEvaluate<string>(`document.body?.innerText`)) ?? "";
   }
 
   /** Waits until the page shows a text like this. */
   async shows(pattern: RegExp, timeoutMs = 60_000): Promise<string> {
     let last = "";
-    const look = async (): Promise<string | null> => {
+    const probe = async (): Promise<string | null> => {
       last = await this.text();
       return pattern.test(last) ? last : null;
     };
-    return await eventually(look, { timeoutMs, what: () => `${pattern} in:\n${last}\n${this.complaints.join("\n")}` });
+    return await eventually(probe, { timeoutMs, what: () => `${pattern} in:\n${last}\n${this.complaints.join("\n")}` });
   }
 
   /** Changes the fragment of the address, and waits until the page has followed. */
@@ -159,7 +159,7 @@ export class Browser {
       await ${followed(action)};
       return true;
     })()`;
-    await eventually(() => this.#look<true>(step), { what });
+    await eventually(() => this.#tryEvaluate<true>(step), { what });
   }
 
   /** Returns the folder into which the page's downloads go from now on. A file appears there when it is complete. */

@@ -8,17 +8,17 @@ export interface Polling {
   readonly what?: string | (() => string);
 }
 
-/** Calls `look` until no assertion in it fails and it returns neither null nor false. Other errors end the wait at once. */
+/** Calls `probe` until no assertion in it fails and it returns neither null nor false. Other errors end the wait at once. */
 export async function eventually<T>(
-  look: () => Promise<T> | T,
+  probe: () => Promise<T> | T,
   options: Polling = {},
 ): Promise<Exclude<T, null | false>> {
-  const { timeoutMs = 60_000, everyMs = 100, what = String(look) } = options;
+  const { timeoutMs = 60_000, everyMs = 100, what = String(probe) } = options;
   const deadline = performance.now() + timeoutMs;
   for (;;) {
     const isLast = performance.now() > deadline;
     try {
-      const found = await look();
+      const found = await probe();
       if (found !== null && found !== false) return found as Exclude<T, null | false>;
     } catch (error) {
       if (isLast || (error as Error).name !== "AssertionError") throw error;

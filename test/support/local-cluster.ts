@@ -184,11 +184,11 @@ export class LocalCluster {
 
   /** Waits for a status that meets the condition, and returns it. */
   reports(replica: number, condition: (status: StatusDocument) => boolean, polling?: Polling): Promise<StatusDocument> {
-    const look = async () => {
+    const probe = async () => {
       const status = await this.status(replica);
       return condition(status) && status;
     };
-    return eventually(look, { what: `replica ${replica} to report ${condition}`, ...polling });
+    return eventually(probe, { what: `replica ${replica} to report ${condition}`, ...polling });
   }
 
   votes(replica: number): Promise<StatusDocument> {
@@ -206,11 +206,11 @@ export class LocalCluster {
 
   /** Waits until f+1 of these replicas are in regency `from` or a later one, so that no liar or laggard names the leader. */
   leadership({ from = 0, ids = this.ids } = {}): Promise<Pick<StatusDocument, "regency" | "leader">> {
-    const look = async () => {
+    const probe = async () => {
       const credible = (await this.statuses(ids)).sort((a, b) => b.regency - a.regency)[this.file.f];
       return credible !== undefined && credible.regency >= from && credible;
     };
-    return eventually(look, { everyMs: 50, what: `regency ${from} at replicas ${ids.join(", ")}` });
+    return eventually(probe, { everyMs: 50, what: `regency ${from} at replicas ${ids.join(", ")}` });
   }
 
   /** The sum of a counter over all its labels. */

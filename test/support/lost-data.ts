@@ -84,7 +84,7 @@ export function damage(data: string, store: "journal" | "state"): void {
   writeFileSync(table, content);
 }
 
-/** Until a replica fetches a checkpoint, and has some of it when `begun`; or votes, when that was over between two looks. */
+/** Until a replica fetches a checkpoint, and has some of it when `begun`; or votes, when that was over between two polls. */
 export function transfers({ cluster }: Filled, replica: number, begun = false): Promise<StatusDocument> {
   const isSeen = (status: StatusDocument): boolean =>
     status.state === "voting" || (isTransferring(status) && (!begun || (status.recovery?.bytes ?? 0) > 0));

@@ -9,9 +9,9 @@ export const CLOCK = `
 const { readFileSync } = require("node:fs");
 const Real = Date;
 let aheadMs = 0;
-const look = () => { try { aheadMs = 1000 * Number(readFileSync(process.env.CLOCK_FILE, "utf8")) || 0; } catch {} };
-look();
-setInterval(look, 100).unref();
+const readShift = () => { try { aheadMs = 1000 * Number(readFileSync(process.env.CLOCK_FILE, "utf8")) || 0; } catch {} };
+readShift();
+setInterval(readShift, 100).unref();
 globalThis.Date = class extends Real {
   constructor(...given) { given.length > 0 ? super(...given) : super(Real.now() + aheadMs); }
   static now() { return Real.now() + aheadMs; }

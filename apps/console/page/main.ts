@@ -121,9 +121,9 @@ class Page {
     this.#cluster = cluster;
     this.#view = new ClusterView(cluster.cluster.mode, async (replica, condition) => {
       const changed = server.change(replica, condition);
-      void this.#look();
+      void this.#refreshStatus();
       await changed;
-      await this.#look();
+      await this.#refreshStatus();
     });
     this.#pending = new GovernanceView(server, cluster.options);
     byId("cluster-page").replaceChildren(this.#pending.element, this.#view.element);
@@ -143,7 +143,7 @@ class Page {
     byId("name").title = fingerprint;
     addEventListener("hashchange", () => this.#route());
     addEventListener("beforeunload", (event) => this.#keys?.unsaved && event.preventDefault());
-    document.addEventListener("visibilitychange", () => void (document.hidden || this.#look()));
+    document.addEventListener("visibilitychange", () => void (document.hidden || this.#refreshStatus()));
     this.#route();
   }
 
@@ -177,7 +177,7 @@ class Page {
 
   /** Draws the page once before connecting, because connecting keeps the browser busy. */
   async run(): Promise<void> {
-    await this.#look();
+    await this.#refreshStatus();
     await pause(DRAW_MS);
     await Promise.all([this.#watch(), this.#connect()]);
   }
@@ -238,11 +238,11 @@ class Page {
     for (;;) {
       if (this.#report) this.#throughput.add(this.#report.replicas, this.#reads, Date.now());
       await pause(document.hidden ? HIDDEN_INTERVAL_MS : INTERVAL_MS);
-      await this.#look();
+      await this.#refreshStatus();
     }
   }
 
-  async #look(): Promise<void> {
+  async #refreshStatus(): Promise<void> {
     try {
       this.#report = await this.#server.status();
     } catch (error) {

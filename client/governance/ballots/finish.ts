@@ -38,7 +38,7 @@ import type { FinishOptions, StepInfo } from "./proposal-info.ts";
 import { progressOf, type Sources } from "./survey.ts";
 import type { Tally } from "./tally.ts";
 
-const LOOK_AGAIN_MS = 100;
+const POLL_MS = 100;
 
 export interface FinishParts extends Sources {
   readonly submit: (signed: SignedStatement, wait: WaitOptions) => Promise<unknown>;
@@ -97,7 +97,7 @@ export class Finisher {
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code === "ABORTED") throw error;
       // This read fails if the step removed our key. The view link then shows the outcome.
-      await this.#look().catch(() => undefined);
+      await this.#refreshSteps().catch(() => undefined);
       if (this.#steps[index]?.state !== "waiting") return;
       throw new QuorateError(error.code, `${title}: ${error.message}`, error.detail, error);
     }
@@ -151,9 +151,9 @@ export class Finisher {
     const ready = await readiness({
       clock,
       ask: (at, request) => this.#parts.members.ask(at, request),
-      look: async () => {
+      readJoining: async () => {
         // A brief quorum outage is no reason to abandon a long wait.
-        await this.#look().catch(() => undefined);
+        await this.#refreshSteps().catch(() => undefined);
         requireView();
         this.#isDone();
         const reached = reachedView(known());
@@ -195,19 +195,19 @@ export class Finisher {
     const { clock } = this.#parts;
     const { timeoutMs, signal } = this.#wait;
     const endMs = clock.monotonicMs() + timeoutMs;
-    for (await this.#look(); this.#view.digest === ended; await this.#look()) {
+    for (await this.#refreshSteps(); this.#view.digest === ended; await this.#refreshSteps()) {
       if (clock.monotonicMs() >= endMs) {
         const message =
           "the view has changed, but no quorum of the new one is responding yet; finish the proposal again";
         throw new QuorateError("QUORUM_UNAVAILABLE", message);
       }
-      await pause(clock, LOOK_AGAIN_MS, signal);
+      await pause(clock, POLL_MS, signal);
       if (signal?.aborted) throw aborted(signal);
     }
   }
 
   /** Refreshes the steps. Done steps stay done, because below level 6 the cluster forgets them. */
-  async #look(): Promise<void> {
+  async #refreshSteps(): Promise<void> {
     try {
       const [steps = []] = (await progressOf(this.#parts, [this.#tally.proposal], this.#wait)).steps;
       this.#steps = steps.map((step, index) => (this.#steps[index]?.state === "done" ? DONE : step));

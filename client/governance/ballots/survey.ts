@@ -16,7 +16,7 @@ import { executableSteps, isOpen, needsRights, rightsInForce, stateOf, stepInfos
 import type { ProposalInfo, StepInfo, Voter } from "./proposal-info.ts";
 import type { Tallies, Tally } from "./tally.ts";
 
-const LOOK_MS = 10_000;
+const READ_TIMEOUT_MS = 10_000;
 
 export type SurveyedContext = ReviewContext & Pick<Survey, "level" | "highest">;
 
@@ -100,7 +100,7 @@ export class Survey {
    * replicas of earlier releases a party can delay it.
    */
   async look(steps: readonly Step[], wait: WaitOptions, { required = false } = {}): Promise<void> {
-    const timeoutMs = required ? wait.timeoutMs : Math.min(wait.timeoutMs, LOOK_MS);
+    const timeoutMs = required ? wait.timeoutMs : Math.min(wait.timeoutMs, READ_TIMEOUT_MS);
     this.present = await readPresent(
       this.#sources,
       { steps, level: this.level, names: this.names },

@@ -89,10 +89,10 @@ class Poll<Q, P> {
     this.#undo.push(onAbort(signal, () => this.#fail(aborted(signal))));
     if (this.#ended) return;
     this.#askAll();
-    this.#lookAfter(PAUSE_MS_MIN);
+    this.#scheduleRetry(PAUSE_MS_MIN);
   }
 
-  #lookAfter(pauseMs: number): void {
+  #scheduleRetry(pauseMs: number): void {
     this.#tick = this.#asking.clock.after(pauseMs, () => {
       const { newest } = this.#asking.session.known.chain;
       const changed = newest !== this.#view;
@@ -104,7 +104,7 @@ class Poll<Q, P> {
       if (this.#settled()) return;
       if (this.#count("newer") > 0) this.#follow();
       if (changed || this.#votes.size >= newest.quorum) this.#askAll();
-      this.#lookAfter(Math.min(2 * pauseMs, PAUSE_MS_MAX));
+      this.#scheduleRetry(Math.min(2 * pauseMs, PAUSE_MS_MAX));
     });
   }
 

@@ -76,7 +76,7 @@ export class Backstop {
   readonly #timers = new WeakMap<object, Map<ReplicaId, Timer>>();
   /** The longest recent wait under each leader that has exceeded the plain backstop, as a multiple of it. */
   readonly #overruns = new Map<ReplicaId, { readonly times: number; readonly untilUs: number }>();
-  #lookedUs = 0;
+  #checkedUs = 0;
   /** The most since no confirmed request waited, because the leader may see them in another order. */
   #accounts = 0;
 
@@ -97,7 +97,7 @@ export class Backstop {
       const timer = this.#timerOf(request, acting);
       const plainUs = backstopUs(this.#settings, { ...place, accounts: this.#accounts }, allowanceUs);
       // The cap keeps an outage from counting as a slow cluster.
-      timer.waitedUs = Math.min(2 * granted * plainUs, timer.waitedUs + nowUs - Math.max(confirmedUs, this.#lookedUs));
+      timer.waitedUs = Math.min(2 * granted * plainUs, timer.waitedUs + nowUs - Math.max(confirmedUs, this.#checkedUs));
       const times = timer.waitedUs / plainUs;
       // The formula cannot see others' disks, execution or packet loss. Without a record of overruns, every leader of a
       // slow cluster would be replaced.
@@ -108,7 +108,7 @@ export class Backstop {
       timer.provable = times < granted ? null : (timer.provable ?? provable);
       expired ||= timer.provable !== null && decided >= timer.provable;
     }
-    this.#lookedUs = nowUs;
+    this.#checkedUs = nowUs;
     return expired;
   }
 

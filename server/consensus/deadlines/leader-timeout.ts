@@ -26,7 +26,7 @@ export class LeaderTimeout {
   readonly #pauseUs: number;
   readonly #self: ReplicaId;
   readonly #heardUs = new Map<ReplicaId, number>();
-  #firstLookUs: number | null = null;
+  #firstCheckUs: number | null = null;
   #doublings = 0;
   #decidedInRegency = true;
 
@@ -53,9 +53,9 @@ export class LeaderTimeout {
   }
 
   timeoutOfUs(replica: ReplicaId, nowUs: number): number {
-    this.#firstLookUs ??= nowUs;
+    this.#firstCheckUs ??= nowUs;
     // A member that was never heard cannot have been silent for longer than this replica has listened.
-    const heardUs = this.#heardUs.get(replica) ?? this.#firstLookUs;
+    const heardUs = this.#heardUs.get(replica) ?? this.#firstCheckUs;
     const silent = replica !== this.#self && nowUs - heardUs >= this.#silentUs;
     return silent ? this.#baseUs : this.doubledUs;
   }

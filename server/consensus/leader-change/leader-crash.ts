@@ -17,7 +17,7 @@ export class LeaderCrash implements Listener {
   readonly #context: CoreContext;
   readonly #ordering: Leadership;
   readonly #disconnected = new Set<ReplicaId>();
-  /** The acting member when it was last looked at. */
+  /** The acting member when it was last checked. */
   #acting: ReplicaId | null = null;
 
   constructor(context: CoreContext, ordering: Leadership) {

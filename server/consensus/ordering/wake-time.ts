@@ -34,7 +34,7 @@ export class WakeTime {
   readonly #policy: OrderingPolicy;
   readonly #heights: Heights;
   #instance = 0;
-  #lookedUs = 0;
+  #checkedUs = 0;
   /** How long Q members have waited for the batch after `#instance`. */
   #waitedUs = 0;
 
@@ -91,9 +91,9 @@ export class WakeTime {
     const { agreedTime, elapsedTime } = this.#policy;
     const wantedMs = this.#wantedMs;
     if (lastDecided.instance !== this.#instance) this.#waitedUs = 0;
-    else if (wantedMs !== null && this.#quorumAt(lastDecided.instance)) this.#waitedUs += nowUs - this.#lookedUs;
+    else if (wantedMs !== null && this.#quorumAt(lastDecided.instance)) this.#waitedUs += nowUs - this.#checkedUs;
     this.#instance = lastDecided.instance;
-    this.#lookedUs = nowUs;
+    this.#checkedUs = nowUs;
     const { overdueSinceUs } = elapsedTime;
     if (wantedMs === null) return overdueSinceUs;
     const lateUs = this.#waitedUs - agreedTime.waitMsMax(wantedMs) * 1_000;

@@ -1,5 +1,5 @@
 /**
- * The operator's certificate for `wss:`. Its files are read every `LOOK_MS`, so a renewal needs no restart. While they are invalid, the old
+ * The operator's certificate for `wss:`. Its files are read every `RELOAD_MS`, so a renewal needs no restart. While they are invalid, the old
  * certificate stays in use and an alarm is raised. Without any usable certificate, `ws:` is still served.
  */
 
@@ -30,7 +30,7 @@ interface Loaded {
   readonly untilMs: number;
 }
 
-const LOOK_MS = 10_000;
+const RELOAD_MS = 10_000;
 /** The alarm begins when this share of the certificate's lifetime is left. */
 const EXPIRY_SHARE = 0.1;
 
@@ -95,10 +95,10 @@ export class Certificate {
     this.#files = files;
     this.#logger = logger;
     this.#nowMs = nowMs;
-    this.look();
+    this.reload();
     // Check again immediately, so that the alarm is raised at startup.
-    if (this.#fault !== null) this.look();
-    this.#timer = setInterval(() => this.look(), LOOK_MS);
+    if (this.#fault !== null) this.reload();
+    this.#timer = setInterval(() => this.reload(), RELOAD_MS);
     this.#timer.unref();
   }
 
@@ -112,7 +112,7 @@ export class Certificate {
   }
 
   /** An error counts only if it occurs twice in a row, because the two files may be in the middle of being replaced. */
-  look(): void {
+  reload(): void {
     const fault = this.#load();
     const lasting = fault !== null && fault === this.#fault;
     this.#fault = fault;

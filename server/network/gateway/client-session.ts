@@ -72,7 +72,7 @@ export class ClientSession implements ClientConnection, Receiver {
   acceptsLargeAnswers = false;
   readsLargeValues = false;
   ping: PingName | null = null;
-  quietLooks = 0;
+  quietChecks = 0;
   uploadedBytes = 0;
   /** Null if the gateway cannot encrypt. */
   encryption: GatewayEncryption | null = null;
@@ -119,7 +119,7 @@ export class ClientSession implements ClientConnection, Receiver {
   send(frame: Uint8Array): boolean {
     if (this.ping === "BLIND_PING" && frame.length > SLOW_BYTES) this.send(encodeNotice(frame.length));
     if (this.closed) return false;
-    this.quietLooks = 0;
+    this.quietChecks = 0;
     if (this.#carrier.send(this.encryption?.sent(frame) ?? frame)) {
       if (this.#carrier.queuedBytes > 0) this.#owner.queued(this);
       return !this.closed;

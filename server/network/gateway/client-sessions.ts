@@ -93,7 +93,7 @@ export interface ClientSessionsOptions {
 
 const STILL_HERE = encodeNotice(0);
 /** A client that pings gets a notice after this many seconds without a frame, because its ping may be stuck behind a large request. */
-const QUIET_LOOKS_MAX = 3;
+const QUIET_CHECKS_MAX = 3;
 /** Rate limit for a connection's control queries: one per interval, with bursts of `ANSWERS_AT_ONCE_MAX`. Excess ones are dropped. */
 const ANSWER_MS_MIN = 250;
 const ANSWERS_AT_ONCE_MAX = 8;
@@ -157,15 +157,15 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
 
   /** If all clients together have too many unread bytes, the account with the most loses its slowest connection. */
   queued(session: ClientSession): void {
-    this.#look(session);
+    this.#updateQueuedBytes(session);
     if (this.#queuedBytes <= this.limits.queuesBytesMax) return;
     // The counts of the other connections may be stale. Refresh them before any connection is closed.
-    for (const each of [...this.#slow.keys()]) this.#look(each);
+    for (const each of [...this.#slow.keys()]) this.#updateQueuedBytes(each);
     if (this.#queuedBytes <= this.limits.queuesBytesMax) return;
     slowestReader(this.#slow)?.fail("TOO_SLOW", "TOO_SLOW");
   }
 
-  #look(session: ClientSession): void {
+  #updateQueuedBytes(session: ClientSession): void {
     const { queuedBytes } = session;
     this.#queuedBytes += queuedBytes - (this.#slow.get(session) ?? 0);
     if (queuedBytes > 0) this.#slow.set(session, queuedBytes);
@@ -345,9 +345,9 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
   }
 
   #expire(): void {
-    for (const session of [...this.#slow.keys()]) this.#look(session);
+    for (const session of [...this.#slow.keys()]) this.#updateQueuedBytes(session);
     for (const session of this.#open) {
-      if (session.ping !== null && ++session.quietLooks >= QUIET_LOOKS_MAX) session.send(STILL_HERE);
+      if (session.ping !== null && ++session.quietChecks >= QUIET_CHECKS_MAX) session.send(STILL_HERE);
     }
     const openedBefore = this.#time.nowMs() - this.limits.handshakeMs;
     for (const session of this.#strangers) {

@@ -14,7 +14,7 @@ import { acceptTls } from "./tls-detection.ts";
 const SEND = { binary: true, compress: false, fin: true } as const;
 /** How long clients have to read the close frame before their connections are cut. */
 const GOODBYE_MS = 100;
-const IDLE_LOOKS = 6;
+const IDLE_CHECKS = 6;
 /** Larger frames are not joined, because the copy would cost more than it saves. */
 const JOINED_BYTES_MAX = 16 * 1024;
 /** The first byte of a final, binary frame, and the largest length that fits into the second (RFC 6455, section 5.2). */
@@ -42,7 +42,7 @@ class WsCarrier implements Carrier {
   readonly remote: string;
   /** The socket's byte count at the last check, and the number of consecutive checks without new bytes. */
   readBytes = 0;
-  silentLooks = 0;
+  silentChecks = 0;
   readonly stream: Socket;
   readonly socket: WebSocket;
   readonly #queueBytesMax: number;
@@ -154,7 +154,7 @@ export async function openWsGateway(
   const port = await listening(server, options);
   // The server keeps running if it cannot accept a connection (too many open files).
   server.on("error", () => sessions.fault("ACCEPT_FAILED", "unknown"));
-  const watch = setInterval(() => dropIdle(carriers), limits.idleMs / IDLE_LOOKS);
+  const watch = setInterval(() => dropIdle(carriers), limits.idleMs / IDLE_CHECKS);
   return {
     port,
     async close() {
@@ -176,10 +176,10 @@ export async function openWsGateway(
 function dropIdle(carriers: ReadonlySet<WsCarrier>): void {
   for (const carrier of carriers) {
     const { bytesRead } = carrier.stream;
-    carrier.silentLooks = bytesRead === carrier.readBytes ? carrier.silentLooks + 1 : 0;
+    carrier.silentChecks = bytesRead === carrier.readBytes ? carrier.silentChecks + 1 : 0;
     carrier.readBytes = bytesRead;
-    if (carrier.silentLooks === IDLE_LOOKS / 2) carrier.socket.ping();
-    else if (carrier.silentLooks >= IDLE_LOOKS) carrier.socket.terminate();
+    if (carrier.silentChecks === IDLE_CHECKS / 2) carrier.socket.ping();
+    else if (carrier.silentChecks >= IDLE_CHECKS) carrier.socket.terminate();
   }
 }
 

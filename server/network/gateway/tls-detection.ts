@@ -39,17 +39,17 @@ export function acceptTls(
     // A "close" event follows each error.
     const ignore = (): void => undefined;
     const giveUp = (): void => void socket.destroy();
-    const look = (): void => {
+    const detect = (): void => {
       const bytes = socket.read(1) as Buffer | null;
       if (!bytes) return;
-      socket.off("readable", look).off("timeout", giveUp).off("end", giveUp).setTimeout(0);
+      socket.off("readable", detect).off("timeout", giveUp).off("end", giveUp).setTimeout(0);
       silent.delete(socket);
       socket.unshift(bytes);
       begin(socket, bytes[0] as number);
     };
     silent.add(socket);
     socket.on("close", () => silent.delete(socket)).on("error", ignore);
-    socket.on("readable", look).on("timeout", giveUp).on("end", giveUp).setTimeout(firstByteMs);
+    socket.on("readable", detect).on("timeout", giveUp).on("end", giveUp).setTimeout(firstByteMs);
   });
   return () => {
     for (const socket of silent) socket.destroy();

@@ -45,11 +45,11 @@ const LIMITS: LinkLimits = {
 
 /** A refused connection raises the backoff only this many times: the peer is probably starting, and a refused dial is cheap. */
 const REFUSED_ATTEMPTS_MAX = 4;
-const SILENCE_LOOKS = 4;
+const SILENCE_CHECKS = 4;
 /** A member is reported as unreachable after this many checks without a link. */
-const UNREACHED_LOOKS = 2 * SILENCE_LOOKS;
+const UNREACHED_CHECKS = 2 * SILENCE_CHECKS;
 /** A peer's faults are forgotten after this many checks with an open link. */
-const FORGIVEN_LOOKS = 4 * SILENCE_LOOKS;
+const FORGIVEN_CHECKS = 4 * SILENCE_CHECKS;
 
 export interface TcpLinksOptions {
   readonly crypto: Crypto;
@@ -79,9 +79,9 @@ interface Slot {
   refusedUntilMs: number;
   queue: Uint8Array[];
   queueBytes: number;
-  silentLooks: number;
-  standingLooks: number;
-  unreachedLooks: number;
+  silentChecks: number;
+  standingChecks: number;
+  unreachedChecks: number;
   problem: string;
   /** The connection that sends the chain of views. */
   presenting: Socket | null;
@@ -129,7 +129,7 @@ class TcpLinks implements BareLinks {
   async open(listen: ListenAddress): Promise<void> {
     this.port = await listening(this.#server, { listen, setting: `peerPort of replica ${this.#self}` });
     this.#events.onListening((this.#server.address() as AddressInfo).address);
-    this.#watch = setInterval(() => this.#look(), this.#limits.silenceMs / SILENCE_LOOKS);
+    this.#watch = setInterval(() => this.#checkLinks(), this.#limits.silenceMs / SILENCE_CHECKS);
     for (const slot of this.#slots.values()) if (slot.dials) this.#dial(slot);
   }
 
@@ -168,9 +168,9 @@ class TcpLinks implements BareLinks {
       refusedUntilMs: 0,
       queue: [],
       queueBytes: 0,
-      silentLooks: 0,
-      standingLooks: 0,
-      unreachedLooks: 0,
+      silentChecks: 0,
+      standingChecks: 0,
+      unreachedChecks: 0,
       problem: "no answer",
       presenting: null,
       presentations: 0,
@@ -287,9 +287,9 @@ class TcpLinks implements BareLinks {
     slot.link?.close(null);
     slot.link = link;
     slot.attempts = 0;
-    slot.silentLooks = 0;
-    slot.standingLooks = 0;
-    slot.unreachedLooks = 0;
+    slot.silentChecks = 0;
+    slot.standingChecks = 0;
+    slot.unreachedChecks = 0;
     this.#events.onConnected(peer);
   }
 
@@ -361,18 +361,18 @@ class TcpLinks implements BareLinks {
     });
   }
 
-  #look(): void {
+  #checkLinks(): void {
     for (const slot of this.#slots.values()) {
       const link = slot.link;
       if (link === null) {
-        if (++slot.unreachedLooks === UNREACHED_LOOKS) this.#reportUnreachable(slot);
+        if (++slot.unreachedChecks === UNREACHED_CHECKS) this.#reportUnreachable(slot);
         this.#present(slot);
         continue;
       }
-      slot.silentLooks = link.heard ? 0 : slot.silentLooks + 1;
+      slot.silentChecks = link.heard ? 0 : slot.silentChecks + 1;
       link.heard = false;
-      if (++slot.standingLooks >= FORGIVEN_LOOKS) slot.offences = 0;
-      if (slot.silentLooks >= SILENCE_LOOKS) link.close("LINK_TIMEOUT");
+      if (++slot.standingChecks >= FORGIVEN_CHECKS) slot.offences = 0;
+      if (slot.silentChecks >= SILENCE_CHECKS) link.close("LINK_TIMEOUT");
     }
   }
 }

@@ -27,7 +27,7 @@ import { type Filter, wants } from "./filter.ts";
 const REPORT_BYTES = RANGE_BYTES_MAX;
 const REPORT_CHANGES = WATCH_CHANGES_MAX - DELETED_KEYS_MAX - EARLIER_LIMITS.txnParts;
 /** A report ends at the next revision once this many changes were examined. */
-const LOOKED_AT_MAX = 1_000;
+const SCANNED_MAX = 1_000;
 /** Maximum size of the reports cached for other watches. */
 const KEPT_BYTES_MAX = 8 * 1024 * 1024;
 
@@ -79,7 +79,7 @@ export class Report {
 }
 
 export class Reports {
-  lookedAt = 0;
+  scanned = 0;
   readonly #crypto: Crypto;
   readonly #kept = new Map<string, Report>();
   #keptBytes = 0;
@@ -116,19 +116,19 @@ export class Reports {
   #read(history: StoreHistory, filter: Filter, after: number) {
     const changes: WireChange[] = [];
     let bytes = 0;
-    let lookedAt = 0;
+    let scanned = 0;
     let revision = after;
     /** How many of the collected changes belong to revisions before the current one. */
     let earlier = 0;
     for (const change of history.changes(after)) {
       if (change.revision !== revision) {
-        const full = bytes >= REPORT_BYTES || changes.length >= REPORT_CHANGES || lookedAt >= LOOKED_AT_MAX;
+        const full = bytes >= REPORT_BYTES || changes.length >= REPORT_CHANGES || scanned >= SCANNED_MAX;
         if (full) return { upTo: revision, changes, bytes };
         revision = change.revision;
         earlier = changes.length;
       }
-      lookedAt++;
-      this.lookedAt++;
+      scanned++;
+      this.scanned++;
       if (!wants(filter, change)) continue;
       const wire = wireOf(change, filter.keysOnly);
       // The value counts even with `keysOnly`, because the store has to read it.

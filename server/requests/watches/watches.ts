@@ -61,7 +61,7 @@ const UNREAD_BYTES_MAX = 256 * 1024;
 const PASS_WORK = 2_000;
 const ANSWER_WORK = 4;
 /** Maximum new revisions to compare with the index. Beyond that, e.g. after a period without reads, each watch reads the history. */
-const LOOK_MAX = 20_000;
+const MATCHED_REVISIONS_MAX = 20_000;
 /** Maximum number of watches that start at a future revision. Beyond it, each account may still have one. */
 const AHEAD_MAX = 256;
 
@@ -248,7 +248,7 @@ export class Watches {
     const { history } = this.#parts.executor;
     if (!history) return;
     const pass: Pass = { history, nowUs: this.#parts.clock.nowUs() };
-    this.#look(history);
+    this.#wakeMatching(history);
     this.#wakeQuiet(pass);
     if (this.#round.length === 0 && this.#due.size > 0) this.#beginRound(pass);
     // Serve a connection as soon as its pause ends, before one of its reads can trigger another pause.
@@ -281,10 +281,10 @@ export class Watches {
   }
 
   /** Marks the watches that match the changes since the last call as due. */
-  #look(history: StoreHistory): void {
+  #wakeMatching(history: StoreHistory): void {
     const { revision, compacted } = history;
     if (revision === this.#seen) return;
-    if (this.#seen < compacted || revision - this.#seen > LOOK_MAX) {
+    if (this.#seen < compacted || revision - this.#seen > MATCHED_REVISIONS_MAX) {
       // Too many changes for the index, or some are compacted. So every watch reads the history itself, piece by piece.
       for (const { watches } of this.#feeds.values())
         for (const watch of watches.values()) this.#wake(watch, this.#seen);
@@ -340,10 +340,10 @@ export class Watches {
       for (; feed.left > 0 && unread < UNREAD_BYTES_MAX && work < workMax; feed.left--) {
         const [watch] = due;
         if (!watch) return;
-        const before = this.#reports.lookedAt;
+        const before = this.#reports.scanned;
         const sent = this.#answer(watch, pass);
         unread += sent;
-        work += 1 + this.#reports.lookedAt - before + (sent > 0 ? ANSWER_WORK + Math.floor(sent / 1024) : 0);
+        work += 1 + this.#reports.scanned - before + (sent > 0 ? ANSWER_WORK + Math.floor(sent / 1024) : 0);
       }
     };
     if (connection.together && due.size > 1) connection.together(answer);

@@ -52,7 +52,7 @@ export class Comparisons {
     if (range.to === `${range.from}\0`) return holdsFor(this.#view.find(range.from));
     let isEmpty = true;
     for (const [, version] of this.#view.scanAll(range)) {
-      this.#work.look();
+      this.#work.scan();
       if (!version) continue;
       isEmpty = false;
       if (this.#compared === TXN_COMPARED_KEYS_MAX) {
@@ -67,7 +67,7 @@ export class Comparisons {
   #count(range: Scan, most: number): number {
     let count = 0;
     for (const [, version] of this.#view.scanAll(range)) {
-      this.#work.look();
+      this.#work.scan();
       if (version && ++count === most) break;
     }
     return count;

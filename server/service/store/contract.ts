@@ -123,9 +123,9 @@ export interface HistoryState extends Retention {
   readonly oldest: number;
 }
 
-/** @internal Of the `looked` keys, `count` exist. `next` is the first key that was not examined. */
+/** @internal Of the `scanned` keys, `count` exist. `next` is the first key that was not examined. */
 export interface KeyCount {
-  looked: number;
+  scanned: number;
   count: number;
   next: string | null;
 }

@@ -144,7 +144,7 @@ export class Guard implements LeaseAccess {
     const party = this.directory.partyOf(this.#caller.client);
     const writable = this.#writablePrefixes;
     for (const key of keys) {
-      work.look();
+      work.scan();
       const needed = key.startsWith(OFFER_PREFIX) ? key.slice(OFFER_PREFIX.length) : key;
       if (prefixOf(writable, needed) === null)
         this.#refuse(

@@ -61,14 +61,14 @@ export class Overlay {
   count(range: Scan, { at, keysMax }: { readonly at: number | undefined; readonly keysMax: number }): KeyCount {
     const seesChanges = at === undefined && this.changes > 0;
     if (!seesChanges && this.#history.count) return this.#history.count(range, { at, keysMax });
-    let looked = 0;
+    let scanned = 0;
     let count = 0;
     for (const [key, version] of this.scanAll(range, at)) {
-      if (looked === keysMax) return { looked, count, next: key };
-      looked += 1;
+      if (scanned === keysMax) return { scanned, count, next: key };
+      scanned += 1;
       if (version) count += 1;
     }
-    return { looked, count, next: null };
+    return { scanned, count, next: null };
   }
 
   put(key: string, value: Uint8Array, lease: string): Version {

@@ -110,11 +110,11 @@ export class Reads {
   count(command: StoreCommandOf<"count">): StoreResultOf<"counted"> {
     const at = this.#at(command.revision);
     const keysMax = Math.min(COUNTED_KEYS_MAX, this.#work.keysLeft);
-    const { looked, count, next } = this.#view.count(scanOf(command), { at, keysMax });
+    const { scanned, count, next } = this.#view.count(scanOf(command), { at, keysMax });
     // An empty range is answered even if the client is over its limit.
-    if (looked > 0) this.#work.look(looked);
+    if (scanned > 0) this.#work.scan(scanned);
     // The batch's limit has ended the count, so the next key is refused.
-    if (next !== null && looked < COUNTED_KEYS_MAX) this.#work.look();
+    if (next !== null && scanned < COUNTED_KEYS_MAX) this.#work.scan();
     return { type: "counted", revision: at ?? this.#view.revision, next: next === null ? null : bytesOf(next), count };
   }
 
@@ -147,13 +147,13 @@ export class Reads {
     const entriesMax = entriesOf(limit);
     const entries: StoreEntry[] = [];
     let bytes = 0;
-    let looked = 0;
+    let scanned = 0;
     let last: string | null = null;
     for (const [key, version] of folders ? this.#scanChildren(scan, at, folders) : this.#view.scanAll(scan, at)) {
       const next = scan.reverse ? last : key;
-      if (looked === keysMax) return { entries, next };
-      looked += 1;
-      this.#work.look();
+      if (scanned === keysMax) return { entries, next };
+      scanned += 1;
+      this.#work.scan();
       if (version) {
         if (entries.length === entriesMax) return { entries, next };
         const isFolder = folders !== undefined && folderOf(key, folders.delimiter, folders.prefixBytes) !== null;

@@ -41,13 +41,13 @@ export class Versions {
 
   /** See `StoreHistory.count`. A null `at` is the newest revision. */
   count(range: Scan, { at, keysMax }: { readonly at: number | null; readonly keysMax: number }): KeyCount {
-    const counted: KeyCount = { looked: 0, count: 0, next: null };
+    const counted: KeyCount = { scanned: 0, count: 0, next: null };
     const visit = (key: string, slot: number): boolean => {
-      if (counted.looked === keysMax) {
+      if (counted.scanned === keysMax) {
         counted.next = key;
         return false;
       }
-      counted.looked += 1;
+      counted.scanned += 1;
       if (at === null || this.#existed(key, slot, at)) counted.count += 1;
       return true;
     };

@@ -131,27 +131,27 @@ export class Work {
     return this.#cost + this.#own.readBytes / READ_BYTES_PER_COST;
   }
 
-  /** How many keys `look` still accepts, one by one or at once. Solves the condition in `#use`. */
+  /** How many keys `scan` still accepts, one by one or at once. Solves the condition in `#use`. */
   get keysLeft(): number {
     const used = this.#used.keys;
     return Math.max(0, Math.floor((this.#left.keys - used) / 2), Math.ceil(this.#reserve * LIMITS.keys - used) - 1);
   }
 
-  look(keys = 1): void {
+  scan(keys = 1): void {
     this.#use("keys", keys);
     this.#cost += keys * KEY_COST;
   }
 
   skip(): void {
-    this.look(SKIPPED_LEASE_KEYS);
+    this.scan(SKIPPED_LEASE_KEYS);
   }
 
   administer(names: number): void {
-    this.look(PARTY_COMMAND_KEYS + names * KEYS_PER_NAME);
+    this.scan(PARTY_COMMAND_KEYS + names * KEYS_PER_NAME);
   }
 
   verify(): void {
-    this.look(SIGNATURE_KEYS);
+    this.scan(SIGNATURE_KEYS);
   }
 
   returned(): void {

@@ -68,7 +68,7 @@ export class Writes {
     const keys: string[] = [];
     let next: string | null = null;
     for (const [key, version] of this.#view.scanAll(scanOf({ from, to }))) {
-      this.#options.work.look();
+      this.#options.work.scan();
       if (!version) continue;
       if (this.#deletedKeys === this.#deletedMax.keys || this.#deletedBytes + key.length > this.#deletedMax.bytes) {
         next = key;

@@ -246,10 +246,10 @@ class MemoryWatch {
 
   constructor(cluster: BenchCluster) {
     this.#cluster = cluster;
-    this.#timer = setInterval(() => void this.#look(), 1_000);
+    this.#timer = setInterval(() => void this.#sample(), 1_000);
   }
 
-  async #look(): Promise<void> {
+  async #sample(): Promise<void> {
     for (const id of this.#cluster.ids) {
       const kib = /VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${this.#cluster.pid(id)}/status`, "latin1"))?.[1];
       this.#rss.set(id, [...(this.#rss.get(id) ?? []), Number(kib ?? 0) * 1_024]);

@@ -119,10 +119,10 @@ function call(session: ClientHttp2Session, path: string, frame: Buffer): Promise
     const headers = { ":method": "POST", ":path": path, "content-type": "application/grpc", te: "trailers" };
     const stream = session.request(headers);
     let status: unknown;
-    const look = (answer: Record<string, unknown>): void => {
+    const readStatus = (answer: Record<string, unknown>): void => {
       status = answer["grpc-status"] ?? status;
     };
-    stream.on("response", look).on("trailers", look).on("error", reject);
+    stream.on("response", readStatus).on("trailers", readStatus).on("error", reject);
     stream.on("end", () => (status === "0" ? resolve() : reject(new Error(`gRPC status ${String(status)}`))));
     stream.resume();
     stream.end(frame);

@@ -92,10 +92,10 @@ function call(session: ClientHttp2Session, name: "Txn" | "Range", message: objec
     const frames = new FrameReader(ANSWER_BYTES_MAX);
     let answer: Buffer | undefined;
     let problem: unknown;
-    const look = (headers: Record<string, unknown>): void => {
+    const readStatus = (headers: Record<string, unknown>): void => {
       problem = headers["grpc-message"] ?? problem;
     };
-    stream.on("response", look).on("trailers", look).on("error", reject);
+    stream.on("response", readStatus).on("trailers", readStatus).on("error", reject);
     stream.on("data", (chunk: Buffer) => {
       answer = frames.push(chunk)[0] ?? answer;
     });

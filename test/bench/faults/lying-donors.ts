@@ -28,7 +28,7 @@ const CHECKPOINT_PERIOD = 128;
 /** The first root that all have, which would speak for every checkpoint, is not reached. */
 const PUTS_MAX = 1_500;
 const FROZEN_MS_MAX = 30_000;
-const LOOK_MS = 20;
+const POLL_MS = 20;
 const LIAR = new URL("../../support/lying-replica.ts", import.meta.url);
 
 interface Case {
@@ -154,7 +154,7 @@ async function liarsAnswerFirst(
   for (const id of frozen) cluster.signal(id, "SIGSTOP");
   const deadline = performance.now() + FROZEN_MS_MAX;
   while (donorsOf(cluster, victim).length < liars && performance.now() < deadline) {
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
   for (const id of frozen) cluster.signal(id, "SIGCONT");
 }

@@ -17,7 +17,7 @@ const REPLICAS = 4;
 const REQUEST_TIMEOUT_MS = 1_000;
 const CATCH_UP_MS_MAX = 120_000;
 const CALM_MS = 5_000;
-const LOOK_MS = 50;
+const POLL_MS = 50;
 
 async function main(): Promise<void> {
   const options = numbersFrom({ seconds: 60, puts: 200, "value-bytes": 1_024, records: 10_000 });
@@ -78,7 +78,7 @@ async function follow(
       return { behind, transferred, tookMs, states: states.join(", ") };
     }
     if (tookMs > CATCH_UP_MS_MAX) throw new Error(`replica ${victim} is still ${detail?.state}: ${states.join(", ")}`);
-    await passed(LOOK_MS);
+    await passed(POLL_MS);
   }
 }
 

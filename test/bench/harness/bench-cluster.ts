@@ -156,7 +156,7 @@ export function sizeFrom(options: { readonly mode?: string; readonly replicas?: 
 export function untilFound<T>(
   timeoutMs: number,
   what: string,
-  look: () => Promise<T>,
+  probe: () => Promise<T>,
 ): Promise<Exclude<T, null | false>> {
-  return eventually(look, { timeoutMs, what, everyMs: 20 });
+  return eventually(probe, { timeoutMs, what, everyMs: 20 });
 }

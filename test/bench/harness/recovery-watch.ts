@@ -1,11 +1,11 @@
 /**
  * One replica on its way back to voting, as /status shows it: how long each phase took, and its memory meanwhile.
- * Figures from outside: a phase shorter than the time between two looks may be missed.
+ * Figures from outside: a phase shorter than the time between two polls may be missed.
  */
 import { readFileSync } from "node:fs";
 import type { BenchCluster } from "./bench-cluster.ts";
 
-const LOOK_MS = 200;
+const POLL_MS = 200;
 
 interface Phase {
   readonly name: string;
@@ -38,7 +38,7 @@ export async function watchRecovery(cluster: BenchCluster, id: number, timeoutMs
       const after = cluster.server(id).ended ? "has ended" : `does not vote after ${timeoutMs} ms`;
       throw new Error(`replica ${id} ${after}: ${phasesText(phases)}\n${cluster.logTail(id)}`);
     }
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }
 

@@ -41,16 +41,16 @@ const FIGURES: readonly Figure<WithLoop>[] = [
 /** Returns the CPU time of the leader's main thread for one put after the warm-up. Each put raises the revision by one. */
 async function loopUsPerPut(cluster: BenchCluster, { warmup, seconds }: Load): Promise<number> {
   const pid = cluster.pid(LEADER);
-  const look = async (): Promise<{ puts: number; cpuUs: number }> => {
+  const sample = async (): Promise<{ puts: number; cpuUs: number }> => {
     const [status] = await cluster.statuses([LEADER]);
     const cpuUs = cpuUsOfStat(readFileSync(`/proc/${pid}/task/${pid}/stat`, "latin1")) ?? Number.NaN;
     return { puts: Number(status?.revision), cpuUs };
   };
-  await untilFound(START_MS_MAX, "the first put", async () => ((await look()).puts > 0 ? true : null));
+  await untilFound(START_MS_MAX, "the first put", async () => ((await sample()).puts > 0 ? true : null));
   await sleep(warmup * 1_000);
-  const before = await look();
+  const before = await sample();
   await sleep(SHARE * seconds * 1_000);
-  const after = await look();
+  const after = await sample();
   return (after.cpuUs - before.cpuUs) / (after.puts - before.puts);
 }
 

@@ -26,8 +26,8 @@ test.skipIf(!mountable)("a world-readable key file is accepted only on a read-on
   const program = `
     import { execFileSync } from "node:child_process";
     import { refuseReadable } from ${JSON.stringify(module.href)};
-    const look = () => { try { refuseReadable("/mnt/key"); return "taken"; } catch (error) { return error.code; } };
-    console.log(look(), execFileSync("mount", ["-o", "remount,ro", "/mnt"]).length, look());`;
+    const check = () => { try { refuseReadable("/mnt/key"); return "taken"; } catch (error) { return error.code; } };
+    console.log(check(), execFileSync("mount", ["-o", "remount,ro", "/mnt"]).length, check());`;
   const shell = 'mount -t tmpfs tmpfs /mnt && echo {} >/mnt/key && chmod 444 /mnt/key && exec "$@"';
   const node = [process.execPath, "--import", "tsx", "--input-type=module", "-e", program];
   const cwd = fileURLToPath(new URL("../../..", import.meta.url));

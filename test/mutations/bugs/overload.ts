@@ -143,7 +143,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "3: a grant lapses without progress",
     foundBy: "test/unit/requests/upload-grants.test.ts",
     file: "server/requests/upload-grants.ts",
-    find: "!lapsed && nowUs - sinceUs >= LOOK_US / 2",
+    find: "!lapsed && nowUs - sinceUs >= CHECK_US / 2",
     replace: "!lapsed && nowUs < sinceUs",
   },
   {

@@ -21,7 +21,7 @@ function readStatus(machine: Machine): ReportedStatus | null {
   const { stage, views } = host;
   const { view, regency, leader, lastDecided, forgotten } = stage.replica.core.state;
   const voters = createVoters(machine);
-  voters.look({ stage: { ...stage, links: { ...stage.links, connected: () => [] } }, views }, 0);
+  voters.check({ stage: { ...stage, links: { ...stage.links, connected: () => [] } }, views }, 0);
   const others = stage.executor.view.members.filter(({ id }) => id !== self);
   return {
     replica: self,

@@ -6,14 +6,14 @@ import { Work } from "../../../server/service/store/work.ts";
 import type { Machine } from "../machine.ts";
 import type { World } from "../world.ts";
 
-const US = { look: 0.3, returned: 3, remove: 6, request: 20, requestByte: 0.3, resultByte: 0.004 };
+const US = { scan: 0.3, returned: 3, remove: 6, request: 20, requestByte: 0.3, resultByte: 0.004 };
 /** The first bytes of a request cost nothing: the world has its own delays for ordinary requests. */
 const FREE_BYTES = 256;
 /** Nor do the first requests of a batch. */
 const FREE_REQUESTS = 4;
 
 let keysUs = 0;
-for (const name of ["look", "returned", "remove"] as const) {
+for (const name of ["scan", "returned", "remove"] as const) {
   const count = Work.prototype[name];
   Work.prototype[name] = function (this: Work): void {
     keysUs += US[name];

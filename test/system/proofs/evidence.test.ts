@@ -15,8 +15,8 @@ test("an equivocating replica is named in an evidence file that kv verify accept
   const kv = await cluster.connect();
   const alarm = async () => (await cluster.status(1)).alarms.find(({ code }) => code === "CONTRADICTION") ?? null;
   // The liar sends two valid WRITEs in one ballot of seven.
-  const writeAndLook = () => kv.put("a", "1", { timeoutMs: 60_000 }).then(alarm);
-  const { detail } = await eventually(writeAndLook, { what: "the alarm", everyMs: 20, timeoutMs: 150_000 });
+  const writeAndCheck = () => kv.put("a", "1", { timeoutMs: 60_000 }).then(alarm);
+  const { detail } = await eventually(writeAndCheck, { what: "the alarm", everyMs: 20, timeoutMs: 150_000 });
   expect(detail).toMatch(/^replica 3 signed two different votes .* evidence\/0-3 /);
   expect(await cluster.metric(1, "quorate_contradiction", 'replica="3"')).toBe(1);
 

@@ -78,7 +78,7 @@ async function hasPassiveMember(cluster: TestCluster): Promise<boolean> {
     const counts = await Promise.all(cluster.ids.map((id) => cluster.metric(id, "quorate_fetches_total")));
     return counts.reduce((sum, count) => sum + count);
   };
-  for (let look = 0; look < 30; look++) {
+  for (let poll = 0; poll < 30; poll++) {
     const before = await fetches();
     await sleep(1_000);
     if ((await fetches()) - before >= 6) return true;

@@ -137,18 +137,18 @@ describe("the last check of a joiner that has sent its READY", () => {
     peers: [{ connected: true, decided: others }],
   });
 
-  test.each<[string, ((look: number) => object) | null, object | null, string[]]>([
-    ["follows the log", (look) => following(look), null, []],
-    ["follows it after a pause", (look) => following(look < 4 ? 0 : look), null, []],
+  test.each<[string, ((poll: number) => object) | null, object | null, string[]]>([
+    ["follows the log", (poll) => following(poll), null, []],
+    ["follows it after a pause", (poll) => following(poll < 4 ? 0 : poll), null, []],
     ["makes no progress", () => following(0), null, ["ABSENT_MEMBERS"]],
-    ["is far behind", (look) => following(look, 50_000), null, ["ABSENT_MEMBERS"]],
+    ["is far behind", (poll) => following(poll, 50_000), null, ["ABSENT_MEMBERS"]],
     ["is silent", null, null, ["ABSENT_MEMBERS"]],
     ["answers only at its admin port", null, { state: "following", votes: true }, ["CLIENT_PORT_UNCHECKED"]],
     ["reports there that it cannot vote", null, { state: "disk full", votes: false }, ["ABSENT_MEMBERS"]],
   ])("judges one that %s", async (_, atClientPort, atAdminPort, codes) => {
     const parties = new Parties();
-    let looks = 0;
-    parties.liars.set(4, (...asked) => (atClientPort ? reporting(atClientPort(looks++)) : DOWN)(...asked));
+    let polls = 0;
+    parties.liars.set(4, (...asked) => (atClientPort ? reporting(atClientPort(polls++)) : DOWN)(...asked));
     const askAnyPort = async () => atAdminPort && statusOf(4, atAdminPort);
     const changes = [{ expected: parties.view.digest, change: parties.keys.adding(parties.view, 4) }];
     const found = await absenceWarnings({ ...parties.client(), askAnyPort }, changes, { signed: true });

@@ -11,10 +11,10 @@ function watched(rotation = 0) {
   const at = { view: { n: 4, quorum: 3, rotation }, leader: 0, decided: 0 };
   /** Returns the alarm's text at the end. */
   const pass = (seconds: number, { hears = ALL, connected = ALL, deciding = false } = {}): string | null => {
-    for (let look = 0; look < 2 * seconds; look++) {
+    for (let tick = 0; tick < 2 * seconds; tick++) {
       for (const id of hears) contact.heard(id);
       if (deciding) at.decided++;
-      contact.look({ peers: ALL.map((id) => ({ id, connected: connected.includes(id) })), ...at }, 0);
+      contact.check({ peers: ALL.map((id) => ({ id, connected: connected.includes(id) })), ...at }, 0);
     }
     return contact.alarm?.detail ?? null;
   };
@@ -75,6 +75,6 @@ test("a replica does not raise the CUT_OFF alarm because its peers are stopped, 
 test("the CUT_OFF alarm clears when the replica is no longer expected to vote", () => {
   const { contact, pass } = watched();
   pass(10, { hears: [] });
-  contact.look(null, 0);
+  contact.check(null, 0);
   expect(pass(1, { hears: [] })).toBeNull();
 });

@@ -16,7 +16,7 @@ function started() {
 
 test("without evidence against a lying replica, no CONTRADICTION alarm is raised and no evidence folder is created", async () => {
   const { folder, files } = started();
-  await files.look();
+  await files.refresh();
   expect([files.alarm, files.accused, existsSync(folder.in("evidence"))]).toEqual([null, [], false]);
 });
 
@@ -27,14 +27,14 @@ test("the CONTRADICTION alarm survives a restart, and clears when the evidence f
   await files.close();
   expect(readdirSync(folder.in("evidence"))).toEqual(["1-2"]);
   const restarted = start();
-  await restarted.look();
+  await restarted.refresh();
   expect(restarted.accused).toEqual([2]);
   expect(restarted.alarm?.detail).toMatch(/^replica 2 signed two different votes .* evidence\/1-2 /);
   renameSync(folder.in("evidence/1-2"), folder.in("evidence/1-2.seen"));
-  await restarted.look();
+  await restarted.refresh();
   expect([restarted.alarm, restarted.accused]).toEqual([null, []]);
   restarted.add({ view: 1, replica: 2 }, "another proof");
-  await restarted.look();
+  await restarted.refresh();
   expect(readFileSync(folder.in("evidence/1-2"), "utf8")).toBe("another proof");
 });
 
@@ -42,12 +42,12 @@ test("the first evidence file against a member in a view is never overwritten", 
   const { folder, files, start, lines } = started();
   for (const text of ["first", "second"]) {
     files.add({ view: 0, replica: 2 }, text);
-    await files.look();
+    await files.refresh();
   }
   expect(lines).toHaveLength(1);
   const restarted = start();
   restarted.add({ view: 0, replica: 2 }, "before the folder was read");
-  await restarted.look();
+  await restarted.refresh();
   expect(readFileSync(folder.in("evidence/0-2"), "utf8")).toBe("first");
 });
 
@@ -55,13 +55,13 @@ test("evidence against a lying replica that cannot be written to disk still rais
   const { folder, files, lines } = started();
   writeFileSync(folder.in("evidence"), "in the way");
   files.add({ view: 0, replica: 3 }, "the proof");
-  await files.look();
-  await files.look();
+  await files.refresh();
+  await files.refresh();
   expect(files.accused).toEqual([3]);
   expect(files.alarm?.detail).toMatch(/not been able to write the file yet \(ENOTDIR\)/);
   expect(lines.filter((line) => line.startsWith("failed to write"))).toHaveLength(1);
   rmSync(folder.in("evidence"));
-  await files.look();
+  await files.refresh();
   expect(readFileSync(folder.in("evidence/0-3"), "utf8")).toBe("the proof");
   expect(files.alarm?.detail).not.toMatch(/able to write/);
 });
@@ -70,7 +70,7 @@ test("the text of the CONTRADICTION alarm stays short with 200 evidence files", 
   const { folder, files } = started();
   mkdirSync(folder.in("evidence"));
   for (let number = 0; number < 200; number++) writeFileSync(folder.in(`evidence/${number}-${number}`), "");
-  await files.look();
+  await files.refresh();
   expect(files.alarm?.detail).toMatch(/^replicas 0, 1, 2, 3 and 196 more /);
   expect(files.alarm?.detail.length).toBeLessThan(500);
 });

@@ -25,7 +25,7 @@ function monitored() {
   } as unknown as HostView;
   const logger = { info: () => undefined, warn: () => undefined, error: () => undefined };
   const founding = new FoundingWatch(0, () => undefined);
-  const evidence = { alarm: null as Alarm | null, look: vi.fn(async () => undefined) };
+  const evidence = { alarm: null as Alarm | null, refresh: vi.fn(async () => undefined) };
   const contact = new Contact(logger);
   const config = { replica: 0, dataDir: "/", diskReserveBytes: 0 };
   return {
@@ -41,7 +41,7 @@ function monitored() {
       config,
       heapBytes: 2 ** 30,
       disk: { stalled: false, during: (_operation, _store, running) => running },
-      settings: { look: () => undefined },
+      settings: { check: () => undefined },
       logger,
     }),
   };
@@ -74,9 +74,9 @@ it("the health monitor reads the folder of evidence against lying replicas at st
   const { evidence, monitor } = monitored();
   await monitor.start();
   await vi.advanceTimersByTimeAsync(3_000);
-  expect(evidence.look).toHaveBeenCalledTimes(1);
+  expect(evidence.refresh).toHaveBeenCalledTimes(1);
   evidence.alarm = { code: "CONTRADICTION", detail: "", sinceMs: 0 };
   await vi.advanceTimersByTimeAsync(3_000);
-  expect(evidence.look).toHaveBeenCalledTimes(4);
+  expect(evidence.refresh).toHaveBeenCalledTimes(4);
   monitor.close();
 });

@@ -44,7 +44,7 @@ describe("log messages of a replica that is catching up", () => {
     const pass = (seconds: number): void => {
       for (let second = 0; second < seconds; second++) {
         vi.advanceTimersByTime(1_000);
-        report.look(progress);
+        report.update(progress);
       }
     };
     pass(3);

@@ -11,7 +11,7 @@ function reported(change: Partial<ServerConfig & Surroundings & Circumstances>) 
   const warn = vi.fn();
   const logger = { info: vi.fn(), warn, error: warn };
   const settings = new Settings({ ...config, ...change } as ServerConfig, { ...machine, ...change }, logger);
-  for (let look = 0; look < 2; look++) settings.look({ level: 7, diskBytes: 9_000 * MIB, ...change });
+  for (let tick = 0; tick < 2; tick++) settings.check({ level: 7, diskBytes: 9_000 * MIB, ...change });
   const { warnings } = settings.status;
   const harmless = warnings.filter((text) => text.startsWith("uWebSockets.js"));
   for (const text of harmless) expect(logger.info).toHaveBeenCalledWith({}, text);

@@ -40,7 +40,7 @@ function watched() {
   const voters = new Voters({ requestTimeoutMs: 1_000, cluster: { genesis: "\0\0\0\x07" } }, contact);
   let nowMs = 0;
   const pass = (seconds: number): string | null => {
-    for (let look = 0; look < 2 * seconds; look++, nowMs += 500) voters.look(host, nowMs);
+    for (let tick = 0; tick < 2 * seconds; tick++, nowMs += 500) voters.check(host, nowMs);
     return voters.hindrance(host.stage);
   };
   const hear = (from: number, votes: boolean, genesis = GENESIS): void =>

@@ -8,7 +8,7 @@ describe("the NOT_VOTING alarm", () => {
   let lines: string[];
   let watch: VotingWatch;
   const at = (seconds: number, state: string): string | null => {
-    watch.look({ state, nowMs: seconds * 1_000, wallMs: WALL_MS + seconds * 1_000 });
+    watch.check({ state, nowMs: seconds * 1_000, wallMs: WALL_MS + seconds * 1_000 });
     return watch.alarm?.code ?? null;
   };
 

@@ -17,7 +17,7 @@ import {
   decodeSign,
   decodeSignAnswer,
   encodeSign,
-  NOTE_LOOKS_MAX,
+  NOTE_SCANNED_MAX,
   type Question,
 } from "../../../protocol/proofs/sign.ts";
 import { decodeResults, NO_COMMAND } from "../../../protocol/store/commands.ts";
@@ -373,7 +373,7 @@ describe("a replica's size limits for receipts", () => {
     replica.at(0, put("first"));
     for (let batch = 0; batch < 100; batch++) replica.at(0, txn(...puts(1_000, (at) => `k${batch}.${at}`)));
     const absent = [rangeOfKey("none")];
-    expect(replica.signed(changes(1, 101, absent))?.cost).toBe(NOTE_LOOKS_MAX * KEY_COST + 2 * REQUEST_COST);
+    expect(replica.signed(changes(1, 101, absent))?.cost).toBe(NOTE_SCANNED_MAX * KEY_COST + 2 * REQUEST_COST);
     expect([replica.ask(changes(0, 101, absent)), replica.ask(keys(1))]).toEqual(["NOTE_TOO_LARGE", "NOTE_TOO_LARGE"]);
   });
 });

@@ -43,12 +43,12 @@ test("a replica's low-memory check does not count uncollected garbage as heap us
   const heap = new Heap(fake);
   fake.live = 300;
   fake.garbage = 650;
-  expect(heap.look(250 * MIB).low).toBe(false);
+  expect(heap.measure(250 * MIB).low).toBe(false);
   fake.collect();
-  expect(heap.look(250 * MIB)).toMatchObject({ heapBytes: 300 * MIB, low: false });
+  expect(heap.measure(250 * MIB)).toMatchObject({ heapBytes: 300 * MIB, low: false });
   fake.live = 750;
   fake.collect();
-  expect(heap.look(700 * MIB)).toMatchObject({ heapBytes: 750 * MIB, low: true });
+  expect(heap.measure(700 * MIB)).toMatchObject({ heapBytes: 750 * MIB, low: true });
 });
 
 test("a replica's heap estimate reflects at once the data added or removed since the last garbage collection", () => {
@@ -56,11 +56,11 @@ test("a replica's heap estimate reflects at once the data added or removed since
   const heap = new Heap(fake);
   fake.live = 600;
   fake.collect();
-  expect(heap.look(500 * MIB).low).toBe(false);
+  expect(heap.measure(500 * MIB).low).toBe(false);
   fake.live = 720;
-  expect(heap.look(620 * MIB).low).toBe(true);
+  expect(heap.measure(620 * MIB).low).toBe(true);
   // The keys are deleted, and V8 has collected nothing.
-  expect(heap.look(400 * MIB).low).toBe(false);
+  expect(heap.measure(400 * MIB).low).toBe(false);
 });
 
 test("a replica that is low on memory forces a garbage collection to notice freed space", () => {

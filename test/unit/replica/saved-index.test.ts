@@ -127,7 +127,12 @@ class World {
     const failed = (error: unknown): never => {
       throw error;
     };
-    return new IndexWriter(parts, { shutdown: { halted: false }, space, schedule: () => this.#writer.look(), failed });
+    return new IndexWriter(parts, {
+      shutdown: { halted: false },
+      space,
+      schedule: () => this.#writer.advance(),
+      failed,
+    });
   }
 
   /** Both replicas must give the same answer. */
@@ -152,7 +157,7 @@ class World {
   }
 
   async save(): Promise<void> {
-    this.#writer.look();
+    this.#writer.advance();
     await settle();
   }
 

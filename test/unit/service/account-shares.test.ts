@@ -74,7 +74,7 @@ describe("the work of a batch", () => {
   });
 
   test("stays bounded however many accounts it has", () => {
-    const pages = stepsOf(LEVEL_9, clients(100), (work) => work.look(10_000));
+    const pages = stepsOf(LEVEL_9, clients(100), (work) => work.scan(10_000));
     expect(pages.reduce((a, b) => a + b)).toBeLessThanOrEqual(200);
   });
 });

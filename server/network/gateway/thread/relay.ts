@@ -12,7 +12,7 @@ import type { Outbox } from "./outbox.ts";
 import { EVENT, eachRecord, ORDER, sharedNumber } from "./records.ts";
 
 /** The libraries do not report the progress of a slow reader, so the relay polls. */
-const SLOW_LOOK_MS = 10;
+const SLOW_POLL_MS = 10;
 
 class Connection implements Receiver {
   readonly number: number;
@@ -70,11 +70,11 @@ class Connection implements Receiver {
     };
     if (carrier.together && frames.length > 1) carrier.together(send);
     else send();
-    if (this.look(bytes)) this.#relay.slow(this);
+    if (this.updateUnread(bytes)) this.#relay.slow(this);
   }
 
   /** Updates `unread`, given that the library received `passed` bytes since the last call. Returns true if it still has bytes queued. */
-  look(passed = 0): boolean {
+  updateUnread(passed = 0): boolean {
     if (this.closed) return false;
     const queued = this.carrier.queuedBytes;
     Atomics.add(this.unread, 0, queued - this.#queued - passed);
@@ -104,7 +104,7 @@ export class Relay implements Receivers {
   readonly #takeOrders: () => void;
   readonly #connections = new Map<number, Connection>();
   readonly #slow = new Set<Connection>();
-  #nextLook: NodeJS.Timeout | undefined;
+  #nextPoll: NodeJS.Timeout | undefined;
   #lastNumber = 0;
 
   constructor({ crypto, limits, outbox, takeOrders }: RelayOptions) {
@@ -189,11 +189,11 @@ export class Relay implements Receivers {
 
   slow(connection: Connection): void {
     this.#slow.add(connection);
-    this.#nextLook ??= setTimeout(this.#look, SLOW_LOOK_MS);
+    this.#nextPoll ??= setTimeout(this.#pollSlow, SLOW_POLL_MS);
   }
 
-  readonly #look = (): void => {
-    for (const connection of this.#slow) if (!connection.look()) this.#slow.delete(connection);
-    this.#nextLook = this.#slow.size > 0 ? setTimeout(this.#look, SLOW_LOOK_MS) : undefined;
+  readonly #pollSlow = (): void => {
+    for (const connection of this.#slow) if (!connection.updateUnread()) this.#slow.delete(connection);
+    this.#nextPoll = this.#slow.size > 0 ? setTimeout(this.#pollSlow, SLOW_POLL_MS) : undefined;
   };
 }

@@ -64,10 +64,11 @@ test("the console's status poll does not wait for a slow replica, and uses its r
   const asked: ((answer: StatusAnswer) => void)[] = [];
   const ask = withoutWaiting(() => new Promise((resolve) => asked.push(resolve)), 1);
   const address = { host: "far.example", adminPort: 7_002 };
-  const look = async () => (await ask({ id: 1, ...address }, { clusterId: "", timeoutMs: 5_000, asker: null })).problem;
-  expect([await look(), await look(), asked.length]).toEqual(["no answer in time", "no answer in time", 1]);
+  const probe = async () =>
+    (await ask({ id: 1, ...address }, { clusterId: "", timeoutMs: 5_000, asker: null })).problem;
+  expect([await probe(), await probe(), asked.length]).toEqual(["no answer in time", "no answer in time", 1]);
   asked[0]?.({ replica: 1, ...address, status: null, problem: "the late answer" });
-  expect([await look(), await look(), await look()]).toEqual([
+  expect([await probe(), await probe(), await probe()]).toEqual([
     "the late answer",
     "the late answer",
     "no answer in time",

@@ -75,11 +75,11 @@ test("a valid new TLS certificate is reloaded, and an invalid one raises an alar
   const before = certificate.pem;
   expect([before !== null, certificate.alarm]).toEqual([true, null]);
   put({ cert: second.cert, key: first.key });
-  certificate.look();
+  certificate.reload();
   // No alarm yet: the other file may be about to be replaced too.
   expect([certificate.pem, certificate.alarm]).toEqual([before, null]);
-  certificate.look();
-  certificate.look();
+  certificate.reload();
+  certificate.reload();
   expect(certificate.pem).toBe(before);
   expect(certificate.alarm).toMatchObject({
     code: "CERTIFICATE",
@@ -87,7 +87,7 @@ test("a valid new TLS certificate is reloaded, and an invalid one raises an alar
   });
   expect(lines).toHaveLength(1);
   put(second);
-  certificate.look();
+  certificate.reload();
   expect(certificate.pem).not.toBe(before);
   expect(certificate.alarm).toBeNull();
 });
@@ -98,8 +98,8 @@ test("an expired TLS certificate does not replace a valid one", () => {
   const before = certificate.pem;
   nowMs += 200 * DAY_MS;
   put(first);
-  certificate.look();
-  certificate.look();
+  certificate.reload();
+  certificate.reload();
   expect(certificate.pem).toBe(before);
   expect(certificate.alarm?.detail).toMatch(/used\.crt expired on \d{4}-\d\d-\d\d; the previous certificate/);
 });
@@ -107,13 +107,13 @@ test("an expired TLS certificate does not replace a valid one", () => {
 test("an alarm is raised before the TLS certificate expires", () => {
   const certificate = opened();
   nowMs += 89 * DAY_MS;
-  certificate.look();
+  certificate.reload();
   expect(certificate.alarm).toBeNull();
   nowMs += 2 * DAY_MS;
-  certificate.look();
+  certificate.reload();
   expect(certificate.alarm?.detail).toMatch(/ expires on /);
   nowMs += 20 * DAY_MS;
-  certificate.look();
+  certificate.reload();
   expect(certificate.alarm?.detail).toMatch(/ expired on /);
 });
 
@@ -123,6 +123,6 @@ test("a TLS certificate missing at startup raises an alarm, and is loaded once i
   expect(certificate.pem).toBeNull();
   expect(certificate.alarm?.detail).toMatch(/used\.crt does not exist; only ws: works$/);
   put(first);
-  certificate.look();
+  certificate.reload();
   expect([certificate.pem !== null, certificate.alarm]).toEqual([true, null]);
 });

@@ -29,7 +29,7 @@ test("a replica's cached watch notifications for a large range deletion keep onl
   const before = heapUsed();
   const bytes = [1, 2, 3, 4, 5].reduce((sum, first) => sum + read(first), 0);
   expect(heapUsed() - before).toBeLessThan(bytes);
-  expect(reports.lookedAt).toBe(6 * names.length);
+  expect(reports.scanned).toBe(6 * names.length);
   read(5);
-  expect(reports.lookedAt).toBe(6 * names.length);
+  expect(reports.scanned).toBe(6 * names.length);
 });

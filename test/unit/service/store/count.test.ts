@@ -33,7 +33,7 @@ test("the store counts the keys of a scan, and stops at the same key, at every r
         const all = [...store.scanAll(range, at)];
         const seen = all.slice(0, keysMax);
         const count = seen.filter(([, version]) => version).length;
-        expect(counted).toEqual({ looked: seen.length, count, next: all[keysMax]?.[0] ?? null });
+        expect(counted).toEqual({ scanned: seen.length, count, next: all[keysMax]?.[0] ?? null });
       }
     }),
   );
@@ -62,7 +62,7 @@ test("a count near the batch's limit is refused and charged like one that meters
       } as const;
       expect(meter((work) => new Reads(new Overlay(store, store), work).count(command))).toEqual(
         meter((work) => {
-          for (const _ of store.scanAll({ from, to, reverse: false }, command.revision)) work.look();
+          for (const _ of store.scanAll({ from, to, reverse: false }, command.revision)) work.scan();
         }),
       );
     }),
