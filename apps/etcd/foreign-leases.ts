@@ -2,6 +2,7 @@
 import type Long from "long";
 import { prefixEndBytes, sameBytes } from "../../protocol/base/bytes.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
+import { reportsSharedLease } from "../../protocol/store/refusal-messages.ts";
 import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { codeOf } from "./errors.ts";
 import { leaseBytes } from "./numbers.ts";
@@ -18,7 +19,7 @@ export interface LeaseTime {
  * An id that another client has chosen does not count: a former holder of that id would take its own lease for alive.
  */
 export function isForeign(result: StoreResult): boolean {
-  return result.type === "refused" && (result.code === "NOT_PERMITTED" || result.message.includes("keys with a TTL"));
+  return result.type === "refused" && (result.code === "NOT_PERMITTED" || reportsSharedLease(result.message));
 }
 
 /** Null if this client can see neither the lease nor the time of one of its keys. */

@@ -3,6 +3,7 @@ import { Argument, Command, Option } from "commander";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { refusal } from "../../client/base/results.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { stripAdvice } from "../../protocol/store/refusal-messages.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
 import { namedList } from "../cluster/writer-names.ts";
@@ -158,7 +159,7 @@ export function compactCommand(io: Io): Command {
         if (!(error instanceof QuorateError && error.code === "NOT_PERMITTED")) throw error;
         throw new QuorateError(
           error.code,
-          `${error.message.split(";")[0]}; administrators can compact together: kv compact --propose`,
+          `${stripAdvice(error.message)}; administrators can compact together: kv compact --propose`,
           error.detail,
         );
       });

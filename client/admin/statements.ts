@@ -3,6 +3,7 @@
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
+import { parseRefusalCode } from "../../protocol/membership/next-view.ts";
 import { addressIn, decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import {
   type AdministrationResult,
@@ -81,7 +82,7 @@ export async function submitStatement(
     case "listed":
       return result;
     case "refused": {
-      const [reason] = result.message.split(":");
+      const reason = parseRefusalCode(result.message);
       throw counted(new QuorateError(result.code as ErrorCode, `the change is refused: ${result.message}`, { reason }));
     }
     case "overtaken": {

@@ -1,9 +1,10 @@
 /**
  * Gives refusals typed details. The replicas of all levels agree only on a code and a text, so the details come from that text
- * (server/service/store/guard.ts). A quoted key is the only part of it that a client can choose freely.
+ * (protocol/store/refusal-messages.ts).
  */
 import { QuorateError, recognizeAcrossCopies } from "../../protocol/base/errors.ts";
 import type { RuleKind } from "../../protocol/governance/rules.ts";
+import { parseRefusal } from "../../protocol/store/refusal-messages.ts";
 import type { StoreCommand } from "../../protocol/store/store-commands.ts";
 import { textOfKey } from "./arguments.ts";
 
@@ -47,44 +48,11 @@ export class RefusedError extends QuorateError {
 }
 recognizeAcrossCopies(RefusedError, "RefusedError");
 
-const QUOTED = String.raw`"((?:[^"\\]|\\.)*)"(\.\.\.)?`;
-const TEXT = new RegExp(
-  '^client [^"]+? (?:may not (?:write|delete)|may not revoke this lease: it has no right to (write)|has no right to (read|write))' +
-    String.raw`(?: ${QUOTED})?(?: \(rule (\w+) for ${QUOTED}\))?(.*)`,
-);
-const QUOTA = /: party (\S+) uses (\d+) of its quota of (\d+) bytes, and this needs (\d+) more/;
-
 /** Returns a `RefusedError` for a refusal of `command`, and any other error unchanged. */
 export function withRefusal(error: unknown, command: StoreCommand): unknown {
   if (!(error instanceof QuorateError) || !["NOT_PERMITTED", "QUOTA_EXCEEDED", "HISTORY_FULL"].includes(error.code))
     return error;
-  const [, revoking, missing, key, isCut, kind, prefix = "", , why = error.message] = TEXT.exec(error.message) ?? [];
-  const right = (revoking ?? missing ?? null) as Refusal["right"];
-  const owner = /^: it belongs to ([a-z0-9-]+)$/.exec(why)?.[1] ?? null;
-  const [, party, used, quota, needed] = (error.code === "QUOTA_EXCEEDED" && QUOTA.exec(why)) || [];
+  const refusal = parseRefusal(error) as Refusal;
   const inner = command.type === "stamped" ? command.command : command;
-  const reasons = [
-    ["missing-right", right !== null],
-    ["taken", owner !== null || (why === ": keys there can only be created" && /^[^"]+ write "/.test(error.message))],
-    ["no-party", why.includes("belongs to no party")],
-    ["quota", error.code !== "NOT_PERMITTED"],
-    ["needs-proposal", /only by proposal|--propose/.test(why)],
-  ] as const;
-  return new RefusedError(error, {
-    reason: reasons.find(([, applies]) => applies)?.[0] ?? "other",
-    key: "key" in inner ? textOfKey(inner.key) : key === undefined || isCut ? null : unescaped(key),
-    rule: kind ? { kind: kind as RuleKind, prefix: unescaped(prefix) } : null,
-    owner,
-    right,
-    quota: party ? { party, usedBytes: Number(used), quotaBytes: Number(quota), neededBytes: Number(needed) } : null,
-  });
-}
-
-/** Reverses `keyText`. */
-function unescaped(text: string): string {
-  return text.replace(
-    /\\(?:x(..)|u(....)|(.))/g,
-    (_, byte?: string, unit?: string, plain?: string) =>
-      plain ?? String.fromCharCode(Number.parseInt(byte ?? unit ?? "", 16)),
-  );
+  return new RefusedError(error, "key" in inner ? { ...refusal, key: textOfKey(inner.key) } : refusal);
 }

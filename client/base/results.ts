@@ -6,6 +6,7 @@ import { SINCE } from "../../protocol/base/levels.ts";
 import { EARLIER_LIMITS } from "../../protocol/base/limits.ts";
 import { encodeResult, NO_COMMAND } from "../../protocol/store/commands.ts";
 import { carriesLargeValue } from "../../protocol/store/large-values.ts";
+import { rewordAdvice } from "../../protocol/store/refusal-messages.ts";
 import {
   decodeStoreResult,
   levelOfCommand,
@@ -79,8 +80,7 @@ export function refusal(result: StoreResult): QuorateError {
   }
   if (result.type !== "refused") return unexpected(`"${result.type}" to another command`, NOT_THE_STORE);
   const { code } = result;
-  // Replicas cannot change this message, but its advice applies only to administrators.
-  const message = result.message.replace("kv client list shows", "an administrator can run kv client list to see");
+  const message = rewordAdvice(result.message);
   if (REFUSAL_CODES.has(code)) return new QuorateError(code as ErrorCode, message);
   return new QuorateError("REFUSED", `${message} (${code})`, { reason: code });
 }

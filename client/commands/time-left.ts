@@ -1,6 +1,7 @@
 /** Implements the option `timeLeft`: one command for each lease among the entries, all in the same pass of the event loop. */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
+import { reportsForeignLease } from "../../protocol/store/refusal-messages.ts";
 import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import type { CallOptions, KeyEntry } from "../base/kv-types.ts";
 import { expected, levelTooLow, refusal } from "../base/results.ts";
@@ -51,8 +52,7 @@ export async function addTimeLeft(
 function leftMsOf(result: StoreResult): number {
   if (result.type === "lease") return result.lease.leftMs;
   if (result.type !== "refused") throw refusal(result);
-  if (result.code === "NOT_PERMITTED" || result.message.includes("another client"))
-    throw levelTooLow(SINCE.sharedLeases);
+  if (result.code === "NOT_PERMITTED" || reportsForeignLease(result.message)) throw levelTooLow(SINCE.sharedLeases);
   if (result.code === "LEASE_NOT_FOUND") return 0;
   throw refusal(result);
 }

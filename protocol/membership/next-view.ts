@@ -272,3 +272,8 @@ export function reconfigurationResult(next: NextView): AdministrationResult {
   const code = next.refused === "ADMINISTRATORS" ? "NOT_ADMINISTRATOR" : "REFUSED";
   return { type: "refused", code, message: `${next.refused}: ${REFUSALS[next.refused]}` };
 }
+
+/** The text before the first colon, which is the `RefusalCode` in a message of `reconfigurationResult`. */
+export function parseRefusalCode(message: string): string {
+  return message.split(":")[0] ?? message;
+}

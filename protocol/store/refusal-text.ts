@@ -27,13 +27,17 @@ function escapeOf(character: string): string {
   return code.length > 2 ? `\\u${code.padStart(4, "0")}` : `\\x${code.padStart(2, "0")}`;
 }
 
-export interface MissingRight extends KeyRange {
-  readonly right: "read" | "write";
+/** Reverses the escapes of `keyText`. */
+export function unescapeKey(text: string): string {
+  return text.replace(
+    /\\(?:x(..)|u(....)|(.))/g,
+    (_, byte?: string, unit?: string, plain?: string) =>
+      plain ?? String.fromCharCode(Number.parseInt(byte ?? unit ?? "", 16)),
+  );
 }
 
-/** `client` is the display name from `shownName`. */
-export function missingRightText(client: string, missing: MissingRight): string {
-  return `client ${client} has no right to ${missing.right} ${rangeText(missing)}; kv whoami shows its rights`;
+export interface MissingRight extends KeyRange {
+  readonly right: "read" | "write";
 }
 
 export function rangeText({ from, to }: KeyRange, quote = keyText): string {

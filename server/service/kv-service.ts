@@ -8,7 +8,7 @@ import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import { NO_COMMAND } from "../../protocol/store/commands.ts";
 import { isOneKey, type KeyRange, rangeOfKey } from "../../protocol/store/key-ranges.ts";
-import { missingRightText } from "../../protocol/store/refusal-text.ts";
+import { CLIENT_LIST_ADVICE, missingRightText } from "../../protocol/store/refusal-messages.ts";
 import { STORE_WRITER } from "../../protocol/store/stamp.ts";
 import {
   decodeStoreCommand,
@@ -47,9 +47,7 @@ const SHORT_MESSAGE_LENGTH = 160;
 
 const MALFORMED = new Uint8Array(encodeStoreResult(NO_COMMAND));
 const NOT_PERMITTED = new Uint8Array(
-  encodeStoreResult(
-    refused("NOT_PERMITTED", "this client has no right to these keys; kv client list shows what is granted"),
-  ),
+  encodeStoreResult(refused("NOT_PERMITTED", `this client has no right to these keys; ${CLIENT_LIST_ADVICE}`)),
 );
 
 /** Null unless the bytes are a valid command at this level. */

@@ -22,7 +22,7 @@ import type { Rights } from "../../../protocol/ordering/grants.ts";
 import type { Envelope, Request } from "../../../protocol/ordering/request.ts";
 import { encodeResults } from "../../../protocol/store/commands.ts";
 import { UNREADABLE_VALUE } from "../../../protocol/store/large-values.ts";
-import { missingRightText } from "../../../protocol/store/refusal-text.ts";
+import { CLIENT_LIST_ADVICE, missingRightText } from "../../../protocol/store/refusal-messages.ts";
 import {
   decodeStoreCommand,
   encodeStoreResult,
@@ -68,7 +68,7 @@ const AHEAD_MAX = 256;
 const NOT_PERMITTED: StoreResult = {
   type: "refused",
   code: "NOT_PERMITTED",
-  message: "this client has no right to read all keys of the watch; kv client list shows what is granted",
+  message: `this client has no right to read all keys of the watch; ${CLIENT_LIST_ADVICE}`,
 };
 const TOO_MANY_RANGES: StoreResult = {
   type: "refused",

@@ -25,7 +25,7 @@ import {
 import { ALL_RIGHTS, decodeGrant, type Grant, type Rights } from "../../../protocol/ordering/grants.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import { prefixOf, rangeOfPrefix } from "../../../protocol/store/key-ranges.ts";
-import { missingRightText } from "../../../protocol/store/refusal-text.ts";
+import { CLIENT_REVOCATION_ADVICE, missingRightText } from "../../../protocol/store/refusal-messages.ts";
 import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import type { StoreCommandOf } from "../../../protocol/store/store-commands.ts";
 import { refused } from "../store/refusal.ts";
@@ -207,7 +207,7 @@ export class Parties implements PartyClients {
     const isOwn = this.nameOf(client)?.startsWith(`${party}/`) || (revokesMain && this.nameOf(client) === party);
     if (client !== caller.client && !isOwn) {
       const what = `client ${this.#shown(caller.client)} may revoke only ${revokesMain ? `clients named ${party} or` : "itself and clients named"} ${party}/LABEL`;
-      return refused("NOT_PERMITTED", `${what}, not ${this.#shown(client)}; use kv client revoke --propose`);
+      return refused("NOT_PERMITTED", `${what}, not ${this.#shown(client)}; ${CLIENT_REVOCATION_ADVICE}`);
     }
     if (this.#grants.isFinal(client)) return null;
     if (!this.#grants.isListed(client))

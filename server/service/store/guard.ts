@@ -22,7 +22,15 @@ import {
   weightOf,
 } from "../../../protocol/governance/rules.ts";
 import { prefixOf } from "../../../protocol/store/key-ranges.ts";
-import { keyText } from "../../../protocol/store/refusal-text.ts";
+import {
+  changeText,
+  forbiddenText,
+  HISTORY_REMOVAL_TEXT,
+  OBJECTIONS,
+  overQuotaText,
+  ownedByText,
+  revocationText,
+} from "../../../protocol/store/refusal-messages.ts";
 import { JOINT_WRITER, STORE_WRITER } from "../../../protocol/store/stamp.ts";
 import { type Caller, NO_PARTIES, type PartyDirectory } from "../rights/party-contract.ts";
 import type { StoreWrite } from "./contract.ts";
@@ -111,7 +119,7 @@ export class Guard implements LeaseAccess {
   /** Checks that the caller may delete history with `compact` or `raiseRevision`. @throws Refusal */
   checkHistoryRemoval(): void {
     if (!this.protectsHistory || this.#caller.client === JOINT_WRITER) return;
-    this.#refuse("NOT_PERMITTED", "delete history while there is a default quota; use kv compact --propose");
+    this.#refuse("NOT_PERMITTED", HISTORY_REMOVAL_TEXT);
   }
 
   // ---- leases
@@ -146,11 +154,7 @@ export class Guard implements LeaseAccess {
     for (const key of keys) {
       work.scan();
       const needed = key.startsWith(OFFER_PREFIX) ? key.slice(OFFER_PREFIX.length) : key;
-      if (prefixOf(writable, needed) === null)
-        this.#refuse(
-          "NOT_PERMITTED",
-          `revoke this lease: it has no right to write ${keyText(key)}; the lease can expire`,
-        );
+      if (prefixOf(writable, needed) === null) this.#refuse("NOT_PERMITTED", revocationText(key));
       this.#checkRule({ key, value: null, lease: "" }, party);
     }
   }
@@ -191,33 +195,31 @@ export class Guard implements LeaseAccess {
     let why: string | null = null;
     if (rule) why = this.#objectionOf(rule, write, party);
     else if (isOffer) why = this.#objectionToOffer(write, party);
-    else if (isReserved && !isPolicyKey(key)) why = "successors change only by proposal; use kv party successor";
-    else if (isReserved)
-      why = `rules and quotas change only by proposal; use kv rule set, delete or quota with --propose`;
+    else if (isReserved && !isPolicyKey(key)) why = OBJECTIONS.reservedSuccessor;
+    else if (isReserved) why = OBJECTIONS.reservedPolicy;
     const needsOwnLease = lease !== "" && (rule !== null || isOffer);
     if (needsOwnLease && this.#ownerOf(this.#options.leaseOwnerOf(lease)) !== party)
       why ??= "its lease belongs to another party, which could then delete it; write it without that lease";
     if (why === null) return;
-    const where = rule ? ` (rule ${rule.kind} for ${keyText(rule.prefix)})` : "";
-    this.#refuse("NOT_PERMITTED", `${value ? "write" : "delete"} ${keyText(key)}${where}: ${why}`);
+    this.#refuse("NOT_PERMITTED", `${changeText(value ? "write" : "delete", key, rule)}: ${why}`);
   }
 
   #objectionOf({ kind }: StoredRule, { key, value, lease }: StoreWrite, party: string | null): string | null {
-    if (kind === "joint") return "it changes only by proposal; use --propose";
+    if (kind === "joint") return OBJECTIONS.joint;
     const present = this.#store.authorOf(key);
     if (kind === "append") {
-      if (present || !value) return "keys there can only be created";
+      if (present || !value) return OBJECTIONS.appendOnly;
       return lease === "" ? null : "keys there cannot have a lease";
     }
-    if (party === null) return "the client belongs to no party; administrators can name it PARTY/LABEL";
+    if (party === null) return OBJECTIONS.ownerWithoutParty;
     if (!present || present.writer === this.#caller.client) return null;
     const owner = this.#ownerOf(present.writer);
     if (owner === party || (value && this.#addresseeOf(key, owner) === party)) return null;
-    return owner === null ? `it has no owner, so it changes only by proposal; use --propose` : `it belongs to ${owner}`;
+    return owner === null ? OBJECTIONS.ownerless : ownedByText(owner);
   }
 
   #objectionToOffer({ key: offer, value }: StoreWrite, party: string | null): string | null {
-    if (party === null) return "the client belongs to no party";
+    if (party === null) return OBJECTIONS.offerWithoutParty;
     const key = offer.slice(OFFER_PREFIX.length);
     const owner =
       this.policy.finder.of(key)?.kind === "owned" ? this.#ownerOf(this.#store.authorOf(key)?.writer) : null;
@@ -273,7 +275,7 @@ export class Guard implements LeaseAccess {
     if (changes * shares <= limit.changes && changeBytes * shares <= limit.bytes) return;
     const why = `the history is full of recent changes, and ${party ?? "clients without a party"} made more than 1/${shares} of its limit`;
     const todo = "retry later, or raise the limits with kv retention set";
-    this.#refuse("HISTORY_FULL", `write ${keyText(put.key)} now: ${why}; ${todo}`);
+    this.#refuse("HISTORY_FULL", `${changeText("write", put.key)} now: ${why}; ${todo}`);
   }
 
   #checkHistoryBounds(writes: readonly StoreWrite[], party: string | null, put: StoreWrite): void {
@@ -293,7 +295,7 @@ export class Guard implements LeaseAccess {
     const why = isLone
       ? "its changes in the history have reached the bound for a client without a party; administrators can name it PARTY/LABEL"
       : `the recent changes and deleted keys of ${party ?? "clients without a party"} have reached the bound that follows from the quota; retry in 5 minutes, or propose a higher quota`;
-    this.#refuse("HISTORY_FULL", `write ${keyText(put.key)} now: ${why}`);
+    this.#refuse("HISTORY_FULL", `${changeText("write", put.key)} now: ${why}`);
   }
 
   /** A client of a removed party would use up the successor's quota. @throws Refusal */
@@ -310,9 +312,9 @@ export class Guard implements LeaseAccess {
     if (quota === null || used + growth <= quota) return;
     const why =
       party === null
-        ? "it belongs to no party, and only parties have a quota; administrators can name it PARTY/LABEL"
-        : `party ${party} uses ${used} of its quota of ${quota} bytes, and this needs ${growth} more; delete keys, or propose a higher quota with kv rule quota`;
-    this.#refuse("QUOTA_EXCEEDED", `${put ? `write ${keyText(put.key)}` : "get a lease"}: ${why}`);
+        ? OBJECTIONS.quotaWithoutParty
+        : overQuotaText({ party, usedBytes: used, quotaBytes: quota, neededBytes: growth });
+    this.#refuse("QUOTA_EXCEEDED", `${put ? changeText("write", put.key) : "get a lease"}: ${why}`);
   }
 
   /** The party towards whose quota this client's keys count. */
@@ -337,6 +339,6 @@ export class Guard implements LeaseAccess {
 
   #refuse(code: ErrorCode, what: string): never {
     const { client } = this.#caller;
-    return refuse(code, `client ${shownName(this.directory.nameOf(client), bytesOf(client))} may not ${what}`);
+    return refuse(code, forbiddenText(shownName(this.directory.nameOf(client), bytesOf(client)), what));
   }
 }

@@ -30,6 +30,7 @@ import {
   RANGE_ENTRIES_MAX,
 } from "../../../protocol/base/limits.ts";
 import type { ResultOf } from "../../../protocol/store/commands.ts";
+import { LEASE_CHOSEN_TEXT, LEASE_ENDED_TEXT, LEASE_SHARED_TEXT } from "../../../protocol/store/refusal-messages.ts";
 import type { LeaseState, StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
 import { roundedEndMs } from "../../../protocol/store/ttl-step.ts";
 import type { ExecutionContext } from "../contract.ts";
@@ -84,7 +85,7 @@ export interface LeasesOptions {
 
 const LIMITS: LeaseLimits = { leasesMax: LEASES_MAX, leasesPerClientMax: LEASES_PER_CLIENT_MAX };
 
-const NOT_FOUND = refused("LEASE_NOT_FOUND", "there is no such lease, or it has ended; grant a new one");
+const NOT_FOUND = refused("LEASE_NOT_FOUND", LEASE_ENDED_TEXT);
 const NOT_YOURS = refused(
   "NOT_PERMITTED",
   "the lease belongs to another client; only that client and clients with all rights may use it",
@@ -93,14 +94,8 @@ const OF_ANOTHER_PARTY = refused(
   "NOT_PERMITTED",
   "the lease belongs to another party; while there are rules or quotas, no rights reach it",
 );
-const CHOSEN_BY_ANOTHER = refused(
-  "LEASE_NOT_FOUND",
-  "this client has no such lease: another client has chosen the id; a client with all rights can revoke that lease by naming its owner",
-);
-const SHARED_BY_ANOTHER = refused(
-  "LEASE_NOT_FOUND",
-  "this client has no such lease: it holds another client's keys with a TTL; a client with all rights can revoke it by naming its owner",
-);
+const CHOSEN_BY_ANOTHER = refused("LEASE_NOT_FOUND", LEASE_CHOSEN_TEXT);
+const SHARED_BY_ANOTHER = refused("LEASE_NOT_FOUND", LEASE_SHARED_TEXT);
 
 const isTtl = (seconds: number): boolean => seconds >= LEASE_SECONDS_MIN && seconds <= LEASE_SECONDS_MAX;
 const wrongTtl = (seconds: number): ResultOf<"refused"> =>
