@@ -158,9 +158,9 @@ export class Archive {
   }
 
   /** Reclaims disk space if that is due. Call once a second. */
-  lookAtSpace(diskLow: boolean): void {
+  checkSpace(diskLow: boolean): void {
     if (this.#closed) return;
-    this.reclaim.look(diskLow).catch((error: unknown) => {
+    this.reclaim.check(diskLow).catch((error: unknown) => {
       if (!this.#closed) this.#replica.failed(error);
     });
   }

@@ -84,7 +84,7 @@ export class Reclaim {
    * Runs a pass if one is due. Call once a second. `low`: the disk is nearly full.
    * @throws QuorateError for storage errors
    */
-  async look(low: boolean): Promise<void> {
+  async check(low: boolean): Promise<void> {
     const { executor, clock } = this.#parts;
     if (this.#executed.push(executor.applied.instance) > CHECKS_KEPT) this.#executed.shift();
     const before = this.#space;

@@ -15,12 +15,12 @@ export interface HostView {
   readonly alarms: readonly Alarm[];
   /** True if the disk is full or below `diskReserveBytes`, so commands that add to the state are refused. */
   diskLow: boolean;
-  lookAtHeap(): void;
-  lookAtInvitations(): void;
+  checkHeap(): void;
+  checkInvitations(): void;
   /** Reports, in the alarm and the log, that the replica votes again after a repair or a rollback. */
   checkRecovery(): void;
   /** Halts the replica if its stores were deleted from the disk, and flushes a store that has lost its log file. */
-  lookAtStores(): Promise<void>;
+  checkStores(): Promise<void>;
   diskUse(): Promise<DiskUse>;
   readonly lastDiskUse: DiskUse;
   /** Accepts the signed invitation of a future member. False if it is not valid. */

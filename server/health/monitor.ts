@@ -102,8 +102,8 @@ export class Monitor {
     this.#checks++;
     const { stage } = this.#host;
     if (stage.type === "replica") stage.replica.space.diskStalled = this.#disk.stalled;
-    this.#host.lookAtHeap();
-    this.#host.lookAtInvitations();
+    this.#host.checkHeap();
+    this.#host.checkInvitations();
     this.#founding.check(this.#host);
     this.#contact.check(surroundingsIn(stage, this.#self), Date.now());
     this.#voters.check(this.#host, performance.now());
@@ -123,7 +123,7 @@ export class Monitor {
     if (stage.type === "replica") this.#settings.check({ level: stage.executor.level, diskBytes: sizes.diskBytes });
     this.#host.checkRecovery();
     this.#catchingUp.update(replica ? recovery : null);
-    replica?.archive.lookAtSpace(this.#host.diskLow);
+    replica?.archive.checkSpace(this.#host.diskLow);
     void this.#checkStores();
     if (this.#evidence.alarm) void this.#evidence.refresh();
   }
@@ -147,7 +147,7 @@ export class Monitor {
     if (this.#checkingStores) return;
     this.#checkingStores = true;
     try {
-      await this.#host.lookAtStores();
+      await this.#host.checkStores();
     } finally {
       this.#checkingStores = false;
     }

@@ -130,7 +130,7 @@ export class Host implements HostView {
     return this.#disk.low || this.#diskFull;
   }
 
-  lookAtHeap(): void {
+  checkHeap(): void {
     const stage = this.#stage;
     if (stage.type === "replica") this.#parts.heap?.guard(stage.replica, stage.replica.heldBytes);
   }
@@ -191,7 +191,7 @@ export class Host implements HostView {
    * until LevelDB needs a new file. A store that has lost only its log file is flushed instead: the same cleanup job may
    * run on all replicas, and setting all journals aside would destroy the cluster.
    */
-  async lookAtStores(): Promise<void> {
+  async checkStores(): Promise<void> {
     const stage = this.#stage;
     if (stage.type === "replica" || stage.type === "transfer") {
       for (const store of await stage.storage.rescueWrites()) this.#repairs.reportLostLog(store);
@@ -463,7 +463,7 @@ export class Host implements HostView {
     return member !== null;
   }
 
-  lookAtInvitations(): void {
+  checkInvitations(): void {
     const stage = this.#stage;
     if (stage.type !== "replica" && stage.type !== "transfer") return;
     const { newest } = this.#views.chain;

@@ -343,7 +343,7 @@ export class Driver {
       this.#execute();
       this.#links?.flush();
       this.#spaceReporter.reportIfDue();
-      this.intake.turn();
+      this.intake.runPass();
       this.leaderHint.announceIfChanged(this.#gateway);
       this.#execution.write();
     });

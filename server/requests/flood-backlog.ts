@@ -38,7 +38,7 @@ export class FloodBacklog {
   }
 
   /** Runs once per pass of the event loop. */
-  turn(): void {
+  runPass(): void {
     if (this.#refused !== null && !this.#queue().crowded) this.#refused = null;
     if (this.#clients.size === 0) return;
     const queue = this.#queue();

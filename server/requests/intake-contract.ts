@@ -70,7 +70,7 @@ export interface ServingReplica extends WatchedReplica {
     admits(client: Digest): boolean;
   };
   input(input: InputOf<"request">): void;
-  /** Requests a pass of the event loop, in which `Intake.turn` runs. */
+  /** Requests a pass of the event loop, in which `Intake.runPass` runs. */
   schedule(): void;
   /** Runs a callback of asynchronous work, unless the replica has halted. */
   guard(work: () => void): void;

@@ -390,11 +390,11 @@ export class Intake {
   }
 
   /** Serves watches and waiting reads, once per pass of the event loop. */
-  turn(): void {
-    this.watches.turn();
-    this.revocations.turn();
-    this.grants.turn();
-    this.floods.turn();
+  runPass(): void {
+    this.watches.runPass();
+    this.revocations.runPass();
+    this.grants.runPass();
+    this.floods.runPass();
     this.#reads.serve();
   }
 

@@ -27,7 +27,7 @@ export class Revocations {
     if (clients.length > 0) this.#waiting.push({ clients, dueUs: this.#clock.nowUs() + GRACE_US });
   }
 
-  turn(): void {
+  runPass(): void {
     for (let next = this.#waiting[0]; next; next = this.#waiting[0]) {
       if (next.dueUs > this.#clock.nowUs()) {
         this.#replica.wakeUp.by(next.dueUs);

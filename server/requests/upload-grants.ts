@@ -42,7 +42,7 @@ const SLOW_US_PER_BYTE = 8;
 export interface GrantsReplica {
   nowUs(): number;
   leads(): boolean;
-  /** Asks for a call of `UploadGrants.turn` by this time. */
+  /** Asks for a call of `UploadGrants.runPass` by this time. */
   wakeBy(atUs: number): void;
   /** The cost that the request queue admits (admission.ts). */
   capacity(): number;
@@ -137,7 +137,7 @@ export class UploadGrants {
   }
 
   /** Runs once per pass of the event loop. */
-  turn(): void {
+  runPass(): void {
     if (this.#activeUs.size > 0 || this.#uploading.size > 0) this.#serve();
   }
 

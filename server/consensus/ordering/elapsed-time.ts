@@ -78,7 +78,7 @@ export class ElapsedTime {
   }
 
   /** Call on every heartbeat. A longer gap between calls counts as a pause of this replica. */
-  look(quorumAlive: boolean): void {
+  noteHeartbeat(quorumAlive: boolean): void {
     this.#moveOn();
     // Without a quorum no client can renew a lease, so this time must not count in full (invariant 3).
     if (!quorumAlive) this.#stoodStill = true;

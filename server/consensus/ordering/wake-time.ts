@@ -68,7 +68,7 @@ export class WakeTime {
 
   /** Runs before `Proposer.propose`. */
   tick(): void {
-    this.#policy.elapsedTime.look(this.#quorumAt(Number.POSITIVE_INFINITY));
+    this.#policy.elapsedTime.noteHeartbeat(this.#quorumAt(Number.POSITIVE_INFINITY));
     const leftMs = this.#leftMs;
     if (leftMs === 0) this.#policy.batching.wantEmpty();
     else this.#wakeIn(leftMs);

@@ -13,7 +13,7 @@ import type { Admission } from "./admission.ts";
 import { type BatchLimits, fillBatch, type Shares } from "./batch-filling.ts";
 import type { ClientLane, ClientQueue, PendingRequest } from "./client-queue.ts";
 
-const LAST_SERVED = { small: "smallTurnUs", large: "largeTurnUs" } as const;
+const LAST_SERVED = { small: "smallServedUs", large: "largeServedUs" } as const;
 
 export class BatchChoice {
   readonly #clients: Map<Digest, ClientQueue>;

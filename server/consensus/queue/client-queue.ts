@@ -56,8 +56,8 @@ export class ClientQueue {
   /** When the client's throttling ends (debts.ts); -Infinity if it was not throttled. */
   paidUs: number;
   /** When a priority batch last took a small, and a large request of this account (batch-choice.ts). */
-  smallTurnUs = 0;
-  largeTurnUs = 0;
+  smallServedUs = 0;
+  largeServedUs = 0;
   /** When a request of this client was last decided, even one that was not pending here. */
   orderedUs = Number.NEGATIVE_INFINITY;
   /** The fraction of new requests to refuse (admission.ts). */

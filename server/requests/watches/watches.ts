@@ -243,7 +243,7 @@ export class Watches {
   // ---- finding the watches that are due
 
   /** Call once per pass of the event loop, after executing a batch. */
-  turn(): void {
+  runPass(): void {
     if (this.#feeds.size === 0 || !this.#replica.readiness.answersReads) return;
     const { history } = this.#parts.executor;
     if (!history) return;

@@ -214,7 +214,7 @@ describe("a simulated replica", () => {
     await world.run({ untilUs: 32 * SECOND_US });
     expect(codes()).toEqual(["OTHER_HISTORY"]);
     alone.disk.forgetKeptHistory();
-    await alone.host?.lookAtStores();
+    await alone.host?.checkStores();
     expect(codes()).toEqual([]);
   });
 

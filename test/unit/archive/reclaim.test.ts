@@ -65,7 +65,7 @@ class World {
     for (let second = 0; second < seconds; second++) {
       this.#us += 1_000_000;
       each();
-      await this.reclaim.look(low);
+      await this.reclaim.check(low);
     }
     return this;
   }

@@ -15,9 +15,9 @@ function monitored() {
   const host = {
     stage: { type: "full" },
     recovery: null,
-    lookAtInvitations: () => undefined,
-    lookAtHeap: () => void seen.heap++,
-    lookAtStores: () => new Promise<void>((resolve) => seen.stores.push(resolve)),
+    checkInvitations: () => undefined,
+    checkHeap: () => void seen.heap++,
+    checkStores: () => new Promise<void>((resolve) => seen.stores.push(resolve)),
     set diskLow(_low: boolean) {
       seen.disk++;
     },

@@ -219,11 +219,11 @@ describe("a server that finds a corrupt store at run time", () => {
 
   it("treats a store whose files were moved or deleted as damaged", async () => {
     await world.start();
-    await world.host.lookAtStores();
+    await world.host.checkStores();
     await world.clock.run();
     expect(world.alarms).toEqual([]);
     if (world.storage) world.storage.lost = async () => "state";
-    await world.host.lookAtStores();
+    await world.host.checkStores();
     await world.clock.run();
     expect(world.host.stage.type).toBe("replica");
     expect(world.alarms.join()).toContain("the files of the state store were moved or deleted while it was open");
@@ -417,7 +417,7 @@ describe("the peer link to a replica that was invited to join", () => {
     };
     const dismissedAfter = async (ms: number) => {
       await world.clock.run(ms * 1_000);
-      world.host.lookAtInvitations();
+      world.host.checkInvitations();
       return world.dismissed;
     };
     for (const number of [1, 2]) {

@@ -231,11 +231,11 @@ describe("fair scheduling in a replica's request intake", () => {
     expect(bench.intake.counts).toMatchObject({ busy: BUSY_PER_CLIENT_MAX });
     bench.receive(polite, polite.request(1, "unordered"));
     expect(bench.passes).toBeGreaterThan(0);
-    bench.intake.turn();
+    bench.intake.runPass();
     const inPass = bench.read.slice(atOnce);
     expect(inPass.length).toBeLessThan(20);
     expect(inPass).toContain(polite.client);
-    while (bench.intake.readsWaiting > 0) bench.intake.turn();
+    while (bench.intake.readsWaiting > 0) bench.intake.runPass();
     expect(polite.replies.map(({ status }) => status)).toEqual(["OK"]);
   });
 
@@ -252,7 +252,7 @@ describe("fair scheduling in a replica's request intake", () => {
       BUSY_PER_CLIENT_MAX,
     ]);
     bench.receive(polite, polite.request(1, "unordered"));
-    bench.intake.turn();
+    bench.intake.runPass();
     expect(bench.read).toContain(polite.client);
   });
 

@@ -189,7 +189,7 @@ describe("a replica's request intake", () => {
     for (let count = 0; count < 5; count++) judge(connection, executed ? administer() : client.send(), "authentic");
     const answered = [0, 20_000, 10_000].map((us) => {
       nowUs += us;
-      intake.turn();
+      intake.runPass();
       return statuses().length;
     });
     expect([answered, submitted]).toEqual([[1, 1, 2], []]);
@@ -202,10 +202,10 @@ describe("a replica's request intake", () => {
     authenticity.keysOf(client.id, client.keys);
     intake.pauses.ordered([{ client: cluster.id, commands: { length: 1 } }]);
     for (let count = 0; count < 3; count++) judge(connection, client.send(), "authentic");
-    intake.turn();
+    intake.runPass();
     expect(statuses()).toHaveLength(1);
     nowUs += 1_000_000;
-    intake.turn();
+    intake.runPass();
     expect(statuses()).toEqual(["OK", "OK", "OK"]);
   });
 
@@ -221,10 +221,10 @@ describe("a replica's request intake", () => {
     );
     permitted = granted;
     intake.revocations.executed([client.id]);
-    intake.turn();
+    intake.runPass();
     expect(closed).toEqual([]);
     nowUs += 1_000_000;
-    intake.turn();
+    intake.runPass();
     expect(closed).toEqual(granted ? [] : ["REVOKED"]);
   });
 

@@ -31,7 +31,7 @@ function gateway(leads: boolean) {
       uploader.uploadedBytes += bytes;
       grants.arrived(uploader, `${at}`);
     }
-    grants.turn();
+    grants.runPass();
   };
   return { clock, uploaders, ask, step };
 }

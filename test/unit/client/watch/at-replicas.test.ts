@@ -50,7 +50,7 @@ class Replica {
   #open(): Watches {
     const executed = (): number => this.executed;
     const serve = (): void => {
-      if (this.#watches === watches) watches.turn();
+      if (this.#watches === watches) watches.runPass();
     };
     const clock = { nowUs: () => this.#clock.now * 1_000 };
     const watches: Watches = new Watches(
@@ -94,7 +94,7 @@ class Replica {
 
   execute(revision: number): void {
     this.executed = Math.max(this.executed, revision);
-    this.#watches.turn();
+    this.#watches.runPass();
   }
 }
 

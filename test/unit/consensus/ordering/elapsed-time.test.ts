@@ -212,7 +212,7 @@ describe("a follower's check of the elapsed lease time that batches report", () 
     const options = { requestTimeoutMs: 1_000, statusIntervalMs: 250 };
     const context = { nowUs: 0, options, level: () => LEVEL_6, wakeMs: () => 0, executedMs: () => 0 };
     const time = new ElapsedTime(context as unknown as ConstructorParameters<typeof ElapsedTime>[0]);
-    time.look(true);
+    time.noteHeartbeat(true);
     return { context, time };
   }
 
@@ -221,7 +221,7 @@ describe("a follower's check of the elapsed lease time that batches report", () 
     context.wakeMs = () => HOUR_MS;
     for (let heartbeat = 0; heartbeat < 24; heartbeat++) {
       context.nowUs += 250_000;
-      time.look(true);
+      time.noteHeartbeat(true);
     }
     time.decided(1_000, { own: false });
     expect([time.next(), time.overdueSinceUs]).toEqual([undefined, null]);

@@ -65,7 +65,7 @@ class Replica {
   /** The verified replies of the next pass. */
   runPass(): Reply[] {
     this.#nowUs += 30_000;
-    this.intake.turn();
+    this.intake.runPass();
     return this.connection.frames.splice(0).map((frame) => {
       const reply = decodeGatewayFrame(frame);
       if (isRejection(reply) || reply.type !== "REPLY") throw new Error("no reply");

@@ -175,7 +175,7 @@ describe("a replica's watch notifications", () => {
               replica.commit(Object.fromEntries(possible));
             }
             if (step.compacts) replica.store.compact(replica.store.revision);
-            replica.watches.turn();
+            replica.watches.runPass();
           } else if ("watch" in step) {
             const { back, ...rest } = step.watch;
             const connection = readers[step.reader] as Reader;
@@ -395,7 +395,7 @@ describe("a replica serving watches", () => {
       changesOf: () => [],
       scanAll: () => [],
     };
-    replica.watches.turn();
+    replica.watches.runPass();
     do {
       most = Math.max(most, read);
       read = 0;

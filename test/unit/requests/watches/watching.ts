@@ -1,6 +1,6 @@
 /**
  * The environment of a replica's watches: a store, a clock, and connections that record what they receive. `settle` acts
- * as the driver: it calls `turn` as often as the watches request it.
+ * as the driver: it calls `runPass` as often as the watches request it.
  */
 import { expect } from "vitest";
 import { bytesOf, type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
@@ -182,14 +182,14 @@ export class WatchedStore {
     if (this.#wakeUs > this.nowUs) return false;
     this.#wakeUs = Number.POSITIVE_INFINITY;
     this.passes++;
-    this.watches.turn();
+    this.watches.runPass();
     return true;
   }
 
   /** The pass after a batch, and all passes until this time has passed. */
   settle(forMs = 100): void {
     const untilUs = this.nowUs + forMs * 1000;
-    this.watches.turn();
+    this.watches.runPass();
     for (;;) {
       while (this.runPass()) if (this.passes > 1_000_000) throw new Error("the watches never rest");
       if (this.#wakeUs > untilUs) break;
