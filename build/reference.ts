@@ -17,6 +17,7 @@ import {
   methodTypeOf,
   nameOf,
 } from "./exports.ts";
+import { wrapMarkdown } from "./wrap/prose.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 
@@ -148,7 +149,7 @@ export function reference(parts: Readonly<Record<string, string>>): string {
       ...groups.flatMap(({ nodes }) => nodes.flatMap((node) => section(node, links))),
     ];
   });
-  return `${blocks.filter((block) => block !== "").join("\n\n")}\n`;
+  return wrapMarkdown(`${blocks.filter((block) => block !== "").join("\n\n")}\n`);
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {

@@ -2,6 +2,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { wrapMarkdown } from "../wrap/prose.ts";
 import { blocks } from "./blocks.ts";
 import { describeFiles } from "./file-blocks.ts";
 import { describeSessions } from "./session-blocks.ts";
@@ -23,7 +24,7 @@ export function fillBlocks(page: string, generated: Blocks): string {
     return `<!-- generated: ${name} -->\n${block}\n<!-- end -->`;
   });
   if (left.size > 0) throw new Error(`the page has no marker for: ${[...left.keys()].join(", ")}`);
-  return filled;
+  return wrapMarkdown(filled);
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {

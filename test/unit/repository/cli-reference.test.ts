@@ -2,6 +2,7 @@
 /** docs/reference/cli.md is the help of `kv` and `kv-server`. `npm run docs` runs this file with `--update`, which writes the page. */
 import type { Command } from "commander";
 import { expect, test } from "vitest";
+import { wrapMarkdown } from "../../../build/wrap/prose.ts";
 import { buildProgram } from "../../../cli/program.ts";
 import { run } from "../../support/programs.ts";
 import { testIo } from "../cli/streams.ts";
@@ -46,7 +47,7 @@ test("docs/reference/cli.md matches the output of `npm run docs`", async () => {
   const names = [...kv.commands.map((verb) => `kv ${verb.name()}`), "kv-server"];
   const contents = names.map((name) => `[${name.replace("kv ", "")}](#${name.replace(" ", "-")})`).join(" · ");
   const page = `${[INTRODUCTION, contents, ...helps.map(section)].join("\n\n")}\n`;
-  await expect(page, "run `npm run docs`, and commit what it writes").toMatchFileSnapshot(
+  await expect(wrapMarkdown(page), "run `npm run docs`, and commit what it writes").toMatchFileSnapshot(
     "../../../docs/reference/cli.md",
   );
 });

@@ -39,7 +39,7 @@ export function brokenReferences(files: Files): string[] {
   const tree = new Tree(files);
   return [...files].flatMap(([file, text]) => {
     // In code, a reference may continue on the next line of its comment.
-    const flowing = text.replace(/\s*\n\s*(?:\* |\/\/ )?/g, " ");
+    const flowing = text.replace(/\s*\n\s*(?:\* +|\/\/ +)?/g, " ");
     const own = file.endsWith(".md") ? [...links(tree, file), ...quotedPaths(tree, text)] : [...pages(tree, flowing)];
     const broken = [...own, ...decisions(tree, flowing), ...sections(tree, flowing), ...commands(tree, flowing)];
     return [...new Set(broken)].map((reference) => `${file}: ${reference}`);
