@@ -66,7 +66,10 @@ const required: Plugin = {
   },
 };
 
-/** `ws` requires these modules at once, but needs them only for TLS and compression. Loading them would delay every start of `kv`. */
+/**
+ * `ws` requires these modules at once, but needs them only for TLS and compression. Loading them would delay every
+ * start of `kv`.
+ */
 const loadedOnUse: Plugin = {
   name: "loaded-on-use",
   setup(builder) {
@@ -145,8 +148,9 @@ const AS_VERIFIER: BuildOptions = {
   banner: { js: `/*! quorate/verify ${version}, Apache-2.0; other licences: dist/LICENSES.txt of the package */` },
 };
 /**
- * For Jest, which loads only CommonJS. Node.js and bundlers take the ES modules also for `require`, so a program has one
- * `QuorateError`. Jest's jsdom environment lacks the text codecs; a plain `require` for them would break bundlers for browsers.
+ * For Jest, which loads only CommonJS. Node.js and bundlers take the ES modules also for `require`, so a program has
+ * one `QuorateError`. Jest's jsdom environment lacks the text codecs; a plain `require` for them would break bundlers
+ * for browsers.
  */
 const asCommonJs = (options: BuildOptions): BuildOptions => ({
   ...options,

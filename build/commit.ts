@@ -3,7 +3,10 @@ import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 
-/** Null if git is missing or `root` is not the top of a checkout: a source archive may be unpacked inside another repository. */
+/**
+ * Null if git is missing or `root` is not the top of a checkout: a source archive may be unpacked inside another
+ * repository.
+ */
 export function commitOf(root: string): string | null {
   if (!existsSync(join(root, ".git"))) return null;
   const args = ["describe", "--always", "--abbrev=8", "--exclude=*", "--dirty=.dirty"];

@@ -1,4 +1,7 @@
-/** Declares the third-party code in a package: its notices in dist/LICENSES.txt, and a CycloneDX list in dist/sbom.cdx.json. */
+/**
+ * Declares the third-party code in a package: its notices in dist/LICENSES.txt, and a CycloneDX list in
+ * dist/sbom.cdx.json.
+ */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";

@@ -1,6 +1,6 @@
 /**
- * Two changes that make the bundles of the programs faster without changing what they do (decision 075). The libraries do not get
- * them: users bundle them again, and their programs must not see or print private members.
+ * Two changes that make the bundles of the programs faster without changing what they do (decision 075). The libraries
+ * do not get them: users bundle them again, and their programs must not see or print private members.
  */
 import ts from "@typescript/typescript6";
 

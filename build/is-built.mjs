@@ -1,5 +1,6 @@
-// Exit code 0 lets a script skip the build. npm runs `prepare` also for each `npx kv` in a checkout, which should use the build that is
-// there. `npm start` passes --current, and uses it unless a source has changed since. Plain JavaScript, so that it starts quickly.
+// Exit code 0 lets a script skip the build. npm runs `prepare` also for each `npx kv` in a checkout, which should use
+// the build that is there. `npm start` passes --current, and uses it unless a source has changed since. Plain
+// JavaScript, so that it starts quickly.
 import { lstatSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";

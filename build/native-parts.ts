@@ -1,4 +1,6 @@
-/** The libraries linked into native binaries, which their npm packages do not declare. notices/ has the upstream texts. */
+/**
+ * The libraries linked into native binaries, which their npm packages do not declare. notices/ has the upstream texts.
+ */
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type Part, packageAt } from "./contents.ts";

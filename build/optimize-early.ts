@@ -1,8 +1,9 @@
 /**
- * The build puts this at the head of `kv-server`. It changes when V8 optimizes a function (decision 075): most of a replica's code runs
- * once for each instance, so with few clients it would stay unoptimized for many seconds.
+ * The build puts this at the head of `kv-server`. It changes when V8 optimizes a function (decision 075): most of a
+ * replica's code runs once for each instance, so with few clients it would stay unoptimized for many seconds.
  *
- * It must run before start-program.ts reads the code cache, which V8 accepts only with the options of the run that wrote it.
+ * It must run before start-program.ts reads the code cache, which V8 accepts only with the options of the run that
+ * wrote it.
  */
 import { setFlagsFromString } from "node:v8";
 

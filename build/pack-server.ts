@@ -1,8 +1,8 @@
 /**
  * `npm run pack:server` makes the package for servers: the files of `npm pack`, and the binaries of sodium-native and,
- * for each supported Node.js, of uWebSockets.js. They are for this system, or for a named one: `npm run pack:server --
- * linux-arm64`. With `--uws FOLDER`, uWebSockets.js comes from the upstream release in that directory, instead of the repackaging
- * that npm installs. `--without-uws` leaves it out.
+ * for each supported Node.js, of uWebSockets.js. They are for this system, or for a named one:
+ * `npm run pack:server -- linux-arm64`. With `--uws FOLDER`, uWebSockets.js comes from the upstream release in that
+ * directory, instead of the repackaging that npm installs. `--without-uws` leaves it out.
  */
 import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";

@@ -1,5 +1,6 @@
 /**
- * `npm run docs` writes docs/reference/: pages about everything that the package exports, made from the TSDoc comments in the source files.
+ * `npm run docs` writes docs/reference/: pages about everything that the package exports, made from the TSDoc comments
+ * in the source files.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";

@@ -1,4 +1,6 @@
-/** Lets the bundler leave out what `quorate/verify` does not use, such as the schemas of messages and the CBOR library. */
+/**
+ * Lets the bundler leave out what `quorate/verify` does not use, such as the schemas of messages and the CBOR library.
+ */
 import ts from "@typescript/typescript6";
 import type { Plugin } from "esbuild";
 import { edited } from "./faster-code.ts";

@@ -1,7 +1,7 @@
 /**
- * The entry point of `kv` and `kv-server`: runs the adjacent `main.cjs` with V8's code cache, because compiling takes a third of
- * a short run. `main.cache` is used only if it is complete and belongs to exactly this program and this Node.js. If it cannot be
- * written, every run compiles.
+ * The entry point of `kv` and `kv-server`: runs the adjacent `main.cjs` with V8's code cache, because compiling takes a
+ * third of a short run. `main.cache` is used only if it is complete and belongs to exactly this program and this
+ * Node.js. If it cannot be written, every run compiles.
  */
 import { createHash } from "node:crypto";
 import { readFileSync, renameSync, unlinkSync, writeFileSync } from "node:fs";
@@ -23,7 +23,10 @@ const file: string = fileURLToPath(new URL("./main.cjs", import.meta.url));
 const cache: string = fileURLToPath(new URL("./main.cache", import.meta.url));
 const source: Buffer = readFileSync(file);
 
-/** V8 itself compares only the length of the source and its own version, and crashes on the cache of another Node.js with that version. */
+/**
+ * V8 itself compares only the length of the source and its own version, and crashes on the cache of another Node.js
+ * with that version.
+ */
 function digestOf(compiled: Buffer): Buffer {
   return createHash("sha256")
     .update(`${process.version} ${process.arch} ${process.execPath}\n`)

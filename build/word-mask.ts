@@ -1,6 +1,6 @@
 /**
- * Replaces `bufferutil`, the optional native package with which `ws` masks frames (RFC 6455, section 5.3). Without it, `ws` masks one byte
- * at a time, which takes a third of a client's CPU time for large values.
+ * Replaces `bufferutil`, the optional native package with which `ws` masks frames (RFC 6455, section 5.3). Without it,
+ * `ws` masks one byte at a time, which takes a third of a client's CPU time for large values.
  */
 const WORD_BYTES = 4;
 const rotated = new Uint8Array(WORD_BYTES);

@@ -1,4 +1,7 @@
-/** The entry point of `kv`. If the reader of stdout closes the pipe, a service keeps running, and any other command exits without an error. */
+/**
+ * The entry point of `kv`. If the reader of stdout closes the pipe, a service keeps running, and any other command
+ * exits without an error.
+ */
 
 import { fstatSync } from "node:fs";
 import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";

@@ -216,7 +216,9 @@ async function fitted(line: string, globals: Pick<Globals, "cluster">): Promise<
   }
 }
 
-/** The command with its subcommand, such as `client grant`. Stops at the first unknown word, which may be an argument. */
+/**
+ * The command with its subcommand, such as `client grant`. Stops at the first unknown word, which may be an argument.
+ */
 function verbIn(program: Command, argv: readonly string[]): string | null {
   const takesValue = (word = ""): boolean =>
     program.options.some(({ long, short, required }) => required && (word === long || word === short));

@@ -1,7 +1,7 @@
 /**
- * A disposable cluster for an application's tests, in Vitest, Jest or `node:test`. Its replicas are real, and run in one
- * child process, with free loopback ports and a temporary directory. So test files can run in parallel. The process and
- * the directory also disappear if the test's process is killed.
+ * A disposable cluster for an application's tests, in Vitest, Jest or `node:test`. Its replicas are real, and run in
+ * one child process, with free loopback ports and a temporary directory. So test files can run in parallel. The process
+ * and the directory also disappear if the test's process is killed.
  *
  * Fake timers stop a connection's timeouts and lease renewals, so use real ones while it is open.
  * @example
@@ -35,13 +35,17 @@ import type { TestAnswer, TestRequest } from "./local/test-requests.ts";
 export interface TestClusterOptions {
   /** 4 by default, of which one may be down. A single replica starts faster. */
   readonly replicas?: number | undefined;
-  /** With "open", the default, every key may do everything. With "listed", keys other than `client.key` need a grant. */
+  /**
+   * With "open", the default, every key may do everything. With "listed", keys other than `client.key` need a grant.
+   */
   readonly clients?: "open" | "listed" | undefined;
 }
 
 /** A running cluster. `await using` stops it. */
 export interface TestCluster extends AsyncDisposable {
-  /** Has the files that `kv init` writes, such as `client.key` and `admin.key`, and the logs in `replica-N/server.log`. */
+  /**
+   * Has the files that `kv init` writes, such as `client.key` and `admin.key`, and the logs in `replica-N/server.log`.
+   */
   readonly directory: string;
   /** The path of `cluster.json`, for the `cluster` option of `connect`. */
   readonly clusterFile: string;

@@ -51,12 +51,12 @@ export interface ConnectServiceOptions extends ServiceConnectionOptions, Files {
 export interface ConnectOptions<T> extends ConnectionOptions<T>, Files {}
 
 /**
- * Connects to a cluster. The promise resolves when a quorum of the replicas is connected. The client opens the other connections in the
- * background, and reconnects automatically. Values are text, unless you pass another `codec`.
+ * Connects to a cluster. The promise resolves when a quorum of the replicas is connected. The client opens the other
+ * connections in the background, and reconnects automatically. Values are text, unless you pass another `codec`.
  *
- * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID; QUORUM_UNAVAILABLE
- *   after `connectTimeoutMs`; CLUSTER_MISMATCH (the replicas belong to another cluster) and REFUSED (this key is not an authorized client)
- *   immediately; ABORTED
+ * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID;
+ *   QUORUM_UNAVAILABLE after `connectTimeoutMs`; CLUSTER_MISMATCH (the replicas belong to another cluster) and REFUSED
+ *   (this key is not an authorized client) immediately; ABORTED
  * @example
  * ```ts
  * const kv = await connect({ cluster: ".kv/cluster.json" });
@@ -71,8 +71,8 @@ export async function connect<T = string>(options: ConnectOptions<T>): Promise<K
 }
 
 /**
- * Connects to a cluster that runs your own service (`quorate/server`) instead of the key-value store. Commands and results are bytes that
- * only the service interprets. Apart from that, this function works like `connect()`.
+ * Connects to a cluster that runs your own service (`quorate/server`) instead of the key-value store. Commands and
+ * results are bytes that only the service interprets. Apart from that, this function works like `connect()`.
  * @throws QuorateError: the errors of `connect`
  * @example
  * ```ts
@@ -139,7 +139,9 @@ export interface AdministrationConnectOptions
 /** Options of `connectAdministration()` that also allow signers. */
 export interface SignerConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {
   readonly administrators: readonly (string | Identity | AdministratorSigner)[];
-  /** The client key that connects if all administrators are signers. Defaults to `client.key` next to the cluster file. */
+  /**
+   * The client key that connects if all administrators are signers. Defaults to `client.key` next to the cluster file.
+   */
   readonly identity?: string | Identity | undefined;
 }
 
@@ -187,7 +189,10 @@ export const connectAdministration: {
 export interface GovernanceConnectOptions extends Omit<AdministrationConnectOptions, "administrators"> {
   /** The key file of one administrator or of a client that may read every key, or the keys themselves. */
   readonly identity: string | Identity;
-  /** Signs as the administrator, so that `identity` only connects. An approval needs one signature more than it has steps. */
+  /**
+   * Signs as the administrator, so that `identity` only connects. An approval needs one signature more than it has
+   * steps.
+   */
   readonly signer?: AdministratorSigner | undefined;
 }
 
@@ -200,7 +205,8 @@ const GOVERNANCE_OPTIONS: Known<GovernanceConnectOptions> = {
 };
 
 /**
- * Connects with one key, to create, read, approve and finish proposals. No machine needs the keys of several administrators.
+ * Connects with one key, to create, read, approve and finish proposals. No machine needs the keys of several
+ * administrators.
  * @throws QuorateError: the errors of `connect`
  * @example
  * ```ts

@@ -1,6 +1,7 @@
 /**
- * The client library for Node.js. `connect` opens a connection to the key-value store of a cluster, and `connectService` to another
- * service. Every failed call rejects with a `QuorateError`; docs/reference/errors.md explains its codes.
+ * The client library for Node.js. `connect` opens a connection to the key-value store of a cluster, and
+ * `connectService` to another service. Every failed call rejects with a `QuorateError`; docs/reference/errors.md
+ * explains its codes.
  * @example
  * ```ts
  * import { ConflictError, connect, QuorateError, UnknownOutcomeError } from "quorate/client";

@@ -22,14 +22,15 @@ import { ServiceProxy } from "./session/service-proxy.ts";
 /** Options of `connectService()` that do not depend on the platform. */
 export interface ServiceConnectionOptions {
   /**
-   * Milliseconds to wait for a quorum, when connecting and in each call; 5,000 by default. Time that the cluster spends answering earlier
-   * calls does not count, so a large burst does not time out. It also pauses while large values are moving over a slow link.
-   * A call's own `timeoutMs` is exact.
+   * Milliseconds to wait for a quorum, when connecting and in each call; 5,000 by default. Time that the cluster spends
+   * answering earlier calls does not count, so a large burst does not time out. It also pauses while large values are
+   * moving over a slow link. A call's own `timeoutMs` is exact.
    */
   readonly timeoutMs?: number | undefined;
   /**
    * Milliseconds to wait for a quorum when connecting; `timeoutMs` by default. Raise it, up to `Infinity`, for an
-   * application that may start before its cluster. A missing file, a refused key or a wrong cluster still fails at once.
+   * application that may start before its cluster. A missing file, a refused key or a wrong cluster still fails at
+   * once.
    */
   readonly connectTimeoutMs?: number | undefined;
   /** Sign every request (Ed25519). By default the client signs only if the cluster requires signatures. */
@@ -44,8 +45,8 @@ export interface ServiceConnectionOptions {
    */
   readonly views?: ViewStore | undefined;
   /**
-   * Called for each answer that proves a replica faulty, even if it arrives just after the quorum. The call itself gets the quorum's
-   * result. Errors of the listener are ignored. Never called in crash mode.
+   * Called for each answer that proves a replica faulty, even if it arrives just after the quorum. The call itself gets
+   * the quorum's result. Errors of the listener are ignored. Never called in crash mode.
    */
   readonly onWrongAnswer?: ((answer: WrongAnswer) => void) | undefined;
   /** Aborts the attempt to connect. */
@@ -90,7 +91,9 @@ export interface Ends {
   readonly isStore?: boolean;
 }
 
-/** @throws QuorateError CONFIG_INVALID, KEY_FILE_INVALID, INVALID_ARGUMENT, and the errors of `Replicas.whenQuorumReady` */
+/**
+ * @throws QuorateError CONFIG_INVALID, KEY_FILE_INVALID, INVALID_ARGUMENT, and the errors of `Replicas.whenQuorumReady`
+ */
 export async function openService(options: ServiceConnectionOptions & Ends): Promise<ServiceProxy> {
   const { timeoutMs = TIMEOUT_MS, signal, consistency = "linearizable" } = options;
   const { clock = systemClock(), connectTimeoutMs = timeoutMs } = options;

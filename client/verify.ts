@@ -1,6 +1,6 @@
 /**
- * `quorate/verify`: checks receipts, and reads from mirrors. It is one small module without imports, for Node.js and for browsers.
- * `quorate/client` has the same functions.
+ * `quorate/verify`: checks receipts, and reads from mirrors. It is one small module without imports, for Node.js and
+ * for browsers. `quorate/client` has the same functions.
  */
 export { type ErrorCode, QuorateError } from "../protocol/base/errors.ts";
 export { enableJsonForms } from "../protocol/base/json-form.ts";

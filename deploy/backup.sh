@@ -1,6 +1,7 @@
 #!/bin/sh
-# quorate-backup FOLDER KEEP: saves a snapshot of the cluster in $KV_CLUSTER, verifies it, and keeps the newest KEEP good ones
-# (docs/operating/backup.md). Nothing is deleted unless the new one is verified and on disk, and a damaged one does not count.
+# quorate-backup FOLDER KEEP: saves a snapshot of the cluster in $KV_CLUSTER, verifies it, and keeps the newest KEEP
+# good ones (docs/operating/backup.md). Nothing is deleted unless the new one is verified and on disk, and a damaged one
+# does not count.
 #
 # Exit codes: those of kv; 2 for invalid arguments; 1 if another run is active, or an earlier backup is damaged.
 set -eu

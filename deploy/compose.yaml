@@ -34,8 +34,8 @@ x-environment: &environment
   QUORATE_LISTEN_ADMIN_HOST: 127.0.0.1
 
 services:
-  # Creates the cluster unless the volume has one, and holds the network that the replicas share. So the address 127.0.0.1 in
-  # cluster.json is right both in the containers and on this machine.
+  # Creates the cluster unless the volume has one, and holds the network that the replicas share. So the address
+  # 127.0.0.1 in cluster.json is right both in the containers and on this machine.
   cluster:
     <<: *container
     build: { context: .., dockerfile: deploy/Containerfile }

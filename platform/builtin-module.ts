@@ -1,4 +1,6 @@
-/** Loads a module of Node.js on demand, also on the versions without `process.getBuiltinModule`: 21, and 22 before 22.3. */
+/**
+ * Loads a module of Node.js on demand, also on the versions without `process.getBuiltinModule`: 21, and 22 before 22.3.
+ */
 import Module from "node:module";
 
 export function loadBuiltin<T>(name: string): T {

@@ -1,4 +1,7 @@
-/** The alarm CONNECTIONS_FULL, of replicas and apps. It names the exceeded limit, because a refused client receives no reason. */
+/**
+ * The alarm CONNECTIONS_FULL, of replicas and apps. It names the exceeded limit, because a refused client receives no
+ * reason.
+ */
 
 import type { Server } from "node:net";
 import type { Alarm } from "../protocol/status.ts";

@@ -33,8 +33,9 @@ export async function hasSlowName(url: string): Promise<boolean> {
 }
 
 /**
- * Moves all DNS lookups to a child process, because even `process.exit` waits for an in-process lookup. `fetch` has no lookup option, so
- * `dns.lookup` is replaced for the whole process. Call this function only from a program, never from library code.
+ * Moves all DNS lookups to a child process, because even `process.exit` waits for an in-process lookup. `fetch` has no
+ * lookup option, so `dns.lookup` is replaced for the whole process. Call this function only from a program, never from
+ * library code.
  * @returns a function that ends the child; await it before exiting
  */
 export function isolateLookups(): () => Promise<void> {

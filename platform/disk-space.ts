@@ -1,4 +1,7 @@
-/** The size and free space of a file system. Its blocks are counted in `f_frsize`, and `f_bsize` is 256 times that on virtiofs. */
+/**
+ * The size and free space of a file system. Its blocks are counted in `f_frsize`, and `f_bsize` is 256 times that on
+ * virtiofs.
+ */
 import { execFileSync } from "node:child_process";
 import { type StatsFs, statfsSync } from "node:fs";
 import { statfs } from "node:fs/promises";
@@ -26,7 +29,10 @@ export function inRealUnit(
   return { bavail, blocks, bsize: isDoubtful ? frsize || askedUnit(directory, bsize) : bsize };
 }
 
-/** Older versions of Node.js do not report `f_frsize`, but `stat` of coreutils and BusyBox does. It runs once per directory. */
+/**
+ * Older versions of Node.js do not report `f_frsize`, but `stat` of coreutils and BusyBox does. It runs once per
+ * directory.
+ */
 function askedUnit(directory: string, otherwise: number): number {
   let unit = units.get(directory);
   if (unit === undefined) {

@@ -1,7 +1,7 @@
 /**
- * Sets how much garbage V8 may keep while the heap is small (decision 055). V8 counts new buffers as heap growth: with 64 KiB values,
- * full collections would run several times a second and take a third of the CPU time. A replica's allowance follows their frequency.
- * The setting affects the whole process, so libraries must not use it.
+ * Sets how much garbage V8 may keep while the heap is small (decision 055). V8 counts new buffers as heap growth: with
+ * 64 KiB values, full collections would run several times a second and take a third of the CPU time. A replica's
+ * allowance follows their frequency. The setting affects the whole process, so libraries must not use it.
  */
 import { constants, type PerformanceEntry, PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";
@@ -16,8 +16,8 @@ const GROWTH_SHARE = 1 / 4;
 const INTERVAL_MS = 8_000;
 
 /**
- * The V8 of Node.js 24 has a separate limit for buffers: it starts a full collection after each 64 MiB, unless told to count them
- * with the heap.
+ * The V8 of Node.js 24 has a separate limit for buffers: it starts a full collection after each 64 MiB, unless told to
+ * count them with the heap.
  */
 const HAS_BUFFER_LIMIT = process.versions.v8.startsWith("13.6.");
 

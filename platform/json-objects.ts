@@ -3,7 +3,10 @@
 const [QUOTE, BACKSLASH, OPEN_OBJECT, CLOSE_OBJECT, OPEN_LIST, CLOSE_LIST] = Buffer.from('"\\{}[]');
 
 export class JsonObjects {
-  /** The text outside the objects, with each object replaced by 0. Syntax is not checked: parse each object, and this text. */
+  /**
+   * The text outside the objects, with each object replaced by 0. Syntax is not checked: parse each object, and this
+   * text.
+   */
   around = "";
   /** `around` moves here whenever the list or object that encloses the objects ends. Remove what you have read. */
   readonly documents: string[] = [];

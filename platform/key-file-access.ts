@@ -1,6 +1,7 @@
 /**
- * Refuses key files that other users can read, regardless of their directory's mode. Two exceptions support containers and service
- * managers: a root-owned file that only its group can read, and a read-only file on a memory file system (a mounted secret). For Node only.
+ * Refuses key files that other users can read, regardless of their directory's mode. Two exceptions support containers
+ * and service managers: a root-owned file that only its group can read, and a read-only file on a memory file system (a
+ * mounted secret). For Node only.
  */
 import { accessSync, constants, type Stats, statfsSync, statSync } from "node:fs";
 import { QuorateError } from "../protocol/base/errors.ts";

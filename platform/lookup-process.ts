@@ -8,7 +8,10 @@ import { basename } from "node:path";
 import { loadBuiltin } from "./builtin-module.ts";
 import type { Resolve } from "./name-lookup.ts";
 
-/** The child's thread pool size. libuv uses half for lookups, which is more than the number of faulty replicas in any view. */
+/**
+ * The child's thread pool size. libuv uses half for lookups, which is more than the number of faulty replicas in any
+ * view.
+ */
 const THREADS = 64;
 const IDLE_MS = 10_000;
 /** Even a killed process can hang in the kernel, for example on a network file system. */

@@ -1,7 +1,7 @@
 /**
- * Keeps an unresponsive name server from blocking the lookups of other names (protocol section 8). `getaddrinfo` cannot be cancelled, and
- * libuv runs only two at a time by default. So dials of the same name share one lookup, only one lookup runs in this process, and lookups
- * that wait too long run in a child process.
+ * Keeps an unresponsive name server from blocking the lookups of other names (protocol section 8). `getaddrinfo` cannot
+ * be cancelled, and libuv runs only two at a time by default. So dials of the same name share one lookup, only one
+ * lookup runs in this process, and lookups that wait too long run in a child process.
  */
 import type { LookupAddress } from "node:dns";
 import type { LookupFunction } from "node:net";
@@ -16,7 +16,8 @@ export interface NameQuery {
 export type Resolve = (query: NameQuery) => Promise<LookupAddress[]>;
 
 /**
- * How long a lookup is queued before it moves to a child process. Rarely reached with a working resolver, and far below the handshake timeout.
+ * How long a lookup is queued before it moves to a child process. Rarely reached with a working resolver, and far below
+ * the handshake timeout.
  */
 export const QUEUE_WAIT_MS = 250;
 
@@ -69,8 +70,8 @@ export function oneAtATime(resolve: Resolve, overflow: Resolve): Resolve {
 export const SLOW_LOOKUP_MS = 1_000;
 
 /**
- * Reports whether the lookup of a name is slow, for callers of `fetch`, which cannot use `sharedLookup`. A verdict lasts until
- * `SLOW_LOOKUP_MS` after its lookup has ended. A quick error is not slow: a proxy may know the name.
+ * Reports whether the lookup of a name is slow, for callers of `fetch`, which cannot use `sharedLookup`. A verdict
+ * lasts until `SLOW_LOOKUP_MS` after its lookup has ended. A quick error is not slow: a proxy may know the name.
  */
 export function slowNames(lookUp: (host: string) => Promise<unknown>): (host: string) => Promise<boolean> {
   const verdicts = new Map<string, Promise<boolean>>();

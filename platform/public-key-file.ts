@@ -1,4 +1,7 @@
-/** The Ed25519 public key files that other programs write: OpenSSH's, RFC 4716, PEM, DER and bare base64. Nothing but the key is taken from a file. */
+/**
+ * The Ed25519 public key files that other programs write: OpenSSH's, RFC 4716, PEM, DER and bare base64. Nothing but
+ * the key is taken from a file.
+ */
 import { statSync } from "node:fs";
 import { hex } from "../protocol/base/bytes.ts";
 import { QuorateError } from "../protocol/base/errors.ts";
@@ -59,7 +62,10 @@ function bareKeys(text: string): FoundKey[] {
     .flatMap((word) => (/^[\w+/]{43}=$/.test(word) ? [{ encoded: decode(word), prefix: "" }] : derKey(decode(word))));
 }
 
-/** Null for other content, such as Quorate's own key files. @throws QuorateError KEY_FILE_INVALID for a key that cannot be used */
+/**
+ * Null for other content, such as Quorate's own key files.
+ * @throws QuorateError KEY_FILE_INVALID for a key that cannot be used
+ */
 export function publicKeyIn(bytes: Buffer, path: string, warn?: Warn): Uint8Array | null {
   const invalid = (why: string): QuorateError => new QuorateError("KEY_FILE_INVALID", `${path} ${why}`, { path });
   const text = fileText(bytes).trim();
@@ -87,7 +93,10 @@ export function publicKeyIn(bytes: Buffer, path: string, warn?: Warn): Uint8Arra
   return key;
 }
 
-/** Also null for an unreadable file, and for a pipe, whose content the reader of secret keys needs. @throws like `publicKeyIn` */
+/**
+ * Also null for an unreadable file, and for a pipe, whose content the reader of secret keys needs.
+ * @throws like `publicKeyIn`
+ */
 export function readPublicKey(path: string, warn?: Warn): Uint8Array | null {
   try {
     return statSync(path).isFile() ? publicKeyIn(readLimited(path), path, warn) : null;

@@ -5,7 +5,10 @@ import { JSON_FILE_BYTES_MAX } from "../protocol/base/json-limits.ts";
 const PIECE_BYTES = 64 * 1024;
 const POLL_MS = 10;
 
-/** Stops reading after more than `bytesMax` bytes; the caller must check the length. Also reads pipes and open descriptors. */
+/**
+ * Stops reading after more than `bytesMax` bytes; the caller must check the length. Also reads pipes and open
+ * descriptors.
+ */
 export function readLimited(path: string | number, bytesMax = JSON_FILE_BYTES_MAX): Buffer {
   const file = typeof path === "number" ? path : openSync(path, "r");
   try {

@@ -1,6 +1,12 @@
-/** Makes every certificate of a CA file a trust anchor, as in Go and etcd. OpenSSL otherwise accepts an intermediate CA only with its root. */
+/**
+ * Makes every certificate of a CA file a trust anchor, as in Go and etcd. OpenSSL otherwise accepts an intermediate CA
+ * only with its root.
+ */
 
-/** OpenSSL's trust settings, which follow a "TRUSTED CERTIFICATE": the DER of a list with the purposes serverAuth and clientAuth. */
+/**
+ * OpenSSL's trust settings, which follow a "TRUSTED CERTIFICATE": the DER of a list with the purposes serverAuth and
+ * clientAuth.
+ */
 const TRUSTED_FOR_TLS = Buffer.from("3016301406082b0601050507030106082b06010505070302", "hex");
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----([^-]*)-----END CERTIFICATE-----/g;
 

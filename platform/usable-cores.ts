@@ -1,9 +1,14 @@
-/** The cores that this process can use. Depending on its version, Node.js ignores a container's CPU limit, or those of enclosing groups. */
+/**
+ * The cores that this process can use. Depending on its version, Node.js ignores a container's CPU limit, or those of
+ * enclosing groups.
+ */
 import { readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 
-/** Whole cores within the lowest quota of the control groups (versions 1 and 2) around this process, and at least one. */
+/**
+ * Whole cores within the lowest quota of the control groups (versions 1 and 2) around this process, and at least one.
+ */
 export function usableCores(cores = availableParallelism(), root = "/"): number {
   const read = (...path: string[]): string => {
     try {

@@ -181,7 +181,9 @@ const statusSchema = z.object({
       newest: z.object({ instance: count, root: z.string().max(64), bytes: count, chunks: count }).nullable(),
       computing: z.boolean(),
       period: count,
-      /** The last state that a quorum was seen to share, and when this replica hashed it; null if none since its start. */
+      /**
+       * The last state that a quorum was seen to share, and when this replica hashed it; null if none since its start.
+       */
       confirmed: z.object({ instance: count, timeMs: count }).nullable().optional(),
     })
     .optional(),

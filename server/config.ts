@@ -81,7 +81,10 @@ export const nodeFileSchema = z.strictObject({
     .strictObject({
       /** The listen address for the client and peer ports. */
       host: host.optional(),
-      /** The listen address for the admin port. Without the `admin` setting it is open to anyone, so use a private interface. */
+      /**
+       * The listen address for the admin port. Without the `admin` setting it is open to anyone, so use a private
+       * interface.
+       */
       adminHost: host.optional(),
     })
     .default({}),
@@ -94,7 +97,9 @@ export const nodeFileSchema = z.strictObject({
       tokenFile: path.optional(),
     })
     .optional(),
-  /** The certificate and key for clients that connect with `wss:`, such as pages loaded over https. Both files are PEM. */
+  /**
+   * The certificate and key for clients that connect with `wss:`, such as pages loaded over https. Both files are PEM.
+   */
   tls: z
     .strictObject({
       /** The replica's certificate, followed by any intermediate ones. */
@@ -104,11 +109,14 @@ export const nodeFileSchema = z.strictObject({
     .optional(),
   logLevel: z.enum(LOG_LEVELS).default("info"),
   /**
-   * The number of threads that check signed and large requests; with 0, Node.js's thread pool does. Above 0, one more thread serves
-   * the sockets of clients. The default is 1 for a replica with four cores to itself, and otherwise 0.
+   * The number of threads that check signed and large requests; with 0, Node.js's thread pool does. Above 0, one more
+   * thread serves the sockets of clients. The default is 1 for a replica with four cores to itself, and otherwise 0.
    */
   workers: z.int().min(0).max(WORKERS_MAX).optional(),
-  /** The request timeout T. A request that has waited for T is forwarded to all replicas. After 2 T the replica asks for another leader. */
+  /**
+   * The request timeout T. A request that has waited for T is forwarded to all replicas. After 2 T the replica asks for
+   * another leader.
+   */
   requestTimeoutMs: z.int().min(50).max(600_000).default(1_000),
   /** The minimum site bandwidth that timeouts assume. A faulty leader can slow the cluster down to this. */
   bandwidthMbitMin: z.number().min(0.1).max(100_000).default(BANDWIDTH_MBIT_MIN),
@@ -124,7 +132,10 @@ export const nodeFileSchema = z.strictObject({
       bytesMax: z.int().min(1_024).max(BATCH_BYTES_MAX).default(BATCH_BYTES_MAX),
     })
     .prefault({}),
-  /** The prefixes for which this replica signs tree heads, so that `kv mirror` can serve them. Listing a prefix grants no rights. */
+  /**
+   * The prefixes for which this replica signs tree heads, so that `kv mirror` can serve them. Listing a prefix grants
+   * no rights.
+   */
   mirrored: z
     .array(z.string())
     .refine((prefixes) => mirroredFault(prefixes) === null, {
@@ -157,7 +168,10 @@ export interface ServerConfig {
   readonly clusterPath: string;
   readonly clusterFile: ClusterFile;
   readonly cluster: Cluster;
-  /** The address file next to the cluster file, with the list of addresses and the chain of views; null if there is none. */
+  /**
+   * The address file next to the cluster file, with the list of addresses and the chain of views; null if there is
+   * none.
+   */
   readonly addresses: KnownAddresses | null;
   readonly keyPath: string;
   readonly identity: Identity;
@@ -206,7 +220,8 @@ export interface NodeSettings {
 /**
  * Reads and checks one replica's configuration; changes nothing on disk.
  * @param file node.yaml, or null for the one in `QUORATE_CONFIG`; without that, environment variables give all settings
- * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID, REPLICA_RETIRED
+ * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID,
+ *   REPLICA_RETIRED
  */
 export function loadServerConfig(file: string | null, overrides: ConfigOverrides = {}): ServerConfig {
   const settings = readSettings(file, overrides);
@@ -354,7 +369,10 @@ function naming<T>(source: string | undefined, read: () => T): T {
   }
 }
 
-/** Reads the monitoring token from its file. @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, KEY_FILE_PERMISSIONS */
+/**
+ * Reads the monitoring token from its file.
+ * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, KEY_FILE_PERMISSIONS
+ */
 function tokenOf(name: string | undefined, beside: (other: string) => string): string | null {
   if (name === undefined) return null;
   const file = beside(name);
@@ -376,7 +394,8 @@ export function listenOf(
 }
 
 /**
- * Startup fails if the administrators did not sign the list, because ignoring it could leave the replica on an old address.
+ * Startup fails if the administrators did not sign the list, because ignoring it could leave the replica on an old
+ * address.
  * @throws QuorateError CONFIG_INVALID
  */
 function readAddresses(file: string, genesis: View): KnownAddresses | null {
@@ -390,7 +409,10 @@ function readAddresses(file: string, genesis: View): KnownAddresses | null {
   throw invalid(file, "not an address list signed by this cluster's administrators; copy it again, or remove it");
 }
 
-/** The newest view that the files next to the cluster file prove. A running replica learns of views from the others instead. */
+/**
+ * The newest view that the files next to the cluster file prove. A running replica learns of views from the others
+ * instead.
+ */
 export function newestViewBeside({ cluster, clusterPath, addresses }: ServerConfig): View {
   const file = `${clusterPath}${VIEWS_SUFFIX}`;
   const listed = addresses?.chain.newest ?? cluster.view;
@@ -480,7 +502,8 @@ export function readKeyFile(file: string, role: Role): Identity {
 }
 
 /**
- * The suffix of a marker file, which indicates that the keys were rotated and must be checked against a later view instead of the cluster file.
+ * The suffix of a marker file, which indicates that the keys were rotated and must be checked against a later view
+ * instead of the cluster file.
  */
 export const ROTATED_SUFFIX = ".rotated";
 

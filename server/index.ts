@@ -1,5 +1,6 @@
 /**
- * Runs replicas of your own service. docs/guides/own-service.md explains how to write one, and the rules that it must follow.
+ * Runs replicas of your own service. docs/guides/own-service.md explains how to write one, and the rules that it must
+ * follow.
  * @example
  * ```ts
  * import { type Service, type ServiceState, serve } from "quorate/server";

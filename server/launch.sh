@@ -1,8 +1,10 @@
-# Starts node with a heap that fits the memory. The build puts these lines at the head of kv-server, where sh runs them and node
-# skips them. `exec` puts node in the place of this shell: same process id, same streams, and signals and exit code are node's.
+# Starts node with a heap that fits the memory. The build puts these lines at the head of kv-server, where sh runs them
+# and node skips them. `exec` puts node in the place of this shell: same process id, same streams, and signals and exit
+# code are node's.
 #
 # The memory is that of the machine, or the lowest limit of the control groups (versions 1 and 2) around this process.
-# QUORATE_REPLICAS_HERE says how many replicas share it. QUORATE_MEMORY_MIB sets this replica's part, and QUORATE_HEAP_MIB its heap.
+# QUORATE_REPLICAS_HERE says how many replicas share it. QUORATE_MEMORY_MIB sets this replica's part, and
+# QUORATE_HEAP_MIB its heap.
 memory=$(($(sed -n 's/^MemTotal: *\([0-9]*\) kB$/\1/p' /proc/meminfo 2>/dev/null || echo 0) / 1024))
 [ "$memory" -gt 0 ] || memory=$(($(sysctl -n hw.memsize 2>/dev/null || echo 2147483648) / 1048576))
 
@@ -56,16 +58,17 @@ case ${QUORATE_HEAP_MIB:+chosen}$NODE_OPTIONS in
   *max[-_]old[-_]space[-_]size*) heap= ;;
 esac
 
-# The replica keeps the whole process within this. A heap that was chosen, or is at its minimum, may need more than the share.
+# The replica keeps the whole process within this. A heap that was chosen, or is at its minimum, may need more than the
+# share.
 if [ -z "$QUORATE_MEMORY_MIB" ] && { [ -n "$QUORATE_HEAP_MIB" ] || [ "${heap:-128}" = 128 ]; }; then share=$memory; fi
 export QUORATE_MEMORY_MIB=$share
 # For glibc's allocator, which keeps what a fetched state took for a while otherwise (about 100 MB of 200 MB of state).
 export MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=327680 MALLOC_TRIM_THRESHOLD_=1048576
 # Node.js raises the soft limit of open files to the hard one; root may raise that as well.
 case $(ulimit -H -n) in '' | ?????* | unlimited) ;; *) ulimit -n 65536 2>/dev/null ;; esac
-# V8 counts the buffers of requests and values as part of its heap. The heap of a replica with few keys is small, so 20 MiB of large values
-# would start a full garbage collection. With --initial-old-space-size, V8 starts none before the heap and the buffers have 48 MiB.
-# Under load, Node.js 24 would let the young generation grow to 128 MiB, and keep as much in dead buffers. With a heap given as a percentage,
-# replica/heap.ts assumes that default.
+# V8 counts the buffers of requests and values as part of its heap. The heap of a replica with few keys is small, so
+# 20 MiB of large values would start a full garbage collection. With --initial-old-space-size, V8 starts none before the
+# heap and the buffers have 48 MiB. Under load, Node.js 24 would let the young generation grow to 128 MiB, and keep as
+# much in dead buffers. With a heap given as a percentage, replica/heap.ts assumes that default.
 case $NODE_OPTIONS in *semi[-_]space[-_]size* | *size[-_]percentage*) young= ;; *) young=--max-semi-space-size=16 ;; esac
 exec node ${heap:+--max-old-space-size=$heap} $young --initial-old-space-size=48 "$0" "$@"

@@ -30,7 +30,10 @@ const EXIT_NEEDS_OPERATOR = 2;
 export interface ReplicaOptions {
   /** The path of the replica's node.yaml, or the result of `loadServerConfig`. */
   readonly config: string | ServerConfig;
-  /** The service that is replicated. It must be the same on every replica, and so must everything else that influences a result. */
+  /**
+   * The service that is replicated. It must be the same on every replica, and so must everything else that influences a
+   * result.
+   */
   readonly service: ServiceFactory;
   /** Refuses requests before they are ordered. By default no request is refused. */
   readonly verifier?: RequestVerifier | undefined;
@@ -92,13 +95,17 @@ export class Replica implements AsyncDisposable {
     return this.#server.addresses;
   }
 
-  /** Resolves with the reason when this replica can no longer keep its guarantees. The caller should then exit the process. */
+  /**
+   * Resolves with the reason when this replica can no longer keep its guarantees. The caller should then exit the
+   * process.
+   */
   get failed(): Promise<unknown> {
     return this.#server.failed;
   }
 
   /**
-   * Resolves once this replica has recovered, votes together with a quorum and is not far behind. `/readyz` checks the same.
+   * Resolves once this replica has recovered, votes together with a quorum and is not far behind. `/readyz` checks the
+   * same.
    * @throws QuorateError ABORTED, CLOSED; and the error that `failed` resolves with
    */
   async ready(options: { readonly signal?: AbortSignal | undefined } = {}): Promise<void> {
@@ -112,8 +119,8 @@ export class Replica implements AsyncDisposable {
   }
 
   /**
-   * Resolves with the number of a view that lacks this replica, once it is removed and its data is no longer needed. The
-   * caller should then stop it and call `eraseKeys`.
+   * Resolves with the number of a view that lacks this replica, once it is removed and its data is no longer needed.
+   * The caller should then stop it and call `eraseKeys`.
    */
   get retired(): Promise<number> {
     return this.#server.retired;
@@ -147,13 +154,14 @@ export class Replica implements AsyncDisposable {
 }
 
 /**
- * Runs a replica until SIGTERM or SIGINT. A second signal exits the process immediately. Writes JSON logs to stderr (readable lines on a
- * terminal), and one ready line to stdout.
+ * Runs a replica until SIGTERM or SIGINT. A second signal exits the process immediately. Writes JSON logs to stderr
+ * (readable lines on a terminal), and one ready line to stdout.
  *
  * Resolves with the exit code:
  * - 0 after a clean stop. This includes a replica that was removed from the cluster; its secret keys are erased then.
  * - 1 when the replica could no longer keep its guarantees.
- * - 2 when the cluster is at a level that this release does not support, or started with a different version of the cluster file.
+ * - 2 when the cluster is at a level that this release does not support, or started with a different version of the
+ *   cluster file.
  * @throws QuorateError as `Replica.start`
  * @example
  * ```ts

@@ -27,7 +27,10 @@ export function charterIn({ crypto, clusterFile, directory }: FirstStateOptions)
   return charter;
 }
 
-/** The name of a file that is needed to build the initial state but is missing; null if none is missing. @throws like `charterIn` */
+/**
+ * The name of a file that is needed to build the initial state but is missing; null if none is missing.
+ * @throws like `charterIn`
+ */
 export function lackingFile(options: FirstStateOptions): typeof CHARTER_FILE | typeof ORIGIN_FILE | null {
   const cluster = clusterOf(options.crypto, options.clusterFile);
   const charter = charterIn(options);
@@ -37,7 +40,8 @@ export function lackingFile(options: FirstStateOptions): typeof CHARTER_FILE | t
 }
 
 /**
- * Builds the initial state. `lackingFile` must have returned null. The caller must close the state. @throws QuorateError CONFIG_INVALID, SNAPSHOT_INVALID
+ * Builds the initial state. `lackingFile` must have returned null. The caller must close the state. @throws
+ * QuorateError CONFIG_INVALID, SNAPSHOT_INVALID
  */
 export async function firstState(options: FirstStateOptions, scratchParent: string): Promise<ScratchState> {
   const { crypto, clusterFile, directory } = options;

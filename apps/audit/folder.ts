@@ -1,4 +1,6 @@
-/** The directory of an audit archive (docs/internals/archive-format.md): its files, and where its log ends. Read-only. */
+/**
+ * The directory of an audit archive (docs/internals/archive-format.md): its files, and where its log ends. Read-only.
+ */
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import type { Digest } from "../../protocol/base/bytes.ts";

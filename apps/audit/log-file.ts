@@ -1,6 +1,6 @@
 /**
- * One file of an audit archive (docs/internals/archive-format.md). A record's header and content have separate checksums, so a torn write
- * and a corrupt length can be told apart. Only certificates prove authenticity.
+ * One file of an audit archive (docs/internals/archive-format.md). A record's header and content have separate
+ * checksums, so a torn write and a corrupt length can be told apart. Only certificates prove authenticity.
  */
 import { createHash } from "node:crypto";
 import { open } from "node:fs/promises";
@@ -29,7 +29,9 @@ const startSchema = record({ number: u32, instance: u53, digest, snapshot: nulla
 export type Start = Infer<typeof startSchema>;
 
 export interface Flaw {
-  /** "cut": the last write did not finish. "last": only the last record is corrupt, as can happen after a power failure. */
+  /**
+   * "cut": the last write did not finish. "last": only the last record is corrupt, as can happen after a power failure.
+   */
   readonly type: "cut" | "last" | "damaged";
   readonly text: string;
 }
@@ -124,7 +126,8 @@ function parse(bytes: Buffer): LogFile {
       return flawed(end === bytes.length ? "last" : "damaged", "has a wrong checksum");
     }
     const code = ended ? null : header[0];
-    // Valid links and histories contain signatures. Rejecting shorter ones keeps millions of empty records from exhausting memory.
+    // Valid links and histories contain signatures. Rejecting shorter ones keeps millions of empty records from
+    // exhausting memory.
     if ((code === CODES.link || code === CODES.history) && content.length < SIGNATURE_BYTES)
       return flawed("damaged", "is malformed");
     if (code === CODES.cluster && !clusterFile) {

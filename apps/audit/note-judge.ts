@@ -1,6 +1,6 @@
 /**
- * Checks notes against the changes of a replay (protocol section 12, "Audit"). It is pure, and shares only the tree hashes with the signer.
- * It keeps one record for each key in the notes' ranges, and no values.
+ * Checks notes against the changes of a replay (protocol section 12, "Audit"). It is pure, and shares only the tree
+ * hashes with the signer. It keeps one record for each key in the notes' ranges, and no values.
  */
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {

@@ -1,6 +1,6 @@
 /**
- * Executes batches as a replica does, and reports who changed what (protocol section 12, "Audit"). Writers come from the store's
- * stamps, as in receipts. At levels without stamps, they come from the batches.
+ * Executes batches as a replica does, and reports who changed what (protocol section 12, "Audit"). Writers come from
+ * the store's stamps, as in receipts. At levels without stamps, they come from the batches.
  */
 import { type Digest, latin1, ownCopyOf, sameBytes } from "../../protocol/base/bytes.ts";
 import type { Position } from "../../protocol/base/position.ts";

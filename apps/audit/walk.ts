@@ -393,7 +393,10 @@ class Walk {
     await this.close();
   }
 
-  /** Whether current keys vouch for the certificate. One correct replica's vote proves the whole log up to that instance. */
+  /**
+   * Whether current keys vouch for the certificate. One correct replica's vote proves the whole log up to that
+   * instance.
+   */
   #hasPresentKeys({ view, votes }: Certificate): boolean {
     const voters = { view: this.#chain.of(view) as View, newest: this.#chain.newest };
     return votes.filter(({ replica }) => hasPresentKey(replica, voters)).length >= voters.newest.weakQuorum;

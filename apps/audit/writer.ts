@@ -92,7 +92,9 @@ export class ArchiveWriter {
     return existsSync(join(this.#options.directory, OTHER_HISTORY_FILE));
   }
 
-  /** The history digest after `instance`, or null if the archive lacks it. Reads the files for an instance below `last`. */
+  /**
+   * The history digest after `instance`, or null if the archive lacks it. Reads the files for an instance below `last`.
+   */
   async digestAt(instance: number): Promise<Digest | null> {
     if (instance === this.#last.instance) return this.#last.digest;
     return await digestAt(this.#options.crypto, this.#options.directory, { chain: this.#chain, instance });

@@ -31,7 +31,9 @@ export interface StatusReport {
   readonly local: readonly LocalReplica[] | null;
 }
 
-/** Why something could not be read from a quorum. `release`: too many replicas are too old. `unknown`: no such proposal. */
+/**
+ * Why something could not be read from a quorum. `release`: too many replicas are too old. `unknown`: no such proposal.
+ */
 export interface ReadProblem {
   readonly cause: "rights" | "release" | "quorum" | "unknown" | "other";
   readonly text: string;

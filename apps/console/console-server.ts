@@ -46,7 +46,10 @@ function pageFolder(): URL {
   return new URL(import.meta.url.endsWith(".ts") ? "../../dist/apps/console/page/" : "./page/", import.meta.url);
 }
 
-/** The page may run only its own script, and connect only to this server and the replicas. Trusted Types prevents HTML injection. */
+/**
+ * The page may run only its own script, and connect only to this server and the replicas. Trusted Types prevents HTML
+ * injection.
+ */
 export function contentPolicy(members: readonly { readonly host: string; readonly clientPort: number }[]): string {
   const scheme = isSecure() ? "wss" : "ws";
   // Browsers dial an international name in its ASCII form, and Node.js throws on most other characters in a header.

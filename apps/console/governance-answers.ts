@@ -1,5 +1,6 @@
 /**
- * Reads grants, proposals and the change record for the page. This runs in `kv ui`, not in the browser, so it can use an administrator key.
+ * Reads grants, proposals and the change record for the page. This runs in `kv ui`, not in the browser, so it can use
+ * an administrator key.
  */
 
 import { realTransport } from "../../client/admin/network.ts";

@@ -11,8 +11,8 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 
 /**
- * Returns the first available key file: the user's own key unless it is an administrator key, client.key next to the cluster file, or a new
- * key if the cluster is open. Otherwise null.
+ * Returns the first available key file: the user's own key unless it is an administrator key, client.key next to the
+ * cluster file, or a new key if the cluster is open. Otherwise null.
  * @throws QuorateError of `readIdentityFile`, for the user's own key
  */
 export async function pageKey(cluster: ClusterChoice, identity: string): Promise<string | null> {

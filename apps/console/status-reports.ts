@@ -16,7 +16,8 @@ const NAMES_WAIT_MS = 200;
 const RENEW_MS = 3_000;
 
 /**
- * Waits at most `waitMs` for a replica, but keeps the request running for the next caller. On the first timeout, returns the replica's previous response.
+ * Waits at most `waitMs` for a replica, but keeps the request running for the next caller. On the first timeout,
+ * returns the replica's previous response.
  */
 export function withoutWaiting(ask: typeof askReplica, waitMs: number): typeof askReplica {
   const pending = new Map<number, Promise<StatusAnswer>>();

@@ -15,7 +15,9 @@ import { readRevisionOf } from "./numbers.ts";
 import { ALARM, type Reports } from "./reports.ts";
 import { as, type Store } from "./store.ts";
 
-/** The etcd version reported to clients. kubeadm needs at least 3.5.24, and `RejectOldCluster` in etcd's Go client 3.6. */
+/**
+ * The etcd version reported to clients. kubeadm needs at least 3.5.24, and `RejectOldCluster` in etcd's Go client 3.6.
+ */
 export const ETCD_VERSION = "3.6.5";
 export const CLUSTER_VERSION = "3.6.0";
 
@@ -95,7 +97,10 @@ export class MaintenanceService {
     return {};
   }
 
-  /** The target is a replica id. Passing the API server's own id is a no-op, because etcd clients already see it as the leader. */
+  /**
+   * The target is a replica id. Passing the API server's own id is a no-op, because etcd clients already see it as the
+   * leader.
+   */
   async moveLeader({ targetID }: { readonly targetID: Long }): Promise<object> {
     if (targetID.equals(this.#store.memberId)) return {};
     if (!this.#move) {

@@ -45,8 +45,8 @@ export interface ApiServer {
 /** The preface of HTTP/2. All other connections use HTTP/1.1. */
 const HTTP2_BEGINS = Buffer.from("PRI * HTTP/2");
 /**
- * Ping interval, which keeps connections open through proxies. Unanswered pings are ignored, so a busy client keeps its watches; TCP
- * keep-alive closes dead connections.
+ * Ping interval, which keeps connections open through proxies. Unanswered pings are ignored, so a busy client keeps its
+ * watches; TCP keep-alive closes dead connections.
  */
 const QUIET_MS = 10_000;
 

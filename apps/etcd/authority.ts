@@ -1,9 +1,10 @@
 /**
- * Repairs an `:authority` that is not valid, in a header block of HTTP/2 (HPACK, RFC 7541). The Go client of etcd 3.5.0 sends
- * `#initially=[ENDPOINTS]`. etcd ignores the header, but Node.js resets the stream, without an event or an option against it.
+ * Repairs an `:authority` that is not valid, in a header block of HTTP/2 (HPACK, RFC 7541). The Go client of etcd 3.5.0
+ * sends `#initially=[ENDPOINTS]`. etcd ignores the header, but Node.js resets the stream, without an event or an option
+ * against it.
  *
- * Each forbidden character becomes "_". The value keeps its length, so the dynamic tables of both sides evict the same entries, and
- * a later reference to the entry yields the repaired value.
+ * Each forbidden character becomes "_". The value keeps its length, so the dynamic tables of both sides evict the same
+ * entries, and a later reference to the entry yields the repaired value.
  */
 
 const AUTHORITY_INDEX = 1;
@@ -12,7 +13,10 @@ const FORBIDDEN = /[^\w\-.~%!$&'()*+,;=:[\]]/g;
 const HUFFMAN_FLAG = 0x80;
 const LENGTH_MASK = 0x7f;
 
-/** HPACK's Huffman code is canonical, so the symbols of each code length define it. "?" stands for those that are forbidden anyway. */
+/**
+ * HPACK's Huffman code is canonical, so the symbols of each code length define it. "?" stands for those that are
+ * forbidden anyway.
+ */
 const SYMBOLS_BY_BITS: Readonly<Record<number, string>> = {
   5: "012aceiost",
   6: " %-./3456789=A_bdfghlmnpru",
@@ -29,7 +33,9 @@ const SYMBOLS_BY_BITS: Readonly<Record<number, string>> = {
   ),
 };
 
-/** Returns `block` itself unless a whole `:authority` in it needs the repair. Node.js rejects whatever else is wrong. */
+/**
+ * Returns `block` itself unless a whole `:authority` in it needs the repair. Node.js rejects whatever else is wrong.
+ */
 export function repairAuthority(block: Buffer): Buffer {
   const reader = new FieldReader(block);
   while (reader.at < block.length) {

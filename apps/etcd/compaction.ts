@@ -1,6 +1,6 @@
 /**
- * Emulates etcd's compaction. In etcd, the first retained revision can be both read and watched. The store keeps the state of its oldest
- * revision but not its changes, so etcd clients see the next revision as the first.
+ * Emulates etcd's compaction. In etcd, the first retained revision can be both read and watched. The store keeps the
+ * state of its oldest revision but not its changes, so etcd clients see the next revision as the first.
  */
 import type { Clock } from "../../client/base/ports.ts";
 import { refusal } from "../../client/base/results.ts";
@@ -28,7 +28,10 @@ interface Store {
 
 /** This key is put and deleted to create an empty revision. It is hidden from etcd watches. */
 const FILLER = utf8("quorate/etcd");
-/** If the compaction revision has more changes than this, they are removed too, because they pin the values they replaced. */
+/**
+ * If the compaction revision has more changes than this, they are removed too, because they pin the values they
+ * replaced.
+ */
 const KEPT_CHANGES_MAX = 16;
 const CHANGES_MS = 10_000;
 const POLL_EVERY_MS = 5_000;
@@ -116,8 +119,8 @@ export class Compaction {
   }
 
   /**
-   * Some clients start a watch at the revision of a read instead of the next one. An idle cluster eventually compacts that revision's
-   * changes away, so reads periodically check for this.
+   * Some clients start a watch at the revision of a read instead of the next one. An idle cluster eventually compacts
+   * that revision's changes away, so reads periodically check for this.
    */
   async beforeRead(): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
@@ -138,7 +141,8 @@ export class Compaction {
   }
 
   /**
-   * Whether a default quota made the cluster refuse the compaction although this client has all rights. Old revisions are then only hidden.
+   * Whether a default quota made the cluster refuse the compaction although this client has all rights. Old revisions
+   * are then only hidden.
    */
   async #isLeftToRetention(result: StoreResult): Promise<boolean> {
     if (result.type !== "refused" || result.code !== "NOT_PERMITTED") return false;

@@ -1,6 +1,6 @@
 /**
- * Writes the field `kvs` of a `RangeResponse` page by page, with one copy of each value. Protobuf messages can be concatenated, so a large
- * response needs neither an object for each entry nor a buffer for the whole.
+ * Writes the field `kvs` of a `RangeResponse` page by page, with one copy of each value. Protobuf messages can be
+ * concatenated, so a large response needs neither an object for each entry nor a buffer for the whole.
  */
 import type { Type } from "protobufjs";
 import type { StoreEntry } from "../../protocol/store/store-commands.ts";

@@ -1,7 +1,9 @@
 /**
- * Reads a connection up to its first call, to learn whether it needs the `FrameFilter`, which costs CPU time (decision 108).
+ * Reads a connection up to its first call, to learn whether it needs the `FrameFilter`, which costs CPU time (decision
+ * 108).
  *
- * gRPC clients send no call before the server's SETTINGS, so this sends an empty one. Node.js never sees its acknowledgement.
+ * gRPC clients send no call before the server's SETTINGS, so this sends an empty one. Node.js never sees its
+ * acknowledgement.
  */
 import type { Socket } from "node:net";
 import { HEADER_BYTES, HEADERS, PREFACE_BYTES, repairHeaders } from "./frame-filter.ts";

@@ -1,4 +1,7 @@
-/** The time left of another client's lease, which the store shows only in the list of leases, and to the readers of its keys. */
+/**
+ * The time left of another client's lease, which the store shows only in the list of leases, and to the readers of its
+ * keys.
+ */
 import type Long from "long";
 import { prefixEndBytes, sameBytes } from "../../protocol/base/bytes.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
@@ -15,8 +18,9 @@ export interface LeaseTime {
 }
 
 /**
- * Whether the command `lease` was refused for a live lease. Only the text, which is frozen, tells a shared lease from one that has ended.
- * An id that another client has chosen does not count: a former holder of that id would take its own lease for alive.
+ * Whether the command `lease` was refused for a live lease. Only the text, which is frozen, tells a shared lease from
+ * one that has ended. An id that another client has chosen does not count: a former holder of that id would take its
+ * own lease for alive.
  */
 export function isForeign(result: StoreResult): boolean {
   return result.type === "refused" && (result.code === "NOT_PERMITTED" || reportsSharedLease(result.message));

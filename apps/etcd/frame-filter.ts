@@ -1,6 +1,6 @@
 /**
- * Filters the bytes of an HTTP/2 client (RFC 9113): removes the RST_STREAM frames, and repairs the `:authority` in HEADERS frames. All
- * other bytes pass unchanged. At most one frame of the default maximum size is held back.
+ * Filters the bytes of an HTTP/2 client (RFC 9113): removes the RST_STREAM frames, and repairs the `:authority` in
+ * HEADERS frames. All other bytes pass unchanged. At most one frame of the default maximum size is held back.
  */
 import { repairAuthority } from "./authority.ts";
 

@@ -1,7 +1,7 @@
 /**
- * Group commit for a busy API server (decision 105). The leader fills a batch by waiting for sessions, but all of etcd's
- * clients share one session, so the wait has to happen here. A group is half of the concurrent writers: the cluster
- * orders one half while the API server responds to the other.
+ * Group commit for a busy API server (decision 105). The leader fills a batch by waiting for sessions, but all of
+ * etcd's clients share one session, so the wait has to happen here. A group is half of the concurrent writers: the
+ * cluster orders one half while the API server responds to the other.
  *
  * Invariants
  * 1. A write waits at most twice the last write's latency, and at most `WAIT_MS_MAX`.

@@ -43,7 +43,10 @@ export function serveHttp2(socket: Socket, onStream: StreamListener, pingMs: num
   else serve(true);
 }
 
-/** Repairs the client's `:authority`. Hides its resets from Node.js, whose limit may be fixed, and closes those streams here. */
+/**
+ * Repairs the client's `:authority`. Hides its resets from Node.js, whose limit may be fixed, and closes those streams
+ * here.
+ */
 function filterFrames(socket: Socket, server: ReturnType<typeof createServer>): Duplex {
   const open = new Map<number, ServerHttp2Stream>();
   /** Streams that were reset before the server had read their headers. */

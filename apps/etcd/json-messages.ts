@@ -59,7 +59,10 @@ export function messageOf(type: Type, json: object): never {
   }
 }
 
-/** Drops unknown fields, as etcd does. The equivalent `fromJson` option is not used, because it reads a misspelled enum as 0. */
+/**
+ * Drops unknown fields, as etcd does. The equivalent `fromJson` option is not used, because it reads a misspelled enum
+ * as 0.
+ */
 function known(type: Type, json: unknown): unknown {
   if (typeof json !== "object" || json === null || Array.isArray(json)) return json;
   const fields = Object.entries(json).flatMap(([name, value]) => {

@@ -31,7 +31,10 @@ export function boundsOf(range: KeyRange): Bounds {
   return { from: requireKey(fitted(key) ?? key), to: sameBytes(end, ENDLESS) ? null : fitted(end) };
 }
 
-/** Shortens a bound that exceeds the key size limit to an equivalent one. Clients create such bounds by appending a byte to a key. */
+/**
+ * Shortens a bound that exceeds the key size limit to an equivalent one. Clients create such bounds by appending a byte
+ * to a key.
+ */
 function fitted(bound: Uint8Array): Uint8Array | null {
   return bound.length > KEY_BYTES_MAX ? prefixEndBytes(bound.subarray(0, KEY_BYTES_MAX)) : bound;
 }

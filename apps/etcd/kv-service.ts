@@ -60,8 +60,8 @@ export class KvService {
     ]);
     // A Compact may have finished meanwhile, and the header may already show a later write.
     this.#store.compaction.requireKept(asked);
-    // The header has the revision of the entries, because many clients start a watch there and must not miss changes. As in etcd, only a
-    // read at an older revision reports the newest revision.
+    // The header has the revision of the entries, because many clients start a watch there and must not miss changes.
+    // As in etcd, only a read at an older revision reports the newest revision.
     return { header: this.#store.header(Math.max(revision, newest)), ...fields };
   }
 

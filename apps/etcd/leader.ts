@@ -1,13 +1,15 @@
 /**
- * Emulates etcd's "has a leader": true while a quorum responds to the API server. Otherwise calls with `hasleader` fail with "no leader",
- * so that clients try another endpoint, or with "permission denied" if the replicas refuse the API server's key.
+ * Emulates etcd's "has a leader": true while a quorum responds to the API server. Otherwise calls with `hasleader` fail
+ * with "no leader", so that clients try another endpoint, or with "permission denied" if the replicas refuse the API
+ * server's key.
  */
 import type { Clock } from "../../client/base/ports.ts";
 import { codeOf, type EtcdError, noLeader, PermissionDenied } from "./errors.ts";
 import type { Store } from "./store.ts";
 
 /**
- * How long a quorum may be silent before "no leader" is reported. Longer than a leader change, because cancelling all watches is costly.
+ * How long a quorum may be silent before "no leader" is reported. Longer than a leader change, because cancelling all
+ * watches is costly.
  */
 export const ANSWER_MS = 5_000;
 const ASK_EVERY_MS = 1_000;

@@ -1,6 +1,6 @@
 /**
- * Completes an operation's result from the history: a store page has at most 10,000 entries and 256 KiB, but etcd clients expect all
- * entries in one response.
+ * Completes an operation's result from the history: a store page has at most 10,000 entries and 256 KiB, but etcd
+ * clients expect all entries in one response.
  * Invariant: all entries of a response belong to the state that the operation saw.
  */
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
@@ -94,8 +94,9 @@ export class AtRevision implements Moment {
 }
 
 /**
- * The intermediate state inside a transaction, which has no revision. A transaction normally changes a key only once, so each entry is read
- * from the revision before or after it. Exception: a key that the transaction puts and later deletes is not found (docs/reference/etcd.md).
+ * The intermediate state inside a transaction, which has no revision. A transaction normally changes a key only once,
+ * so each entry is read from the revision before or after it. Exception: a key that the transaction puts and later
+ * deletes is not found (docs/reference/etcd.md).
  */
 export class Between implements Moment {
   readonly #before: AtRevision;

@@ -1,6 +1,7 @@
 /**
- * Serves the ranges that the store can page (`isPlainRange`), which may be hundreds of megabytes. Every page and count is a separate read.
- * A response with a limit also counts the rest of the range; the count is cached for the client's next page at the same revision.
+ * Serves the ranges that the store can page (`isPlainRange`), which may be hundreds of megabytes. Every page and count
+ * is a separate read. A response with a limit also counts the rest of the range; the count is cached for the client's
+ * next page at the same revision.
  */
 
 import { GcTrigger } from "../../platform/gc-trigger.ts";

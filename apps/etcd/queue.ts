@@ -1,6 +1,6 @@
 /**
- * The queue for a lock or an election. Each client has a key under `name/`, attached to its lease, and the oldest key holds
- * the lock. etcd's libraries and Quorate's SDK use the same keys, so all of them can share a lock.
+ * The queue for a lock or an election. Each client has a key under `name/`, attached to its lease, and the oldest key
+ * holds the lock. etcd's libraries and Quorate's SDK use the same keys, so all of them can share a lock.
  */
 
 import Long from "long";

@@ -1,4 +1,7 @@
-/** Logs refusals whose cause the caller is not told. Callers cannot flood the log: it gets at most one line in `EVERY_MS`. */
+/**
+ * Logs refusals whose cause the caller is not told. Callers cannot flood the log: it gets at most one line in
+ * `EVERY_MS`.
+ */
 
 const EVERY_MS = 10_000;
 

@@ -1,6 +1,6 @@
 /**
- * Derives etcd's alarms and database size from the replicas' unverified reports. An alarm is reported when fewer than a quorum of replicas
- * are free of it. The size never exceeds that of the largest correct replica.
+ * Derives etcd's alarms and database size from the replicas' unverified reports. An alarm is reported when fewer than a
+ * quorum of replicas are free of it. The size never exceeds that of the largest correct replica.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -48,7 +48,10 @@ export class Reports {
     return ALARMS.filter(({ codes }) => isRaised(codes)).map(({ alarm }) => alarm);
   }
 
-  /** The disk usage of one replica. If fewer than n-f replicas report it, the last known size, or 1: etcdctl divides by it. */
+  /**
+   * The disk usage of one replica. If fewer than n-f replicas report it, the last known size, or 1: etcdctl divides by
+   * it.
+   */
   async storeBytes({ n, f }: Pick<View, "n" | "f">): Promise<number> {
     const sizes = (await this.#reportsWithin(CALL_MS)).flatMap(({ stateBytes }) => stateBytes ?? []);
     if (sizes.length >= reachableOf({ n, f }))

@@ -1,4 +1,6 @@
-/** Binds each call to its message types, and handles what all calls share: `hasleader`, metrics and the log of denials. */
+/**
+ * Binds each call to its message types, and handles what all calls share: `hasleader`, metrics and the log of denials.
+ */
 import type { Method, Type } from "protobufjs";
 import { loadDefinitions, typesOf } from "./definitions/load.ts";
 import { EtcdError, status } from "./errors.ts";

@@ -140,7 +140,9 @@ export class Store {
     return this.#commands.repeat(options, () => command, same);
   }
 
-  /** Gets the newest revision by reading one key of the range, because the client may not be allowed to read other keys. */
+  /**
+   * Gets the newest revision by reading one key of the range, because the client may not be allowed to read other keys.
+   */
   async newestRevision(
     range: { readonly from: Uint8Array; readonly to: Uint8Array | null },
     options: CallOptions,

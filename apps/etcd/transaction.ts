@@ -1,4 +1,7 @@
-/** Converts etcd transactions to store transactions. Ranges too large for the store's result are completed from the history. */
+/**
+ * Converts etcd transactions to store transactions. Ranges too large for the store's result are completed from the
+ * history.
+ */
 import Long from "long";
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import { TXN_DEPTH_MAX, TXN_LIST_MAX, TXN_PARTS_MAX } from "../../protocol/base/limits.ts";

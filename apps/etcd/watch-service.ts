@@ -161,7 +161,8 @@ class Watches {
       return;
     }
     const isNow = request.start_revision.isZero();
-    // Without a start revision, the header has the revision after which the watch begins, so that clients can resume from it.
+    // Without a start revision, the header has the revision after which the watch begins, so that clients can resume
+    // from it.
     const header = this.#store.header(isNow ? watcher.position : undefined);
     await this.#send({ header, watch_id: watcher.id, created: true });
     const isKept = isNow || this.#store.compaction.keeps(watcher.position + 1);
@@ -232,7 +233,10 @@ class Watches {
     await this.#send({ watch_id: id, canceled: true });
   }
 
-  /** Reports a revision up to which all watches of the call have sent their changes. Concurrent progress requests are ignored. */
+  /**
+   * Reports a revision up to which all watches of the call have sent their changes. Concurrent progress requests are
+   * ignored.
+   */
   async #tellProgress(): Promise<void> {
     const [first] = this.#watchers.values();
     if (this.#asksForProgress || !first) return;

@@ -1,6 +1,6 @@
 /**
- * Keeps a mirror's keys in sync with the newest signed tree head (protocol section 12, "Mirrors"). It starts a watch, loads the prefix,
- * and then fetches a head at each interval. Guarantees:
+ * Keeps a mirror's keys in sync with the newest signed tree head (protocol section 12, "Mirrors"). It starts a watch,
+ * loads the prefix, and then fetches a head at each interval. Guarantees:
  * 1. Its requests depend on the clock and on the cluster, never on readers.
  * 2. The served head never regresses, and is served through any failure.
  * 3. If the watch ends, or the keys do not match a head, the prefix is reloaded.
@@ -152,8 +152,8 @@ class Following {
   }
 
   /**
-   * Each page is read at the newest revision, so compaction cannot abort a long load. The watch started before the first page, and replays
-   * every later change.
+   * Each page is read at the newest revision, so compaction cannot abort a long load. The watch started before the
+   * first page, and replays every later change.
    */
   async #load(): Promise<void> {
     const { source, keys, clock } = this.#options;
@@ -216,8 +216,8 @@ class Following {
   }
 
   /**
-   * Returns false if the keys are already past this head. The watch skips revisions that changed only other keys, so the roots are compared
-   * instead. A mismatch is expensive, so the comparison waits until changes stop arriving.
+   * Returns false if the keys are already past this head. The watch skips revisions that changed only other keys, so
+   * the roots are compared instead. A mismatch is expensive, so the comparison waits until changes stop arriving.
    */
   async #reach(head: Head, since: number): Promise<boolean> {
     const { keys } = this.#options;

@@ -1,5 +1,6 @@
 /**
- * A mirror's HTTP routes (docs/operating/mirrors.md), served from memory only. Only the last path segment counts, so a proxy may add any base path.
+ * A mirror's HTTP routes (docs/operating/mirrors.md), served from memory only. Only the last path segment counts, so a
+ * proxy may add any base path.
  */
 import { NOT_MIRRORED_STATUS } from "../../client/proofs/download.ts";
 import { prefixEnd } from "../../protocol/base/bytes.ts";
@@ -21,7 +22,10 @@ export interface Served {
   /** The mirrored key prefix, as a latin1 string. */
   readonly prefix: string;
   readonly everyMs: number;
-  /** The code of the error that prevents fetching a new tree head. The error's message names replicas, so it is logged but not served. */
+  /**
+   * The code of the error that prevents fetching a new tree head. The error's message names replicas, so it is logged
+   * but not served.
+   */
   problem: string | null;
 }
 

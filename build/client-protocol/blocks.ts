@@ -1,4 +1,7 @@
-/** The blocks on handshake, requests, replies and views. Creating them throws if the page's description differs from the code. */
+/**
+ * The blocks on handshake, requests, replies and views. Creating them throws if the page's description differs from the
+ * code.
+ */
 import { createCipheriv } from "node:crypto";
 import { bytesOf, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
 import * as limits from "../../protocol/base/limits.ts";

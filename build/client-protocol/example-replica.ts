@@ -1,4 +1,6 @@
-/** Executes the example client's requests on the real store, so that the vectors have the results that a replica sends. */
+/**
+ * Executes the example client's requests on the real store, so that the vectors have the results that a replica sends.
+ */
 import { bytesOf } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";

@@ -1,4 +1,7 @@
-/** One client's session with fixed keys, produced by the product's encoders: the examples of the tables, and the test vectors. */
+/**
+ * One client's session with fixed keys, produced by the product's encoders: the examples of the tables, and the test
+ * vectors.
+ */
 import { hex, latin1, utf8 } from "../../protocol/base/bytes.ts";
 import type { MacKey } from "../../protocol/crypto/contract.ts";
 import { FrameCipher } from "../../protocol/crypto/frame-cipher.ts";

@@ -1,4 +1,7 @@
-/** The blocks on what tells a client where the members are: the cluster file, the files next to it, and the address list. */
+/**
+ * The blocks on what tells a client where the members are: the cluster file, the files next to it, and the address
+ * list.
+ */
 import { assert } from "../../protocol/base/errors.ts";
 import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
 import { encodeAddresses, LINKS } from "../../protocol/gateway/capabilities.ts";

@@ -1,6 +1,6 @@
 /**
- * Tables of binary layouts for docs/reference/client-protocol.md. Each row has an example value. The rows are joined, and must equal what the
- * product's encoder returns, so a table cannot differ from the code.
+ * Tables of binary layouts for docs/reference/client-protocol.md. Each row has an example value. The rows are joined,
+ * and must equal what the product's encoder returns, so a table cannot differ from the code.
  */
 import { bytesOf, concat, hex, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { Writer } from "../../protocol/base/layout.ts";

@@ -118,8 +118,8 @@ async function takeFirstState(
 }
 
 /**
- * Starts from the views stored with the cluster file, or from the archive's if those are newer. Updates are also kept in memory, because
- * the directory may be read-only.
+ * Starts from the views stored with the cluster file, or from the archive's if those are newer. Updates are also kept
+ * in memory, because the directory may be read-only.
  */
 async function rememberedViews(choice: ClusterChoice, archived: ViewChain): Promise<ViewStore> {
   const files = viewStoreOf(choice);
@@ -154,7 +154,8 @@ async function followedCluster(parts: {
   const { file: clusterFile } = choice;
   const asking = { ...askerOf(clusterFile.clusterId, identity), timeoutMs: 2 * DEFAULT_TIMEOUT_MS };
   const client = new AdminClient(asking);
-  // On a slow link, a short timeout would cut off one member's log after another. A slow member delays only its own answer.
+  // On a slow link, a short timeout would cut off one member's log after another. A slow member delays only its own
+  // answer.
   const logClient = new AdminClient({ ...asking, timeoutMs: Math.max(asking.timeoutMs, waitMs) });
   const load = async () => {
     const stored = await storedViews(crypto, clusterOf(crypto, clusterFile).view, views);

@@ -91,7 +91,8 @@ export class Follower {
 
   /**
    * Resolves when the archive has every write that was acknowledged before the call.
-   * @throws CommandExit OTHER_HISTORY; QuorateError QUORUM_UNAVAILABLE after `waitMs` without progress, NOT_PERMITTED, STORAGE_FAILED
+   * @throws CommandExit OTHER_HISTORY; QuorateError QUORUM_UNAVAILABLE after `waitMs` without progress, NOT_PERMITTED,
+   *   STORAGE_FAILED
    */
   async catchUp(waitMs: number): Promise<void> {
     const { archive, cluster } = this.#options;
@@ -142,7 +143,9 @@ export class Follower {
     }
   }
 
-  /** Asks each member once, so that a slow, faulty one cannot set the pace. True if much of the log probably remains. */
+  /**
+   * Asks each member once, so that a slow, faulty one cannot set the pace. True if much of the log probably remains.
+   */
   async #round(): Promise<boolean> {
     const { archive, cluster, hasFirstState } = this.#options;
     await this.#takeViews();
@@ -316,8 +319,8 @@ export class Follower {
   }
 
   /**
-   * Whether the cluster seems to have lost archived instances. An offer is compared with the archive's end at the time of its request;
-   * otherwise a faulty member could trigger a full comparison, which may read all files, in each round.
+   * Whether the cluster seems to have lost archived instances. An offer is compared with the archive's end at the time
+   * of its request; otherwise a faulty member could trigger a full comparison, which may read all files, in each round.
    */
   #isBehind(): boolean {
     const behind = this.#current().filter(({ offer, archived }) => offer !== null && offer.decided < archived);

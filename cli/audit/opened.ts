@@ -47,7 +47,8 @@ export async function visit(archive: Archive, visitor: Visitor): Promise<void> {
   const sizeOf = (name: string): number => lstatSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0;
   const bytes = readdirSync(directory).reduce((sum, name) => sum + 2 * sizeOf(name), EMPTY_STATE_BYTES);
   await inScratchSpace(directory, bytes, (folder, commit) => {
-    // The visitor prints as it goes, so the walk cannot start again elsewhere. Only a write reveals an exceeded disk quota.
+    // The visitor prints as it goes, so the walk cannot start again elsewhere. Only a write reveals an exceeded disk
+    // quota.
     writeFileSync(join(folder, "probe"), "x");
     commit();
     return walk(archive, folder, visitor);

@@ -1,6 +1,6 @@
 /**
- * Random arrivals at a mean rate, as from many independent users (a Poisson process). Each free client takes the next arrival. If none is
- * free, the arrival waits, and this wait counts as latency.
+ * Random arrivals at a mean rate, as from many independent users (a Poisson process). Each free client takes the next
+ * arrival. If none is free, the arrival waits, and this wait counts as latency.
  */
 export class Arrivals {
   readonly #meanGapMs: number;

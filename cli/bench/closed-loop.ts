@@ -1,6 +1,6 @@
 /**
- * One phase of a benchmark: a warm-up, then the measurement. Each client runs one operation at a time; with a `rate`, it first waits for an
- * arrival. Only operations that end during the measurement count, and none outlives the phase.
+ * One phase of a benchmark: a warm-up, then the measurement. Each client runs one operation at a time; with a `rate`,
+ * it first waits for an arrival. Only operations that end during the measurement count, and none outlives the phase.
  */
 import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
 import { Arrivals } from "./arrivals.ts";

@@ -1,6 +1,6 @@
 /**
- * Polls the replicas for the events in `kv bench --timeline`: a replica stops or resumes responding, or a weak quorum reports a new leader.
- * The replicas' reports are not proven.
+ * Polls the replicas for the events in `kv bench --timeline`: a replica stops or resumes responding, or a weak quorum
+ * reports a new leader. The replicas' reports are not proven.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Asker } from "../../client/admin/network.ts";

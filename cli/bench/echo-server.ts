@@ -1,6 +1,7 @@
 /**
  * The process that stands in for a replica in the fan-out limit (fan-out-limit.ts): a real gateway that encrypts, and
- * answers every request at once with a reply of the right size. Arguments: replica id, bytes of one result. It exits when stdin closes.
+ * answers every request at once with a reply of the right size. Arguments: replica id, bytes of one result. It exits
+ * when stdin closes.
  */
 import { hex } from "../../protocol/base/bytes.ts";
 import { newIdentity, publicKeysBytes } from "../../protocol/crypto/identity.ts";

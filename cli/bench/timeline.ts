@@ -30,7 +30,10 @@ export interface TimelineOptions {
   readonly onInterval?: (interval: Interval) => void;
 }
 
-/** The measurement always overruns slightly. A final, empty interval shorter than this fraction of the usual length is dropped. */
+/**
+ * The measurement always overruns slightly. A final, empty interval shorter than this fraction of the usual length is
+ * dropped.
+ */
 const REST_SHARE_MIN = 0.1;
 
 export class Timeline implements PhaseObserver {

@@ -8,8 +8,8 @@ import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 
 /**
- * Uses the user's key file, else client.key or admin.key next to the cluster file. Returns null without a key, because many replicas accept
- * unsigned requests.
+ * Uses the user's key file, else client.key or admin.key next to the cluster file. Returns null without a key, because
+ * many replicas accept unsigned requests.
  * @throws QuorateError KEY_FILE_* if the user specified the file
  */
 export async function askerFor(

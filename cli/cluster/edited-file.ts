@@ -12,7 +12,10 @@ import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { editsOf } from "../../protocol/membership/cluster-edits.ts";
 import { printableText } from "../terminal/text.ts";
 
-/** One line for each differing version of the cluster file. The version that more replicas have is taken as the original. */
+/**
+ * One line for each differing version of the cluster file. The version that more replicas have is taken as the
+ * original.
+ */
 export async function editedLines(
   choice: ClusterChoice,
   answers: readonly StatusAnswer[],

@@ -1,6 +1,6 @@
 /**
- * Briefly connects to the cluster to refresh the stored views before a command contacts its members. Any replica can supply the view links,
- * since each carries its proof. Can also check whether the cluster orders requests.
+ * Briefly connects to the cluster to refresh the stored views before a command contacts its members. Any replica can
+ * supply the view links, since each carries its proof. Can also check whether the cluster orders requests.
  */
 import { dirname, join } from "node:path";
 import type { ChannelEvents, Transport } from "../../client/base/ports.ts";
@@ -53,7 +53,10 @@ async function loadNewestView({ file }: ClusterChoice, views: ViewStore): Promis
   return (await storedViews(nodeCrypto, clusterOf(nodeCrypto, file).view, views)).chain.newest;
 }
 
-/** An interrupted command may have moved or replaced the only member already. Its view link is then at the new address alone. */
+/**
+ * An interrupted command may have moved or replaced the only member already. Its view link is then at the new address
+ * alone.
+ */
 export async function followOnlyMember(
   globals: Globals,
   io: Io,

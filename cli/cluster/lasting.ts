@@ -1,6 +1,6 @@
 /**
- * The connection of a long-running command. It waits for a cluster that starts later, unless the user has set a timeout,
- * and reports on stderr when it has no quorum.
+ * The connection of a long-running command. It waits for a cluster that starts later, unless the user has set a
+ * timeout, and reports on stderr when it has no quorum.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";

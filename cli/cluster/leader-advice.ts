@@ -1,18 +1,22 @@
 /**
  * Estimates which leader would be fastest, from the round-trip times that replicas report (docs/operating/leader.md).
- * The estimate follows one put through the protocol: request, PROPOSE, WRITE (not in crash mode), ACCEPT, replies. A message takes half a
- * round trip, and each step waits for the fastest quorum. One client is assumed next to each replica, and the n-f fastest count.
- * A link's time is the larger of its two ends' reports, and a correct end never underestimates. So a faulty replica
+ * The estimate follows one put through the protocol: request, PROPOSE, WRITE (not in crash mode), ACCEPT, replies. A
+ * message takes half a round trip, and each step waits for the fastest quorum. One client is assumed next to each
+ * replica, and the n-f fastest count. A link's time is the larger of its two ends' reports, and a correct end never
+ * underestimates. So a faulty replica
  * 1. cannot lower its own estimate;
  * 2. cannot raise another member's above what it would be if the faulty one were down;
- * 3. is recommended only if it is no slower than the current leader would be with the faulty one's links at 0 ms, so it gains nothing by
- *    making the leader look slow.
+ * 3. is recommended only if it is no slower than the current leader would be with the faulty one's links at 0 ms, so it
+ *    gains nothing by making the leader look slow.
  */
 
 import type { StatusAnswer } from "../../client/admin/replica-status.ts";
 import { type Mode, type ReplicaId, reachableOf } from "../../protocol/ordering/view.ts";
 
-/** A leader move is recommended only if it saves at least this fraction and this many milliseconds, more than load usually explains. */
+/**
+ * A leader move is recommended only if it saves at least this fraction and this many milliseconds, more than load
+ * usually explains.
+ */
 const GAIN_SHARE_MIN = 0.1;
 const GAIN_MS_MIN = 5;
 

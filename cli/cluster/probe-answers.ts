@@ -1,4 +1,6 @@
-/** Catches a replica that lies only to clients. The reads are polls, so they go to every replica and are never ordered. */
+/**
+ * Catches a replica that lies only to clients. The reads are polls, so they go to every replica and are never ordered.
+ */
 import type { StatusAnswer } from "../../client/admin/replica-status.ts";
 import { identifyService } from "../../client/admin/reported-service.ts";
 import { isVoting } from "../../client/admin/serving.ts";

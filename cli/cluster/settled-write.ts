@@ -1,6 +1,6 @@
 /**
- * Resolves a refused write before `kv` exits, since it cannot be resolved later. Even if a quorum refused it, the leader may
- * have accepted it, and then all replicas execute it (docs/reference/errors.md).
+ * Resolves a refused write before `kv` exits, since it cannot be resolved later. Even if a quorum refused it, the
+ * leader may have accepted it, and then all replicas execute it (docs/reference/errors.md).
  */
 import { ASK_OUTCOME, type RequestId, UnknownOutcomeError } from "../../client/base/errors.ts";
 import type { Outcome } from "../../client/base/kv-types.ts";

@@ -186,7 +186,10 @@ function toleranceLines(cluster: ClusterStatus): string[] {
   return [`warning: only ${voting} replicas report that they are voting; a leader change needs ${reachable} (n-f)`];
 }
 
-/** Only if every member reports, because `kv view upgrade` asks them all. A replica that does not vote may not know the level yet. */
+/**
+ * Only if every member reports, because `kv view upgrade` asks them all. A replica that does not vote may not know the
+ * level yet.
+ */
 function levelLines(cluster: ClusterStatus): string[] {
   const level = levelOf(cluster);
   const supported = Math.min(...cluster.replicas.map(({ status }) => (status ? levelsIn(status).newest : 0)));

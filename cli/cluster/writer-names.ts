@@ -1,4 +1,7 @@
-/** Adds the names of writers to entries and changes. A name that cannot be read is left out, since the id is always shown. */
+/**
+ * Adds the names of writers to entries and changes. A name that cannot be read is left out, since the id is always
+ * shown.
+ */
 import type { Stamped } from "../../client/base/kv-types.ts";
 import { WriterNames } from "../../client/commands/stamps.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";

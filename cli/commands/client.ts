@@ -193,7 +193,10 @@ function grantCommand(io: Io): Command {
     });
 }
 
-/** An added client also keeps its parent's expiry, because the grant ends that dependency. @throws CommandExit (usage) */
+/**
+ * An added client also keeps its parent's expiry, because the grant ends that dependency.
+ * @throws CommandExit (usage)
+ */
 function keptExpiryMs(
   { state, expiresMs: own, effective }: ClientRights,
   { expires }: GrantCommandOptions,
@@ -215,7 +218,10 @@ function rightsText({ read, write, expiresMs }: Pick<ClientRights, "read" | "wri
 
 const idOf = (keys: Uint8Array): string => hex(clientIdOf(nodeCrypto, publicKeysFrom(keys)));
 
-/** The cluster is contacted only for a name or `--add`, so that `--sign-only` works offline. @throws CommandExit (usage) */
+/**
+ * The cluster is contacted only for a name or `--add`, so that `--sign-only` works offline.
+ * @throws CommandExit (usage)
+ */
 async function granteeOf(
   invocation: Invocation,
   options: GrantCommandOptions,

@@ -1,6 +1,6 @@
 /**
- * `kv etcd`: serves etcd's v3 API on this machine (docs/guides/etcd-api.md). Remote access is opt-in, because every program that reaches
- * the API server has all rights of its key.
+ * `kv etcd`: serves etcd's v3 API on this machine (docs/guides/etcd-api.md). Remote access is opt-in, because every
+ * program that reaches the API server has all rights of its key.
  */
 import { Command, Option } from "commander";
 import type { ApiServerOptions, MoveLeader, ReplicaReport } from "../../apps/etcd/index.ts";
@@ -89,7 +89,10 @@ function listenOptions({ listen, allowRemote, tlsCert, tlsKey, tlsClientCa }: Et
   return { ...listen, tls: { cert: tlsCert, key: tlsKey, ca: tlsClientCa } };
 }
 
-/** Returns the function that moves the leader. The key files are read now too, so that an unreadable one fails at startup. */
+/**
+ * Returns the function that moves the leader. The key files are read now too, so that an unreadable one fails at
+ * startup.
+ */
 async function moverOf(io: Io, globals: Globals, adminKey: readonly string[]): Promise<MoveLeader> {
   const caller = { globals, io, cluster: chooseCluster(globals) };
   await administratorsOf(caller, adminKey);

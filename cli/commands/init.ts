@@ -282,7 +282,8 @@ async function prepareKeys(io: Io, globals: Globals, nodeFile: string | true): P
 }
 
 /**
- * @throws CommandExit; QuorateError SNAPSHOT_INVALID (also for another cluster than the named one), CONFIG_MISSING, CONFIG_INVALID
+ * @throws CommandExit; QuorateError SNAPSHOT_INVALID (also for another cluster than the named one), CONFIG_MISSING,
+ *   CONFIG_INVALID
  */
 async function restoreCluster(
   io: Io,

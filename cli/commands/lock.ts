@@ -162,7 +162,8 @@ async function run(lock: Lock, io: Io, { words, globals, signals }: LockTask): P
       void ended.then(resolve);
       onAbort(lock.signal, () => resolve(null));
     });
-    // If this process was suspended too long, the guard has killed the command, and the SDK may not know of the loss yet.
+    // If this process was suspended too long, the guard has killed the command, and the SDK may not know of the loss
+    // yet.
     const stopped = safeMs() <= 0 ? new QuorateError("LEASE_NOT_FOUND", "kv was suspended for too long") : undefined;
     const lost = (lock.signal.reason as QuorateError | undefined) ?? stopped;
     // Re-raise SIGINT: a calling shell aborts its loop or script only if the program died of the signal.

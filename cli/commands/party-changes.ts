@@ -1,4 +1,7 @@
-/** `kv party add`, `replace`, `remove` and `successor`: one change for a party's replica, administrator, client and names. */
+/**
+ * `kv party add`, `replace`, `remove` and `successor`: one change for a party's replica, administrator, client and
+ * names.
+ */
 
 import { Command, Option } from "commander";
 import type { Governance } from "../../client/governance/governance.ts";

@@ -1,5 +1,6 @@
 /**
- * `kv snapshot save|verify|salvage|dump`: one file with the state of a cluster and its proof (docs/internals/snapshot-format.md).
+ * `kv snapshot save|verify|salvage|dump`: one file with the state of a cluster and its proof
+ * (docs/internals/snapshot-format.md).
  */
 import { Command } from "commander";
 import { readIdentityFile } from "../../client/files/identity-file.ts";

@@ -1,4 +1,6 @@
-/** `kv ui`: serves the console until Ctrl-C. It is served locally, because a page from a replica could not be trusted. */
+/**
+ * `kv ui`: serves the console until Ctrl-C. It is served locally, because a page from a replica could not be trusted.
+ */
 import { rmSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { Command, Option } from "commander";

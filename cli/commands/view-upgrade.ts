@@ -1,6 +1,6 @@
 /**
- * `kv view upgrade`: raises the cluster, one level at a time, by default to the newest level of this release. It first checks that
- * every member supports that level, because a level cannot be lowered.
+ * `kv view upgrade`: raises the cluster, one level at a time, by default to the newest level of this release. It first
+ * checks that every member supports that level, because a level cannot be lowered.
  */
 
 import { setTimeout as pause } from "node:timers/promises";

@@ -1,6 +1,6 @@
 /**
- * Steps that all imports share: raise the cluster's revision above etcd's, make leased keys permanent only on request, and warn before the
- * first value is overwritten with an empty one.
+ * Steps that all imports share: raise the cluster's revision above etcd's, make leased keys permanent only on request,
+ * and warn before the first value is overwritten with an empty one.
  */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -18,17 +18,22 @@ import type { ImportRecord, RecordGroup } from "./records.ts";
 export const LEASED_KEYS = ["lease", "skip", "permanent", "ttl"] as const;
 
 export interface ArrivalOptions {
-  /** By default, keys with a lease are skipped, and those that only show their time left are imported with a warning. */
+  /**
+   * By default, keys with a lease are skipped, and those that only show their time left are imported with a warning.
+   */
   readonly leasedKeys: (typeof LEASED_KEYS)[number] | undefined;
-  /** The TTL of keys that expire in the source, in seconds. Without it, "ttl" means that all keys get the one of `--ttl`. */
+  /**
+   * The TTL of keys that expire in the source, in seconds. Without it, "ttl" means that all keys get the one of
+   * `--ttl`.
+   */
   readonly leasedTtl?: number | undefined;
   readonly keepRevision: boolean;
   readonly yes?: boolean | undefined;
 }
 
 /**
- * The revision is raised to a multiple of this, at least half a step above etcd's. That leaves room for later etcd writes, and keeps
- * repeated imports from raising it again.
+ * The revision is raised to a multiple of this, at least half a step above etcd's. That leaves room for later etcd
+ * writes, and keeps repeated imports from raising it again.
  */
 const REVISION_STEP = 1_000_000_000;
 const READS_IN_FLIGHT_MAX = 64;
@@ -104,7 +109,10 @@ export class Arrival {
     this.note(`${why}, so the cluster keeps its history, and its revision is not raised above etcd's`);
   };
 
-  /** Whether the next write would delete history. It would not in a new cluster, or in one that an earlier import has raised. */
+  /**
+   * Whether the next write would delete history. It would not in a new cluster, or in one that an earlier import has
+   * raised.
+   */
   readonly risksHistory = async (): Promise<boolean> => {
     if (this.#wantedBegin <= this.#begin) return false;
     const history = await this.#kv.historyState().catch(nullBelowLevel);

@@ -1,10 +1,12 @@
 /**
- * The *marks* of an export, and what a file of JSON lines says about its *extent*: the keys of which it has all (decision 107).
+ * The *marks* of an export, and what a file of JSON lines says about its *extent*: the keys of which it has all
+ * (decision 107).
  *
- * The first record of an export has `"version":{"exportOf":PREFIX}`, and the last has `"version":{"exportedKeys":COUNT,"keysSum":SUM}`. Every
- * released `kv import` ignores that field, but rejects other lines and new fields. SUM adds up hashes of the prefix and of each key, so the order
- * of the lines does not matter, and exports may be concatenated. A file that lacks no records, but has other keys, is *edited*, and counts
- * as one without marks.
+ * The first record of an export has `"version":{"exportOf":PREFIX}`, and the last has
+ * `"version":{"exportedKeys":COUNT,"keysSum":SUM}`. Every released `kv import` ignores that field, but rejects other
+ * lines and new fields. SUM adds up hashes of the prefix and of each key, so the order of the lines does not matter,
+ * and exports may be concatenated. A file that lacks no records, but has other keys, is *edited*, and counts as one
+ * without marks.
  */
 import { createHash } from "node:crypto";
 import { bytesField, bytesOf, latin1 } from "../../protocol/base/bytes.ts";

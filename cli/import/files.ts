@@ -1,4 +1,7 @@
-/** Reads the files of `kv import` and `kv restore`: JSON lines, the output of `etcdctl get -w json`, and that of `consul kv export`. */
+/**
+ * Reads the files of `kv import` and `kv restore`: JSON lines, the output of `etcdctl get -w json`, and that of
+ * `consul kv export`.
+ */
 
 import { createReadStream, statSync } from "node:fs";
 import { JsonObjects } from "../../platform/json-objects.ts";
@@ -64,7 +67,10 @@ function compressionAdvice(begin: Uint8Array): string | null {
   return `this file is compressed with ${format.name}; use: ${format.unpack} FILE | kv import - (or kv restore -)${format.name === "gzip" ? consul : ""}`;
 }
 
-/** Reads the first bytes, which stay in the stream of the result. @throws CommandExit (usage) for a format that cannot be read */
+/**
+ * Reads the first bytes, which stay in the stream of the result.
+ * @throws CommandExit (usage) for a format that cannot be read
+ */
 export async function peeked({ stream, bytesTotal }: ImportFile): Promise<ImportFile & { readonly begin: Uint8Array }> {
   const pieces = stream[Symbol.asyncIterator]();
   let head = Buffer.alloc(0);
@@ -190,7 +196,9 @@ function* groupOf(texts: readonly Uint8Array[], share: number | null, parse: (te
   }
 }
 
-/** Yields the records that `objects` extracts. `onDocument` gets the remaining JSON of each document, after its records. */
+/**
+ * Yields the records that `objects` extracts. `onDocument` gets the remaining JSON of each document, after its records.
+ */
 async function* objectRecords(
   file: ImportFile,
   objects: JsonObjects,
@@ -314,7 +322,9 @@ function revisionOf(field: unknown): number {
 /** The flags with which Consul marks the keys of its locks and semaphores, rounded as `JSON.parse` rounds them. */
 const CONSUL_LOCKS: readonly unknown[] = [Number(0x2ddc_cbc0_58a5_0c18n), Number(0xe0f6_9a2b_aa41_4de0n)];
 
-/** Suggests how to convert an unsupported list. Values are not decoded automatically, since text can look like base64. */
+/**
+ * Suggests how to convert an unsupported list. Values are not decoded automatically, since text can look like base64.
+ */
 function listAdvice(fields: Fields): string {
   if ("Key" in fields) {
     return "convert a response from Consul's HTTP API with: jq 'map({key: .Key, flags: (.Flags // 0), value: .Value})'";

@@ -1,6 +1,6 @@
 /**
- * Copies each etcd lease with the same TTL and, if possible, the same id, so that its owner can keep renewing it through `kv etcd`. The
- * import renews the leases while it runs.
+ * Copies each etcd lease with the same TTL and, if possible, the same id, so that its owner can keep renewing it
+ * through `kv etcd`. The import renews the leases while it runs.
  */
 import { systemClock } from "../../client/base/clock.ts";
 import { refusal } from "../../client/base/results.ts";

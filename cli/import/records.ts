@@ -77,7 +77,9 @@ function windowFailure(error: unknown, imported: number): unknown {
   return new QuorateError(error.code, message, error.detail, error);
 }
 
-/** The puts in flight: at most one for each key or queue. Retries transient errors, and records the first permanent one. */
+/**
+ * The puts in flight: at most one for each key or queue. Retries transient errors, and records the first permanent one.
+ */
 class PutWindow {
   imported = 0;
   repeated = 0;
@@ -170,7 +172,10 @@ class PutWindow {
   }
 }
 
-/** Pauses and returns true after HISTORY_FULL. It clears within minutes, and a restarted command would only fill the history again. */
+/**
+ * Pauses and returns true after HISTORY_FULL. It clears within minutes, and a restarted command would only fill the
+ * history again.
+ */
 export async function awaitsHistory(error: unknown, onWait?: (why: string) => void): Promise<boolean> {
   if (!(error instanceof QuorateError) || error.code !== "HISTORY_FULL") return false;
   onWait?.(error.message);

@@ -33,7 +33,10 @@ interface SourceOptions {
   readonly checksEtcd?: boolean;
 }
 
-/** Needs no connection, and leaves stdin unread until the source is called. @throws CommandExit (usage), QuorateError */
+/**
+ * Needs no connection, and leaves stdin unread until the source is called.
+ * @throws CommandExit (usage), QuorateError
+ */
 export async function openSource(
   io: Io,
   globals: Globals,
@@ -80,7 +83,10 @@ async function openCheckedEtcd(file: string, reader: Reader): Promise<Source> {
   };
 }
 
-/** For input that can be read only once. Passes records on until one would delete history, and keeps the rest until the input ends. */
+/**
+ * For input that can be read only once. Passes records on until one would delete history, and keeps the rest until the
+ * input ends.
+ */
 async function* heldWhileRisky(reader: Reader, events: FileEvents): AsyncGenerator<RecordGroup> {
   // Serialized, because as objects a large input would exhaust the heap.
   const held: Buffer[] = [];

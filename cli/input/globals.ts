@@ -137,7 +137,9 @@ export function requireFormat<F extends Format>(globals: Globals, formats: reado
   return format;
 }
 
-/** The cluster that the user specified, or null. The default file is not used, since it may belong to another cluster. */
+/**
+ * The cluster that the user specified, or null. The default file is not used, since it may belong to another cluster.
+ */
 export function namedCluster(globals: Globals): ClusterChoice | null {
   return globals.cluster === undefined ? null : chooseCluster(globals);
 }

@@ -5,7 +5,10 @@ import { fileText } from "../../protocol/config/file-text.ts";
 import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
 import { usageError } from "../terminal/exit.ts";
 
-/** Patterns instead of schemas, which would miss a file with a typo. None matches inside a JSON string, such as a value in an export. */
+/**
+ * Patterns instead of schemas, which would miss a file with a typo. None matches inside a JSON string, such as a value
+ * in an export.
+ */
 const KINDS: readonly (readonly [what: string, ...patterns: RegExp[]])[] = [
   ["a private key", /"signSeed"\s*:|^-----BEGIN [A-Z ]*PRIVATE KEY-----/m],
   ["a cluster file", /"clusterId"\s*:/, /"members"\s*:/],

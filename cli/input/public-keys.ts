@@ -1,4 +1,7 @@
-/** Public keys in arguments: as hexadecimal digits, in a file that `kv admin-key` or `kv id` printed, or in a public key file. */
+/**
+ * Public keys in arguments: as hexadecimal digits, in a file that `kv admin-key` or `kv id` printed, or in a public key
+ * file.
+ */
 
 import { PUBLIC_KEY_FORMS, publicKeyIn } from "../../platform/public-key-file.ts";
 import { systemCause } from "../../platform/system-cause.ts";

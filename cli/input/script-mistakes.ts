@@ -1,4 +1,7 @@
-/** Refuses arguments that come from a variable that is empty, missing, quoted or ends in CR. Keys and values may be any bytes. */
+/**
+ * Refuses arguments that come from a variable that is empty, missing, quoted or ends in CR. Keys and values may be any
+ * bytes.
+ */
 
 import type { Command, Option } from "commander";
 import { describeTilde, isSecretAsPath } from "../../platform/path-mistakes.ts";
@@ -49,7 +52,10 @@ const PATH = /^(?:files?|dir|receipts|\w+\.(?:json|yaml))\b/;
 /** The options whose files are only read. A new file may well be named by a digest. */
 const READS_KEYS = /^--(?:cluster|identity|key-file|\w+-key)$/;
 
-/** Refuses a secret in place of a path before any message can repeat it, and warns of a tilde. @throws CommandExit (usage) */
+/**
+ * Refuses a secret in place of a path before any message can repeat it, and warns of a tilde.
+ * @throws CommandExit (usage)
+ */
 export function checkPaths(command: Command, warn: (text: string) => void): void {
   const checkPath = (name: string, value: unknown, readsKeys: boolean): void => {
     for (const path of [value].flat()) {

@@ -1,6 +1,6 @@
 /**
- * The VALUE of a command: the argument itself, `@file`, or stdin for `-` and for no argument. A missing argument is refused in a shell loop
- * that reads a file on stdin, because the rest of that file would become the value.
+ * The VALUE of a command: the argument itself, `@file`, or stdin for `-` and for no argument. A missing argument is
+ * refused in a shell loop that reads a file on stdin, because the rest of that file would become the value.
  */
 
 import { createReadStream } from "node:fs";

@@ -1,13 +1,17 @@
 /**
- * Loopback ports for tests and benchmarks, in slots of ten: the spacing of replicas in `kv init`. A process claims a slot by listening on
- * its last port until it exits. So no two processes get the same port, even while the server that uses it is down.
+ * Loopback ports for tests and benchmarks, in slots of ten: the spacing of replicas in `kv init`. A process claims a
+ * slot by listening on its last port until it exits. So no two processes get the same port, even while the server that
+ * uses it is down.
  */
 import { createServer, type Server } from "node:net";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { firstTaken } from "./ports.ts";
 
 export const HOST = "127.0.0.1";
-/** Above 10080, which `fetch` and browsers refuse, and below the ports of the releases' stored clusters and the ephemeral ones. */
+/**
+ * Above 10080, which `fetch` and browsers refuse, and below the ports of the releases' stored clusters and the
+ * ephemeral ones.
+ */
 const PORTS = { from: 10_100, below: 30_600 };
 const SLOT_SIZE = 10;
 

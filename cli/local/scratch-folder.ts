@@ -1,6 +1,6 @@
 /**
- * A temporary folder for one task. It is deleted afterwards, even after a signal or an early exit. Folders left by a killed process are
- * deleted by the next task in the same parent folder.
+ * A temporary folder for one task. It is deleted afterwards, even after a signal or an early exit. Folders left by a
+ * killed process are deleted by the next task in the same parent folder.
  */
 import { createHash } from "node:crypto";
 import { lstatSync, mkdtempSync, readdirSync, readlinkSync, rmSync, utimesSync } from "node:fs";

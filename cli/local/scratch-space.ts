@@ -1,11 +1,17 @@
-/** Finds space for large temporary files: next to the data that a command reads, or else in `TMPDIR`, which every error names. */
+/**
+ * Finds space for large temporary files: next to the data that a command reads, or else in `TMPDIR`, which every error
+ * names.
+ */
 import { tmpdir } from "node:os";
 import { diskSpaceSync } from "../../platform/disk-space.ts";
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { inScratchFolder } from "./scratch-folder.ts";
 
-/** After `commit`, the task has visible effects: it is not repeated elsewhere, and its system errors are not about the folder. */
+/**
+ * After `commit`, the task has visible effects: it is not repeated elsewhere, and its system errors are not about the
+ * folder.
+ */
 type Task<T> = (folder: string, commit: () => void) => Promise<T>;
 
 const NO_SPACE: readonly unknown[] = ["ENOSPC", "EDQUOT", "EFBIG", "STORAGE_FULL"];

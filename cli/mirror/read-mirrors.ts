@@ -1,6 +1,6 @@
 /**
- * Reads from mirrors for a command, using only the cluster file. Verified views are stored next to that file, so that later commands reject
- * the keys of earlier views.
+ * Reads from mirrors for a command, using only the cluster file. Verified views are stored next to that file, so that
+ * later commands reject the keys of earlier views.
  */
 import { bytes } from "../../client/base/codecs.ts";
 import { viewStoreOf } from "../../client/files/known-cluster.ts";

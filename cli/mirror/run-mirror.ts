@@ -1,7 +1,6 @@
 /**
- * Runs a mirror until a signal. Until it has its first signed tree head, a problem that needs an operator is fatal. Afterwards the mirror
- * keeps serving, and
- * reports each new kind of problem once.
+ * Runs a mirror until a signal. Until it has its first signed tree head, a problem that needs an operator is fatal.
+ * Afterwards the mirror keeps serving, and reports each new kind of problem once.
  */
 
 import {

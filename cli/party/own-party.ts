@@ -1,6 +1,6 @@
 /**
- * Collects the parties that found a cluster. The user's own party is identified by the secret key in its directory, never by a file name, because
- * the files may have been swapped in transit.
+ * Collects the parties that found a cluster. The user's own party is identified by the secret key in its directory,
+ * never by a file name, because the files may have been swapped in transit.
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";

@@ -1,6 +1,7 @@
 /**
- * Derives a new cluster's charter from a snapshot (protocol section 11, "Founding"). The result depends only on the file and the options,
- * never on the clock or on the views that one party knows, so that all parties get the same bytes.
+ * Derives a new cluster's charter from a snapshot (protocol section 11, "Founding"). The result depends only on the
+ * file and the options, never on the clock or on the views that one party knows, so that all parties get the same
+ * bytes.
  */
 import { bytesOf, type Digest, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -88,8 +89,9 @@ export function refoundingOf(
 const some = <T>(list: T[]): T[] | undefined => (list.length > 0 ? list : undefined);
 
 /**
- * The grants that a party keeps in the new cluster. Its new main client comes first, with the rights of the old main clients that expire
- * last. The clients that it added follow, with their current rights and the new main client as their parent.
+ * The grants that a party keeps in the new cluster. Its new main client comes first, with the rights of the old main
+ * clients that expire last. The clients that it added follow, with their current rights and the new main client as
+ * their parent.
  */
 function handedOver(old: Foundable, { name, client }: Party) {
   const { grants, names, rules } = old.contents;

@@ -2,7 +2,8 @@
  * Writes a new cluster's files into a party's directory: charter.json, cluster.json, node.yaml and the data directory.
  *
  * Invariants:
- * 1. A fresh data directory is created only once per charter. With a second one, a replica that lost its disk would vote again as if new.
+ * 1. A fresh data directory is created only once per charter. With a second one, a replica that lost its disk would
+ *    vote again as if new.
  * 2. Another charter replaces the first only while the data directory shows that the replica has never started.
  * 3. The public files appear last, so a command that was interrupted can be run again.
  */

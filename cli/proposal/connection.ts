@@ -54,7 +54,10 @@ export async function governed<T>(
   return await withConnection(invocation, keys, (identity) => Governance.open({ ...session, identity }), use);
 }
 
-/** Connects for operations that need no signature. A client that may read everything is enough, so admin.key can be offline or outdated. */
+/**
+ * Connects for operations that need no signature. A client that may read everything is enough, so admin.key can be
+ * offline or outdated.
+ */
 export async function reading<T>(
   invocation: Invocation,
   { adminKey }: { readonly adminKey?: readonly string[] | undefined },

@@ -1,6 +1,6 @@
 /**
- * The routes for changes of members, parties and names without a proposal. The signatures then cover a joining replica's READY, which
- * older clients need to verify the new view.
+ * The routes for changes of members, parties and names without a proposal. The signatures then cover a joining
+ * replica's READY, which older clients need to verify the new view.
  */
 
 import { explainRefusal } from "../../client/admin/administration.ts";
@@ -73,7 +73,10 @@ export async function applyReviewed(command: Command, change: ProposedChange): P
   );
 }
 
-/** Shows the sizes before and after. The change is built again for each new view, because its defaults depend on the view. */
+/**
+ * Shows the sizes before and after. The change is built again for each new view, because its defaults depend on the
+ * view.
+ */
 export async function changeMembership(command: Command, wanted: (view: View) => MembershipChange): Promise<void> {
   const { io, format, options } = command;
   const { signOnly, adminKey } = options;
@@ -149,7 +152,10 @@ interface DirectChange {
   readonly report: (view: View) => Promise<void>;
 }
 
-/** Signs all steps before the first is sent, because a signer can be declined. Only the first change of the view can need a READY. */
+/**
+ * Signs all steps before the first is sent, because a signer can be declined. Only the first change of the view can
+ * need a READY.
+ */
 async function signSteps(signing: Signing, { steps, highest, replan, report }: DirectChange): Promise<Signed> {
   const { command, connection } = signing;
   const { signOnly } = command.options;

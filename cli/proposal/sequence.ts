@@ -1,9 +1,9 @@
 /**
- * The sequence of every administrative change: review, consent, sign, check again, deliver. A route supplies the wording, the signing and
- * the delivery, and cannot skip a check.
+ * The sequence of every administrative change: review, consent, sign, check again, deliver. A route supplies the
+ * wording, the signing and the delivery, and cannot skip a check.
  *
- * If the change would stop the cluster, a user at a terminal is asked even with `--yes`. Without a terminal there is only a warning, so
- * scripts keep working. A stop that may be permanent needs `--force`.
+ * If the change would stop the cluster, a user at a terminal is asked even with `--yes`. Without a terminal there is
+ * only a warning, so scripts keep working. A stop that may be permanent needs `--force`.
  */
 import { askerOf } from "../../client/admin/admin-port.ts";
 import { MemberRequests } from "../../client/admin/member-requests.ts";

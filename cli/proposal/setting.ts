@@ -1,4 +1,6 @@
-/** The route for a change of rights, a setting or the level without a proposal. With `--sign-only`, it works offline. */
+/**
+ * The route for a change of rights, a setting or the level without a proposal. With `--sign-only`, it works offline.
+ */
 
 import type { Administration } from "../../client/admin/administration.ts";
 import { areAdministrators, nextNumber } from "../../client/admin/statements.ts";
@@ -70,7 +72,10 @@ export async function changeSetting(command: Command, setting: Setting): Promise
   );
 }
 
-/** Connects only if the keys do not belong to administrators of the newest known view. @throws QuorateError NOT_ADMINISTRATOR */
+/**
+ * Connects only if the keys do not belong to administrators of the newest known view.
+ * @throws QuorateError NOT_ADMINISTRATOR
+ */
 async function signToFile(command: Command, [step, second]: readonly Step[]): Promise<Signed> {
   const { adminKey, signOnly, validFor = SIGN_ONLY_VALID_MS } = command.options;
   assert(step && !second && signOnly !== undefined, "multi-step changes do not support --sign-only");

@@ -49,7 +49,10 @@ export async function withSigning<T>(
 interface Waiting {
   /** Checks the plan against the current view. @throws QuorateError REFUSED if the change has become impossible */
   readonly replan?: () => Promise<void>;
-  /** A pre-signed invitation, or null to send none. With a pre-signed one, any READY is accepted, because the change is signed later. */
+  /**
+   * A pre-signed invitation, or null to send none. With a pre-signed one, any READY is accepted, because the change is
+   * signed later.
+   */
   readonly invitation?: SignedStatement | null;
   readonly waitMs?: number;
   /** How many steps will be signed after the invitation. */

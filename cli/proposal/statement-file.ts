@@ -45,8 +45,8 @@ export function signStatementFile(command: Command, path: string, statement: Sig
 }
 
 /**
- * Unlike in a proposal, an invitation may appear without its membership change. The risks of a standard statement are only warnings,
- * because scripts call `kv sign` without `--force`. @throws QuorateError REFUSED
+ * Unlike in a proposal, an invitation may appear without its membership change. The risks of a standard statement are
+ * only warnings, because scripts call `kv sign` without `--force`. @throws QuorateError REFUSED
  */
 async function reviewStatement(signing: Signing, statement: SignedStatement, path: string): Promise<Shown> {
   const { command, connection } = signing;

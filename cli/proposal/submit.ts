@@ -1,6 +1,6 @@
 /**
- * Chooses the route of an administrative change: a proposal (`--propose`), a file (`--sign-only`), or straight to the cluster. The routes are
- * loaded on demand, so that `kv` starts quickly.
+ * Chooses the route of an administrative change: a proposal (`--propose`), a file (`--sign-only`), or straight to the
+ * cluster. The routes are loaded on demand, so that `kv` starts quickly.
  */
 
 import type { MembershipChange, ProposedChange } from "../../client/governance/steps.ts";

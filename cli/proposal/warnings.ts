@@ -16,7 +16,10 @@ import { warningsText } from "./text.ts";
 /** The context for steps that are built offline. Steps for the founding level are valid at every level. */
 export const NO_CONTEXT = { level: FOUNDING_LEVEL, names: new Map(), clients: { open: false, clients: [] } };
 
-/** The context for a review; null if the cluster cannot provide it, as with older releases. The change itself reports real errors. */
+/**
+ * The context for a review; null if the cluster cannot provide it, as with older releases. The change itself reports
+ * real errors.
+ */
 export async function contextIfTold(command: Command, steps?: readonly Step[]): Promise<SurveyedContext | null> {
   try {
     return await reading(command, command.options, (governance) => governance.reviewContext(steps && { steps }));
@@ -28,7 +31,9 @@ export async function contextIfTold(command: Command, steps?: readonly Step[]): 
   }
 }
 
-/** Reviews steps that are signed without a proposal. They stay compatible with older clients, so that check is skipped. */
+/**
+ * Reviews steps that are signed without a proposal. They stay compatible with older clients, so that check is skipped.
+ */
 export function reviewOfSteps(
   steps: readonly Step[],
   context: ReviewContext,
@@ -37,7 +42,9 @@ export function reviewOfSteps(
   return reviewOf({ ...times, note: "", dropsOldClients: false, steps }, { ...context, chartered: true });
 }
 
-/** Warns if the change affects pending proposals. With a threshold of 1 there are none, so the cluster is not contacted. */
+/**
+ * Warns if the change affects pending proposals. With a threshold of 1 there are none, so the cluster is not contacted.
+ */
 export async function warnOfVoiding(command: Command, stepsIn: (view: View) => readonly Step[]): Promise<void> {
   const { signOnly, adminKey } = command.options;
   const { administratorThreshold: threshold } = await knownView(command.cluster);

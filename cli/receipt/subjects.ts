@@ -1,6 +1,6 @@
 /**
- * Chooses what a write's receipt covers. For a put, that is its key; for other writes, the changes at their revision. A write that changed
- * nothing has no revision of its own, so its receipt shows the keys that it named.
+ * Chooses what a write's receipt covers. For a put, that is its key; for other writes, the changes at their revision. A
+ * write that changed nothing has no revision of its own, so its receipt shows the keys that it named.
  */
 
 import { utf8 } from "../../client/base/codecs.ts";
@@ -80,8 +80,8 @@ function namedIn(txn: NestedTxn<Uint8Array>, committed: Committed | undefined): 
 }
 
 /**
- * Merges ranges until a receipt can hold them all. The added gaps leak no changes, since a revision holds one transaction, but they need
- * read access. So ranges with the longest common prefix are merged first.
+ * Merges ranges until a receipt can hold them all. The added gaps leak no changes, since a revision holds one
+ * transaction, but they need read access. So ranges with the longest common prefix are merged first.
  */
 function bridged(written: readonly Keys[]): Keys[] {
   const scope = new Scope(utf8);

@@ -51,8 +51,8 @@ export interface ReceiptedWrite<T> {
 }
 
 /**
- * Performs a write and fetches its receipt, unless the receipt is certain to fail. A failure after the write has exit code 3, because 2 and
- * 4 mean that nothing was written.
+ * Performs a write and fetches its receipt, unless the receipt is certain to fail. A failure after the write has exit
+ * code 3, because 2 and 4 mean that nothing was written.
  */
 export async function writeAndTake<T>(globals: Globals, io: Io, name: string, steps: ReceiptedWrite<T>): Promise<void> {
   const file = await beforeWrite(() => receiptFileAt(name));

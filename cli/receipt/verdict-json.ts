@@ -7,8 +7,8 @@ import { assertNever } from "../../protocol/base/errors.ts";
 import { prefixJson } from "../terminal/text.ts";
 
 /**
- * Streams `JSON.stringify(value)`. Entries repeat shared values, so the text can be thousands of times larger than the receipt. Objects
- * with `toJSON` are built lazily.
+ * Streams `JSON.stringify(value)`. Entries repeat shared values, so the text can be thousands of times larger than the
+ * receipt. Objects with `toJSON` are built lazily.
  */
 export function* jsonPieces(value: unknown): Generator<string> {
   if (typeof value !== "object" || value === null || "toJSON" in value) return yield JSON.stringify(value);

@@ -1,6 +1,6 @@
 /**
- * Finds and makes the changes that return a prefix to an earlier state. A key that changes after the preview is never overwritten. The
- * plan follows from the present state alone, so a second run continues where the first has failed.
+ * Finds and makes the changes that return a prefix to an earlier state. A key that changes after the preview is never
+ * overwritten. The plan follows from the present state alone, so a second run continues where the first has failed.
  */
 import { compare, op } from "../../client/kv/operations.ts";
 import { bytesOf, concat, latin1 } from "../../protocol/base/bytes.ts";
@@ -93,7 +93,8 @@ export class Packer {
 
 /**
  * `onWait` gets the reason when a step must wait for room in the history.
- * @throws QuorateError CONFLICT, and the errors of a transaction; the message names a key, and says how many changes were made
+ * @throws QuorateError CONFLICT, and the errors of a transaction; the message names a key, and says how many changes
+ *   were made
  */
 export async function makeChanges(kv: BytesKv, steps: readonly Step[], onWait: (why: string) => void): Promise<void> {
   let made = 0;

@@ -1,6 +1,6 @@
 /**
- * Reads the earlier state of a prefix for `kv restore`, and judges whether its source justifies a plan. A key that the source lacks is
- * deleted only if nothing in the source says that it may be incomplete.
+ * Reads the earlier state of a prefix for `kv restore`, and judges whether its source justifies a plan. A key that the
+ * source lacks is deleted only if nothing in the source says that it may be incomplete.
  */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { isPolicyKey } from "../../protocol/governance/rules.ts";
@@ -94,7 +94,10 @@ export async function earlierFile(
   };
 }
 
-/** Returns the warnings about changes that may rest on a wrong source. @throws CommandExit (usage) if they would destroy data */
+/**
+ * Returns the warnings about changes that may rest on a wrong source.
+ * @throws CommandExit (usage) if they would destroy data
+ */
 export function judgeSource({ lack, mixture, trust, isKeysOnly }: Earlier, changes: readonly Change[]): string[] {
   const [deleted, emptied] = [new NamedKeys(), new NamedKeys()];
   for (const { key, value, present } of changes) {

@@ -13,7 +13,8 @@ export interface Space {
 }
 
 /**
- * The `doubtful` changes come first, so that their refusal changes nothing. Deletions come last, except for those that make room for a put.
+ * The `doubtful` changes come first, so that their refusal changes nothing. Deletions come last, except for those that
+ * make room for a put.
  * @throws QuorateError QUOTA_EXCEEDED if a step would be refused
  */
 export function orderedSteps(

@@ -1,6 +1,7 @@
 /**
- * Predicts what the replicas will say to this client's changes: its rights, the rules and its quota (docs/internals/rules.md). The replicas'
- * `Guard` needs their store, so it cannot run here; `test/unit/cli/restore/preview.test.ts` compares the two.
+ * Predicts what the replicas will say to this client's changes: its rights, the rules and its quota
+ * (docs/internals/rules.md). The replicas' `Guard` needs their store, so it cannot run here;
+ * `test/unit/cli/restore/preview.test.ts` compares the two.
  */
 import { systemClock } from "../../client/base/clock.ts";
 import { Commands } from "../../client/commands/commands.ts";
@@ -53,7 +54,10 @@ export async function standingOf(kv: BytesKv, changes: readonly Change[]): Promi
   };
 }
 
-/** Below level 7 a client cannot read its rights. But they are checked for both branches of a transaction, and `else` never runs here. */
+/**
+ * Below level 7 a client cannot read its rights. But they are checked for both branches of a transaction, and `else`
+ * never runs here.
+ */
 async function probeRights(kv: BytesKv, changes: readonly Change[]): Promise<(string | null)[]> {
   const txn = kv.txn().else(...changes.map(({ key }) => op.delete(key)));
   if ((await unlessForbidden(txn.commit())) !== undefined) return changes.map(() => null);

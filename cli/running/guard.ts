@@ -1,6 +1,6 @@
 /**
- * A watchdog process that terminates the COMMAND of `kv lock` if `kv` is killed, or is suspended until the lock may be lost. Its stdin has
- * one line of JSON for each `Order`, and closes when `kv` exits.
+ * A watchdog process that terminates the COMMAND of `kv lock` if `kv` is killed, or is suspended until the lock may be
+ * lost. Its stdin has one line of JSON for each `Order`, and closes when `kv` exits.
  */
 import { createInterface } from "node:readline";
 import { endTree, type Tree } from "./process-tree.ts";

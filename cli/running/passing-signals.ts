@@ -41,8 +41,8 @@ function toGroup(tree: Tree): Passing {
 }
 
 /**
- * COMMAND receives job-wide signals such as Ctrl-C directly, and Node does not report a signal's sender. So a third process, the witness,
- * waits in the group: if it got the signal too, so did COMMAND.
+ * COMMAND receives job-wide signals such as Ctrl-C directly, and Node does not report a signal's sender. So a third
+ * process, the witness, waits in the group: if it got the signal too, so did COMMAND.
  */
 function inSameGroup(tree: Tree): Passing {
   let witness = startWitness();

@@ -1,6 +1,6 @@
 /**
- * Finds and terminates a COMMAND with all its processes (docs/guides/command-line.md): its descendants, its process group if
- * it has its own, and on Linux all processes that have inherited its mark in their environment.
+ * Finds and terminates a COMMAND with all its processes (docs/guides/command-line.md): its descendants, its process
+ * group if it has its own, and on Linux all processes that have inherited its mark in their environment.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
@@ -94,7 +94,8 @@ function withDescendants(roots: readonly Listed[], all: readonly Listed[]): List
 }
 
 /**
- * Checks whether SIGHUP (the lowest bit) is ignored. Some programs reset that, so it also checks the variable `_`, which bash and zsh set to nohup's path.
+ * Checks whether SIGHUP (the lowest bit) is ignored. Some programs reset that, so it also checks the variable `_`,
+ * which bash and zsh set to nohup's path.
  */
 function isUnderNohup(pid: number): boolean {
   if (/^SigIgn:.*[13579bdf]$/m.test(textOf(`/proc/${pid}/status`))) return true;

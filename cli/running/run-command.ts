@@ -72,8 +72,8 @@ export interface Running {
 }
 
 /**
- * In a terminal, COMMAND stays in `kv`'s job, so that it can use the terminal. Otherwise it gets its own process group, which holds its
- * children and shields it from a logout's SIGHUP.
+ * In a terminal, COMMAND stays in `kv`'s job, so that it can use the terminal. Otherwise it gets its own process group,
+ * which holds its children and shields it from a logout's SIGHUP.
  */
 export function getsOwnGroup({ stdin, stdout, stderr }: Io): boolean {
   return process.platform !== "win32" && !(stdin.isTTY || stdout.isTTY || stderr.isTTY);

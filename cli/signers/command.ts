@@ -1,4 +1,6 @@
-/** Signs by running the user's command, without a shell. Errors name only the program, because an argument may be a PIN. */
+/**
+ * Signs by running the user's command, without a shell. Errors name only the program, because an argument may be a PIN.
+ */
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";

@@ -1,4 +1,7 @@
-/** Chooses the key with which an administrator's command connects. A signer cannot, so the key of a client or replica stands in for it. */
+/**
+ * Chooses the key with which an administrator's command connects. A signer cannot, so the key of a client or replica
+ * stands in for it.
+ */
 import { dirname, join } from "node:path";
 import { areAdministrators } from "../../client/admin/statements.ts";
 import { readConnectingKeyFile } from "../../client/files/identity-file.ts";
@@ -74,7 +77,10 @@ interface NamedSteps {
   readonly names?: ReadonlyMap<string, string> | undefined;
 }
 
-/** Whether the steps revoke the client that connects in place of an administrator, or remove such a replica before the last step. */
+/**
+ * Whether the steps revoke the client that connects in place of an administrator, or remove such a replica before the
+ * last step.
+ */
 export function revokesClient(view: View, identity: Identity, { steps = [], names }: NamedSteps): boolean {
   return endsAccess(view, identity, { steps: steps.at(-1)?.type === "revoke" ? steps : steps.slice(0, -1), names });
 }

@@ -1,4 +1,7 @@
-/** Opens an administrator's key file. A public key signs by command or agent, which only flags and variables choose (decision 110). */
+/**
+ * Opens an administrator's key file. A public key signs by command or agent, which only flags and variables choose
+ * (decision 110).
+ */
 
 import { statSync } from "node:fs";
 import { readIdentityFile } from "../../client/files/identity-file.ts";

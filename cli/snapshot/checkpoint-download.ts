@@ -98,7 +98,9 @@ export class CheckpointDownload {
     return sizesOffered(poll.offers)[chain.newest.weakQuorum - 1] ?? plan.header.bytes;
   }
 
-  /** The members replace their checkpoints, and without one that still exists, none could be compared with the donor. */
+  /**
+   * The members replace their checkpoints, and without one that still exists, none could be compared with the donor.
+   */
   #renewOffers(): void {
     const { clock, chain, poll } = this.#download;
     if (clock.monotonicMs() - this.#renewedMs < RENEW_OFFERS_MS) return;

@@ -20,7 +20,9 @@ export class PlanFailed extends Error {
 }
 
 export class Failures {
-  /** The time that the save has spent without a plan. Backoffs count only this time, so its limit also ends the retries. */
+  /**
+   * The time that the save has spent without a plan. Backoffs count only this time, so its limit also ends the retries.
+   */
   waitedMs = 0;
   readonly #view: View;
   readonly #excluded = new Set<ReplicaId>();

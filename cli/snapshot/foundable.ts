@@ -1,6 +1,6 @@
 /**
- * Verifies the snapshot for a new cluster. A file that current members have not signed must be accepted explicitly, because the new cluster will vouch for
- * its content permanently.
+ * Verifies the snapshot for a new cluster. A file that current members have not signed must be accepted explicitly,
+ * because the new cluster will vouch for its content permanently.
  */
 
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";

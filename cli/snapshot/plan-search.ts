@@ -57,7 +57,8 @@ export class PlanSearch {
       const nowMs = clock.monotonicMs();
       const plan = this.#choose();
       rounds.observe({ nowMs, offers: this.#poll.offers, hasPlan: plan !== null });
-      // The first new root already allows a plan with an old checkpoint and a log, which costs two more scans and a load.
+      // The first new root already allows a plan with an old checkpoint and a log, which costs two more scans and a
+      // load.
       const waitsForCommon = fresh && this.#canMeet && rounds.expectsCommon;
       if (plan && (plan.end === plan.header.instance || !waitsForCommon)) return plan;
       this.#requireAccess();
@@ -84,13 +85,19 @@ export class PlanSearch {
     this.#bound = Math.min(this.#bound, acknowledgedBound(chain, offers));
   }
 
-  /** The lowest instance at which the snapshot may end. Without a working quorum, the survivors must still be able to save theirs. */
+  /**
+   * The lowest instance at which the snapshot may end. Without a working quorum, the survivors must still be able to
+   * save theirs.
+   */
   get #least(): number {
     if (!this.#options.fresh) return 0;
     return Math.max(this.#claimed ?? 0, this.#canOrder && Number.isFinite(this.#bound) ? this.#bound : 0);
   }
 
-  /** Survivors that stand at different instances would replace their provable checkpoints with ones that nobody can confirm. */
+  /**
+   * Survivors that stand at different instances would replace their provable checkpoints with ones that nobody can
+   * confirm.
+   */
   get #canMeet(): boolean {
     const view = this.#options.chain.newest;
     const { offers } = this.#poll;

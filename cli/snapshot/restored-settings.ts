@@ -1,6 +1,7 @@
 /**
- * Keeps `kv init --from-snapshot` from making a cluster less safe than the snapshot's. If the user named the old cluster
- * file, its settings are the defaults. Otherwise the usual defaults stay, and each lost protection gets a warning.
+ * Keeps `kv init --from-snapshot` from making a cluster less safe than the snapshot's. If the user named the old
+ * cluster file, its settings are the defaults. Otherwise the usual defaults stay, and each lost protection gets a
+ * warning.
  */
 
 import { hex } from "../../protocol/base/bytes.ts";

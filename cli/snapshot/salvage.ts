@@ -192,7 +192,10 @@ async function addUnproven(
   await writer.addRoots([]);
 }
 
-/** The newest view, no older than the state's, that contains a key of this replica. @throws QuorateError KEY_FILE_INVALID */
+/**
+ * The newest view, no older than the state's, that contains a key of this replica.
+ * @throws QuorateError KEY_FILE_INVALID
+ */
 function signerOf(config: ServerConfig, chain: ViewChain, state: NewestState): { view: View; sign: Signer } {
   const { replica, identity, keyPath, clusterPath } = config;
   const nextPath = `${keyPath}${NEXT_KEY_SUFFIX}`;

@@ -48,7 +48,8 @@ export class SearchRounds {
     const reached = Math.max(credible, least);
     this.#rendezvous.observe({ nowUs: 1_000 * this.#nowMs, decided: reached });
     const { instance } = this.#rendezvous;
-    // Roots are comparable without a log only at one instance, so a cluster that has come to rest is asked for its last.
+    // Roots are comparable without a log only at one instance, so a cluster that has come to rest is asked for its
+    // last.
     const isAtRest = decided === this.#last.decided && (this.#isOver || this.isIdle);
     const isFirstRequest = this.rootsFrom === 0 && instance > 0;
     this.rootsFrom = isAtRest ? reached : instance && Math.max(instance, least);

@@ -5,7 +5,10 @@ import { type Io, writeReport } from "./io.ts";
 
 export const APPROVE = "approve this? An approval cannot be withdrawn.";
 
-/** `otherwise` is the advice shown without a terminal. @throws CommandExit (usage) unless a user at a terminal confirms */
+/**
+ * `otherwise` is the advice shown without a terminal.
+ * @throws CommandExit (usage) unless a user at a terminal confirms
+ */
 export async function ask(
   io: Io,
   summary: readonly string[],

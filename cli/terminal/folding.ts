@@ -1,6 +1,6 @@
 /**
- * Wraps long lines before the terminal would, and marks each continuation row. Otherwise a key, a value or a replica's message could forge
- * the start of a row.
+ * Wraps long lines before the terminal would, and marks each continuation row. Otherwise a key, a value or a replica's
+ * message could forge the start of a row.
  */
 const CONTINUED = "  | ";
 const TAB_COLUMNS = 8;

@@ -1,6 +1,7 @@
 /**
- * Signal handling for long-running commands, as in `kv-server` (server/process/stop-request.ts). SIGINT and SIGTERM request a graceful
- * stop, and a second one exits at once. SIGHUP stops the command only if its terminal was closed. SIGUSR1 and SIGUSR2 are ignored.
+ * Signal handling for long-running commands, as in `kv-server` (server/process/stop-request.ts). SIGINT and SIGTERM
+ * request a graceful stop, and a second one exits at once. SIGHUP stops the command only if its terminal was closed.
+ * SIGUSR1 and SIGUSR2 are ignored.
  */
 import { onAbort } from "../../client/base/cancelling.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";

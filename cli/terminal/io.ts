@@ -42,8 +42,8 @@ export interface Io {
 const DEFAULT_COLUMNS = 80;
 
 /**
- * On a terminal all text counts as untrusted: control characters are escaped, and long lines are wrapped. Files and pipes
- * get it unchanged.
+ * On a terminal all text counts as untrusted: control characters are escaped, and long lines are wrapped. Files and
+ * pipes get it unchanged.
  */
 function shownOn({ isTTY, columns }: OutputStream, text: string): string {
   if (!isTTY) return text;
@@ -83,8 +83,8 @@ export function writeErr({ stderr }: Pick<Io, "stderr">, text: string): void {
 }
 
 /**
- * Writes reviews and verdicts, which are also read in pagers and logs. All untrusted text in them is quoted, and lines with quotes are
- * wrapped even in a pipe.
+ * Writes reviews and verdicts, which are also read in pagers and logs. All untrusted text in them is quoted, and lines
+ * with quotes are wrapped even in a pipe.
  */
 export function writeReport(io: Io, to: "stdout" | "stderr", text: string): void {
   const columns = io[to].columns || io.stderr.columns || DEFAULT_COLUMNS;

@@ -1,6 +1,6 @@
 /**
- * Converts the JSON form of a transaction to the objects of the SDK, and refuses unknown fields. An error gives the location: a line of the
- * text form, or a path such as `do[0]`.
+ * Converts the JSON form of a transaction to the objects of the SDK, and refuses unknown fields. An error gives the
+ * location: a line of the text form, or a path such as `do[0]`.
  *
  * ```json
  * {

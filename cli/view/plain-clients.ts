@@ -1,6 +1,6 @@
 /**
- * The clients that connect without encryption, as the members report them (docs/operating/upgrading.md). A replica knows
- * only what it has seen since its last start, and a faulty one may lie.
+ * The clients that connect without encryption, as the members report them (docs/operating/upgrading.md). A replica
+ * knows only what it has seen since its last start, and a faulty one may lie.
  */
 
 import type { View } from "../../protocol/ordering/view.ts";

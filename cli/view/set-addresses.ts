@@ -1,6 +1,6 @@
 /**
- * `kv view set-addresses`: signs a list of new addresses, when so many have changed that no quorum is left to order a reconfiguration
- * (protocol section 7, "Addresses without a quorum"). No replica needs to answer.
+ * `kv view set-addresses`: signs a list of new addresses, when so many have changed that no quorum is left to order a
+ * reconfiguration (protocol section 7, "Addresses without a quorum"). No replica needs to answer.
  */
 
 import { Command, Option } from "commander";
@@ -146,8 +146,8 @@ function listToSign(
 }
 
 /**
- * The named addresses, and those of an earlier list that still apply. A named one stays even if the view has it, for a replica or client that
- * lacks this view. @throws CommandExit (usage)
+ * The named addresses, and those of an earlier list that still apply. A named one stays even if the view has it, for a
+ * replica or client that lacks this view. @throws CommandExit (usage)
  */
 function addressesOf(known: KnownAddresses, places: readonly string[]): (Address & { id: ReplicaId })[] {
   const { newest } = known.chain;

@@ -36,7 +36,10 @@ interface ViewChecks {
   readonly requireKeys?: (view: View, cause?: unknown) => void;
 }
 
-/** Connects, and follows the chain to the current view. @throws QuorateError CONFIG_INVALID, and the errors of `connect` */
+/**
+ * Connects, and follows the chain to the current view.
+ * @throws QuorateError CONFIG_INVALID, and the errors of `connect`
+ */
 export async function openAdminSession(
   options: AdminSessionOptions,
   identity: Identity | undefined,

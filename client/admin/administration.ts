@@ -65,7 +65,10 @@ export interface AdministrationOptions extends AdminSessionOptions {
   readonly identity?: Identity | undefined;
 }
 
-/** A connection that uses administrators' keys to grant rights and change settings. Open it with `connectAdministration`. */
+/**
+ * A connection that uses administrators' keys to grant rights and change settings. Open it with
+ * `connectAdministration`.
+ */
 export class Administration implements AsyncDisposable {
   readonly #options: AdministrationOptions;
   readonly #session: Session;
@@ -86,8 +89,8 @@ export class Administration implements AsyncDisposable {
 
   /**
    * @internal
-   * @throws QuorateError CONFIG_INVALID, NOT_ADMINISTRATOR (a key does not belong to an administrator of this cluster), and the errors of
-   *   `connect`
+   * @throws QuorateError CONFIG_INVALID, NOT_ADMINISTRATOR (a key does not belong to an administrator of this cluster),
+   *   and the errors of `connect`
    */
   static async open(options: AdministrationOptions): Promise<Administration> {
     const { administrators, identity = administrators.find(isIdentity) } = options;
@@ -120,8 +123,8 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Permanently raises the level by one (docs/operating/upgrading.md). Members that do not support the new level stop. If too few support
-   * it, the statement expires after 30 s.
+   * Permanently raises the level by one (docs/operating/upgrading.md). Members that do not support the new level stop.
+   * If too few support it, the statement expires after 30 s.
    * @throws QuorateError REFUSED (`level` is not the current level plus 1), and the errors of `grant`
    */
   async upgrade(level: number, options: CallOptions = {}): Promise<void> {
@@ -130,8 +133,8 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Sets the maximum number of clients whose sessions the replicas remember. If only listed clients may use the cluster, it also limits the
-   * number of clients with rights.
+   * Sets the maximum number of clients whose sessions the replicas remember. If only listed clients may use the
+   * cluster, it also limits the number of clients with rights.
    * @throws the errors of `grant`; REFUSED also if the cluster is at level 0
    */
   async limitClients(maxClients: number, options: CallOptions = {}): Promise<void> {
@@ -140,8 +143,9 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Changes how much history the store keeps. The three limits replace the earlier ones. The store deletes its oldest changes as soon as
-   * the history exceeds one of them, and they can no longer be read. `Kv.historyState` returns the limits in force.
+   * Changes how much history the store keeps. The three limits replace the earlier ones. The store deletes its oldest
+   * changes as soon as the history exceeds one of them, and they can no longer be read. `Kv.historyState` returns the
+   * limits in force.
    * @throws QuorateError LEVEL_TOO_LOW, and the errors of `grant`
    * @example
    * ```ts
@@ -154,7 +158,8 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * @internal Updates the history limits by read-modify-write, and retries if another statement intervenes. From level 6, it does not
+   * @internal Updates the history limits by read-modify-write, and retries if another statement intervenes. From level
+   *   6, it does not
    * detect a proposal with a lower number that finishes concurrently, and overwrites it.
    */
   async changeHistory(next: () => Promise<HistoryLimits>): Promise<HistoryLimits> {
@@ -171,8 +176,8 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Sets whether clients must encrypt their connections. Clients of the first release (level 0) cannot encrypt. If `required` is
-   * true, the cluster rejects them from now on. All later releases always encrypt.
+   * Sets whether clients must encrypt their connections. Clients of the first release (level 0) cannot encrypt. If
+   * `required` is true, the cluster rejects them from now on. All later releases always encrypt.
    * @throws QuorateError LEVEL_TOO_LOW, and the errors of `grant`
    * @example
    * ```ts
@@ -199,9 +204,10 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Makes this replica the leader, and resolves once it leads. No request of any client is lost. It leads until it fails
-   * or stops, or the members change.
-   * @throws QuorateError LEVEL_TOO_LOW, and the errors of `grant`; REFUSED if it is not a member, or leaders rotate; TIMEOUT
+   * Makes this replica the leader, and resolves once it leads. No request of any client is lost. It leads until it
+   * fails or stops, or the members change.
+   * @throws QuorateError LEVEL_TOO_LOW, and the errors of `grant`; REFUSED if it is not a member, or leaders rotate;
+   *   TIMEOUT
    * if it does not take over, for example because it is down or far behind
    * @example
    * ```ts
@@ -299,7 +305,10 @@ export class Administration implements AsyncDisposable {
     for (const signed of await this.#signSteps([step], options)) await this.#order(signed, options);
   }
 
-  /** @internal Returns a function for each step, which orders it. A signer signs all steps now, so that its failure changes nothing. */
+  /**
+   * @internal Returns a function for each step, which orders it. A signer signs all steps now, so that its failure
+   *   changes nothing.
+   */
   async prepare(steps: readonly Step[], options: CallOptions = {}): Promise<(() => Promise<void>)[]> {
     if (!this.#hasSigner) return steps.map((step) => () => this.order(step, options));
     return (await this.#signSteps(steps, options)).map((signed) => () => this.#order(signed, options));

@@ -2,7 +2,8 @@
  * The one judge of who lies, for `kv status`, the console and the simulator (protocol section 12, "Verdicts").
  *
  * Invariants, with at most f faulty members:
- * 1. No correct member is accused. The caller trusts itself; reports count only from a weak quorum, which includes a correct member.
+ * 1. No correct member is accused. The caller trusts itself; reports count only from a weak quorum, which includes a
+ *    correct member.
  * 2. A dispute accuses neither of its members, however many disputes there are.
  */
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
@@ -102,7 +103,10 @@ function isLie(kind: string): kind is LieKind {
   return Object.hasOwn(LIES, kind);
 }
 
-/** Each member is a witness against those that report another history digest for one of its instances. Instance 0 is only the cluster file. */
+/**
+ * Each member is a witness against those that report another history digest for one of its instances. Instance 0 is
+ * only the cluster file.
+ */
 function compareHistories(reports: Evidence["reports"], lastMs: number): Claim[] {
   const histories = reports.map(({ replica, status }) => {
     const digests = new Map(status?.steps?.map(({ instance, digest }) => [instance, digest]));
@@ -117,7 +121,9 @@ function compareHistories(reports: Evidence["reports"], lastMs: number): Claim[]
   );
 }
 
-/** What happened and what to do, as sentences without a capital or a final stop. `nameOf` gives the words for a member. */
+/**
+ * What happened and what to do, as sentences without a capital or a final stop. `nameOf` gives the words for a member.
+ */
 export function explain(verdict: Verdict, nameOf: (replica: ReplicaId) => string): { what: string; advice: string } {
   const who = nameOf(verdict.replica);
   if (verdict.verdict === "disputed") {

@@ -1,7 +1,8 @@
 /**
  * The connection to one member for sealed (encrypted and signed) requests; member-requests.ts lists the guarantees.
  *
- * gateway HELLO -> client ASK_CAPABILITIES, AUTH -> gateway CAPABILITIES, WELCOME -> client SEALED* / gateway SEALED_ANSWER*
+ * gateway HELLO -> client ASK_CAPABILITIES, AUTH -> gateway CAPABILITIES, WELCOME -> client SEALED* / gateway
+ * SEALED_ANSWER*
  */
 import { type Digest, EMPTY } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";

@@ -1,6 +1,6 @@
 /**
- * Queries one replica on whichever port answers (protocol section 2, "Sealed requests"): the client port first, then the
- * admin port, which other parties may be unable to reach. Guarantees:
+ * Queries one replica on whichever port answers (protocol section 2, "Sealed requests"): the client port first, then
+ * the admin port, which other parties may be unable to reach. Guarantees:
  * - A request ends within its timeout. A failed one returns its problem and the ports that were tried.
  * - A port whose packets are dropped delays the answer of the other port by at most `SILENT_MS`.
  */
@@ -98,8 +98,8 @@ export async function askMember(address: MemberAddress, path: string, options: M
 }
 
 /**
- * Tries the admin port first, because replicas count an unknown key at the client port as a fault. If the admin port is closed, it uses a
- * throwaway key: an open cluster answers, and a refusal at least shows that the replica is running.
+ * Tries the admin port first, because replicas count an unknown key at the client port as a fault. If the admin port is
+ * closed, it uses a throwaway key: an open cluster answers, and a refusal at least shows that the replica is running.
  */
 async function askWithoutKey(address: MemberAddress, path: string, options: MemberGet): Promise<MemberBytes> {
   const { clusterId, timeoutMs } = options;

@@ -1,4 +1,6 @@
-/** How `kv` and its apps reach the replicas. `--secure` applies to the whole process; the SDK does not use this module. */
+/**
+ * How `kv` and its apps reach the replicas. `--secure` applies to the whole process; the SDK does not use this module.
+ */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Signer } from "../../protocol/crypto/contract.ts";

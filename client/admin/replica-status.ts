@@ -18,7 +18,9 @@ export function levelsIn({ level = FOUNDING_LEVEL, levelNewest = FOUNDING_LEVEL 
   return { level, newest: levelNewest };
 }
 
-/** The highest level that a weak quorum reports. Null if fewer than n-f answer, because the rest may know a higher one. */
+/**
+ * The highest level that a weak quorum reports. Null if fewer than n-f answer, because the rest may know a higher one.
+ */
 export function levelInForce({ n, f, mode }: Pick<View, "n" | "f" | "mode">, said: readonly number[]): number | null {
   return said.length < reachableOf({ n, f }) ? null : credibleMaximum({ weakQuorum: weakQuorumOf({ f, mode }) }, said);
 }

@@ -1,6 +1,6 @@
 /**
- * Validates callers' arguments and converts them for commands. An invalid argument must fail here with an error code, because in a request
- * it would make the replicas close the connection.
+ * Validates callers' arguments and converts them for commands. An invalid argument must fail here with an error code,
+ * because in a request it would make the replicas close the connection.
  */
 import { fromHex, isBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -122,7 +122,10 @@ export function isPermanent({ ttl, lease, keepTtl = false }: ExpiryOptions): boo
   return ttl === undefined && lease === undefined && keepTtl === false;
 }
 
-/** Decodes a continuation. The next page begins at `key` if `at` is set, otherwise after it; in reverse, always below it. */
+/**
+ * Decodes a continuation. The next page begins at `key` if `at` is set, otherwise after it; in reverse, always below
+ * it.
+ */
 export function continuationKey(continuation: string): { readonly key: Uint8Array; readonly at: boolean } {
   try {
     const at = continuation.startsWith(AT);

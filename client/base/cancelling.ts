@@ -35,7 +35,8 @@ export function onAbort(signal: AbortSignal | undefined, run: () => void): () =>
 }
 
 /**
- * Makes `return` and `throw` abort a pending `next`, which then reports the end. A plain generator would queue them behind it, possibly forever.
+ * Makes `return` and `throw` abort a pending `next`, which then reports the end. A plain generator would queue them
+ * behind it, possibly forever.
  */
 export function cancellable<T>(
   signal: AbortSignal | undefined,

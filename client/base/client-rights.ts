@@ -12,8 +12,9 @@ export interface ClientRights {
   /** The client's id: 64 hexadecimal digits. */
   readonly id: string;
   /**
-   * `founding`: the cluster file names the client, so it has all rights. `revoked`: a revoked founding client, or one that its
-   * party has revoked. `granted`: administrators or its party gave it rights. `expired`: its grant has expired.
+   * `founding`: the cluster file names the client, so it has all rights. `revoked`: a revoked founding client, or one
+   * that its party has revoked. `granted`: administrators or its party gave it rights. `expired`: its grant has
+   * expired.
    */
   readonly state: "founding" | "granted" | "expired" | "revoked";
   /** The public keys of a client with a grant, otherwise null. */
@@ -24,7 +25,9 @@ export interface ClientRights {
   readonly write: readonly Uint8Array[];
   /** When the rights expire, in milliseconds since 1970. Null means never. */
   readonly expiresMs: number | null;
-  /** What the client may do now. Only `Governance.clients` sets it, and not with replicas of release 0.3.0 or earlier. */
+  /**
+   * What the client may do now. Only `Governance.clients` sets it, and not with replicas of release 0.3.0 or earlier.
+   */
   readonly effective?: EffectiveRights;
 }
 
@@ -50,7 +53,10 @@ export interface ClientList {
   readonly clients: readonly ClientRights[];
   /** The rules in force. Set whenever `ClientRights.effective` is. */
   readonly rules?: readonly { readonly prefix: Uint8Array; readonly kind: RuleKind; readonly shared: boolean }[];
-  /** The parties that kept changing a client's rights during the call. Such a client is listed with all rights of its parent. */
+  /**
+   * The parties that kept changing a client's rights during the call. Such a client is listed with all rights of its
+   * parent.
+   */
   readonly changing?: readonly string[];
 }
 

@@ -1,6 +1,6 @@
 /**
- * The `Clock` of a real process, in Node and in browsers, and the grace period after a late timer. A late timer shows that the program was
- * blocked: by a long computation, a debugger, or a suspended machine.
+ * The `Clock` of a real process, in Node and in browsers, and the grace period after a late timer. A late timer shows
+ * that the program was blocked: by a long computation, a debugger, or a suspended machine.
  */
 import { startInBackground } from "./background.ts";
 import type { Clock, Scheduled } from "./ports.ts";
@@ -39,7 +39,8 @@ export function systemClock(): Clock {
       let timer: ReturnType<typeof setTimeout> | undefined;
       startInBackground(() => {
         if (cancelled) return;
-        // Defer by one pass of the event loop: after a blocked event loop, timers fire before received answers are read.
+        // Defer by one pass of the event loop: after a blocked event loop, timers fire before received answers are
+        // read.
         timer = setTimeout(() => defer(() => cancelled || run()), Math.min(delayMs, DELAY_MS_MAX));
       });
       return {

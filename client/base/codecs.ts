@@ -10,8 +10,9 @@ import { emitWarning } from "./warning.ts";
 export interface Codec<T> {
   readonly name: string;
   /**
-   * Decode the bytes of each write first. The write then fails with INVALID_ARGUMENT if `decode` rejects them, or if reading and writing
-   * the value would keep changing it. Not for a codec that adds the time, or cannot decode. False by default.
+   * Decode the bytes of each write first. The write then fails with INVALID_ARGUMENT if `decode` rejects them, or if
+   * reading and writing the value would keep changing it. Not for a codec that adds the time, or cannot decode. False
+   * by default.
    */
   readonly checkRoundTrip?: boolean | undefined;
   /** @throws QuorateError INVALID_ARGUMENT when this is not a value of the codec. */
@@ -82,9 +83,9 @@ export const bytes: Codec<Uint8Array> = {
 };
 
 /**
- * JSON. With a schema, values are checked when they are written and when they are read. The first write also warns if the schema
- * cannot read the value's JSON form. With `checkRoundTrip`, every such write fails, and so does one that the schema would transform a
- * second time. Without a schema, nothing checks that values have type `T`.
+ * JSON. With a schema, values are checked when they are written and when they are read. The first write also warns if
+ * the schema cannot read the value's JSON form. With `checkRoundTrip`, every such write fails, and so does one that the
+ * schema would transform a second time. Without a schema, nothing checks that values have type `T`.
  *
  * @example
  * ```ts

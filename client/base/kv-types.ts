@@ -15,7 +15,8 @@ export interface CallOptions {
    */
   readonly signal?: AbortSignal | undefined;
   /**
-   * Timeout for the call, in milliseconds. Defaults to the connection's `timeoutMs`, which excludes time that the cluster spends answering earlier calls.
+   * Timeout for the call, in milliseconds. Defaults to the connection's `timeoutMs`, which excludes time that the
+   * cluster spends answering earlier calls.
    */
   readonly timeoutMs?: number | undefined;
 }
@@ -34,13 +35,14 @@ export interface ExpiryOptions {
   /** Attaches the key to this lease, so it is deleted when the lease ends. Not together with `ttl`. */
   readonly lease?: Lease | LeaseId | undefined;
   /**
-   * Deletes the key this many seconds (at least 5) after the call, even if this client is gone; at most `ttl` / 32 + 2 seconds later. Keys
-   * with nearly equal expiry share a lease that nobody renews.
+   * Deletes the key this many seconds (at least 5) after the call, even if this client is gone; at most `ttl` / 32 + 2
+   * seconds later. Keys with nearly equal expiry share a lease that nobody renews.
    */
   readonly ttl?: number | undefined;
   /**
-   * A key that exists keeps its TTL or lease, or stays permanent. `ttl` or `lease` then applies only if the write creates the key. It
-   * needs the right to read the key, except in a write with a condition of its own. False by default.
+   * A key that exists keeps its TTL or lease, or stays permanent. `ttl` or `lease` then applies only if the write
+   * creates the key. It needs the right to read the key, except in a write with a condition of its own. False by
+   * default.
    */
   readonly keepTtl?: boolean | undefined;
 }
@@ -83,8 +85,8 @@ export interface ReadOptions extends CallOptions {
   /** The consistency of this read. Defaults to the connection's `consistency` option. */
   readonly consistency?: Consistency | undefined;
   /**
-   * Order the read like a write, instead of asking a quorum directly. Both are linearizable. False by default; not allowed for
-   * "local" reads.
+   * Order the read like a write, instead of asking a quorum directly. Both are linearizable. False by default; not
+   * allowed for "local" reads.
    */
   readonly ordered?: boolean | undefined;
 }
@@ -119,26 +121,30 @@ export interface InvalidEntry {
 /** Options of a read whose values other clients may have written in another format. */
 export interface InvalidOptions {
   /**
-   * What happens to an entry whose value the codec rejects, or whose key is not UTF-8. "skip" leaves it out, and a function is called
-   * with it instead. "throw" ends the call with DECODE_FAILED. By default an invalid value ends the call, and every key is accepted.
+   * What happens to an entry whose value the codec rejects, or whose key is not UTF-8. "skip" leaves it out, and a
+   * function is called with it instead. "throw" ends the call with DECODE_FAILED. By default an invalid value ends the
+   * call, and every key is accepted.
    */
   readonly onInvalid?: "throw" | "skip" | ((invalid: InvalidEntry) => void) | undefined;
 }
 
 /** Options of a read that returns entries. */
 export interface EntryOptions extends StampOptions, InvalidOptions {
-  /** Add `owner`, `writer` and `timeMs` to each entry. This costs one ordered request per call, and so needs a quorum. False by default. */
+  /**
+   * Add `owner`, `writer` and `timeMs` to each entry. This costs one ordered request per call, and so needs a quorum.
+   * False by default.
+   */
   readonly owner?: boolean | undefined;
   /**
-   * Add `timeLeftMs` to each entry. This costs one ordered request for each page that has keys with a TTL or lease, and so needs a quorum.
-   * Below level 9, a key of another client can fail the call with LEVEL_TOO_LOW. False by default.
+   * Add `timeLeftMs` to each entry. This costs one ordered request for each page that has keys with a TTL or lease, and
+   * so needs a quorum. Below level 9, a key of another client can fail the call with LEVEL_TOO_LOW. False by default.
    */
   readonly timeLeft?: boolean | undefined;
 }
 
 /**
- * The options `O`, or those of another method, in which the option `K` has another type. `owner` is a flag in reads and an id in
- * `Kv.revokeLease`, and a lock's `lease` cannot be an id.
+ * The options `O`, or those of another method, in which the option `K` has another type. `owner` is a flag in reads and
+ * an id in `Kv.revokeLease`, and a lock's `lease` cannot be an id.
  */
 // biome-ignore lint/suspicious/noExplicitAny: no other type accepts the other method's option, and lets a wrapper read it as that of `O`.
 export type Shared<O, K extends string = "owner"> = O | (Omit<O, K> & { readonly [P in K]?: any });
@@ -146,18 +152,23 @@ export type Shared<O, K extends string = "owner"> = O | (Omit<O, K> & { readonly
 /** Options of `Kv.get` and `Kv.getMany`. A skipped entry is returned as null. */
 export interface GetOptions extends PastOptions, EntryOptions {}
 
-/** Who made a change, and when. Both fields are present only with the option `stamps`. The replicas attest them; the writer has signed nothing. */
+/**
+ * Who made a change, and when. Both fields are present only with the option `stamps`. The replicas attest them; the
+ * writer has signed nothing.
+ */
 export interface Stamped {
   /**
-   * The id of the client that made the change: 64 hexadecimal digits, which `WriterNames` resolves to a name. Null for changes made before
-   * level 6, and for deletions caused by the end of a lease.
+   * The id of the client that made the change: 64 hexadecimal digits, which `WriterNames` resolves to a name. Null for
+   * changes made before level 6, and for deletions caused by the end of a lease.
    */
   readonly writer?: string | null;
   /** The agreed time of the change, in milliseconds since 1970. Null for changes made before level 6. */
   readonly timeMs?: number | null;
 }
 
-/** The result of `Kv.now`. The state at `revision` includes every change made before `timeMs`, and none made after it. */
+/**
+ * The result of `Kv.now`. The state at `revision` includes every change made before `timeMs`, and none made after it.
+ */
 export interface Now {
   /** The newest revision of the store. */
   readonly revision: bigint;
@@ -178,13 +189,13 @@ export interface KeyEntry extends Stamped {
   /** How often the key was written since it was created; 1 after the first write. */
   readonly version: bigint;
   /**
-   * The party that owns the key, by the current rules and names. Null if no rule of kind `owned` covers the key, or its writer belongs to no
-   * party. Present only with the option `owner`.
+   * The party that owns the key, by the current rules and names. Null if no rule of kind `owned` covers the key, or its
+   * writer belongs to no party. Present only with the option `owner`.
    */
   readonly owner?: string | null;
   /**
-   * The milliseconds from now until the key's TTL or lease ends, unless it is renewed: 0 if it has ended, and null for a permanent key.
-   * Present only with the option `timeLeft`.
+   * The milliseconds from now until the key's TTL or lease ends, unless it is renewed: 0 if it has ended, and null for
+   * a permanent key. Present only with the option `timeLeft`.
    */
   readonly timeLeftMs?: number | null;
 }
@@ -212,7 +223,10 @@ export interface Deleted {
 /** The result of `Kv.cas`. `revision` is the key's modRevision after the call, or 0n if the key is absent. */
 export type Swap = { readonly swapped: boolean; readonly revision: bigint };
 
-/** Selects keys: all keys that start with `prefix`, or all keys from `from` up to, but not including, `to`. By default all keys. */
+/**
+ * Selects keys: all keys that start with `prefix`, or all keys from `from` up to, but not including, `to`. By default
+ * all keys.
+ */
 export interface Bounds {
   /** Use either `prefix`, or `from` and `to`. */
   readonly prefix?: Key | undefined;
@@ -241,9 +255,9 @@ export interface ScanOptions extends RangeOptions, EntryOptions {
 /** Options of `Kv.page`. */
 export interface PageOptions extends RangeOptions, EntryOptions {
   /**
-   * The `continuation` of the previous page; all other options must stay the same. For a consistent snapshot across pages, pass
-   * the `revision` of the first page.
-   * A page stays within its own bounds, even with the continuation of another range.
+   * The `continuation` of the previous page; all other options must stay the same. For a consistent snapshot across
+   * pages, pass the `revision` of the first page. A page stays within its own bounds, even with the continuation of
+   * another range.
    */
   readonly continuation?: string | undefined;
 }
@@ -283,8 +297,9 @@ export interface Page<E> {
 /** The outcome of a write whose result the client did not receive. */
 export type Outcome =
   /**
-   * The write was executed, and its result is still kept. The result may be a refusal, such as a failed condition. `status` is
-   * "OK". `result` is the decoded form of `bytes`, or null if they are not a result of the key-value service.
+   * The write was executed, and its result is still kept. The result may be a refusal, such as a failed condition.
+   * `status` is "OK". `result` is the decoded form of `bytes`, or null if they are not a result of the key-value
+   * service.
    */
   | {
       readonly type: "replied";
@@ -329,7 +344,9 @@ export interface DeletedRange {
   readonly revision: bigint;
 }
 
-/** How much history the store keeps. When the history exceeds one of these limits, the store deletes the oldest changes. */
+/**
+ * How much history the store keeps. When the history exceeds one of these limits, the store deletes the oldest changes.
+ */
 export interface HistoryLimits {
   /** The maximum age of a change, in seconds. */
   readonly seconds: number;

@@ -14,8 +14,8 @@ export interface KeptLease {
 }
 
 /**
- * A lease. The `Kv` object that created the lease renews it until `release` is called. Keys that are put with this lease exist only as long
- * as the lease.
+ * A lease. The `Kv` object that created the lease renews it until `release` is called. Keys that are put with this
+ * lease exist only as long as the lease.
  * @example
  * ```ts
  * await using lease = await kv.lease(60);
@@ -28,8 +28,8 @@ export class Lease implements AsyncDisposable {
   /** The lease's TTL in seconds. Each renewal resets it. */
   readonly seconds: number;
   /**
-   * Aborts with a `QuorateError` when the lease has ended, or may have expired because no renewal succeeded in time. A suspended
-   * program learns this too late, so protect writes with a condition: see `Lock.held`.
+   * Aborts with a `QuorateError` when the lease has ended, or may have expired because no renewal succeeded in time. A
+   * suspended program learns this too late, so protect writes with a condition: see `Lock.held`.
    */
   readonly signal: AbortSignal;
   readonly #kept: KeptLease;

@@ -1,6 +1,6 @@
 /**
- * Warns of arguments that a call ignores: `ifrevision` would silently make a write unconditional. It warns once instead of throwing, so
- * that programs that pass extra options keep working.
+ * Warns of arguments that a call ignores: `ifrevision` would silently make a write unconditional. It warns once instead
+ * of throwing, so that programs that pass extra options keep working.
  */
 
 import type { CallOptions } from "./kv-types.ts";

@@ -16,8 +16,8 @@ export interface Channel {
   /** How many bytes of an incomplete frame have arrived. Missing if the channel cannot see this, as in browsers. */
   readonly arrivingBytes?: number | undefined;
   /**
-   * True if no intermediary can read or change the frames. Otherwise an attacker may have disabled encryption, so the client sends no
-   * requests until the replica proves that it does not support encryption.
+   * True if no intermediary can read or change the frames. Otherwise an attacker may have disabled encryption, so the
+   * client sends no requests until the replica proves that it does not support encryption.
    */
   readonly encrypted?: boolean;
   /** True if the gateway can encrypt. Then the client's AUTH begins the encryption. */
@@ -33,7 +33,10 @@ export interface ChannelEvents {
   onClosed(closed: ChannelClosed): void;
 }
 
-/** Why a channel closed. `code` is the WebSocket close code, or 0 if the channel never opened. `reason` is human-readable. */
+/**
+ * Why a channel closed. `code` is the WebSocket close code, or 0 if the channel never opened. `reason` is
+ * human-readable.
+ */
 export interface ChannelClosed {
   readonly code: number;
   readonly reason: string;

@@ -1,6 +1,12 @@
-/** Notifies callers that wait without a timeout when the quorum is lost and when it returns (docs/internals/store.md, "Waiting"). */
+/**
+ * Notifies callers that wait without a timeout when the quorum is lost and when it returns (docs/internals/store.md,
+ * "Waiting").
+ */
 
-/** Called with false and the reason when the client has had no quorum for 2 seconds, and with true when it has one again. */
+/**
+ * Called with false and the reason when the client has had no quorum for 2 seconds, and with true when it has one
+ * again.
+ */
 export type QuorumListener = (reached: boolean, why: string) => void;
 
 /** Wraps a caller's listener so that its errors go to `fail`. */

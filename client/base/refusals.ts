@@ -1,6 +1,6 @@
 /**
- * Gives refusals typed details. The replicas of all levels agree only on a code and a text, so the details come from that text
- * (protocol/store/refusal-messages.ts).
+ * Gives refusals typed details. The replicas of all levels agree only on a code and a text, so the details come from
+ * that text (protocol/store/refusal-messages.ts).
  */
 import { QuorateError, recognizeAcrossCopies } from "../../protocol/base/errors.ts";
 import type { RuleKind } from "../../protocol/governance/rules.ts";
@@ -18,7 +18,10 @@ export interface Refusal {
    * - "quota": the party has used up its quota, or its share of leases or of the history.
    */
   readonly reason: "taken" | "missing-right" | "needs-proposal" | "no-party" | "quota" | "other";
-  /** The whole key, with the prefix of its namespace. Null for a range, and for a key above 100 characters in a transaction. */
+  /**
+   * The whole key, with the prefix of its namespace. Null for a range, and for a key above 100 characters in a
+   * transaction.
+   */
   readonly key: string | null;
   /** The rule that forbids the change. Its prefix is cut off after 100 characters. */
   readonly rule: { readonly kind: RuleKind; readonly prefix: string } | null;
@@ -35,7 +38,10 @@ export interface Refusal {
   } | null;
 }
 
-/** Rights, rules or quotas forbid the call. Codes: NOT_PERMITTED, QUOTA_EXCEEDED, HISTORY_FULL. Its `name` is "QuorateError". */
+/**
+ * Rights, rules or quotas forbid the call. Codes: NOT_PERMITTED, QUOTA_EXCEEDED, HISTORY_FULL. Its `name` is
+ * "QuorateError".
+ */
 export class RefusedError extends QuorateError {
   /** The typed details. */
   readonly refusal: Refusal;

@@ -1,4 +1,7 @@
-/** Structural equality of decoded values. Order matters in arrays, maps and sets, but not among properties. Functions are not compared. */
+/**
+ * Structural equality of decoded values. Order matters in arrays, maps and sets, but not among properties. Functions
+ * are not compared.
+ */
 import { isBytes, sameBytes } from "../../protocol/base/bytes.ts";
 
 /** Not recursive, because a value may be nested deeper than the stack allows. */

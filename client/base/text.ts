@@ -3,12 +3,16 @@ import { bytesOf, hex, textOf } from "../../protocol/base/bytes.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 
 /**
- * Characters to escape: invisible ones, symbols drawn as blanks, and spaces that repeat (they could fake a new line) or precede a combining mark.
+ * Characters to escape: invisible ones, symbols drawn as blanks, and spaces that repeat (they could fake a new line) or
+ * precede a combining mark.
  */
 const HIDDEN =
   /["\\\p{C}\p{Default_Ignorable_Code_Point}\u2800\u303f\ufffc\u{13441}\u{13442}\u{1d159}]|(?! )\p{Z}| (?=[ \p{M}])|(?<= ) /gu;
 
-/** Quotes text on a single line. Runs of spaces, and all characters that are invisible or could end the quotes, are escaped. */
+/**
+ * Quotes text on a single line. Runs of spaces, and all characters that are invisible or could end the quotes, are
+ * escaped.
+ */
 export function quoted(text: string): string {
   const escaped = (character: string): string =>
     '"\\'.includes(character) ? `\\${character}` : `\\u{${character.codePointAt(0)?.toString(16)}}`;

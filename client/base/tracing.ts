@@ -1,8 +1,13 @@
-/** Describes calls for the channel `quorate:call` of `node:diagnostics_channel` (docs/reference/sdk-details.md, "Trace calls"). */
+/**
+ * Describes calls for the channel `quorate:call` of `node:diagnostics_channel` (docs/reference/sdk-details.md, "Trace
+ * calls").
+ */
 import type { ErrorCode } from "../../protocol/base/errors.ts";
 import type { StoreCommand } from "../../protocol/store/store-commands.ts";
 
-/** The message that Node.js publishes on the channel `quorate:call` when a call has ended. It has no keys and no values. */
+/**
+ * The message that Node.js publishes on the channel `quorate:call` when a call has ended. It has no keys and no values.
+ */
 export interface CallTrace {
   /** "get", "put", "delete", "cas", "range" (one page), "txn", "history" and so on. */
   readonly operation: string;

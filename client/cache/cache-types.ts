@@ -4,16 +4,20 @@ import type { Bounds, CallOptions, Entry, InvalidOptions, StampOptions } from ".
 /** Options of `Kv.cache`. `signal` and `timeoutMs` apply to the requests of the first load. */
 export interface CacheOptions extends Bounds, CallOptions, StampOptions {
   /**
-   * What happens to a key that is not UTF-8, or whose value the codec rejects. By default ("skip") and with a function, the cache treats
-   * the key as absent until it gets a valid value. "throw" ends the cache.
+   * What happens to a key that is not UTF-8, or whose value the codec rejects. By default ("skip") and with a function,
+   * the cache treats the key as absent until it gets a valid value. "throw" ends the cache.
    */
   readonly onInvalid?: InvalidOptions["onInvalid"];
   /**
-   * Add `owner`, `writer` and `timeMs` to each entry. A change of rules, names or parties reaches `owner` at the cache's next check, about
-   * every 10 seconds. Each check and each new writer costs an ordered request. False by default.
+   * Add `owner`, `writer` and `timeMs` to each entry. A change of rules, names or parties reaches `owner` at the
+   * cache's next check, about every 10 seconds. Each check and each new writer costs an ordered request. False by
+   * default.
    */
   readonly owner?: boolean | undefined;
-  /** The size limit: the bytes of all stored values, three times those of the keys, and 500 for each key. 1 GiB by default. */
+  /**
+   * The size limit: the bytes of all stored values, three times those of the keys, and 500 for each key. 1 GiB by
+   * default.
+   */
   readonly maxBytes?: number | undefined;
 }
 
@@ -27,8 +31,8 @@ export interface CacheChange<T> {
 }
 
 /**
- * Called with all changes of one revision, after the cache has applied them. After a reload, they are the differences from before. Entries
- * whose `owner` has changed without a write are reported too, so a revision may repeat.
+ * Called with all changes of one revision, after the cache has applied them. After a reload, they are the differences
+ * from before. Entries whose `owner` has changed without a write are reported too, so a revision may repeat.
  */
 export type CacheListener<T> = (changes: readonly CacheChange<T>[], revision: bigint) => void;
 

@@ -35,8 +35,9 @@ const MAX_BYTES = 1024 ** 3;
 const ASK_AFTER_MS = 100;
 
 /**
- * A copy of a range in memory, which a watch keeps up to date. It always shows the store at one revision, so never half of a transaction.
- * It continues after an outage, and loads the range again after a compaction. After `close()` or a permanent `error`, reads throw.
+ * A copy of a range in memory, which a watch keeps up to date. It always shows the store at one revision, so never half
+ * of a transaction. It continues after an outage, and loads the range again after a compaction. After `close()` or a
+ * permanent `error`, reads throw.
  */
 export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable {
   readonly #commands: Commands;
@@ -90,8 +91,9 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
   }
 
   /**
-   * While this is false, the cache has every write that was acknowledged more than 30 seconds ago, as a quorum has confirmed. It is also true
-   * from 2 seconds after its watch loses the quorum until it has caught up, during a reload, and after its end.
+   * While this is false, the cache has every write that was acknowledged more than 30 seconds ago, as a quorum has
+   * confirmed. It is also true from 2 seconds after its watch loses the quorum until it has caught up, during a reload,
+   * and after its end.
    */
   get stale(): boolean {
     return this.error !== null || this.#freshness.isStale;
@@ -112,25 +114,35 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
     return this.#held.get(key)?.entry ?? null;
   }
 
-  /** Iterates over the entries of the current revision, in no particular order. Later changes do not affect the iteration. */
+  /**
+   * Iterates over the entries of the current revision, in no particular order. Later changes do not affect the
+   * iteration.
+   */
   [Symbol.iterator](): Iterator<Entry<T>> {
     return Array.from(this.#held.values(), ({ entry }) => entry)[Symbol.iterator]();
   }
 
-  /** Adds a listener for changes, and returns the function that removes it. If a listener throws, the cache emits a warning and continues. */
+  /**
+   * Adds a listener for changes, and returns the function that removes it. If a listener throws, the cache emits a
+   * warning and continues.
+   */
   onChange(listener: CacheListener<T>): () => void {
     this.#changeListeners.add(listener);
     return () => this.#changeListeners.delete(listener);
   }
 
-  /** Adds a listener for changes of `stale`, and returns the function that removes it. It is also called when an error ends the cache. */
+  /**
+   * Adds a listener for changes of `stale`, and returns the function that removes it. It is also called when an error
+   * ends the cache.
+   */
   onStale(listener: StaleListener): () => void {
     this.#staleListeners.add(listener);
     return () => this.#staleListeners.delete(listener);
   }
 
   /**
-   * Waits until the cache has reached a revision, such as that of your own write. `timeoutMs` defaults to that of the connection.
+   * Waits until the cache has reached a revision, such as that of your own write. `timeoutMs` defaults to that of the
+   * connection.
    * @throws QuorateError TIMEOUT, ABORTED, and the cache's `error`
    */
   waitFor(revision: bigint, options: CallOptions = {}): Promise<void> {
@@ -315,7 +327,10 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
     });
   }
 
-  /** Ends when the cache has every write that was acknowledged before this call. A current cache waits for its watch's own report. */
+  /**
+   * Ends when the cache has every write that was acknowledged before this call. A current cache waits for its watch's
+   * own report.
+   */
   async #check(): Promise<void> {
     const call = this.#patiently;
     const { revision } = await this.#reader(call)({ limit: 1, keysOnly: true, ordered: false });

@@ -65,7 +65,10 @@ export class Contents<T> {
     this.#requireRoom();
   }
 
-  /** Applies the changes of one revision. All are decoded first, because `onInvalid` may read the cache. @throws as `load` */
+  /**
+   * Applies the changes of one revision. All are decoded first, because `onInvalid` may read the cache.
+   * @throws as `load`
+   */
   apply(changes: readonly WireChange[]): CacheChange<T>[] {
     const last = new Map<string, Held<T> | null>();
     for (const change of changes) {

@@ -1,8 +1,8 @@
 /**
- * Decides whether a cache is stale (docs/internals/store.md, "Caches"). A *check* reads the store's revision from a quorum, and ends when the
- * cache has reached it. Invariants:
- * 1. A cache that is not stale has every write that was acknowledged more than `AGE_MS_MAX` ago. The age counts from the start of a check, on
- *    this machine's clocks, so delayed or repeated answers cannot lower it.
+ * Decides whether a cache is stale (docs/internals/store.md, "Caches"). A *check* reads the store's revision from a
+ * quorum, and ends when the cache has reached it. Invariants:
+ * 1. A cache that is not stale has every write that was acknowledged more than `AGE_MS_MAX` ago. The age counts from
+ *    the start of a check, on this machine's clocks, so delayed or repeated answers cannot lower it.
  * 2. After a loss, only a check that began later makes the cache current.
  */
 

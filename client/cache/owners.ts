@@ -1,4 +1,7 @@
-/** What a cache knows of its keys' owners. Rules, names and successors change without a change of the keys, so it reads them again. */
+/**
+ * What a cache knows of its keys' owners. Rules, names and successors change without a change of the keys, so it reads
+ * them again.
+ */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { ownerNamed } from "../../protocol/governance/permissions.ts";
 import type { CallOptions, KeyEntry } from "../base/kv-types.ts";

@@ -135,7 +135,10 @@ export class Commands {
     throw new QuorateError(error.code, message, detail);
   }
 
-  /** Builds the error message for a refusal without one, as gateways send for a large forbidden write or a revoked client. */
+  /**
+   * Builds the error message for a refusal without one, as gateways send for a large forbidden write or a revoked
+   * client.
+   */
   #forbiddenText(command: StoreCommand): string {
     const what = "key" in command ? `to write ${keyText(latin1(command.key))}` : "for this command";
     const client = shownName(null, this.service.clientId);
@@ -179,8 +182,8 @@ export class Commands {
   }
 
   /**
-   * All correct replicas return the same page for a past revision, so f+1 answers suffice. A refusal may come from a lagging replica, so it
-   * needs a quorum.
+   * All correct replicas return the same page for a past revision, so f+1 answers suffice. A refusal may come from a
+   * lagging replica, so it needs a quorum.
    */
   async readPast(options: CallOptions, command: StoreCommandOf<"rangeAt">): Promise<StoreResult> {
     const asked = { ...options, consistency: "linearizable" } as const;

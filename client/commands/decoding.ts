@@ -1,4 +1,6 @@
-/** Turns the entries that replicas send into those that callers get, with stamps and owners, and without invalid ones. */
+/**
+ * Turns the entries that replicas send into those that callers get, with stamps and owners, and without invalid ones.
+ */
 import { concat, latin1 } from "../../protocol/base/bytes.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { ownerNamed, type Succession } from "../../protocol/governance/permissions.ts";

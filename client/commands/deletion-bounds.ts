@@ -1,4 +1,6 @@
-/** Validates the bounds of a deletion. A read without bounds covers all keys, but a wrong argument must not delete them. */
+/**
+ * Validates the bounds of a deletion. A read without bounds covers all keys, but a wrong argument must not delete them.
+ */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { StoreCommandOf } from "../../protocol/store/store-commands.ts";
 import type { Bounds } from "../base/kv-types.ts";

@@ -95,7 +95,10 @@ async function entriesOf<T>(
   }
 }
 
-/** The reads share a request, so they normally see one revision. A read that saw an older revision is repeated at the newest. */
+/**
+ * The reads share a request, so they normally see one revision. A read that saw an older revision is repeated at the
+ * newest.
+ */
 export async function getMany<T>(
   commands: Commands,
   scope: Scope<T>,

@@ -25,7 +25,8 @@ export function needsStamps({ stamps, owner, onInvalid }: EntryOptions): boolean
 }
 
 /**
- * Returns what `decode` returns, or null for an invalid entry that is left out. `stored` is called only for an invalid one.
+ * Returns what `decode` returns, or null for an invalid entry that is left out. `stored` is called only for an invalid
+ * one.
  * @throws QuorateError DECODE_FAILED; without `onInvalid`, also any other error of the codec
  */
 export function sifted<E extends { readonly key: string; readonly keyBytes: Uint8Array }>(

@@ -1,6 +1,6 @@
 /**
- * `Kv.list`: reads one level below a prefix. The replicas skip the keys of each folder. Below level 9, and for a long delimiter, the client
- * instead jumps over the last folder of each page.
+ * `Kv.list`: reads one level below a prefix. The replicas skip the keys of each folder. Below level 9, and for a long
+ * delimiter, the client instead jumps over the last folder of each page.
  */
 
 import { bytesOf, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";

@@ -1,4 +1,7 @@
-/** Requests that a write needs first, and that concurrent calls share. They run in the background, and each call waits under its own limits. */
+/**
+ * Requests that a write needs first, and that concurrent calls share. They run in the background, and each call waits
+ * under its own limits.
+ */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { timeoutOf } from "../base/arguments.ts";
 import { inBackground } from "../base/background.ts";
@@ -16,8 +19,8 @@ export class SharedWork<K, R> {
   }
 
   /**
-   * Waits for the work with this key, and starts it if none is running. `work` must use the connection's timeout and no signal. If it times
-   * out before this call does, it starts again.
+   * Waits for the work with this key, and starts it if none is running. `work` must use the connection's timeout and no
+   * signal. If it times out before this call does, it starts again.
    * @throws QuorateError ABORTED, TIMEOUT, QUORUM_UNAVAILABLE, and the errors of `work`
    */
   async join(key: K, { signal, timeoutMs }: CallOptions, work: () => Promise<R>): Promise<R> {

@@ -1,4 +1,7 @@
-/** Reads stamps (who changed a key, and when), the cluster's time, and the names of writers (protocol section 12, "Stamps"). */
+/**
+ * Reads stamps (who changed a key, and when), the cluster's time, and the names of writers (protocol section 12,
+ * "Stamps").
+ */
 
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -44,8 +47,9 @@ export function isBelowLevel(error: unknown): boolean {
 }
 
 /**
- * Like `Commands.read`, but requests stamps and leases if the options need them; the result may then have the type of `getAt` or `rangeAt`.
- * Below level 6 there are no stamps, and below level 2 no leases, so it falls back to a simpler read.
+ * Like `Commands.read`, but requests stamps and leases if the options need them; the result may then have the type of
+ * `getAt` or `rangeAt`. Below level 6 there are no stamps, and below level 2 no leases, so it falls back to a simpler
+ * read.
  */
 export function readStamped<R>(
   commands: Commands,
@@ -81,8 +85,9 @@ export function nowOf(result: StoreResult): Now {
 }
 
 /**
- * Looks up the names that administrators have given to writers. Lookups need no rights and are cached for 10 seconds. The result is the
- * client's current name, not its name at the time of the write. Several clients may share a name, so show a prefix of the id with it.
+ * Looks up the names that administrators have given to writers. Lookups need no rights and are cached for 10 seconds.
+ * The result is the client's current name, not its name at the time of the write. Several clients may share a name, so
+ * show a prefix of the id with it.
  * @example
  * ```ts
  * const names = new WriterNames(kv);
@@ -100,8 +105,8 @@ export class WriterNames {
   }
 
   /**
-   * Returns the name of the client with this id (64 hexadecimal digits), or null if it has none or there is no writer. Calls in the same pass of
-   * the event loop share a request.
+   * Returns the name of the client with this id (64 hexadecimal digits), or null if it has none or there is no writer.
+   * Calls in the same pass of the event loop share a request.
    * @throws QuorateError INVALID_ARGUMENT, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED
    */
   async of(writer: string | null | undefined, options: CallOptions = {}): Promise<string | null> {

@@ -1,4 +1,7 @@
-/** Implements the option `timeLeft`: one command for each lease among the entries, all in the same pass of the event loop. */
+/**
+ * Implements the option `timeLeft`: one command for each lease among the entries, all in the same pass of the event
+ * loop.
+ */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { reportsForeignLease } from "../../protocol/store/refusal-messages.ts";

@@ -122,7 +122,10 @@ export type ResultOf<T, O> = O extends { readonly type: "put" }
 /** The types of the results of several operations, in the order of the operations. */
 export type ResultsOf<T, O> = { -readonly [I in keyof O]: ResultOf<T, O[I]> };
 
-/** The result of a transaction. If all conditions were true, `succeeded` is true and the results come from `do`, otherwise from `else`. */
+/**
+ * The result of a transaction. If all conditions were true, `succeeded` is true and the results come from `do`,
+ * otherwise from `else`.
+ */
 export type TxnResult<T, S, F> =
   | { readonly succeeded: true; readonly revision: bigint; readonly results: ResultsOf<T, S> }
   | { readonly succeeded: false; readonly revision: bigint; readonly results: ResultsOf<T, F> };

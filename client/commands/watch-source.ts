@@ -1,6 +1,6 @@
 /**
- * The proven changes for one call of `Kv.watch`. Below level 6 the replicas cannot send stamps, and no change has one. So a
- * watch that requests stamps starts without them, and checks the level before it delivers changes.
+ * The proven changes for one call of `Kv.watch`. Below level 6 the replicas cannot send stamps, and no change has one.
+ * So a watch that requests stamps starts without them, and checks the level before it delivers changes.
  */
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { CallOptions } from "../base/kv-types.ts";

@@ -36,12 +36,15 @@ export interface WatchOptions extends Bounds, StampOptions, InvalidOptions {
    * and after changes if the watch is already past their revision. False by default.
    */
   readonly progress?: boolean | undefined;
-  /** Called when no quorum has served the watch for 2 seconds, and when it resumes. If this function throws, the loop throws the error. */
+  /**
+   * Called when no quorum has served the watch for 2 seconds, and when it resumes. If this function throws, the loop
+   * throws the error.
+   */
   readonly onQuorum?: QuorumListener | undefined;
   /**
-   * Called about every second once the watch is 5 seconds behind the replicas, and with 0 when it has caught up. `lagMs`
-   * is how long the client has waited for a change that it knows of; the time that your loop takes is not included. If
-   * this function throws, the loop throws the error.
+   * Called about every second once the watch is 5 seconds behind the replicas, and with 0 when it has caught up.
+   * `lagMs` is how long the client has waited for a change that it knows of; the time that your loop takes is not
+   * included. If this function throws, the loop throws the error.
    */
   readonly onLag?: ((lagMs: number) => void) | undefined;
   /** Ends the watch. The loop then throws ABORTED. */
@@ -80,7 +83,10 @@ export interface Progress {
 
 type Given<O, K extends PropertyKey> = O extends { readonly [P in K]?: infer V } ? V : undefined;
 type If<F, Yes, No> = F extends true ? Yes : No;
-/** Options that only inherit `onInvalid` from `WatchOptions` count as not giving it, because programs older than this option have them. */
+/**
+ * Options that only inherit `onInvalid` from `WatchOptions` count as not giving it, because programs older than this
+ * option have them.
+ */
 type Skipped<O> = O extends { readonly onInvalid: unknown }
   ? NullIfSkips<O>
   : NonNullable<WatchOptions["onInvalid"]> extends Given<O, "onInvalid">
@@ -91,8 +97,9 @@ type EntryOf<T, O> = If<Given<O, "keysOnly">, KeyEntry, Entry<T>>;
 
 /**
  * What `Kv.watch` returns for the options `O`: a `Put` or a `Deletion`, and with `progress` also a `Progress`. With
- * `keysOnly` a put has no `value`. With `previous` each change has the entry before it, or null if it created the key or
- * `onInvalid` leaves that entry out. For a deletion, the type shows that null only if `O` declares `onInvalid` itself.
+ * `keysOnly` a put has no `value`. With `previous` each change has the entry before it, or null if it created the key
+ * or `onInvalid` leaves that entry out. For a deletion, the type shows that null only if `O` declares `onInvalid`
+ * itself.
  */
 export type Change<T, O extends WatchOptions = Record<never, never>> =
   | (Given<O, "puts"> extends false

@@ -112,7 +112,10 @@ async function explain(
   return compacted(known);
 }
 
-/** Groups the changes of a watch by revision. The replicas prove only whole revisions, and a `Progress` follows each group of them. */
+/**
+ * Groups the changes of a watch by revision. The replicas prove only whole revisions, and a `Progress` follows each
+ * group of them.
+ */
 export async function* watchRevisions<T, O extends WatchOptions>(
   commands: Commands,
   scope: Scope<T>,
@@ -182,7 +185,10 @@ function oldest(commands: Commands, signal: AbortSignal | undefined): Promise<nu
   );
 }
 
-/** Maps each deletion to an earlier put of that key in the same transaction (possible from level 4). No read can return that put. */
+/**
+ * Maps each deletion to an earlier put of that key in the same transaction (possible from level 4). No read can return
+ * that put.
+ */
 function deletedPuts(changes: readonly WireChange[]): ReadonlyMap<WireChange, WireChange> {
   const puts = new Map<string, WireChange>();
   const deleted = new Map<WireChange, WireChange>();

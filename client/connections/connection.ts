@@ -70,7 +70,10 @@ export interface ConnectionFault {
 const NO_CAPABILITIES: Capabilities = { sealedRequests: false, largeRequests: false, uploadGrants: false };
 const UNEXPECTED = "it sent an unexpected frame";
 const SILENT: ConnectionFault = { code: "TIMEOUT", message: "does not answer", definite: false };
-/** The fault for an unauthorized client. Its grant is missing or revoked or, with a gateway of an earlier release, expired. */
+/**
+ * The fault for an unauthorized client. Its grant is missing or revoked or, with a gateway of an earlier release,
+ * expired.
+ */
 export const NO_GRANT: ConnectionFault = {
   code: "REFUSED",
   message: "this identity is not authorized as a client",
@@ -190,7 +193,10 @@ export class Connection {
     return this.#ready && this.#channel?.encrypted === true;
   }
 
-  /** The offset from the monotonic clock to the cluster's time, or null if not reported. Set at WELCOME, which authenticates the HELLO. */
+  /**
+   * The offset from the monotonic clock to the cluster's time, or null if not reported. Set at WELCOME, which
+   * authenticates the HELLO.
+   */
   get clusterTimeMs(): number | null {
     return this.#clusterTimeMs;
   }
@@ -237,7 +243,10 @@ export class Connection {
     this.#timer = this.#options.clock.after(BACKOFF_MS_MIN, () => this.#connect());
   }
 
-  /** Returns false if the connection is not ready or its queue is full; the request is resent later. A large frame of an ordered `request` waits for a GRANT. */
+  /**
+   * Returns false if the connection is not ready or its queue is full; the request is resent later. A large frame of an
+   * ordered `request` waits for a GRANT.
+   */
   send(frame: Uint8Array, request?: Uploaded): boolean {
     const channel = this.#channel;
     if (!this.#ready || channel === null || channel.queuedBytes > CONNECTION_QUEUE_BYTES_MAX) return false;
@@ -327,7 +336,8 @@ export class Connection {
   #connect(): void {
     assert(this.#channel === null, "at most one channel is in use");
     const { transport, clock, member, reachedAt, guess } = this.#options;
-    // Alternate between the address from the signed list, which may be stale, and the view's. A wrong one is harmless, since replicas authenticate.
+    // Alternate between the address from the signed list, which may be stale, and the view's. A wrong one is harmless,
+    // since replicas authenticate.
     const listed = reachedAt?.(member) ?? member;
     const hasServedThere = this.#servedAt === hostPort(listed.host, listed.clientPort);
     const mayRestart = hasServedThere && this.#attempts < RESTART_ATTEMPTS;
@@ -527,7 +537,8 @@ export class Connection {
     this.#greetedTimeMs = timeMs === null ? null : timeMs - this.#greetedAt;
     const { position, credentials } = this.#place;
     const encrypted = channel.encrypts === true;
-    // Answered before WELCOME, so the first upload need not wait. An attacker who alters the answer can only slow or break the channel.
+    // Answered before WELCOME, so the first upload need not wait. An attacker who alters the answer can only slow or
+    // break the channel.
     channel.send(encodeSignal("ASK_CAPABILITIES"));
     channel.send(
       credentials.auth(position, { replica: member.id, nonce: hello.nonce, session: this.#session, encrypted }),

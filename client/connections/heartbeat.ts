@@ -1,7 +1,7 @@
 /**
- * Detects a dead channel (protocol section 2, "Pings"). A quiet channel is pinged. An unanswered ping may mean a busy replica, so a test
- * channel is opened: if that one is answered while the first stays silent, the first is dead.
- * Time is counted in calls of `tick`, so time with a blocked event loop does not count.
+ * Detects a dead channel (protocol section 2, "Pings"). A quiet channel is pinged. An unanswered ping may mean a busy
+ * replica, so a test channel is opened: if that one is answered while the first stays silent, the first is dead. Time
+ * is counted in calls of `tick`, so time with a blocked event loop does not count.
  */
 
 import { CLIENT_SILENCE_MS_MAX, IDLE_CONNECTION_MS_MAX } from "../../protocol/base/limits.ts";

@@ -52,7 +52,9 @@ export interface ReplicaState {
   readonly faults: number;
   /** Why the replica is not connected, or null. */
   readonly fault: ConnectionFault | null;
-  /** How many provably wrong answers this client has got from the replica; see `onWrongAnswer`. Always 0 in crash mode. */
+  /**
+   * How many provably wrong answers this client has got from the replica; see `onWrongAnswer`. Always 0 in crash mode.
+   */
   readonly wrongAnswers?: number;
   /** When it got the last one, in milliseconds since 1970. Missing if it got none. */
   readonly lastWrongAnswerMs?: number;
@@ -220,7 +222,10 @@ export class Replicas {
     this.#next = Math.floor(this.#clock.random() * n);
   }
 
-  /** Whether a correct replica has closed its connection in favour of another process with the same key and session number. */
+  /**
+   * Whether a correct replica has closed its connection in favour of another process with the same key and session
+   * number.
+   */
   get isSessionShared(): boolean {
     return this.#connections.filter(({ superseded }) => superseded).length >= this.#view.weakQuorum;
   }
@@ -232,8 +237,8 @@ export class Replicas {
   }
 
   /**
-   * The offset from the client's clock to the cluster's time, or 0 if it is small (protocol section 3, "Client clocks"). It is the median
-   * of at least 2f+1 reports, so f faulty replicas cannot skew it.
+   * The offset from the client's clock to the cluster's time, or 0 if it is small (protocol section 3, "Client
+   * clocks"). It is the median of at least 2f+1 reports, so f faulty replicas cannot skew it.
    */
   get clockCorrectionMs(): number {
     const told = this.#connections.map(({ clusterTimeMs }) => clusterTimeMs).filter((time) => time !== null);
@@ -313,7 +318,9 @@ export class Replicas {
     this.#suspectUntil[position] = this.#clock.monotonicMs() + SUSPECT_MS;
   }
 
-  /** Whether a quorum is connected. Until then writes are not sent, so one that times out was certainly not executed. */
+  /**
+   * Whether a quorum is connected. Until then writes are not sent, so one that times out was certainly not executed.
+   */
   get quorumReady(): boolean {
     return this.readyCount >= this.#view.quorum;
   }
@@ -381,7 +388,10 @@ export class Replicas {
     return definite.some(({ code }) => code === "CLUSTER_MISMATCH") ? "CLUSTER_MISMATCH" : "REFUSED";
   }
 
-  /** Returns an error if `need` replicas can never be connected, because too many refuse this identity or belong to another cluster. */
+  /**
+   * Returns an error if `need` replicas can never be connected, because too many refuse this identity or belong to
+   * another cluster.
+   */
   refusal(need: number = this.#view.quorum): QuorateError | null {
     const left = this.connections.filter((connection) => !refuses(connection)).length;
     if (left >= need) return this.#replaced(need);
@@ -394,7 +404,8 @@ export class Replicas {
   }
 
   /**
-   * The error that permanently fails all pending calls. It needs a quorum of refusals, so that one lagging and one faulty replica cannot end a watch.
+   * The error that permanently fails all pending calls. It needs a quorum of refusals, so that one lagging and one
+   * faulty replica cannot end a watch.
    */
   get ending(): QuorateError | null {
     const { quorum } = this.#view;

@@ -1,7 +1,8 @@
 /**
- * Limits how long timers wait for a replica that is sending a large frame (protocol section 3, "Slow links"). If correct replicas are slow
- * too, the client's own link is the cause, and the limit rises.
- * Guarantee: a faulty replica can delay a session by `OWN_MS` at once and by 5% in the long run, plus `SHARED_TIMES` the delay of a correct one.
+ * Limits how long timers wait for a replica that is sending a large frame (protocol section 3, "Slow links"). If
+ * correct replicas are slow too, the client's own link is the cause, and the limit rises.
+ * Guarantee: a faulty replica can delay a session by `OWN_MS` at once and by 5% in the long run, plus `SHARED_TIMES`
+ * the delay of a correct one.
  */
 
 /** Transfer time of the largest value at the minimum bandwidth. */

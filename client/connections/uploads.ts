@@ -1,6 +1,7 @@
 /**
- * Sends the large requests of one channel (protocol section 3, "Uploads"). Socket buffers hide an upload's progress, so a large frame
- * travels in acknowledged parts, unless the channel has proved fast enough for its size. Only its *head* goes before the gateway's grant.
+ * Sends the large requests of one channel (protocol section 3, "Uploads"). Socket buffers hide an upload's progress, so
+ * a large frame travels in acknowledged parts, unless the channel has proved fast enough for its size. Only its *head*
+ * goes before the gateway's grant.
  *
  * Invariants:
  * 1. The parts of two frames never mix.

@@ -20,8 +20,9 @@ import { decodeChain, encodeChain, followLinks, ViewChain } from "../../protocol
 import type { View } from "../../protocol/ordering/view.ts";
 
 /**
- * Stores the chain of views that a client has verified. With this store, the client finds the cluster even if members have changed since
- * its cluster file was written. The bytes are verified when they are read, and altered bytes are ignored.
+ * Stores the chain of views that a client has verified. With this store, the client finds the cluster even if members
+ * have changed since its cluster file was written. The bytes are verified when they are read, and altered bytes are
+ * ignored.
  */
 export interface ViewStore {
   /** Returns the bytes of the last `save`, or null if there are none. */
@@ -29,8 +30,8 @@ export interface ViewStore {
   /** Saves the views. An error is ignored, because the client can fetch lost views again. */
   save(bytes: Uint8Array): void | Promise<void>;
   /**
-   * Returns the bytes of the last `saveAddresses`, or null if there are none. Without `loadAddresses` and `saveAddresses`, a client gets
-   * the newest list of addresses only from replicas.
+   * Returns the bytes of the last `saveAddresses`, or null if there are none. Without `loadAddresses` and
+   * `saveAddresses`, a client gets the newest list of addresses only from replicas.
    */
   loadAddresses?(): Uint8Array | null | Promise<Uint8Array | null>;
   /** Saves the newest list of addresses. An error is ignored, as for `save`. */

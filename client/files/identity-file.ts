@@ -43,7 +43,10 @@ export function refuseReplicaKeys({ role, identity }: ReturnType<typeof keysFrom
   throw new QuorateError("KEY_FILE_INVALID", `${path} holds a replica's keys; use client.key`, { path });
 }
 
-/** Also takes a replica's keys, which can connect for administration but not as a client. @throws like `readIdentityFile` */
+/**
+ * Also takes a replica's keys, which can connect for administration but not as a client.
+ * @throws like `readIdentityFile`
+ */
 export async function readConnectingKeyFile(path: string): Promise<Identity> {
   return (await readKeyFile(path)).identity;
 }

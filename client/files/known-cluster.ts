@@ -1,4 +1,7 @@
-/** Reads the cluster's configuration from the cluster file and the verified views and addresses next to it, without asking a replica. */
+/**
+ * Reads the cluster's configuration from the cluster file and the verified views and addresses next to it, without
+ * asking a replica.
+ */
 
 import { hex } from "../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";

@@ -93,7 +93,8 @@ export async function absenceWarnings(
       absent.delete(placed.id);
     }
     if (change.type === "rotateKey" && (await hasLostNextKey(sources, now, change))) absent.set(change.id, KEYLESS);
-    // The proposer controls these addresses, so before the approval they are contacted only if they could change the result.
+    // The proposer controls these addresses, so before the approval they are contacted only if they could change the
+    // result.
     const isNeeded = absentIn(view, absent).length + unchecked.size > view.f;
     if (!isNeeded && !(signed && "member" in change)) continue;
     for (const member of unchecked.values()) {
@@ -124,7 +125,9 @@ const KEYLESS: Absence = {
   keyless: true,
 };
 
-/** The READY in a `--sign-only` file can outlive the key that signed it. Releases up to 0.5.0 do not report that key. */
+/**
+ * The READY in a `--sign-only` file can outlive the key that signed it. Releases up to 0.5.0 do not report that key.
+ */
 async function hasLostNextKey(
   sources: AbsenceSources,
   now: View,
@@ -137,7 +140,10 @@ async function hasLostNextKey(
   return status?.nextKey !== undefined && status.view <= now.id && status.nextKey !== hex(change.signKey);
 }
 
-/** How many members of `view` may lack their data: f of the present ones, unless more say so, any joiner, and any without its key. */
+/**
+ * How many members of `view` may lack their data: f of the present ones, unless more say so, any joiner, and any
+ * without its key.
+ */
 function countLostJournals({ now, view }: { now: View; view: View }, absent: Absent): number {
   const all = absentIn(view, absent).filter((id) => absent.get(id)?.forgotten !== false);
   const members = all.filter((id) => memberOf(now, id) && !absent.get(id)?.keyless);
@@ -172,7 +178,10 @@ function placedBy(change: Change, { now, view }: { now: View; view: View }): Mem
   return before && sameAddress(before, change.address) ? undefined : memberOf(view, change.id);
 }
 
-/** Asks again while the status shows a problem. A release that cannot report counts as running, but an emptied replica refuses later keys. */
+/**
+ * Asks again while the status shows a problem. A release that cannot report counts as running, but an emptied replica
+ * refuses later keys.
+ */
 async function examine(
   sources: AbsenceSources,
   member: Member,

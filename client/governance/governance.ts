@@ -78,11 +78,13 @@ export interface GovernanceOptions extends AdminSessionOptions {
 }
 
 /**
- * A connection that uses one key, for changes that several administrators approve on their own machines. `connectGovernance` opens it.
+ * A connection that uses one key, for changes that several administrators approve on their own machines.
+ * `connectGovernance` opens it.
  *
- * `propose`, `approve` and `reject` need an administrator's key or a `signer`. For the other methods, the key of a client that may read every key is
- * enough. An `id` may be shortened to 4 digits, as long as only one proposal begins with them. Every method can throw NOT_PERMITTED,
- * QUORUM_UNAVAILABLE, ABORTED and CLOSED, and those with an `id` INVALID_ARGUMENT.
+ * `propose`, `approve` and `reject` need an administrator's key or a `signer`. For the other methods, the key of a
+ * client that may read every key is enough. An `id` may be shortened to 4 digits, as long as only one proposal begins
+ * with them. Every method can throw NOT_PERMITTED, QUORUM_UNAVAILABLE, ABORTED and CLOSED, and those with an `id`
+ * INVALID_ARGUMENT.
  */
 export class Governance implements AsyncDisposable {
   readonly #voters: readonly AdministratorKey[];
@@ -175,7 +177,10 @@ export class Governance implements AsyncDisposable {
     });
   }
 
-  /** Lists all proposals that the replicas keep, oldest first. Unlike `get`, it does not check them against each other or the present keys. */
+  /**
+   * Lists all proposals that the replicas keep, oldest first. Unlike `get`, it does not check them against each other
+   * or the present keys.
+   */
   list(options: CallOptions = {}): Promise<ProposalInfo[]> {
     checkOptions("list", options, CALL);
     return this.#call(options, async (wait) => {
@@ -200,9 +205,11 @@ export class Governance implements AsyncDisposable {
   }
 
   /**
-   * Signs all steps of a proposal. An approval cannot be withdrawn, so pass the full id of a proposal that you have read. The approval that
-   * reaches the threshold also finishes the proposal. If that fails, the approval stays, and the error has the id in `detail.proposal`.
-   * @throws QuorateError NOT_ADMINISTRATOR; REFUSED if the review refuses it, or it is void or expired; the errors of `finish`
+   * Signs all steps of a proposal. An approval cannot be withdrawn, so pass the full id of a proposal that you have
+   * read. The approval that reaches the threshold also finishes the proposal. If that fails, the approval stays, and
+   * the error has the id in `detail.proposal`.
+   * @throws QuorateError NOT_ADMINISTRATOR; REFUSED if the review refuses it, or it is void or expired; the errors of
+   *   `finish`
    */
   approve(id: string, options: ApproveOptions = {}): Promise<ProposalInfo> {
     checkOptions("approve", options, APPROVE);
@@ -238,9 +245,10 @@ export class Governance implements AsyncDisposable {
   }
 
   /**
-   * Executes the steps that are not done yet. Before adding a replica, it waits until that replica has the state. It is safe to call this again
-   * after any error, and from several machines at once.
-   * @throws QuorateError REFUSED (`detail.reason` is PENDING, VOID, EXPIRED or SUPERSEDED), TIMEOUT (the joining replica is not ready),
+   * Executes the steps that are not done yet. Before adding a replica, it waits until that replica has the state. It is
+   * safe to call this again after any error, and from several machines at once.
+   * @throws QuorateError REFUSED (`detail.reason` is PENDING, VOID, EXPIRED or SUPERSEDED), TIMEOUT (the joining
+   *   replica is not ready),
    * LEVEL_UNKNOWN (too few replicas run the new release), UNKNOWN_OUTCOME
    */
   finish(id: string, options: FinishOptions = {}): Promise<ProposalInfo> {
@@ -248,7 +256,10 @@ export class Governance implements AsyncDisposable {
     return this.#with(id, options, (survey, tally, wait) => this.#finish(survey, tally, { ...options, ...wait }));
   }
 
-  /** Returns the text of a file with the proposal, its ballots and the chain of views, which `kv sign` signs without a connection. */
+  /**
+   * Returns the text of a file with the proposal, its ballots and the chain of views, which `kv sign` signs without a
+   * connection.
+   */
   export(id: string, options: CallOptions = {}): Promise<string> {
     checkOptions("export", options, CALL);
     return this.#with(id, options, async ({ names }, tally) =>
@@ -286,7 +297,10 @@ export class Governance implements AsyncDisposable {
     });
   }
 
-  /** The names of members, administrators and clients, by signing key or client id in hexadecimal digits. Any client may read them. */
+  /**
+   * The names of members, administrators and clients, by signing key or client id in hexadecimal digits. Any client may
+   * read them.
+   */
   names(options: CallOptions = {}): Promise<ReadonlyMap<string, string>> {
     checkOptions("names", options, CALL);
     return this.#call(options, async (wait) => {
@@ -301,7 +315,10 @@ export class Governance implements AsyncDisposable {
     return this.#call(options, (wait) => this.#reads.clients(wait));
   }
 
-  /** @internal For the review of a change that is signed without a proposal. With `steps`, it has the state that they replace. */
+  /**
+   * @internal For the review of a change that is signed without a proposal. With `steps`, it has the state that they
+   *   replace.
+   */
   reviewContext(options: CallOptions & { readonly steps?: readonly Step[] } = {}): Promise<SurveyedContext> {
     return this.#call(options, async (wait) => {
       const survey = await Survey.take(this.#parts, wait);
@@ -419,7 +436,8 @@ export class Governance implements AsyncDisposable {
     requireOpen(survey, tally);
     const steps = await new Finisher(this.#parts, tally, survey.stepsOf(tally), options).run();
     const changesView = tally.proposal.steps.some(({ type }) => type === "reconfigure");
-    // Reread the proposals to learn the new view and copy the ballots to new members. This fails if our key was removed.
+    // Reread the proposals to learn the new view and copy the ballots to new members. This fails if our key was
+    // removed.
     const after = changesView ? await Survey.take(this.#parts, options).catch(() => survey) : survey;
     return after.infoOf(tally, { steps });
   }

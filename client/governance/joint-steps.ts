@@ -1,4 +1,7 @@
-/** Encodes a write, rule or quota that administrators approve jointly as an APPLY statement (docs/internals/rules.md, "Joint writes"). */
+/**
+ * Encodes a write, rule or quota that administrators approve jointly as an APPLY statement (docs/internals/rules.md,
+ * "Joint writes").
+ */
 
 import { bytesOf, EMPTY, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -31,9 +34,9 @@ import { idOf, isInertPolicyKey, type Present, rangesAtStake } from "./review/pr
 type Value = string | Uint8Array;
 
 /**
- * A change of keys that the administrators make together; it needs level 7. Unless `compare` is false, the proposal is void if one
- * of its keys changes first. A `kind` or `bytes` of null deletes the rule or quota, and the party `*` means the default quota.
- * `successor` needs level 8, and gives the keys of a removed party to another one.
+ * A change of keys that the administrators make together; it needs level 7. Unless `compare` is false, the proposal is
+ * void if one of its keys changes first. A `kind` or `bytes` of null deletes the rule or quota, and the party `*` means
+ * the default quota. `successor` needs level 8, and gives the keys of a removed party to another one.
  */
 export type JointChange =
   | { readonly type: "compact"; readonly revision: bigint }
@@ -55,7 +58,10 @@ const TEXT_OR_BYTES: Codec<Value> = {
 };
 const scope = new Scope(TEXT_OR_BYTES);
 
-/** Without `present`, no comparisons are added. @throws QuorateError INVALID_ARGUMENT, KEY_EMPTY, KEY_TOO_LARGE, TXN_TOO_LARGE */
+/**
+ * Without `present`, no comparisons are added.
+ * @throws QuorateError INVALID_ARGUMENT, KEY_EMPTY, KEY_TOO_LARGE, TXN_TOO_LARGE
+ */
 export function jointStep(change: JointChange, present?: Present | null, level: number = SINCE.rules): Step {
   if (change.type === "compact") return encodeStep("apply", { type: "compact", revision: numberOf(change.revision) });
   const operations = operationsOf(change);

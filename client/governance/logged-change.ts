@@ -25,8 +25,8 @@ export interface ChangeLog {
   /** Pass this as `before` to get the next page. Null on the last page. */
   readonly before: number | null;
   /**
-   * Why older statements are missing from the log, or null if it is complete. `cut`: the oldest were dropped for space. `before-level-6`:
-   * lower levels keep no log. Membership changes are never missing.
+   * Why older statements are missing from the log, or null if it is complete. `cut`: the oldest were dropped for space.
+   * `before-level-6`: lower levels keep no log. Membership changes are never missing.
    */
   readonly missing: "cut" | "before-level-6" | null;
 }

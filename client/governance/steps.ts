@@ -31,15 +31,16 @@ export interface JoiningParty {
   /** The file written by `kv party init --join`. Its signatures are verified. */
   readonly file: PartyFile;
   /**
-   * The party's client may read everything, and write under `NAME/` (`own`, the default) or everywhere (`all`). `none` grants no rights.
+   * The party's client may read everything, and write under `NAME/` (`own`, the default) or everywhere (`all`). `none`
+   * grants no rights.
    */
   readonly clients?: "own" | "all" | "none" | undefined;
 }
 
 /**
- * What a proposal changes. `name` and `moveLeader` need level 6. When parties change, `threshold` defaults to the new quorum if it equalled
- * the old quorum, and is otherwise unchanged. `successor` is the party that gets the keys of the one that leaves (level 8). `revoke` also revokes the
- * clients in `others`.
+ * What a proposal changes. `name` and `moveLeader` need level 6. When parties change, `threshold` defaults to the new
+ * quorum if it equalled the old quorum, and is otherwise unchanged. `successor` is the party that gets the keys of the
+ * one that leaves (level 8). `revoke` also revokes the clients in `others`.
  */
 export type ProposedChange =
   | JointChange

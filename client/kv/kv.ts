@@ -61,8 +61,8 @@ const random = (lengthBytes: number): Uint8Array => crypto.getRandomValues(new U
 
 /**
  * A connection to a cluster, with a codec for its values. Reads and writes are linearizable, unless a read asks for
- * `consistency: "local"`. Calls may run concurrently; calls in the same pass of the event loop share a request, and may be
- * executed in any order.
+ * `consistency: "local"`. Calls may run concurrently; calls in the same pass of the event loop share a request, and may
+ * be executed in any order.
  *
  * @example
  * ```ts
@@ -128,11 +128,12 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   /**
    * Writes a value. Without `ttl`, `lease` or `keepTtl`, the key becomes permanent.
    * @throws ConflictError CONFLICT when the condition `ifRevision` or `ifAbsent` is false. Then nothing is written.
-   * @throws UnknownOutcomeError UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE, ABORTED, CLOSED when the write was sent and its result is not known:
-   *   see `outcome()`.
-   * @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, VALUE_TOO_LARGE, INVALID_ARGUMENT, DEADLINE, REFUSED (`detail.reason`: STORAGE_FULL and
-   *   others), TIMEOUT, QUORUM_UNAVAILABLE (the write was not sent); with a lease or TTL also LEASE_NOT_FOUND and LEVEL_TOO_LOW;
-   *   NOT_PERMITTED (a right is missing, or a rule forbids it), QUOTA_EXCEEDED, HISTORY_FULL (retry later)
+   * @throws UnknownOutcomeError UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE, ABORTED, CLOSED when the write was sent and its
+   *   result is not known: see `outcome()`.
+   * @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, VALUE_TOO_LARGE, INVALID_ARGUMENT, DEADLINE, REFUSED
+   *   (`detail.reason`: STORAGE_FULL and others), TIMEOUT, QUORUM_UNAVAILABLE (the write was not sent); with a lease or
+   *   TTL also LEASE_NOT_FOUND and LEVEL_TOO_LOW; NOT_PERMITTED (a right is missing, or a rule forbids it),
+   *   QUOTA_EXCEEDED, HISTORY_FULL (retry later)
    * @example
    * ```ts
    * const { revision } = await kv.put("color", "red", { ifAbsent: true });
@@ -148,8 +149,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
 
   /**
    * Reads a key from the newest state, or from the state at `revision`. Returns null if the key is absent.
-   * @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, DECODE_FAILED (the value does not fit the codec), TIMEOUT, QUORUM_UNAVAILABLE, ABORTED,
-   *   CLOSED; with `revision` also COMPACTED, FUTURE_REVISION and LEVEL_TOO_LOW
+   * @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, DECODE_FAILED (the value does not fit the codec), TIMEOUT,
+   *   QUORUM_UNAVAILABLE, ABORTED, CLOSED; with `revision` also COMPACTED, FUTURE_REVISION and LEVEL_TOO_LOW
    * @example
    * ```ts
    * const entry = await kv.get("color");
@@ -195,10 +196,11 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Deletes all keys with a prefix; an empty prefix matches all keys. Up to 32,768 keys are deleted at one revision (below level 4:
-   * 10,000). If there are more keys, they are deleted in several steps, and other clients can see the intermediate states.
-   * A prefix that is undefined gets INVALID_ARGUMENT.
-   * @throws the errors of `put`, except CONFLICT. After an error some of the keys may be deleted, and it is safe to call this method again.
+   * Deletes all keys with a prefix; an empty prefix matches all keys. Up to 32,768 keys are deleted at one revision
+   * (below level 4: 10,000). If there are more keys, they are deleted in several steps, and other clients can see the
+   * intermediate states. A prefix that is undefined gets INVALID_ARGUMENT.
+   * @throws the errors of `put`, except CONFLICT. After an error some of the keys may be deleted, and it is safe to
+   *   call this method again.
    * @example
    * ```ts
    * const { deleted } = await kv.deletePrefix("sessions/");
@@ -226,9 +228,10 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Atomic read-modify-write: calls `change` with the current value (null if the key is absent) and writes the result. If another client
-   * wrote the key in between, it retries until it succeeds or `timeoutMs` expires, so `change` may run several times. If `change` throws,
-   * nothing is written. Without `ttl`, `lease` or `keepTtl`, the key becomes permanent.
+   * Atomic read-modify-write: calls `change` with the current value (null if the key is absent) and writes the result.
+   * If another client wrote the key in between, it retries until it succeeds or `timeoutMs` expires, so `change` may
+   * run several times. If `change` throws, nothing is written. Without `ttl`, `lease` or `keepTtl`, the key becomes
+   * permanent.
    * @throws the errors of `get` and `cas`. After an `UnknownOutcomeError` the change may have been written.
    * @example
    * ```ts
@@ -270,10 +273,11 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Reads one page of a range from the newest state, or from the state at `revision`. The page is atomic: all its entries belong to one
-   * store revision. A page can be empty although more pages follow. The last page is the page whose `continuation` is null.
-   * @throws QuorateError INVALID_ARGUMENT, DECODE_FAILED, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED; with `revision` also COMPACTED,
-   *   FUTURE_REVISION and LEVEL_TOO_LOW
+   * Reads one page of a range from the newest state, or from the state at `revision`. The page is atomic: all its
+   * entries belong to one store revision. A page can be empty although more pages follow. The last page is the page
+   * whose `continuation` is null.
+   * @throws QuorateError INVALID_ARGUMENT, DECODE_FAILED, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED; with `revision`
+   *   also COMPACTED, FUTURE_REVISION and LEVEL_TOO_LOW
    * @example
    * ```ts
    * const first = await kv.page({ prefix: "u/", limit: 100 });
@@ -289,8 +293,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Reads a range in key order, page by page, at `revision` or at the first page's revision. Below level 2 only each page
-   * is atomic, and writes during the iteration may or may not appear.
+   * Reads a range in key order, page by page, at `revision` or at the first page's revision. Below level 2 only each
+   * page is atomic, and writes during the iteration may or may not appear.
    * @throws the errors of `page`, during the iteration.
    * @example
    * ```ts
@@ -342,8 +346,9 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Begins a transaction: `if` adds conditions, `do` and `else` add operations, and `commit` executes the transaction. The cluster makes
-   * all changes of the transaction at one revision, or none of them. `compare` creates conditions, and `op` creates operations.
+   * Begins a transaction: `if` adds conditions, `do` and `else` add operations, and `commit` executes the transaction.
+   * The cluster makes all changes of the transaction at one revision, or none of them. `compare` creates conditions,
+   * and `op` creates operations.
    * @example
    * ```ts
    * const { succeeded } = await kv
@@ -360,11 +365,12 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Creates a lease with a TTL of `seconds`. The SDK renews it until it is released or lost. When the lease ends, the cluster deletes
-   * the keys that were put with `{ lease }`. If this process exits without releasing it, the lease expires after its TTL. A malicious leader
-   * can end a lease 10 seconds early. With a TTL below 16 seconds, this can happen before the SDK renews it.
-   * @throws QuorateError INVALID_ARGUMENT, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT. After an `UnknownOutcomeError` the
-   *   lease may exist; it then expires.
+   * Creates a lease with a TTL of `seconds`. The SDK renews it until it is released or lost. When the lease ends, the
+   * cluster deletes the keys that were put with `{ lease }`. If this process exits without releasing it, the lease
+   * expires after its TTL. A malicious leader can end a lease 10 seconds early. With a TTL below 16 seconds, this can
+   * happen before the SDK renews it.
+   * @throws QuorateError INVALID_ARGUMENT, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT. After an
+   *   `UnknownOutcomeError` the lease may exist; it then expires.
    * @example
    * ```ts
    * await using lease = await kv.lease(60);
@@ -377,8 +383,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Lists the leases of all clients, which needs all rights. If the cluster has rules or quotas, it lists only the leases of the caller's
-   * party, and a party's main client may also call it.
+   * Lists the leases of all clients, which needs all rights. If the cluster has rules or quotas, it lists only the
+   * leases of the caller's party, and a party's main client may also call it.
    * @throws QuorateError NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `page`, during the iteration
    * @example
    * ```ts
@@ -391,8 +397,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Renews a lease once, even one that another process created, and returns its TTL in seconds. Leases from `lease()` are renewed
-   * automatically.
+   * Renews a lease once, even one that another process created, and returns its TTL in seconds. Leases from `lease()`
+   * are renewed automatically.
    * @throws QuorateError LEASE_NOT_FOUND, NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `page`
    * @example
    * ```ts
@@ -418,11 +424,12 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Waits until this client holds the lock. Clients acquire it in the order in which they asked. Each holder and waiter has a key under
-   * `name/`, so do not delete keys there. To take the lock away from a client, revoke its lease. The call keeps waiting during an outage,
-   * and calls `onQuorum`. With the `lease` option, it stops waiting if that lease is lost.
-   * @throws QuorateError ABORTED, CLOSED, LEASE_NOT_FOUND (the lease was lost or revoked), NOT_PERMITTED, REFUSED, CLUSTER_MISMATCH,
-   *   KEY_EMPTY, KEY_TOO_LARGE, LEVEL_TOO_LOW
+   * Waits until this client holds the lock. Clients acquire it in the order in which they asked. Each holder and waiter
+   * has a key under `name/`, so do not delete keys there. To take the lock away from a client, revoke its lease. The
+   * call keeps waiting during an outage, and calls `onQuorum`. With the `lease` option, it stops waiting if that lease
+   * is lost.
+   * @throws QuorateError ABORTED, CLOSED, LEASE_NOT_FOUND (the lease was lost or revoked), NOT_PERMITTED, REFUSED,
+   *   CLUSTER_MISMATCH, KEY_EMPTY, KEY_TOO_LARGE, LEVEL_TOO_LOW
    * @example
    * ```ts
    * await using lock = await kv.lock("reports", { signal: AbortSignal.timeout(5_000) });
@@ -449,8 +456,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Waits until this client is elected. Candidates are elected in the order of their calls. Other clients read the winner's
-   * `value` with `leader`.
+   * Waits until this client is elected. Candidates are elected in the order of their calls. Other clients read the
+   * winner's `value` with `leader`.
    * @throws the errors of `lock`
    * @example
    * ```ts
@@ -465,8 +472,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Returns the entry of an election's leader, or null if there is none. The `createRevision` of this entry is the leader's fencing
-   * token (see `Lock.fencingNumber`).
+   * Returns the entry of an election's leader, or null if there is none. The `createRevision` of this entry is the
+   * leader's fencing token (see `Lock.fencingNumber`).
    * @throws the errors of `page`, and LEVEL_TOO_LOW
    * @example
    * ```ts
@@ -480,9 +487,11 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Deletes the history before `revision`. The store waits until the changes are 30 seconds old, so that running watches and reads can
-   * continue. It needs all rights. If a default quota is set, compaction requires a proposal instead.
-   * @returns the oldest revision that can still be read after that. It is higher than `revision` if more history was already deleted.
+   * Deletes the history before `revision`. The store waits until the changes are 30 seconds old, so that running
+   * watches and reads can continue. It needs all rights. If a default quota is set, compaction requires a proposal
+   * instead.
+   * @returns the oldest revision that can still be read after that. It is higher than `revision` if more history was
+   *   already deleted.
    * @throws QuorateError NOT_PERMITTED, FUTURE_REVISION, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT
    * @example
    * ```ts
@@ -496,8 +505,9 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Raises the revision of the store to at least `revision`, and deletes the history before it at once. A watch that continues from an
-   * earlier revision, for example one from the system that this cluster replaces, then fails with COMPACTED. It needs all rights and level 6.
+   * Raises the revision of the store to at least `revision`, and deletes the history before it at once. A watch that
+   * continues from an earlier revision, for example one from the system that this cluster replaces, then fails with
+   * COMPACTED. It needs all rights and level 6.
    * @returns the oldest revision that can be read
    * @throws QuorateError NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT
    * @example
@@ -528,7 +538,8 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Returns the newest revision and the time on which the replicas agree. The call is ordered like a write, and needs level 6.
+   * Returns the newest revision and the time on which the replicas agree. The call is ordered like a write, and needs
+   * level 6.
    * @throws the errors of `page`, and LEVEL_TOO_LOW
    * @example
    * ```ts
@@ -541,15 +552,16 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Returns every change of a key, a prefix or a range exactly once, in revision order. A quorum proves each change, and a read
-   * that begins after you receive a change sees that change. The watch resumes automatically after a lost connection, a leader change
-   * or a membership change. It ends when your loop ends. `signal`, `return()`, `throw()` and `await using` also end it while it waits.
-   * Without a quorum it waits, and calls `onQuorum`. A slow loop needs little memory, because the client asks for the next changes when the
-   * loop needs them. This works as long as the cluster keeps these changes in its history. The cluster must be at level 2.
-   * With `initial`, the watch first returns the existing keys as puts. For a copy in memory, use `cache`.
-   * @throws QuorateError during the iteration: COMPACTED (the next changes are no longer in the history), NOT_PERMITTED, REFUSED,
-   *   CLUSTER_MISMATCH (the cluster was replaced), LEVEL_TOO_LOW, BUSY (1,024 watches on one connection), ABORTED, CLOSED, and at the
-   *   beginning the errors of `page`
+   * Returns every change of a key, a prefix or a range exactly once, in revision order. A quorum proves each change,
+   * and a read that begins after you receive a change sees that change. The watch resumes automatically after a lost
+   * connection, a leader change or a membership change. It ends when your loop ends. `signal`, `return()`, `throw()`
+   * and `await using` also end it while it waits. Without a quorum it waits, and calls `onQuorum`. A slow loop needs
+   * little memory, because the client asks for the next changes when the loop needs them. This works as long as the
+   * cluster keeps these changes in its history. The cluster must be at level 2. With `initial`, the watch first returns
+   * the existing keys as puts. For a copy in memory, use `cache`.
+   * @throws QuorateError during the iteration: COMPACTED (the next changes are no longer in the history),
+   *   NOT_PERMITTED, REFUSED, CLUSTER_MISMATCH (the cluster was replaced), LEVEL_TOO_LOW, BUSY (1,024 watches on one
+   *   connection), ABORTED, CLOSED, and at the beginning the errors of `page`
    * @example
    * ```ts
    * for await (const change of kv.watch({ prefix: "u/", initial: true })) {
@@ -567,8 +579,10 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
   }
 
   /**
-   * Reads a key, a range or their changes, and has a quorum sign the result. Anyone can check its `text` with `verifyReceipt`.
-   * @throws QuorateError NOTE_TOO_LARGE, NOT_PERMITTED, REFUSED (as in crash mode), LEVEL_TOO_LOW (below 6), and the errors of `page`
+   * Reads a key, a range or their changes, and has a quorum sign the result. Anyone can check its `text` with
+   * `verifyReceipt`.
+   * @throws QuorateError NOTE_TOO_LARGE, NOT_PERMITTED, REFUSED (as in crash mode), LEVEL_TOO_LOW (below 6), and the
+   *   errors of `page`
    * @example
    * ```ts
    * const { text } = await kv.receipt({ key: "color", revision: (await kv.put("color", "red")).revision });
@@ -612,7 +626,10 @@ export class Kv<T = string> extends ReaderCalls<T> implements AsyncDisposable {
     return levelOf(this.#parts.commands, options);
   }
 
-  /** Rejects all pending calls with CLOSED and closes every connection. Await your calls first. `await using` calls this, too. */
+  /**
+   * Rejects all pending calls with CLOSED and closes every connection. Await your calls first. `await using` calls
+   * this, too.
+   */
   async close(): Promise<void> {
     const leaving = locksOf(this.#parts).close();
     this.#parts.leases.close();

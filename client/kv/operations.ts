@@ -64,14 +64,19 @@ export function compare(of: Key | Bounds): Comparable {
   };
 }
 
-/** The functions that create the operations of a transaction. To create a nested transaction, use `kv.txn()` instead. */
+/**
+ * The functions that create the operations of a transaction. To create a nested transaction, use `kv.txn()` instead.
+ */
 export interface Operations {
   /**
-   * Writes a key. Without `ttl`, `lease` or `keepTtl`, the key becomes permanent. With `keepTtl`, the put counts as a nested
-   * transaction with three parts. The result is `Written`.
+   * Writes a key. Without `ttl`, `lease` or `keepTtl`, the key becomes permanent. With `keepTtl`, the put counts as a
+   * nested transaction with three parts. The result is `Written`.
    */
   put<T>(key: Key, value: T, options?: ExpiryOptions): PutOperation<T>;
-  /** Reads a key. It sees earlier writes of this transaction, unless `revision` is given. The result is an `Entry`, or null. */
+  /**
+   * Reads a key. It sees earlier writes of this transaction, unless `revision` is given. The result is an `Entry`, or
+   * null.
+   */
   get(key: Key, options?: { readonly revision?: bigint | undefined }): GetOperation;
   /** Deletes a key. The result is `Deleted`. */
   delete(key: Key): DeleteOperation;
@@ -80,9 +85,9 @@ export interface Operations {
   /** Counts the keys of a range. The result is `Counted`. */
   count(options: Bounds & { readonly revision?: bigint | undefined }): CountOperation;
   /**
-   * Deletes all keys of a range, at most 32,768 (below level 4: 10,000). The result is `DeletedRange`. If all bounds are undefined, it
-   * deletes every key and warns; `{ prefix: "" }` does so without a warning. Any argument other than bounds fails the transaction with
-   * INVALID_ARGUMENT.
+   * Deletes all keys of a range, at most 32,768 (below level 4: 10,000). The result is `DeletedRange`. If all bounds
+   * are undefined, it deletes every key and warns; `{ prefix: "" }` does so without a warning. Any argument other than
+   * bounds fails the transaction with INVALID_ARGUMENT.
    */
   deleteRange(bounds: Bounds): DeleteRangeOperation;
 }

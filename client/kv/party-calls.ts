@@ -65,8 +65,10 @@ export abstract class PartyCalls {
   }
 
   /**
-   * Offers a key under an `owned` rule to another party, whose next put makes it the owner. Any change of the key voids the offer.
-   * @throws QuorateError NOT_PERMITTED (this party does not own the key), INVALID_ARGUMENT (no such party, or no rules), and the errors of `Kv.put`
+   * Offers a key under an `owned` rule to another party, whose next put makes it the owner. Any change of the key voids
+   * the offer.
+   * @throws QuorateError NOT_PERMITTED (this party does not own the key), INVALID_ARGUMENT (no such party, or no
+   *   rules), and the errors of `Kv.put`
    * @example
    * ```ts
    * await kv.offer("names/elm", "bob");
@@ -85,8 +87,8 @@ export abstract class PartyCalls {
   }
 
   /**
-   * Deletes the offer of a key. The key's owner and both parties of the offer may do this. An offer counts towards its writer's quota
-   * until it is deleted, even after it was accepted.
+   * Deletes the offer of a key. The key's owner and both parties of the offer may do this. An offer counts towards its
+   * writer's quota until it is deleted, even after it was accepted.
    * @throws QuorateError NOT_PERMITTED, and the errors of `Kv.delete`
    * @example
    * ```ts
@@ -100,10 +102,11 @@ export abstract class PartyCalls {
   }
 
   /**
-   * Adds a client to this client's party, without administrators. Only a main client may do this. Adding the same key again replaces
-   * its name and rights. The new client shares this client's quota and request scheduling, and loses any right that this client loses.
-   * @throws QuorateError NOT_PERMITTED, INVALID_ARGUMENT, REFUSED (the key is in use, or the party has too many clients), LEVEL_TOO_LOW,
-   *   KEY_FILE_UNREADABLE, and the errors of `Kv.put`
+   * Adds a client to this client's party, without administrators. Only a main client may do this. Adding the same key
+   * again replaces its name and rights. The new client shares this client's quota and request scheduling, and loses any
+   * right that this client loses.
+   * @throws QuorateError NOT_PERMITTED, INVALID_ARGUMENT, REFUSED (the key is in use, or the party has too many
+   *   clients), LEVEL_TOO_LOW, KEY_FILE_UNREADABLE, and the errors of `Kv.put`
    * @example
    * ```ts
    * const { id } = await kv.addClient({ identity: "shop.key", name: "alice/shop", write: ["alice/shop/"] });
@@ -129,7 +132,8 @@ export abstract class PartyCalls {
 
   /**
    * Revokes a client of this client's party, or this client itself, permanently: the key can never get rights again.
-   * Only a main client may do this, and to another main client only from level 8 on. The revoked client's keys, and its leases that hold keys, remain.
+   * Only a main client may do this, and to another main client only from level 8 on. The revoked client's keys, and its
+   * leases that hold keys, remain.
    * @throws QuorateError NOT_PERMITTED, INVALID_ARGUMENT, LEVEL_TOO_LOW, and the errors of `Kv.put`
    * @example
    * ```ts

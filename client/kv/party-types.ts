@@ -19,7 +19,10 @@ export interface PartyUsage {
   readonly party: string | null;
   /** The quota in bytes. Null means unlimited. */
   readonly quotaBytes: number | null;
-  /** The bytes that count towards the quota: the values, 8 bytes for each byte of a key, and 2 KiB for each key and lease. */
+  /**
+   * The bytes that count towards the quota: the values, 8 bytes for each byte of a key, and 2 KiB for each key and
+   * lease.
+   */
   readonly usedBytes: number;
   /** The number of keys whose newest version the party wrote. */
   readonly keys: number;
@@ -29,8 +32,9 @@ export interface PartyUsage {
   readonly historyChanges: number;
   readonly historyBytes: number;
   /**
-   * What the party owns as a successor, weighed like `usedBytes`; missing if there is nothing. A key counts towards the quota, and the
-   * fields above, once the party writes it. Below level 9 this field is missing, and those above include the inheritance.
+   * What the party owns as a successor, weighed like `usedBytes`; missing if there is nothing. A key counts towards the
+   * quota, and the fields above, once the party writes it. Below level 9 this field is missing, and those above include
+   * the inheritance.
    */
   readonly inherited?: { readonly bytes: number; readonly keys: number; readonly leases: number };
 }
@@ -90,7 +94,10 @@ export interface AddClientOptions extends WriteOptions {
   readonly identity: Identity | string;
   /** `PARTY/LABEL`, with the party of the calling client. */
   readonly name: string;
-  /** The prefixes to grant; a namespace's prefix is not added. The calling client must have these rights itself. None by default. */
+  /**
+   * The prefixes to grant; a namespace's prefix is not added. The calling client must have these rights itself. None by
+   * default.
+   */
   readonly read?: readonly Key[] | undefined;
   readonly write?: readonly Key[] | undefined;
   /** When the rights expire, in milliseconds since 1970 in the cluster's time. By default never. */

@@ -36,8 +36,9 @@ export abstract class ReaderCalls<T> extends PartyCalls {
   }
 
   /**
-   * Lists one level below a prefix, in key order and at one revision. Keys with a further delimiter are combined into folders. A request
-   * returns up to 10,000 children, whatever the folders contain. Below level 9, a large folder costs one request.
+   * Lists one level below a prefix, in key order and at one revision. Keys with a further delimiter are combined into
+   * folders. A request returns up to 10,000 children, whatever the folders contain. Below level 9, a large folder costs
+   * one request.
    * @throws the errors of `Kv.page`, during the iteration
    * @example
    * ```ts
@@ -54,7 +55,8 @@ export abstract class ReaderCalls<T> extends PartyCalls {
   }
 
   /**
-   * Like `Kv.watch`, but returns all changes of a revision together. After a restart, continue from the last `revision` plus one.
+   * Like `Kv.watch`, but returns all changes of a revision together. After a restart, continue from the last `revision`
+   * plus one.
    * @throws the errors of `Kv.watch`
    * @example
    * ```ts

@@ -86,8 +86,9 @@ async function runAttempt<R>(
       // A copy, because a codec may decode in place.
       return stored && scope.decode(textOfKey(scope.seen(whole)), new Uint8Array(stored));
     } finally {
-      // Each read ends in its own pass of the event loop, even of a known key. So the code that awaits it has either run before the
-      // function returns, or the read is still pending. Otherwise a forgotten await could commit half of the writes.
+      // Each read ends in its own pass of the event loop, even of a known key. So the code that awaits it has either
+      // run before the function returns, or the read is still pending. Otherwise a forgotten await could commit half of
+      // the writes.
       await new Promise<void>((resolve) => clock.turnEnd(resolve));
       pending--;
     }

@@ -37,8 +37,8 @@ const origins = new WeakMap<object, { readonly prefix: Uint8Array; readonly line
  * A transaction: conditions, operations to run if all are true, and operations to run otherwise. It is
  * immutable: each method returns a new one. In a loop, collect the operations and call `do(...operations)`.
  *
- * It can itself be an operation of `do` and `else`, and then uses the namespace and codec of the outer transaction. If a
- * deletion of all its keys would thereby leave its own namespace, the commit fails with INVALID_ARGUMENT. To span
+ * It can itself be an operation of `do` and `else`, and then uses the namespace and codec of the outer transaction. If
+ * a deletion of all its keys would thereby leave its own namespace, the commit fails with INVALID_ARGUMENT. To span
  * namespaces, use `Kv.transact`.
  */
 export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly Operation<T>[] = []> {
@@ -100,10 +100,10 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
   /**
    * Executes the transaction: all its changes get one revision, or nothing is changed. The answer is always
    * linearizable. A transaction that cannot write is sent like a read.
-   * @throws UnknownOutcomeError: the errors of `Kv.put`. The `result` that `Kv.outcome` returns is then the result of the whole
-   *   transaction.
-   * @throws QuorateError DUPLICATE_KEY, TXN_TOO_LARGE, COMPACTED, LEASE_NOT_FOUND, LEVEL_TOO_LOW, and the errors of `Kv.put`, except
-   *   CONFLICT
+   * @throws UnknownOutcomeError: the errors of `Kv.put`. The `result` that `Kv.outcome` returns is then the result of
+   *   the whole transaction.
+   * @throws QuorateError DUPLICATE_KEY, TXN_TOO_LARGE, COMPACTED, LEASE_NOT_FOUND, LEVEL_TOO_LOW, and the errors of
+   *   `Kv.put`, except CONFLICT
    * @example
    * ```ts
    * const txn = kv.txn().if(compare("seat/12").missing()).do(op.put("seat/12", "Ada")).else(op.get("seat/12"));

@@ -33,7 +33,8 @@ export class WriteSet {
     let expiry: ExpiryOptions = { ttl, lease, keepTtl };
     checkExpiry(expiry);
     const earlier = keepTtl && this.find(scope.key(key));
-    // Replicas never see the earlier write, so its effect on the expiry is applied here. A deletion leaves none to keep.
+    // Replicas never see the earlier write, so its effect on the expiry is applied here. A deletion leaves none to
+    // keep.
     if (earlier) expiry = earlier.expiry ?? { ttl, lease };
     const put = withOwnBytes(scope.put(key, value, expiry));
     this.#writes.set(latin1(put.key), { value: put.value, expiry, draft: putOperation(put, expiry) });

@@ -1,6 +1,7 @@
 /**
- * Shares leases below level 9, where the replicas cannot (docs/internals/store.md, "Keys with a TTL"). The id of a lease follows from its
- * rounded end on this machine's clock and from the client's secret key, so only processes with that key can predict it.
+ * Shares leases below level 9, where the replicas cannot (docs/internals/store.md, "Keys with a TTL"). The id of a
+ * lease follows from its rounded end on this machine's clock and from the client's secret key, so only processes with
+ * that key can predict it.
  */
 import { concat, hex, utf8 } from "../../protocol/base/bytes.ts";
 import { LEASE_SECONDS_MAX } from "../../protocol/base/limits.ts";
@@ -53,7 +54,8 @@ export async function chooseLease(commands: Commands, { ttl, rest, suits }: Want
         throw withRefusal(error, grant);
       }
     }
-    // The lease may have been renewed, or granted by another clock or before an outage. After a revocation, another client may have the id.
+    // The lease may have been renewed, or granted by another clock or before an outage. After a revocation, another
+    // client may have the id.
     const found = await send({ type: "lease", id, keys: false, after: null });
     if (found.type === "lease" && hex(found.lease.owner) === service.clientId && suits(found.lease)) return found.lease;
   }

@@ -2,7 +2,8 @@
  * The leases behind the option `ttl` (docs/internals/store.md, "Keys with a TTL").
  *
  * Invariants
- * 1. A write gets a lease of this client that lasts for the TTL from the start of the call, and at most a step and a second longer.
+ * 1. A write gets a lease of this client that lasts for the TTL from the start of the call, and at most a step and a
+ *    second longer.
  * 2. A known lease only saves a request. The bound on leases does not depend on what a process remembers.
  */
 
@@ -81,7 +82,10 @@ export class Expiries {
   }
 }
 
-/** Invariant 1. The lease clock may have stood still since the answer, so only the lower limit counts the time that has passed. */
+/**
+ * Invariant 1. The lease clock may have stood still since the answer, so only the lower limit counts the time that has
+ * passed.
+ */
 function fits({ leftMs, askedAt }: KnownLease, ttl: number, begunAt: Moment): boolean {
   const passedMs = msBetween(askedAt, begunAt);
   return leftMs - passedMs >= 1_000 * ttl && leftMs <= 1_000 * (ttl + 1) + stepMsOf(ttl);

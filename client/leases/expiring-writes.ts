@@ -47,7 +47,10 @@ export class ExpiringWrites {
     return this.write(options, draft, (result) => decode(putResultOf(result)));
   }
 
-  /** For a value that is too large to be in both branches of a transaction. It repeats only if another write came between its two. */
+  /**
+   * For a value that is too large to be in both branches of a transaction. It repeats only if another write came
+   * between its two.
+   */
   async #keepOrCreate<R>(
     options: WriteOptions & ExpiryOptions,
     put: Put,

@@ -1,6 +1,6 @@
 /**
- * Grants leases (docs/internals/store.md, "Lease ids"). Below level 6, replicas assign sequential ids, which are guessable and repeat
- * after a restore. The client revokes such a lease, and chooses a random id instead.
+ * Grants leases (docs/internals/store.md, "Lease ids"). Below level 6, replicas assign sequential ids, which are
+ * guessable and repeat after a restore. The client revokes such a lease, and chooses a random id instead.
  */
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { isCounted, randomReservedId } from "../../protocol/store/lease-ids.ts";

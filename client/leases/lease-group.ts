@@ -1,8 +1,8 @@
 /**
- * Renews a group of leases with one command. A lease's signal aborts before the lease can expire: the client counts the TTL from when it
- * sent the last successful renewal, and keeps a safety margin. The signal is late only if the client's clock is much too slow, or a
- * malicious leader ends a short lease early (see `Kv.lease`).
- * Groups are staggered, so that a program's leases do not all expire at once.
+ * Renews a group of leases with one command. A lease's signal aborts before the lease can expire: the client counts the
+ * TTL from when it sent the last successful renewal, and keeps a safety margin. The signal is late only if the client's
+ * clock is much too slow, or a malicious leader ends a short lease early (see `Kv.lease`). Groups are staggered, so
+ * that a program's leases do not all expire at once.
  */
 
 import { fromHex, hex } from "../../protocol/base/bytes.ts";

@@ -54,7 +54,9 @@ export class Leases {
     return lease;
   }
 
-  /** Waits for the cluster, and resumes a lease that was abandoned after failed renewals. Returns null if it has ended. */
+  /**
+   * Waits for the cluster, and resumes a lease that was abandoned after failed renewals. Returns null if it has ended.
+   */
   async resume(lease: Lease, signal: AbortSignal): Promise<Lease | null> {
     const { clock } = this.#commands;
     for (;;) {

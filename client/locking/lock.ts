@@ -17,11 +17,14 @@ export interface LockOptions {
   /** Stops waiting for the lock, for example `AbortSignal.timeout(5_000)`. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * When this lease ends, the lock is lost. By default the lock gets its own lease with a 30-second TTL, which is released
-   * with it.
+   * When this lease ends, the lock is lost. By default the lock gets its own lease with a 30-second TTL, which is
+   * released with it.
    */
   readonly lease?: Lease | undefined;
-  /** Called when the quorum is lost while the call waits, and when it returns. If this function throws, the call rejects with the error. */
+  /**
+   * Called when the quorum is lost while the call waits, and when it returns. If this function throws, the call rejects
+   * with the error.
+   */
   readonly onQuorum?: QuorumListener | undefined;
 }
 
@@ -47,13 +50,17 @@ export type Holding = ConstructorParameters<typeof Lock>;
  * ```
  */
 export class Lock implements AsyncDisposable {
-  /** The fencing token: each new holder gets a higher one. External systems should reject a token below the highest they have seen. */
+  /**
+   * The fencing token: each new holder gets a higher one. External systems should reject a token below the highest they
+   * have seen.
+   */
   readonly fencingNumber: bigint;
   /** This condition is true as long as this client has the lock. Use it in every transaction that needs the lock. */
   readonly held: Condition<never>;
   /**
-   * Aborts within a second when the lock is taken away. Without a quorum it aborts before the lease can end; see `Lease.signal`. It also
-   * aborts if this client loses its rights or the cluster is replaced. Its `reason` is a `QuorateError` that names the cause.
+   * Aborts within a second when the lock is taken away. Without a quorum it aborts before the lease can end; see
+   * `Lease.signal`. It also aborts if this client loses its rights or the cluster is replaced. Its `reason` is a
+   * `QuorateError` that names the cause.
    */
   readonly signal: AbortSignal;
   readonly #lease: Lease;
@@ -97,7 +104,10 @@ export class Lock implements AsyncDisposable {
   }
 }
 
-/** An election that this client has won. It is a lock, and other clients can read its value to find out who the leader is. */
+/**
+ * An election that this client has won. It is a lock, and other clients can read its value to find out who the leader
+ * is.
+ */
 export class Leadership extends Lock {
   /**
    * Gives up the leadership. The next candidate becomes leader.

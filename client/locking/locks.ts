@@ -230,7 +230,10 @@ class Locks {
     return { queue: shared.queue, leave };
   }
 
-  /** Like `#waitInQueue`, but continues after an outage, during which leases do not age. Returns "expired" if the lease has ended anyway. */
+  /**
+   * Like `#waitInQueue`, but continues after an outage, during which leases do not age. Returns "expired" if the lease
+   * has ended anyway.
+   */
   async #outlast(
     waiter: Waiter,
     queue: Queue,

@@ -1,6 +1,7 @@
 /**
- * One connection's view of a lock's queue (docs/internals/store.md, "Locks and elections"). Only the first waiter reads the store, so
- * thousands of waiters cost no more than one. New keys join at the end, so one read shows every key that can ever be ahead.
+ * One connection's view of a lock's queue (docs/internals/store.md, "Locks and elections"). Only the first waiter reads
+ * the store, so thousands of waiters cost no more than one. New keys join at the end, so one read shows every key that
+ * can ever be ahead.
  */
 import { hex, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -39,7 +40,10 @@ export class Queue {
     this.#prefix = prefix;
   }
 
-  /** Registers a waiter until `leave`, and resolves when it is the first of this connection. @throws QuorateError ABORTED */
+  /**
+   * Registers a waiter until `leave`, and resolves when it is the first of this connection.
+   * @throws QuorateError ABORTED
+   */
   async first(createRevision: number, signal: AbortSignal): Promise<void> {
     let forget = (): void => undefined;
     await new Promise<void>((resolve, reject) => {
@@ -102,8 +106,8 @@ export async function readQueue(commands: Commands, prefix: Uint8Array, options:
 }
 
 /**
- * Whether a key is a queue entry: `name/` plus its own lease's id. The SDK appends `-N`; etcd libraries write the id as a signed number
- * without leading zeros.
+ * Whether a key is a queue entry: `name/` plus its own lease's id. The SDK appends `-N`; etcd libraries write the id as
+ * a signed number without leading zeros.
  */
 function isPlace({ key, lease }: StoreEntry, prefix: Uint8Array): boolean {
   if (lease.length === 0) return false;

@@ -1,4 +1,7 @@
-/** Waits until a key is deleted: a waiter waits for its predecessor's key, the holder for its own. Any number of waits is allowed. */
+/**
+ * Waits until a key is deleted: a waiter waits for its predecessor's key, the holder for its own. Any number of waits
+ * is allowed.
+ */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { WATCH_RANGES_MAX } from "../../protocol/base/limits.ts";

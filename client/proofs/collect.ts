@@ -1,6 +1,8 @@
 /**
- * Collects the signatures of a quorum for one note, the signed text of a receipt (protocol section 12, "Signing notes"). Invariants:
- * 1. A signature counts only if it is verified, with the key that its sender has in the client's view, and once for each member.
+ * Collects the signatures of a quorum for one note, the signed text of a receipt (protocol section 12, "Signing
+ * notes"). Invariants:
+ * 1. A signature counts only if it is verified, with the key that its sender has in the client's view, and once for
+ *    each member.
  * 2. The result has Q signatures of one view on one text, and values that match the hashes in that text.
  * 3. A call ends early only with a reason that a correct replica has given (declines.ts).
  * 4. It holds at most one answer of each member, and verifies at most one signature for each request that it sent.
@@ -33,7 +35,9 @@ const ROUND_MS_MAX = 8_000;
 export interface CollectOptions extends CallOptions {
   /** How long to wait for the remaining members after a quorum has signed, to detect false notes. 0 by default. */
   readonly graceMs?: number | undefined;
-  /** Called once if a quorum reports that it is not ready. If waiting cannot help, it rejects, and the collection fails. */
+  /**
+   * Called once if a quorum reports that it is not ready. If waiting cannot help, it rejects, and the collection fails.
+   */
   readonly explain?: (() => Promise<void>) | undefined;
 }
 
@@ -244,7 +248,9 @@ class Collection implements PollEvents {
     return most;
   }
 
-  /** Asks another signer for the values, unless a request is pending. An unresponsive one is replaced in the next round. */
+  /**
+   * Asks another signer for the values, unless a request is pending. An unresponsive one is replaced in the next round.
+   */
   #askForValues(signers: readonly MemberState[]): void {
     const { connections } = this.#around.replicas;
     if (this.#heard[this.#replier]?.waiting) return;

@@ -5,8 +5,8 @@ import type { MirrorOptions } from "./mirror-types.ts";
 import { trustOf } from "./trust.ts";
 
 /**
- * Returns a reader for mirrors of one prefix (docs/operating/mirrors.md). It needs no identity and no connection to the cluster, sends
- * nothing before the first read, and need not be closed.
+ * Returns a reader for mirrors of one prefix (docs/operating/mirrors.md). It needs no identity and no connection to the
+ * cluster, sends nothing before the first read, and need not be closed.
  * @example
  * ```ts
  * const mirror = await connectMirror({ cluster, urls: ["https://keys.example/"] });

@@ -1,4 +1,7 @@
-/** Why replicas decline to sign, how many must give each reason, and the resulting errors. No error text comes from a replica. */
+/**
+ * Why replicas decline to sign, how many must give each reason, and the resulting errors. No error text comes from a
+ * replica.
+ */
 import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -12,7 +15,10 @@ export type Reason = Decline | "LEVEL_TOO_LOW";
 /** Transient reasons: a correct replica may give them while it lags or its clock is wrong, so they need a quorum. */
 const PASSING: ReadonlySet<Reason> = new Set(["NOT_PERMITTED", "LEVEL_TOO_LOW", "TIME_AHEAD"]);
 
-/** How many members must give this reason. For a permanent one: enough to rule out a quorum, which includes a correct member. */
+/**
+ * How many members must give this reason. For a permanent one: enough to rule out a quorum, which includes a correct
+ * member.
+ */
 export function membersToBelieve(reason: Reason, { n, quorum }: View): number {
   return PASSING.has(reason) ? quorum : n - quorum + 1;
 }

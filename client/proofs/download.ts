@@ -1,4 +1,6 @@
-/** Fetches one response from a mirror, with a timeout and a size limit. It follows no redirects and sends no cookies. */
+/**
+ * Fetches one response from a mirror, with a timeout and a size limit. It follows no redirects and sends no cookies.
+ */
 import { concat } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";

@@ -1,6 +1,6 @@
 /**
- * The order in which a reader asks its mirrors (protocol section 3, "Slow sources"). A mirror chooses where a page ends,
- * so it is judged by the verified entries of all its answers, and not by whether each came within the timeout.
+ * The order in which a reader asks its mirrors (protocol section 3, "Slow sources"). A mirror chooses where a page
+ * ends, so it is judged by the verified entries of all its answers, and not by whether each came within the timeout.
  */
 import type { ProvenPage } from "../../protocol/proofs/proof-check.ts";
 import { PAGE_BYTES_MAX } from "../../protocol/proofs/proof-write.ts";
@@ -43,7 +43,9 @@ export class MirrorOrder {
     return this.#trial;
   }
 
-  /** Records an accepted answer to a read that began with `order`. Returns the mirror's lag if it is slow, or else 0. */
+  /**
+   * Records an accepted answer to a read that began with `order`. Returns the mirror's lag if it is slow, or else 0.
+   */
   record(url: string, read: { order: readonly string[]; pages: number; tookMs: number; now: number }): number {
     // Otherwise late answers to concurrent reads would bring back the mirror that was just left.
     if (read.order !== this.#urls) return 0;
@@ -66,8 +68,8 @@ export class MirrorOrder {
   }
 
   /**
-   * Records a read that its caller gave up. If the caller's deadline is shorter than the timeout, no read ever gets past
-   * a mirror that hangs, so that one goes to the end of the order.
+   * Records a read that its caller gave up. If the caller's deadline is shorter than the timeout, no read ever gets
+   * past a mirror that hangs, so that one goes to the end of the order.
    */
   recordAbort(read: { order: readonly string[]; since: number; now: number }): void {
     const [first, next, ...rest] = this.#urls;

@@ -6,7 +6,10 @@ import type { VerifyOptions } from "./trust.ts";
 
 /** Options of `connectMirror()`. Only `cluster` and `urls` are required. */
 export interface MirrorOptions<T> extends VerifyOptions {
-  /** Mirrors of one prefix, or caches in front of them. They are tried in this order, beginning with the one that answered last, unless it is slow. */
+  /**
+   * Mirrors of one prefix, or caches in front of them. They are tried in this order, beginning with the one that
+   * answered last, unless it is slow.
+   */
   readonly urls: readonly string[];
   /** The maximum difference between a head's time and this machine's clock. 60,000 by default. */
   readonly maxAgeMs?: number | undefined;
@@ -20,7 +23,8 @@ export interface MirrorOptions<T> extends VerifyOptions {
   readonly onFault?: ((fault: MirrorFault) => void) | undefined;
   /**
    * Called each time a mirror's valid answers have together taken `lagMs` too long. A full page may take a second, or a
-   * tenth of `timeoutMs` if that is less. The reader then tries another mirror, unless it has found the others no faster.
+   * tenth of `timeoutMs` if that is less. The reader then tries another mirror, unless it has found the others no
+   * faster.
    */
   readonly onLag?: ((lagMs: number, url: string) => void) | undefined;
 }

@@ -37,8 +37,9 @@ const AGAIN_MS = 200;
 const WORST_FIRST: readonly ErrorCode[] = ["RECEIPT_INVALID", "STALE", "NOT_MIRRORED", "MIRROR_UNAVAILABLE"];
 
 /**
- * Reads from mirrors. Every answer is a true state of the store, at most `maxAgeMs` old, and never older than an earlier answer. If no mirror
- * returns such an answer, a read throws RECEIPT_INVALID (a false answer), STALE, NOT_MIRRORED (keys outside the prefix) or MIRROR_UNAVAILABLE.
+ * Reads from mirrors. Every answer is a true state of the store, at most `maxAgeMs` old, and never older than an
+ * earlier answer. If no mirror returns such an answer, a read throws RECEIPT_INVALID (a false answer), STALE,
+ * NOT_MIRRORED (keys outside the prefix) or MIRROR_UNAVAILABLE.
  */
 export class Mirror<T = string> {
   readonly #clock = systemClock();
@@ -92,7 +93,8 @@ export class Mirror<T = string> {
   }
 
   /**
-   * Returns all entries of the range in ascending order. Each page is complete at its own revision, and a later page may have a newer one.
+   * Returns all entries of the range in ascending order. Each page is complete at its own revision, and a later page
+   * may have a newer one.
    * @throws the errors of `get`
    */
   async *range(options: MirrorRangeOptions): AsyncGenerator<MirrorEntry<T>, void, undefined> {
@@ -181,7 +183,10 @@ export class Mirror<T = string> {
     yield* slow;
   }
 
-  /** Returns null on failure. A stale answer may come from a cache, so the request is retried with `min`, which bypasses it. */
+  /**
+   * Returns null on failure. A stale answer may come from a cache, so the request is retried with `min`, which bypasses
+   * it.
+   */
   async #ask(
     url: string,
     read: { request: MirrorRequest; minRevision: number; limits: DownloadLimits; faults: Map<string, QuorateError> },

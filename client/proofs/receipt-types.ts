@@ -1,7 +1,9 @@
 /** The argument and the result of `Kv.receipt`. */
 import type { Bounds, CallOptions, Key } from "../base/kv-types.ts";
 
-/** Selects the keys that a receipt covers: `key`, `prefix`, `from` and `to`, or `ranges`. Without any of them, all keys. */
+/**
+ * Selects the keys that a receipt covers: `key`, `prefix`, `from` and `to`, or `ranges`. Without any of them, all keys.
+ */
 export interface ReceiptOptions extends Bounds, CallOptions {
   /** One key. If it is absent, the receipt proves that. */
   readonly key?: Key | undefined;
@@ -9,9 +11,15 @@ export interface ReceiptOptions extends Bounds, CallOptions {
   readonly ranges?: readonly (Key | Bounds)[] | undefined;
   /** Prove the state at this revision, with the revision's time. Defaults to the current state. */
   readonly revision?: bigint | undefined;
-  /** Lists all changes of the keys after this revision, instead of their state. For one transaction, pass its revision minus `1n`. */
+  /**
+   * Lists all changes of the keys after this revision, instead of their state. For one transaction, pass its revision
+   * minus `1n`.
+   */
   readonly changesAfter?: bigint | undefined;
-  /** How long to wait for the other replicas after a quorum has signed, so that a false note becomes `evidence`. 0 by default. */
+  /**
+   * How long to wait for the other replicas after a quorum has signed, so that a false note becomes `evidence`. 0 by
+   * default.
+   */
   readonly graceMs?: number | undefined;
 }
 
@@ -20,7 +28,10 @@ export interface Receipt {
   /** The whole receipt, to be saved as UTF-8. Its keys include any namespace prefix. */
   readonly text: string;
   readonly revision: bigint;
-  /** The cluster's time, in milliseconds since 1970. `revision` includes every change made before this time, and none made after it. */
+  /**
+   * The cluster's time, in milliseconds since 1970. `revision` includes every change made before this time, and none
+   * made after it.
+   */
   readonly timeMs: number;
   /** The view whose members signed. */
   readonly view: number;

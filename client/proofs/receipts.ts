@@ -1,6 +1,6 @@
 /**
- * `Kv.receipt`: collects the replicas' signatures into a receipt (protocol section 12, "Signing notes"). It orders one `now` request,
- * unless the caller specifies a revision.
+ * `Kv.receipt`: collects the replicas' signatures into a receipt (protocol section 12, "Signing notes"). It orders one
+ * `now` request, unless the caller specifies a revision.
  */
 
 import { latin1 } from "../../protocol/base/bytes.ts";
@@ -62,7 +62,10 @@ function now(commands: Commands, options: CallOptions): Promise<{ revision: numb
   return commands.repeat(options, () => ({ type: "now" }) as const, momentOf);
 }
 
-/** Asks a quorum whether the revision exists, since one replica may just be lagging. Also fails if the service is not a key-value store. */
+/**
+ * Asks a quorum whether the revision exists, since one replica may just be lagging. Also fails if the service is not a
+ * key-value store.
+ */
 async function requireReached(commands: Commands, revision: number, options: CallOptions): Promise<void> {
   const asked = { consistency: "linearizable", ...options } as const;
   const state = await commands.read(asked, () => ({ type: "history" }) as const, historyStateOf);
@@ -112,7 +115,9 @@ export function rangeOf(scope: Scope<unknown>, one: Key | Bounds): KeyRange {
   return { from: latin1(from), to: to && latin1(to) };
 }
 
-/** The receipt's text, with all view links and each value once. `proof` is the Merkle proof, if the note is a tree head. */
+/**
+ * The receipt's text, with all view links and each value once. `proof` is the Merkle proof, if the note is a tree head.
+ */
 export function collectedText(crypto: Crypto, collected: Collected, proof: Uint8Array | null = null): string {
   const { note, chain } = collected;
   const puts = entriesOf(note).filter((entry) => entry.type === "put");

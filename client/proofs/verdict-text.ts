@@ -1,4 +1,7 @@
-/** Formats a file's verdict for `kv verify` and the console. Keys and values are quoted, so they cannot forge output lines. */
+/**
+ * Formats a file's verdict for `kv verify` and the console. Keys and values are quoted, so they cannot forge output
+ * lines.
+ */
 
 import { latin1, prefixEnd } from "../../protocol/base/bytes.ts";
 import { assertNever } from "../../protocol/base/errors.ts";

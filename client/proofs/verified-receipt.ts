@@ -19,7 +19,9 @@ export interface ReceiptChange {
   readonly keyBytes: Uint8Array;
   /** The revision of the change. */
   readonly modRevision: bigint;
-  /** The id of the client that made the change, as the replicas attest it. Null without a stamp, or if a lease ended. */
+  /**
+   * The id of the client that made the change, as the replicas attest it. Null without a stamp, or if a lease ended.
+   */
   readonly writer: string | null;
   /** The agreed time of the change, in milliseconds since 1970. Null without a stamp. */
   readonly timeMs: number | null;
@@ -54,13 +56,19 @@ export interface ReceiptRange {
 
 /** What a receipt proves. Compare `ranges` and `timeMs` with what you asked for: the holder of a receipt chose them. */
 export interface VerifiedReceipt {
-  /** "keys": all keys of the ranges. "changes": all changes in them above `after`. "tree": a mirror's answer, read like "keys". */
+  /**
+   * "keys": all keys of the ranges. "changes": all changes in them above `after`. "tree": a mirror's answer, read like
+   * "keys".
+   */
   readonly kind: "keys" | "changes" | "tree";
   /** The genesis digest of the cluster, in hexadecimal digits. */
   readonly cluster: string;
   /** The store revision at `timeMs`. */
   readonly revision: bigint;
-  /** The cluster's time, in milliseconds since 1970. `revision` includes every change made before this time, and none made after it. */
+  /**
+   * The cluster's time, in milliseconds since 1970. `revision` includes every change made before this time, and none
+   * made after it.
+   */
   readonly timeMs: number;
   /** Null unless the kind is "changes". */
   readonly after: bigint | null;
@@ -74,12 +82,16 @@ export interface VerifiedReceipt {
   readonly signers: readonly number[];
   /** The newest view that `views` or the receipt shows. */
   readonly newestView: number;
-  /** True if more than f signers still have the same keys in the newest view. If false, the receipt relies on retired keys. */
+  /**
+   * True if more than f signers still have the same keys in the newest view. If false, the receipt relies on retired
+   * keys.
+   */
   readonly current: boolean;
   /** All views up to `newestView`, for the option `views` of later calls. */
   readonly views: Uint8Array;
   /**
-   * The key at the revision, or null if it was absent. In a receipt of changes: its last change, or null if it had none.
+   * The key at the revision, or null if it was absent. In a receipt of changes: its last change, or null if it had
+   * none.
    * @throws QuorateError INVALID_ARGUMENT for a key outside `ranges`, which the receipt does not cover
    */
   get(key: string | Uint8Array): ReceiptEntry | null;
@@ -99,7 +111,9 @@ export function verifiedReceipt(trust: Trust, saved: string | Uint8Array): Verif
   });
 }
 
-/** @throws QuorateError RECEIPT_INVALID unless a quorum has signed the note, and the values or the proof belong to it */
+/**
+ * @throws QuorateError RECEIPT_INVALID unless a quorum has signed the note, and the values or the proof belong to it
+ */
 export function receiptOf(crypto: Crypto, checked: CheckedNote, parts: ReceiptParts): VerifiedReceipt {
   const { note, signers, chain, current } = withQuorum(crypto, checked);
   const { ranges, entries: noted, values } = statementOf(crypto, note, parts);

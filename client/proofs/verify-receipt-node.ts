@@ -4,9 +4,10 @@ import { trustOf, type VerifyOptions } from "./trust.ts";
 import { type VerifiedReceipt, verifiedReceipt } from "./verified-receipt.ts";
 
 /**
- * Checks that a quorum of the cluster has signed a receipt, and returns what it proves. It needs no connection and no identity.
- * docs/reference/receipts.md says what a receipt does not prove.
- * @throws QuorateError RECEIPT_INVALID, with the cause in `detail.reason`; CONFIG_INVALID for a wrong `cluster` or `views`
+ * Checks that a quorum of the cluster has signed a receipt, and returns what it proves. It needs no connection and no
+ * identity. docs/reference/receipts.md says what a receipt does not prove.
+ * @throws QuorateError RECEIPT_INVALID, with the cause in `detail.reason`; CONFIG_INVALID for a wrong `cluster` or
+ *   `views`
  */
 export function verifyReceipt(text: string | Uint8Array, options: VerifyOptions): VerifiedReceipt {
   return verifiedReceipt(trustOf(nodeCrypto, options), text);

@@ -2,8 +2,8 @@
  * A caller's command (`Call`), the request that carries it (`InFlight`), and `Calls`, which settles each promise
  * exactly once.
  *
- * What lives as long as a request is not made by a literal. After a burst, V8 would allocate it in the old generation, where it keeps
- * all that it refers to until a full collection (decision 055).
+ * What lives as long as a request is not made by a literal. After a burst, V8 would allocate it in the old generation,
+ * where it keeps all that it refers to until a full collection (decision 055).
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -55,11 +55,16 @@ export const SAMPLE: Route = { type: "sample" };
 export const FALLBACK: Route = { type: "fallback" };
 export const ONE: Route = { type: "one" };
 
-/** The reply of one replica to a command. It is proven to come from this replica, but only a quorum of equal replies is an answer. */
+/**
+ * The reply of one replica to a command. It is proven to come from this replica, but only a quorum of equal replies is
+ * an answer.
+ */
 export interface ReplicaReply {
   readonly replica: number;
   readonly status: ReplyStatus;
-  /** SHA-256 of the results of the request that carried the command. Two replicas with equal digests have equal results. */
+  /**
+   * SHA-256 of the results of the request that carried the command. Two replicas with equal digests have equal results.
+   */
   readonly digest: string;
   /** This command's result, if the replica sent it and it matches the digest. */
   readonly result: Uint8Array | null;
@@ -152,13 +157,19 @@ export class InFlight {
   readonly everybody: boolean;
   route: Route;
   attempts = 1;
-  /** The replies that it had when it was last sent, and the newest later request that was finished by then (retry-timer.ts). */
+  /**
+   * The replies that it had when it was last sent, and the newest later request that was finished by then
+   * (retry-timer.ts).
+   */
   knownVoters = 0;
   knownOvertaker = 0;
   resendAt: number;
   /** Bytes queued ahead of this request, which delay its resend. */
   otherBytes = 0;
-  /** When the replicas could first process the request; Infinity from BUSY until the resend. Transfer progress resets it. */
+  /**
+   * When the replicas could first process the request; Infinity from BUSY until the resend. Transfer progress resets
+   * it.
+   */
   heldSince: number;
   timeoutAt = Number.POSITIVE_INFINITY;
   open: number;

@@ -1,8 +1,9 @@
 /**
  * Congestion control of a session (protocol section 3, "Bytes in flight"). Commands beyond a window wait in the client.
- * - The request window halves on BUSY, and grows by one per window of answers. BUSY also starts a pause, with exponential backoff.
- * - The byte window follows the latency. This avoids BUSY, which would send large requests to all replicas and slow them further. It never
- *   falls below `BYTES_MIN`, so light traffic is not delayed.
+ * - The request window halves on BUSY, and grows by one per window of answers. BUSY also starts a pause, with
+ *   exponential backoff.
+ * - The byte window follows the latency. This avoids BUSY, which would send large requests to all replicas and slow
+ *   them further. It never falls below `BYTES_MIN`, so light traffic is not delayed.
  */
 import type { Clock } from "../base/ports.ts";
 import type { Latency } from "./latency.ts";
@@ -55,8 +56,8 @@ export class Congestion {
   }
 
   /**
-   * Adjusts the byte window after an ordered request of `bytes`, which `inFlight` still includes. Per round trip, slow answers halve the
-   * window, and fast ones grow it by half if it is in use.
+   * Adjusts the byte window after an ordered request of `bytes`, which `inFlight` still includes. Per round trip, slow
+   * answers halve the window, and fast ones grow it by half if it is in use.
    */
   carried({ latencyMs, bytes, inFlight }: { latencyMs: number; bytes: number; inFlight: number }): void {
     const slow = latencyMs > Math.min(this.#latency.quickestMs + QUEUED_MS_MAX, SLOW_MS);

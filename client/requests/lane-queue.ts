@@ -65,8 +65,8 @@ export class LaneQueue {
   }
 
   /**
-   * Updates the estimate, which grows at once and shrinks slowly. It keeps a request's results near 1 MiB for reads, and within the
-   * replicas' reply cache for writes.
+   * Updates the estimate, which grows at once and shrinks slowly. It keeps a request's results near 1 MiB for reads,
+   * and within the replicas' reply cache for writes.
    */
   observe(resultBytes: number): void {
     this.#resultBytes = Math.max(resultBytes, this.#resultBytes * 0.9);

@@ -1,6 +1,7 @@
 /**
  * Estimates response latency for resends, routing and congestion control (protocol section 3, "Retries").
- * Invariant: only a *sample*, a request sent to all replicas from the start, raises `usualMs`. So a single replica cannot inflate the client's waits.
+ * Invariant: only a *sample*, a request sent to all replicas from the start, raises `usualMs`. So a single replica
+ * cannot inflate the client's waits.
  */
 import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
 
@@ -43,7 +44,10 @@ export class Latency {
     this.#quickestMs = quickestMs + (latencyMs - quickestMs) / QUICKEST_KEPT;
   }
 
-  /** Records a broadcast request's latency. Resent ones count too, or a client of a slow cluster would keep sending everything twice. */
+  /**
+   * Records a broadcast request's latency. Resent ones count too, or a client of a slow cluster would keep sending
+   * everything twice.
+   */
   sampled(latencyMs: number, resent = false): void {
     const counted = resent ? Math.min(latencyMs, RESENT_MS_MAX) : latencyMs;
     if (resent && counted < this.#usualMs) return;

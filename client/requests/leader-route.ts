@@ -1,14 +1,16 @@
 /**
- * The shortcut for ordered requests: they go only to the leader, which returns a quorum's replies (protocol section 3, "Collected replies";
- * decision 065 compares it with read-route.ts).
- * Guarantees:
- * 1. A member is asked alone only if it claims to lead, and W members (so a correct one) report its regency or a later one.
- * 2. After several faults or confirmed delays the leader is *distrusted*: requests go to all replicas for a while, with exponential backoff
- *    (rules 8 and 9).
- * 3. Some requests are always samples, sent to all replicas. They let followers notice a leader that does not order, and give the client a baseline.
- * 4. The client accepts that the whole cluster is slow only after the followers have seen enough requests to replace a slow leader (rule 10).
- * 5. A *bulk* request is a sample only after a late answer, and its latency is not judged: a sample costs n uploads, and replicas allow a
- *    leader more transfer time than the client does.
+ * The shortcut for ordered requests: they go only to the leader, which returns a quorum's replies (protocol section 3,
+ * "Collected replies"; decision 065 compares it with read-route.ts). Guarantees:
+ * 1. A member is asked alone only if it claims to lead, and W members (so a correct one) report its regency or a later
+ *    one.
+ * 2. After several faults or confirmed delays the leader is *distrusted*: requests go to all replicas for a while, with
+ *    exponential backoff (rules 8 and 9).
+ * 3. Some requests are always samples, sent to all replicas. They let followers notice a leader that does not order,
+ *    and give the client a baseline.
+ * 4. The client accepts that the whole cluster is slow only after the followers have seen enough requests to replace a
+ *    slow leader (rule 10).
+ * 5. A *bulk* request is a sample only after a late answer, and its latency is not judged: a sample costs n uploads,
+ *    and replicas allow a leader more transfer time than the client does.
  */
 
 import { PART_BYTES } from "../../protocol/gateway/large-requests.ts";
@@ -26,7 +28,8 @@ const SAMPLE_MS_PER_KIB = 10;
 /** Extends `SAMPLE_MS` by this many latencies, so that samples stay rare in a slow cluster. */
 const SAMPLE_LATENCIES = 32;
 /**
- * A larger request goes only to the leader, even if the leader asks clients to send to all. At 100 Mbit/s, three more copies take 16 ms.
+ * A larger request goes only to the leader, even if the leader asks clients to send to all. At 100 Mbit/s, three more
+ * copies take 16 ms.
  */
 const DIRECT_BYTES_MAX = 64 * 1024;
 const DISTRUST_MS_MIN = 10_000;
@@ -40,7 +43,10 @@ const CONFIRMATIONS_MAX = 4;
 const FAULTS_MAX = 4;
 /** Each good answer reduces the fault count by this much. */
 const FAULTS_PER_ANSWER = 1 / 8;
-/** A broadcast request is *slow* if it takes longer than both this plus 1 ms per KiB, and `SLOW_TIMES` the accepted latency. */
+/**
+ * A broadcast request is *slow* if it takes longer than both this plus 1 ms per KiB, and `SLOW_TIMES` the accepted
+ * latency.
+ */
 const SLOW_MS = 200;
 const SLOW_TIMES = 3;
 /** The replicas need this many proposals to detect that a leader is slow (protocol section 5, "Slow leader"). */
@@ -53,7 +59,10 @@ class LeaderStats {
   answers = 0;
   answersMs = 0;
   late = 0;
-  /** The leader's excess latency over broadcasts, minus time saved by fast answers; and how many broadcasts confirmed it. */
+  /**
+   * The leader's excess latency over broadcasts, minus time saved by fast answers; and how many broadcasts confirmed
+   * it.
+   */
   confirmedMs = 0;
   confirmations = 0;
   /** Consecutive slow samples, and when the last was answered. */
@@ -154,7 +163,9 @@ export class LeaderRoute {
     return SAMPLE;
   }
 
-  /** The baseline latency. Capped, so that an old slow sample (say, during a leader change) does not hide a slow leader. */
+  /**
+   * The baseline latency. Capped, so that an old slow sample (say, during a leader change) does not hide a slow leader.
+   */
   get #sampleMs(): number {
     return Math.min(this.#latency.usualMs, 2 * this.#stats.lastSampleMs);
   }
@@ -198,8 +209,8 @@ export class LeaderRoute {
   }
 
   /**
-   * Records a failure of the leader. One is tolerated, but `lostMs` counts as latency, so frequent failures count as slowness. Lateness is
-   * excused if the next broadcast is slow too.
+   * Records a failure of the leader. One is tolerated, but `lostMs` counts as latency, so frequent failures count as
+   * slowness. Lateness is excused if the next broadcast is slow too.
    */
   failed(position: number, { lostMs, late }: { lostMs: number; late: boolean }, now: number): void {
     const stats = this.#stats;

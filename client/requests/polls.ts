@@ -1,6 +1,6 @@
 /**
- * A *poll* is a request that always bypasses consensus, and whose answers differ from member to member, as signatures do (protocol
- * section 12). Its owner chooses which members to ask and when, and judges the answers. Invariants:
+ * A *poll* is a request that always bypasses consensus, and whose answers differ from member to member, as signatures
+ * do (protocol section 12). Its owner chooses which members to ask and when, and judges the answers. Invariants:
  * 1. The owner gets only authenticated replies, and only from members of the newest known view.
  * 2. It gets at most as many replies from a member as it has sent requests there.
  */

@@ -1,5 +1,6 @@
 /**
- * Asks the gateways why a session's oldest ordered request takes long, and sums up their reports (protocol section 3, "Progress").
+ * Asks the gateways why a session's oldest ordered request takes long, and sums up their reports (protocol section 3,
+ * "Progress").
  *
  * Invariants:
  * 1. What the summaries say of the cluster, a correct replica has said too.

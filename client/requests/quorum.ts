@@ -37,7 +37,10 @@ export class Votes {
     this.#replies[position] = reply;
   }
 
-  /** Drops result bytes that do not match the digest. The vote stays, because the MAC proves that the member sent this digest. */
+  /**
+   * Drops result bytes that do not match the digest. The vote stays, because the MAC proves that the member sent this
+   * digest.
+   */
   dropBody(position: number): void {
     const reply = this.#replies[position];
     if (reply) this.#replies[position] = { ...reply, body: "digest", result: EMPTY };

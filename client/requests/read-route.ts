@@ -1,6 +1,7 @@
 /**
- * The shortcut for unordered reads (protocol section 3, "Unordered requests"). Answers beyond a quorum are usually wasted, so a client that
- * reads often asks only the fastest quorum of its last sample (a read sent to all replicas). For an immutable result it asks W of them.
+ * The shortcut for unordered reads (protocol section 3, "Unordered requests"). Answers beyond a quorum are usually
+ * wasted, so a client that reads often asks only the fastest quorum of its last sample (a read sent to all replicas).
+ * For an immutable result it asks W of them.
  * Guarantee: whatever these replicas do, reads take on average at most 1.5 times as long as samples, or 0.5 ms longer.
  */
 import type { View } from "../../protocol/ordering/view.ts";
@@ -39,7 +40,9 @@ export class ReadRoute {
     this.#replicas = replicas;
   }
 
-  /** How long to wait before escalating a read: from a quorum to all replicas, or from all replicas to an ordered read. */
+  /**
+   * How long to wait before escalating a read: from a quorum to all replicas, or from all replicas to an ordered read.
+   */
   waitMs({ type }: Route): number {
     const leastMs = type === "quorum" ? QUORUM_WAIT_MS_MIN : ALL_WAIT_MS_MIN;
     const firstMs = this.#latency.usualMs === 0 ? FIRST_WAIT_HANDSHAKES * this.#replicas.handshakeMs : 0;
@@ -69,8 +72,8 @@ export class ReadRoute {
   }
 
   /**
-   * Called when a read sent to all replicas times out. Without a quorum of replies the cluster is slow, and ordered reads would add load,
-   * so raise the wait and sample again.
+   * Called when a read sent to all replicas times out. Without a quorum of replies the cluster is slow, and ordered
+   * reads would add load, so raise the wait and sample again.
    */
   timedOut({ votes, sentAt }: InFlight, now: number): void {
     if (votes.voters >= this.#replicas.view.quorum) return;

@@ -237,7 +237,9 @@ export class Replies {
     for (const call of entry.calls) if (!call.done) this.#requests.giveUp(call, errorOf(call));
   }
 
-  /** A quorum agrees on a digest, but the full result is missing. Waits briefly for the replier, then asks all replicas. */
+  /**
+   * A quorum agrees on a digest, but the full result is missing. Waits briefly for the replier, then asks all replicas.
+   */
   #hurry(entry: InFlight, now: number): void {
     const { replicas, router, sender } = this.#options;
     // Every replica has already been asked for the full result.

@@ -1,5 +1,6 @@
 /**
- * The unfinished requests of one session (protocol section 3). An ordered request's `ackedBelow` declares all lower sequence numbers finished. Invariants:
+ * The unfinished requests of one session (protocol section 3). An ordered request's `ackedBelow` declares all lower
+ * sequence numbers finished. Invariants:
  * 1. The ordered table is sorted by sequence number, so `ackedBelow` never exceeds its first entry.
  * 2. Every write and ordered read has a sequence number below its `ackedBelow` + SESSION_WINDOW, so replicas accept it.
  * Unordered requests are numbered separately and take no slot in the window.

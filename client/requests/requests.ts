@@ -1,7 +1,7 @@
 /**
- * The life cycle of a session's requests (protocol section 3): bundles the commands of one pass of the event loop, and sends them
- * within the windows (congestion.ts) along their routes (router.ts). replies.ts completes them, retry-timer.ts resends
- * them, and resolutions.ts handles unknown outcomes.
+ * The life cycle of a session's requests (protocol section 3): bundles the commands of one pass of the event loop, and
+ * sends them within the windows (congestion.ts) along their routes (router.ts). replies.ts completes them,
+ * retry-timer.ts resends them, and resolutions.ts handles unknown outcomes.
  *
  * Invariants:
  * 1. Sequence numbers are never reused.
@@ -216,8 +216,8 @@ export class Requests {
   }
 
   /**
-   * Rejects unsent commands if too few replicas accept this client. Sent commands and calls without a timeout are rejected only if the
-   * refusal is permanent.
+   * Rejects unsent commands if too few replicas accept this client. Sent commands and calls without a timeout are
+   * rejected only if the refusal is permanent.
    */
   #turnedAway(): void {
     const { ending } = this.#replicas;
@@ -265,7 +265,9 @@ export class Requests {
     this.#scheduleFlush();
   }
 
-  /** Retries an unordered request after NOT_READY. Ordering is the last resort: every replica would send large results. */
+  /**
+   * Retries an unordered request after NOT_READY. Ordering is the last resort: every replica would send large results.
+   */
   splitOrOrder(entry: InFlight, now: number): void {
     if (this.queues.query.split(entry.calls, now)) this.postpone(entry);
     else this.issueAgain(entry);
@@ -279,7 +281,9 @@ export class Requests {
     this.queues[call.lane].push(call);
   }
 
-  /** After BUSY, a read is retried unordered: ordering costs the replicas more, and fails while too many disks are full. */
+  /**
+   * After BUSY, a read is retried unordered: ordering costs the replicas more, and fails while too many disks are full.
+   */
   postpone(entry: InFlight): void {
     this.#table.remove(entry);
     for (const call of entry.calls) this.queueAgain(call, "query");
@@ -303,7 +307,9 @@ export class Requests {
     this.#scheduleFlush();
   }
 
-  /** Resolves abandoned writes even if no caller asks, because the sequence window cannot move past an unknown outcome. */
+  /**
+   * Resolves abandoned writes even if no caller asks, because the sequence window cannot move past an unknown outcome.
+   */
   #keepWindowOpen(): void {
     if (!this.resolutions.windowNarrows) return;
     for (const entry of this.#table.ordered.values()) if (entry.abandoned) this.resolutions.resolve(entry);
@@ -311,7 +317,10 @@ export class Requests {
     if (this.#opening.mustEnd && this.#table.ordered.size === 0) this.#newSession(0);
   }
 
-  /** Called when a quorum reports the session as expired. Waits briefly for more reports, which may prove writes unexecuted. */
+  /**
+   * Called when a quorum reports the session as expired. Waits briefly for more reports, which may prove writes
+   * unexecuted.
+   */
   expired(watermark: number): void {
     const now = this.#clock.monotonicMs();
     this.#expiredAt ??= now;

@@ -1,4 +1,7 @@
-/** Finds out what became of writes whose callers stopped waiting, with at most one RESOLVE at a time for each (protocol section 3). */
+/**
+ * Finds out what became of writes whose callers stopped waiting, with at most one RESOLVE at a time for each (protocol
+ * section 3).
+ */
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { SESSION_WINDOW } from "../../protocol/base/limits.ts";
 import { encodeResolve, type ResolveTarget } from "../../protocol/ordering/request.ts";
@@ -56,7 +59,10 @@ export class Resolutions {
     this.#requests.armTimer();
   }
 
-  /** Opens the session first, if need be. Replicas ignore the `ackedBelow` of a RESOLVE in an unknown session, and would answer `unknown`. */
+  /**
+   * Opens the session first, if need be. Replicas ignore the `ackedBelow` of a RESOLVE in an unknown session, and would
+   * answer `unknown`.
+   */
   resolve(entry: InFlight): void {
     if (entry.resolver) return;
     if (this.#sender.keysKnown || this.#opened === entry.session) {

@@ -82,8 +82,8 @@ export class RetryTimer {
   }
 
   /**
-   * Sets the timer; call it whenever a resend moves earlier. It ticks every `TICK_MS`, but with a single pending request it fires only at
-   * the resend or timeout, which saves CPU with many sessions.
+   * Sets the timer; call it whenever a resend moves earlier. It ticks every `TICK_MS`, but with a single pending
+   * request it fires only at the resend or timeout, which saves CPU with many sessions.
    */
   arm(now: number): void {
     const { pending } = this.#calls;
@@ -145,8 +145,9 @@ export class RetryTimer {
   };
 
   /**
-   * Connections are reliable, so silence usually means a backlog, to which copies would add. Only the oldest and the newest request probe
-   * for a loss, as in TCP. The others wait for a sign of one, unless they are repeated by digest or have not been sent to all.
+   * Connections are reliable, so silence usually means a backlog, to which copies would add. Only the oldest and the
+   * newest request probe for a loss, as in TCP. The others wait for a sign of one, unless they are repeated by digest
+   * or have not been sent to all.
    */
   #mayBeLost(entry: InFlight): boolean {
     const { sequence, route, deliveries, votes } = entry;

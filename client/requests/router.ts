@@ -1,11 +1,12 @@
 /**
- * Chooses which replicas receive a request (`Route`) and how long to wait for them (protocol section 3). A bad route costs time but never
- * correctness: a result needs Q equal answers, or W if it is immutable.
+ * Chooses which replicas receive a request (`Route`) and how long to wait for them (protocol section 3). A bad route
+ * costs time but never correctness: a result needs Q equal answers, or W if it is immutable.
  * Invariants:
  * 1. A request that fails on a shortcut (`leader` or `quorum`) goes to all replicas, and never takes a shortcut again.
- * 2. Shortcuts are measured against samples, which no single replica can delay undetected. leader-route.ts and read-route.ts bound the
- *    delay that a faulty replica can cause.
- * 3. No replica can keep a small ordered request from the others, or its result from the client, for longer than `hasten` allows.
+ * 2. Shortcuts are measured against samples, which no single replica can delay undetected. leader-route.ts and
+ *    read-route.ts bound the delay that a faulty replica can cause.
+ * 3. No replica can keep a small ordered request from the others, or its result from the client, for longer than
+ *    `hasten` allows.
  */
 import { REPEAT_BYTES_MIN } from "../../protocol/gateway/large-requests.ts";
 import type { Clock } from "../base/ports.ts";
@@ -17,7 +18,10 @@ import { ReadRoute } from "./read-route.ts";
 
 const RESEND_MS_MIN = 200;
 const RESEND_MS_MAX = 5_000;
-/** The longest that a small request waits for one replica, whatever the estimates say. With the timer's tick, it is below a second. */
+/**
+ * The longest that a small request waits for one replica, whatever the estimates say. With the timer's tick, it is
+ * below a second.
+ */
 const SMALL_WAIT_MS_MAX = 900;
 /** On a longer way it waits this many round trips. An answer through the leader takes three. */
 const SMALL_WAIT_ROUND_TRIPS = 5;
@@ -48,7 +52,9 @@ export class Router {
     this.#reads = new ReadRoute(replicas);
   }
 
-  /** `provable`: followers can authenticate the request inside a proposal, because it uses MACs and they know the keys. */
+  /**
+   * `provable`: followers can authenticate the request inside a proposal, because it uses MACs and they know the keys.
+   */
   choose(request: { lane: Lane; calls: readonly Call[]; bytes: number; provable: boolean }, now: number): Route {
     const { lane, calls, bytes, provable } = request;
     if (lane === "local") return ONE;

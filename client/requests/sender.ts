@@ -195,7 +195,10 @@ export class Sender {
     return deliveries.get(uploads);
   }
 
-  /** Whether the request body can be skipped: the replica has already sent a large result, or is sent only the digest (REPEAT). */
+  /**
+   * Whether the request body can be skipped: the replica has already sent a large result, or is sent only the digest
+   * (REPEAT).
+   */
   #sparesBody(entry: InFlight, position: number): boolean {
     const vote = entry.votes.at(position);
     if (vote?.status === "OK" && vote.result.length > LARGE_RESULT_BYTES && entry.lane === "write") return true;

@@ -4,7 +4,8 @@
  * number of the client's sessions that they have evicted, and at most an hour ahead of the cluster's time. After a
  * refusal the client begins another session.
  *
- * Two processes with one key can draw the same number. Each also draws its first sequence numbers, so they share no request.
+ * Two processes with one key can draw the same number. Each also draws its first sequence numbers, so they share no
+ * request.
  */
 import { SESSION_WINDOW } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -13,7 +14,8 @@ import type { Clock } from "../base/ports.ts";
 
 const LOW = 1_024;
 /**
- * Range of the random offset from the watermark (67 s). It keeps two processes with one identity and slow clocks from choosing the same session number.
+ * Range of the random offset from the watermark (67 s). It keeps two processes with one identity and slow clocks from
+ * choosing the same session number.
  */
 const ABOVE_FLOOR = 2 ** 26;
 /** Session numbers only increase, unless the last one is this far (20 min) ahead of the clock. */
@@ -33,7 +35,10 @@ export class SessionNumbers {
     return this.#last;
   }
 
-  /** @internal Lets the next number fall back to the clock. A cluster at `maxClients` rejects numbers that are far ahead. */
+  /**
+   * @internal Lets the next number fall back to the clock. A cluster at `maxClients` rejects numbers that are far
+   *   ahead.
+   */
   refusedAsAhead(): void {
     this.#last = 0;
   }
@@ -60,8 +65,8 @@ export function isDrawnSequence(sequence: number): boolean {
 }
 
 /**
- * The target of a RESOLVE that opens `session` at the replicas. It is `cancelled` until the base of the session has risen to
- * a drawn sequence number.
+ * The target of a RESOLVE that opens `session` at the replicas. It is `cancelled` until the base of the session has
+ * risen to a drawn sequence number.
  */
 export function openerOf(session: number): ResolveTarget {
   return { session, sequence: 1 };
@@ -88,7 +93,9 @@ export class SessionOpening {
   #first: FirstSequences;
   #placed = false;
 
-  /** With `visits`, it continues the session of that request, from the lowest `ackedBelow` that the request can have. */
+  /**
+   * With `visits`, it continues the session of that request, from the lowest `ackedBelow` that the request can have.
+   */
   constructor(parts: OpeningParts, visits?: ResolveTarget) {
     this.#clock = parts.clock;
     this.#numbers = parts.numbers;
@@ -118,8 +125,8 @@ export class SessionOpening {
   }
 
   /**
-   * Whether a wrong clock has put the session number so far from the cluster's time that replicas may reject it. Checked once per session,
-   * before the first request.
+   * Whether a wrong clock has put the session number so far from the cluster's time that replicas may reject it.
+   * Checked once per session, before the first request.
    */
   isMisplaced(cluster: { readonly clockCorrectionMs: number }): boolean {
     if (this.#placed) return false;

@@ -3,7 +3,8 @@
  *
  * Invariants:
  * 1. A small request never waits for the leader's word.
- * 2. The leader's word counts only for the request's transfer time at minimum bandwidth, from when the cluster last moved.
+ * 2. The leader's word counts only for the request's transfer time at minimum bandwidth, from when the cluster last
+ *    moved.
  * 3. Without a decision, only a first upload or a download counts for longer than `PATIENCE_MS`.
  * 4. A call with its own timeout reserves part of it for another route.
  */
@@ -57,8 +58,8 @@ export class SlowLinks {
   }
 
   /**
-   * Whether a request that only the leader was sent is on its way there, or may be in or behind a batch that is moving. When the evidence
-   * for a large request runs out, asks for more and waits for the answers.
+   * Whether a request that only the leader was sent is on its way there, or may be in or behind a batch that is moving.
+   * When the evidence for a large request runs out, asks for more and waits for the answers.
    */
   awaitsLeader(entry: InFlight, now: number): boolean {
     const { route, bytes, sentAt } = entry;

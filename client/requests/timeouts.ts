@@ -1,6 +1,7 @@
 /**
- * Decides when a call times out. A call's own `timeoutMs` is exact. The connection's default excludes time spent on earlier calls, so a
- * burst of any size can finish, but still expires if the cluster answers nothing. No call times out right after the event loop was blocked.
+ * Decides when a call times out. A call's own `timeoutMs` is exact. The connection's default excludes time spent on
+ * earlier calls, so a burst of any size can finish, but still expires if the cluster answers nothing. No call times out
+ * right after the event loop was blocked.
  */
 import { graceMs } from "../base/clock.ts";
 import { type Call, type InFlight, isUnordered } from "./call.ts";
@@ -20,7 +21,10 @@ export class Timeouts {
     this.#ordered = now;
   }
 
-  /** Records that a task planned at `plannedAt` ran `lateMs` late. Calls that had not timed out by then get a grace period. */
+  /**
+   * Records that a task planned at `plannedAt` ran `lateMs` late. Calls that had not timed out by then get a grace
+   * period.
+   */
   late(plannedAt: number, now: number, lateMs: number): void {
     const moreMs = graceMs(lateMs);
     if (moreMs > 0) this.#blocked = { from: plannedAt, graceUntil: now + moreMs, lateMs };

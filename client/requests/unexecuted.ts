@@ -1,9 +1,9 @@
 /**
- * Tracks which writes of an expired session were never executed, and so can be resent in a new session (protocol section 3, "Expired
- * sessions"). Only the replicas' reports count (protocol/gateway/client-frames.ts).
- * A report *clears* a write (shows it unexecuted) if the write was first sent after that connection opened, and its sequence number is
- * above all that the replica executed since. Invariant: a write cleared by W members is never executed. One of them is correct and saw
- * every execution before the expiry, and an expired session executes nothing.
+ * Tracks which writes of an expired session were never executed, and so can be resent in a new session (protocol
+ * section 3, "Expired sessions"). Only the replicas' reports count (protocol/gateway/client-frames.ts). A report
+ * *clears* a write (shows it unexecuted) if the write was first sent after that connection opened, and its sequence
+ * number is above all that the replica executed since. Invariant: a write cleared by W members is never executed. One
+ * of them is correct and saw every execution before the expiry, and an expired session executes nothing.
  */
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 

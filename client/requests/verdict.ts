@@ -1,6 +1,6 @@
 /**
- * Decides a request's outcome from its votes (protocol section 3). That needs a quorum of equal votes, except for local reads and immutable
- * results. Advice (BUSY, MUST_SIGN) needs a weak quorum, which includes a correct replica.
+ * Decides a request's outcome from its votes (protocol section 3). That needs a quorum of equal votes, except for local
+ * reads and immutable results. Advice (BUSY, MUST_SIGN) needs a weak quorum, which includes a correct replica.
  */
 
 import { textOf } from "../../protocol/base/bytes.ts";

@@ -21,7 +21,10 @@ export interface WrongAnswer {
   readonly timeMs: number;
 }
 
-/** Late replies are judged for this many ordered and this many unordered requests, if the result is not larger than this. */
+/**
+ * Late replies are judged for this many ordered and this many unordered requests, if the result is not larger than
+ * this.
+ */
 const RECENT_MAX = 128;
 const KEPT_BYTES_MAX = 16 * 1024;
 

@@ -1,12 +1,14 @@
 /**
- * Resolves requests of a client's other sessions (protocol section 3, "Outcomes in unopened sessions"). If the replicas have ordered
- * nothing of a session, its drawn sequence numbers are far above its base, and a RESOLVE answers `unknown`. Only a request of that session
- * can raise the base, so a *visitor* connects with its number, and sends one.
+ * Resolves requests of a client's other sessions (protocol section 3, "Outcomes in unopened sessions"). If the replicas
+ * have ordered nothing of a session, its drawn sequence numbers are far above its base, and a RESOLVE answers
+ * `unknown`. Only a request of that session can raise the base, so a *visitor* connects with its number, and sends one.
  *
  * Invariants:
  * 1. Every answer is the replicas' answer to a RESOLVE of the target. The other requests only prepare it.
- * 2. A visitor's `ackedBelow` is not above that of the target, so it acknowledges nothing that the session's owner still needs.
- * 3. A session is prepared once, for all callers, and beyond their timeouts. So a retry needs one round, and no two visitors compete.
+ * 2. A visitor's `ackedBelow` is not above that of the target, so it acknowledges nothing that the session's owner
+ *    still needs.
+ * 3. A session is prepared once, for all callers, and beyond their timeouts. So a retry needs one round, and no two
+ *    visitors compete.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { evictOldest } from "../../protocol/base/eviction.ts";

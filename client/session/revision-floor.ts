@@ -2,7 +2,8 @@
  * Detects a store that is behind a revision that this session has seen, as after all disks were restored from backups
  * (protocol section 3, "Rollback detection"). Invariants:
  * 1. The floor comes only from results and changes that a quorum has confirmed.
- * 2. A result is compared only with the floor from before its call began, so a correct cluster never fails the comparison.
+ * 2. A result is compared only with the floor from before its call began, so a correct cluster never fails the
+ *    comparison.
  * 3. After one failed comparison, every call of the session fails: higher revisions would belong to another history.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -95,8 +96,8 @@ export class RevisionFloor {
   }
 
   /**
-   * Checks for a rollback once a weak quorum has reconnected. A rollback restarts at least that many members, and faulty ones alone cannot
-   * trigger the check.
+   * Checks for a rollback once a weak quorum has reconnected. A rollback restarts at least that many members, and
+   * faulty ones alone cannot trigger the check.
    */
   connected(member: ReplicaId, weakQuorum: number): void {
     if (this.#known.has(member)) this.#reconnected.add(member);

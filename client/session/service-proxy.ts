@@ -21,7 +21,10 @@ import type { Session, SubmitOptions } from "./session.ts";
 
 /** Options of every command. */
 export interface InvokeOptions extends CallOptions {
-  /** Receives each replica's reply as it arrives, before a quorum has answered. If the function throws, the call is aborted. */
+  /**
+   * Receives each replica's reply as it arrives, before a quorum has answered. If the function throws, the call is
+   * aborted.
+   */
   readonly onReply?: ((reply: ReplicaReply) => void) | undefined;
   /** @internal */
   readonly tally?: Tally | undefined;
@@ -34,7 +37,9 @@ export interface OrderedOptions extends InvokeOptions, Pick<WriteOptions, "deadl
 export interface UnorderedOptions extends InvokeOptions {
   /** The consistency of the answer. Defaults to the connection's `consistency` option. */
   readonly consistency?: Consistency | undefined;
-  /** Order the command instead of asking a quorum directly. False by default. Not possible with the consistency "local". */
+  /**
+   * Order the command instead of asking a quorum directly. False by default. Not possible with the consistency "local".
+   */
   readonly ordered?: boolean | undefined;
   /**
    * Recognizes the result that a service gives when earlier results have filled the reply
@@ -42,8 +47,8 @@ export interface UnorderedOptions extends InvokeOptions {
    */
   readonly crowdedOut?: ((result: Uint8Array) => boolean) | undefined;
   /**
-   * Declares that the result never changes, so the client may accept it from f+1 replicas instead of a quorum. It may then come from a
-   * lagging replica. False by default.
+   * Declares that the result never changes, so the client may accept it from f+1 replicas instead of a quorum. It may
+   * then come from a lagging replica. False by default.
    */
   readonly immutable?: boolean | undefined;
 }
@@ -80,8 +85,8 @@ export interface OrderedInvocation extends Invocation {
 }
 
 /**
- * A connection to a replicated service. Calls may run concurrently. Commands that are issued in one pass of the event loop are sent in one
- * request, and they may be executed in any order.
+ * A connection to a replicated service. Calls may run concurrently. Commands that are issued in one pass of the event
+ * loop are sent in one request, and they may be executed in any order.
  *
  * @example
  * ```ts
@@ -123,8 +128,8 @@ export class ServiceProxy implements AsyncDisposable {
   }
 
   /**
-   * Calls `listener` when the quorum is lost and when it returns. If it is lost already, the listener is called at once. The listener must
-   * not throw. Returns the function that removes it.
+   * Calls `listener` when the quorum is lost and when it returns. If it is lost already, the listener is called at
+   * once. The listener must not throw. Returns the function that removes it.
    */
   onQuorum(listener: QuorumListener): () => void {
     return this.#session.onQuorum(listener);
@@ -132,9 +137,10 @@ export class ServiceProxy implements AsyncDisposable {
 
   /**
    * Orders a command, which is then executed exactly once. Every replica sends the whole result.
-   * @throws UnknownOutcomeError UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE, ABORTED, CLOSED when the command was sent and its result is not known:
-   *   see `outcome()`.
-   * @throws QuorateError REQUEST_TOO_LARGE, BUSY, DEADLINE, STORAGE_FULL, REFUSED, TIMEOUT, QUORUM_UNAVAILABLE (the command was not sent)
+   * @throws UnknownOutcomeError UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE, ABORTED, CLOSED when the command was sent and its
+   *   result is not known: see `outcome()`.
+   * @throws QuorateError REQUEST_TOO_LARGE, BUSY, DEADLINE, STORAGE_FULL, REFUSED, TIMEOUT, QUORUM_UNAVAILABLE (the
+   *   command was not sent)
    */
   invokeOrdered(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
     checkInvocation("invokeOrdered", options, ORDERED);
@@ -142,8 +148,8 @@ export class ServiceProxy implements AsyncDisposable {
   }
 
   /**
-   * Like `invokeOrdered`, but only one replica sends a result above 1 KiB in full; the others send its digest. This saves traffic. If that
-   * replica withholds the bytes, the client sends the request again.
+   * Like `invokeOrdered`, but only one replica sends a result above 1 KiB in full; the others send its digest. This
+   * saves traffic. If that replica withholds the bytes, the client sends the request again.
    * @throws the errors of `invokeOrdered`
    */
   invokeOrderedHashed(command: Uint8Array, options: OrderedOptions = {}): Promise<Uint8Array> {
@@ -265,7 +271,10 @@ export class ServiceProxy implements AsyncDisposable {
     };
   }
 
-  /** Invalid options reject the promise like every other error. An async function would resolve a second promise with the bytes, which is slow. */
+  /**
+   * Invalid options reject the promise like every other error. An async function would resolve a second promise with
+   * the bytes, which is slow.
+   */
   #submit(command: Uint8Array, readOptions: () => SubmitOptions): Promise<Uint8Array> {
     try {
       return this.#session.submit(command, readOptions());

@@ -1,6 +1,6 @@
 /**
- * One client session (protocol section 3). It wires up the synchronous parts of the client, and returns a promise for each
- * command. Each is settled exactly once: by a quorum, the timeout, the caller's signal or `close()`.
+ * One client session (protocol section 3). It wires up the synchronous parts of the client, and returns a promise for
+ * each command. Each is settled exactly once: by a quorum, the timeout, the caller's signal or `close()`.
  */
 
 import { bytesOf, concat, type Digest, utf8 } from "../../protocol/base/bytes.ts";
@@ -233,8 +233,8 @@ export class Session {
   }
 
   /**
-   * Determines a request's outcome, even from an earlier session. An unexecuted request is cancelled permanently, unless a caller in this
-   * session still awaits its result.
+   * Determines a request's outcome, even from an earlier session. An unexecuted request is cancelled permanently,
+   * unless a caller in this session still awaits its result.
    */
   resolve(target: ResolveTarget, options: WaitOptions): Promise<Resolution> {
     return this.#others.resolve(target, options);

@@ -15,11 +15,17 @@ import { aborted, onAbort } from "../base/cancelling.ts";
 const TOKEN_BYTES_MAX = 256;
 const PKCS11_TOOL_BYTES_MAX = 1_024;
 
-/** An administrator's key whose secret stays elsewhere, such as in a token or a key service. It cannot open a connection. */
+/**
+ * An administrator's key whose secret stays elsewhere, such as in a token or a key service. It cannot open a
+ * connection.
+ */
 export interface AdministratorSigner {
   /** The Ed25519 public key: 32 bytes. */
   readonly signKey: Uint8Array;
-  /** Returns the 64 bytes of a plain Ed25519 signature, without prehashing. If it fails or is invalid, the call rejects with SIGNER_FAILED. */
+  /**
+   * Returns the 64 bytes of a plain Ed25519 signature, without prehashing. If it fails or is invalid, the call rejects
+   * with SIGNER_FAILED.
+   */
   sign(message: Uint8Array, context: SignContext): Promise<Uint8Array>;
 }
 
@@ -27,7 +33,10 @@ export interface AdministratorSigner {
 export interface SignContext {
   /** How many signatures the call expects to need from this key, including this one. */
   readonly remaining: number;
-  /** Aborts with the call, and when its connection is closed. The call's `timeoutMs` does not limit a signer, which may wait for a person. */
+  /**
+   * Aborts with the call, and when its connection is closed. The call's `timeoutMs` does not limit a signer, which may
+   * wait for a person.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -48,8 +57,9 @@ export function usableKey(key: AdministratorKey): AdministratorKey {
 }
 
 /**
- * Runs a synchronous encoder with asynchronous keys. A message can contain earlier signatures, so `build` runs again after each one, with
- * placeholders for the missing ones: it must be pure. `later` counts the signatures that the caller will need afterwards.
+ * Runs a synchronous encoder with asynchronous keys. A message can contain earlier signatures, so `build` runs again
+ * after each one, with placeholders for the missing ones: it must be pure. `later` counts the signatures that the
+ * caller will need afterwards.
  * @throws QuorateError SIGNER_FAILED, ABORTED
  */
 export async function signWith<const Keys extends readonly AdministratorKey[], T>(

@@ -20,7 +20,9 @@ import {
 import type { Member } from "../../protocol/ordering/view.ts";
 import type { Channel, ChannelEvents, Transport } from "../base/ports.ts";
 
-/** Passed on in place of a tampered frame. Being malformed, it makes the connection count a fault and close the channel. */
+/**
+ * Passed on in place of a tampered frame. Being malformed, it makes the connection count a fault and close the channel.
+ */
 const BROKEN = EMPTY;
 
 export function encrypting(transport: Transport, crypto: Crypto): Transport {

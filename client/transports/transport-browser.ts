@@ -41,11 +41,14 @@ function dial(WebSocket: new (url: string) => BrowserSocket, url: string): Brows
 
 /** Options for the addresses at which a page reaches the replicas. */
 export interface Addresses {
-  /** Connect with wss: to the hosts and ports in cluster.json. Pages that are served over https need this. False by default. */
+  /**
+   * Connect with wss: to the hosts and ports in cluster.json. Pages that are served over https need this. False by
+   * default.
+   */
   readonly secure?: boolean | undefined;
   /**
-   * Returns the address at which the page reaches a replica, for example the address of a proxy. Use this if that address differs from the
-   * address in cluster.json.
+   * Returns the address at which the page reaches a replica, for example the address of a proxy. Use this if that
+   * address differs from the address in cluster.json.
    */
   readonly url?: ((member: Member) => string) | undefined;
 }

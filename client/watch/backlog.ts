@@ -12,7 +12,9 @@ const CAUGHT_UP_MS = 5_000;
 const MARKS_MAX = 1_024;
 
 export class Backlog {
-  /** Revisions that were reported but are not delivered, ascending, each with the value of `#elapsedMs` at that time. */
+  /**
+   * Revisions that were reported but are not delivered, ascending, each with the value of `#elapsedMs` at that time.
+   */
   #marks: { readonly revision: number; readonly atMs: number }[] = [];
   #elapsedMs = 0;
   /** The start of the current measurement, and the bytes proven since. */

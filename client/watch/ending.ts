@@ -9,7 +9,8 @@ import { levelTooLow, refusal, unexpected } from "../base/results.ts";
 
 /**
  * `ends` holds each member's final result, or null.
- * - "Compacted" counts once the other members cannot form a quorum: a correct member has then reported it, and compaction is permanent.
+ * - "Compacted" counts once the other members cannot form a quorum: a correct member has then reported it, and
+ *   compaction is permanent.
  * - A refusal needs a quorum, because a lagging member may not know the client's new rights yet.
  * - BUSY ends only a `shared` stream, which is then split. A single watch retries later.
  */

@@ -49,7 +49,8 @@ export interface Supply extends Report {
 
 interface Member {
   /**
-   * Reports count only in state `asked`. `contradicts`: the member's changes differ from the sender's. `absent`: not asked, or unresponsive.
+   * Reports count only in state `asked`. `contradicts`: the member's changes differ from the sender's. `absent`: not
+   * asked, or unresponsive.
    */
   state: "absent" | "asked" | "contradicts";
   confirmed: number;
@@ -256,7 +257,8 @@ export class Proof {
   }
 
   /**
-   * The revision up to which a weak quorum reports changes that the sender has not sent. 0 if none are missing, Infinity if the sender is wrong.
+   * The revision up to which a weak quorum reports changes that the sender has not sent. 0 if none are missing,
+   * Infinity if the sender is wrong.
    */
   get missing(): number {
     const claims = this.#members.map(({ state, waiting }) =>
@@ -266,8 +268,8 @@ export class Proof {
   }
 
   /**
-   * An unproven revision that the watch must reach to deliver the newest change that a weak quorum reports, or 0. The end
-   * of a report would be too high: the other members may not mention revisions without changes for 10 s.
+   * An unproven revision that the watch must reach to deliver the newest change that a weak quorum reports, or 0. The
+   * end of a report would be too high: the other members may not mention revisions without changes for 10 s.
    */
   get pending(): number {
     const claims = this.#members.map(({ waiting, newestFrom, confirmed }) =>

@@ -1,6 +1,6 @@
 /**
- * Finds the watches that match a key. The bounds of all ranges divide the key space into *sections*. All keys in a section match the same
- * watches, so results are cached per section.
+ * Finds the watches that match a key. The bounds of all ranges divide the key space into *sections*. All keys in a
+ * section match the same watches, so results are cached per section.
  */
 
 import { countBefore } from "../../protocol/base/binary-search.ts";

@@ -33,7 +33,8 @@ import { endOfWatch } from "./ending.ts";
 import { Proof, type Proven } from "./proof.ts";
 
 /**
- * How long the sender may take to send changes that a correct replica has reported. Doubles with each failure, in case the network is slow.
+ * How long the sender may take to send changes that a correct replica has reported. Doubles with each failure, in case
+ * the network is slow.
  */
 const LATE_MS = 200;
 const LATE_MS_MAX = 120_000;
@@ -126,12 +127,18 @@ export class Stream {
     return this.#after;
   }
 
-  /** A revision that the cluster is known to have reached. 0 until a quorum has answered, since the start may be a future revision. */
+  /**
+   * A revision that the cluster is known to have reached. 0 until a quorum has answered, since the start may be a
+   * future revision.
+   */
   get reached(): number {
     return this.#answered.size >= this.#options.replicas.view.quorum ? this.#after : 0;
   }
 
-  /** Null if a quorum is reporting, or the stream may still wait for a future revision. The cluster is known to have reached `revision`. */
+  /**
+   * Null if a quorum is reporting, or the stream may still wait for a future revision. The cluster is known to have
+   * reached `revision`.
+   */
   whyUnserved(revision: number): string | null {
     const { quorum, weakQuorum } = this.#options.replicas.view;
     if (this.#after > revision && this.#heard.size < weakQuorum) return null;
@@ -328,8 +335,8 @@ export class Stream {
   }
 
   /**
-   * Whether one replica has ended the stream and too few others make progress, for example after a compaction. Restarting the round makes
-   * all correct replicas answer alike.
+   * Whether one replica has ended the stream and too few others make progress, for example after a compaction.
+   * Restarting the round makes all correct replicas answer alike.
    */
   #lacksQuorum(proof: Proof): boolean {
     const { view, connections } = this.#options.replicas;

@@ -1,6 +1,6 @@
-# Alert rules for Prometheus (rule_files). They expect that Prometheus reads /metrics of one, several or all replicas, at
-# least once a minute, in a job whose name begins with "quorate". docs/operating/troubleshooting.md explains the alarms.
-# Each cluster needs a job of its own. Take a member out of the job when you remove it from the cluster.
+# Alert rules for Prometheus (rule_files). They expect that Prometheus reads /metrics of one, several or all replicas,
+# at least once a minute, in a job whose name begins with "quorate". docs/operating/troubleshooting.md explains the
+# alarms. Each cluster needs a job of its own. Take a member out of the job when you remove it from the cluster.
 groups:
   - name: quorate
     rules:
@@ -24,8 +24,8 @@ groups:
           summary: "{{ $labels.instance }} is not responding"
           todo: Start the replica again. Until then, the cluster tolerates one fault less.
 
-      # Any of: half of the members are down, and none is ready; some are not ready, and the ready ones may all be faulty;
-      # no replica has links to a majority, which earlier releases also report.
+      # Any of: half of the members are down, and none is ready; some are not ready, and the ready ones may all be
+      # faulty; no replica has links to a majority, which earlier releases also report.
       - alert: QuorateNoQuorum
         expr: |
           (2 * count by (job) (up == 0) >= job:quorate_members:median unless max by (job) (quorate_ready) == 1)
@@ -130,7 +130,8 @@ groups:
           summary: "{{ $labels.instance }} is {{ $value }} instances behind"
           todo: If the replica is fetching a checkpoint, wait. Otherwise check its disk, its CPU and its connections.
 
-      # Lasts until 48 hours after the last lie, or until the reporting replica restarts. Two signed votes have their own alert.
+      # Lasts until 48 hours after the last lie, or until the reporting replica restarts. Two signed votes have their
+      # own alert.
       - alert: QuorateReplicaLies
         expr: quorate_lies_total{kind!="contradiction"} > 0
         labels: { severity: critical }
@@ -138,7 +139,8 @@ groups:
           summary: "{{ $labels.instance }} reports that replica {{ $labels.replica }} has lied ({{ $labels.kind }})"
           todo: Confirm it with kv status before anybody stops a replica, because a liar can report anything. Then follow docs/operating/recovery.md.
 
-      # `for` is longer than the range, so one dispute does not fire. A reported lie of either member already has an alert.
+      # `for` is longer than the range, so one dispute does not fire. A reported lie of either member already has an
+      # alert.
       - alert: QuorateDisputesRecur
         expr: |
           sum by (job, replica, leader) (increase(quorate_disputes_total[10m])) > 0
@@ -150,9 +152,10 @@ groups:
           summary: "Replica {{ $labels.replica }} and the leader, replica {{ $labels.leader }}, keep disagreeing on what was proposed"
           todo: Stop neither, because one may be correct. If kv status shows the dispute, see whom it follows when another member leads.
 
-      # The listed codes fire at once: no correct replica earns them, and releases up to 0.6.0 have no quorate_lies_total. Other codes also
-      # count delays, crashes and the faults of others, so they must be frequent. A counter starts at its first value, which increase() misses.
-      # Fewer scraped replicas count fewer rejections, so the threshold is lower for them.
+      # The listed codes fire at once: no correct replica earns them, and releases up to 0.6.0 have no
+      # quorate_lies_total. Other codes also count delays, crashes and the faults of others, so they must be frequent. A
+      # counter starts at its first value, which increase() misses. Fewer scraped replicas count fewer rejections, so
+      # the threshold is lower for them.
       - alert: QuorateReplicaMisbehaves
         expr: |
           sum by (job, from, code) (

@@ -1,4 +1,7 @@
-/** Three mirrors that lie, to see the page refuse them. Each takes the true answers of the honest mirror, and misuses them. */
+/**
+ * Three mirrors that lie, to see the page refuse them. Each takes the true answers of the honest mirror, and misuses
+ * them.
+ */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";

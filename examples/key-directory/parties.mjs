@@ -27,7 +27,8 @@ export async function found(top, basePort) {
 }
 
 /**
- * Makes the directory a registry: a name belongs to the party that publishes it first. alice adds the mirror's client by herself.
+ * Makes the directory a registry: a name belongs to the party that publishes it first. alice adds the mirror's client
+ * by herself.
  * @param {string} top
  * @returns the mirror's key file, and the names of the clients by their ids
  */

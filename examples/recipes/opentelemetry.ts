@@ -1,5 +1,6 @@
 /**
- * Turns the calls of the SDK into OpenTelemetry spans. Each becomes a child of the span that was active when the program made the call.
+ * Turns the calls of the SDK into OpenTelemetry spans. Each becomes a child of the span that was active when the
+ * program made the call.
  *
  *   import { trace } from "@opentelemetry/api";
  *   traceCalls(trace.getTracer("quorate"));

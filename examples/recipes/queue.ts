@@ -1,7 +1,6 @@
 /**
- * A work queue in the store, for any number of producers and workers. Each item gets exactly one result, even if a worker crashes. The work
- * itself may then be repeated, so put everything that must happen only once
- * into the result.
+ * A work queue in the store, for any number of producers and workers. Each item gets exactly one result, even if a
+ * worker crashes. The work itself may then be repeated, so put everything that must happen only once into the result.
  *
  *   const queue = kv.namespace("mails/");
  *   await add(queue, "a mail");
@@ -47,7 +46,8 @@ export async function work(
       if (!claimed.succeeded) continue;
       found = true;
       const result = await handle(value);
-      // If the claim has ended meanwhile, this transaction changes nothing, because another program may already work on the item.
+      // If the claim has ended meanwhile, this transaction changes nothing, because another program may already work on
+      // the item.
       await queue
         .txn()
         .if(compare(claim).createRevision("=", claimed.revision))
@@ -55,7 +55,8 @@ export async function work(
         .commit({ signal: either });
     }
     if (found) continue;
-    // Wait for a new item or the end of a claim. The range ends at "result/", because the keys of items and claims come before it.
+    // Wait for a new item or the end of a claim. The range ends at "result/", because the keys of items and claims come
+    // before it.
     const changes = queue.watch({ to: "result/", fromRevision: revision + 1n, keysOnly: true, signal: either });
     for await (const _ of changes) break;
   }

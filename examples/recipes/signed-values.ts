@@ -1,12 +1,14 @@
 /**
- * Values that their writer signs. A stamp relies on the replicas: more than f faulty ones can write in any client's name, but cannot forge
- * its signature. The stored value is a signed note (c2sp.org/signed-note), and costs the replicas nothing.
+ * Values that their writer signs. A stamp relies on the replicas: more than f faulty ones can write in any client's
+ * name, but cannot forge its signature. The stored value is a signed note (c2sp.org/signed-note), and costs the
+ * replicas nothing.
  *
  *   await putSigned(kv, { genesis, identity }, "motd", "hello"); // `identity` is that of `kv`, from `identityFromKeyFile`
  *   const signed = await getSigned(kv, genesis, "motd");
  *
- * `genesis` is the digest in the line `cluster` of any receipt. The note names the revision that it replaces, so replicas cannot
- * present it as a later version. They can still delete a key, and then repeat a note that once created it.
+ * `genesis` is the digest in the line `cluster` of any receipt. The note names the revision that it replaces, so
+ * replicas cannot present it as a later version. They can still delete a key, and then repeat a note that once created
+ * it.
  */
 import { createHash, createPrivateKey, createPublicKey, sign, verify } from "node:crypto";
 import type { Identity, Kv } from "quorate/client";
@@ -42,8 +44,8 @@ export async function putSigned(
 }
 
 /**
- * Null if the key is absent. Check that `signer` is a client id that you trust with this key. Once the history has dropped the
- * version before, only a reader that remembers its revision can compare it with `replaces`.
+ * Null if the key is absent. Check that `signer` is a client id that you trust with this key. Once the history has
+ * dropped the version before, only a reader that remembers its revision can compare it with `replaces`.
  * @throws Error unless the writer in the stamp has signed this value for this key and version
  */
 export async function getSigned(

@@ -28,7 +28,10 @@ export function inThisRealm(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Strings up to this length are encoded into a shared buffer and copied, which is several times faster than a new buffer. */
+/**
+ * Strings up to this length are encoded into a shared buffer and copied, which is several times faster than a new
+ * buffer.
+ */
 const SHORT_CHARACTERS = 256;
 /** Up to this length, a loop is faster than the encoder. */
 const ASCII_CHARACTERS_MAX = 24;
@@ -71,7 +74,10 @@ export type ByteBuffer = Uint8Array & {
 const sliceNatively = (node?.prototype as ByteBuffer | undefined)?.latin1Slice;
 
 type ViewClass = new (buffer: ArrayBufferLike, byteOffset: number, length: number) => ByteBuffer;
-/** The class of a `subarray`. Constructing it directly takes half the time, but checks only the bounds of the whole buffer. */
+/**
+ * The class of a `subarray`. Constructing it directly takes half the time, but checks only the bounds of the whole
+ * buffer.
+ */
 export const ByteView: ViewClass = (node && Reflect.get(node, Symbol.species)) ?? Uint8Array;
 
 /** The buffer is uninitialized. In Node, small buffers come from a pool, which is several times faster. */

@@ -10,8 +10,8 @@ import { assert, Malformed } from "./errors.ts";
 
 const DEPTH_MAX = 8;
 /**
- * Maximum CBOR items per input. The error CBOR_ITEMS appears in replicated results, so changing this for commands or statements
- * needs a new level.
+ * Maximum CBOR items per input. The error CBOR_ITEMS appears in replicated results, so changing this for commands or
+ * statements needs a new level.
  */
 const ITEMS_MAX = 200_000;
 
@@ -53,7 +53,10 @@ function fail(code: string): never {
   throw new Malformed(code);
 }
 
-/** cbor-x would write a float for a fraction, and for any number above 2^32 - 1 that is not a bigint. Invalid numbers stay invalid. */
+/**
+ * cbor-x would write a float for a fraction, and for any number above 2^32 - 1 that is not a bigint. Invalid numbers
+ * stay invalid.
+ */
 function toWhole(value: number): Wire {
   if (!(value >= 0 && value < Number.POSITIVE_INFINITY)) return value;
   return value > 0xffff_ffff ? BigInt(Math.floor(value)) : value >>> 0;
@@ -208,7 +211,10 @@ export function measureWire(wire: Wire): number {
   return bytes;
 }
 
-/** A large message gets a buffer that fits. cbor-x would take four times its size, and go on with buffers of that size for ever. */
+/**
+ * A large message gets a buffer that fits. cbor-x would take four times its size, and go on with buffers of that size
+ * for ever.
+ */
 export function encode<T>(schema: Schema<T>, value: T): Uint8Array {
   const wire = schema.wire(value);
   const bytes = measureWire(wire);

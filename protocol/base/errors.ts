@@ -18,7 +18,10 @@ export function assertNever(value: never): never {
   throw new InvariantViolation(`unexpected variant: ${String(value)}`);
 }
 
-/** All error codes that applications, users of the command `kv` and operators can see. docs/reference/errors.md explains each of them. */
+/**
+ * All error codes that applications, users of the command `kv` and operators can see. docs/reference/errors.md explains
+ * each of them.
+ */
 export type ErrorCode =
   // outcomes of a request
   | "CONFLICT"
@@ -85,12 +88,18 @@ export type ErrorCode =
   // snapshot files
   | "SNAPSHOT_INVALID";
 
-/** An operating error. It has a stable `code`, a message of one line that also says what to do, more data in `detail`, and its `cause`. */
+/**
+ * An operating error. It has a stable `code`, a message of one line that also says what to do, more data in `detail`,
+ * and its `cause`.
+ */
 export class QuorateError extends Error {
   override name = "QuorateError";
   /** What went wrong. The meaning of a code never changes. */
   readonly code: ErrorCode;
-  /** More data about this error. For a failed write, `detail.outcome` says whether it was executed (docs/reference/errors.md). */
+  /**
+   * More data about this error. For a failed write, `detail.outcome` says whether it was executed
+   * (docs/reference/errors.md).
+   */
   readonly detail: Readonly<Record<string, unknown>>;
   constructor(code: ErrorCode, message: string, detail: Readonly<Record<string, unknown>> = {}, cause?: unknown) {
     super(message, cause === undefined ? undefined : { cause });
@@ -104,7 +113,10 @@ export class QuorateError extends Error {
 }
 recognizeAcrossCopies(QuorateError, "QuorateError");
 
-/** Makes `instanceof type` hold for the errors of every copy of the SDK, since a bundler may load several. `name` must never change. */
+/**
+ * Makes `instanceof type` hold for the errors of every copy of the SDK, since a bundler may load several. `name` must
+ * never change.
+ */
 export function recognizeAcrossCopies(type: { readonly prototype: Error }, name: string): void {
   const brand = Symbol.for(`quorate.${name}`);
   Object.defineProperty(type.prototype, brand, { value: true });
@@ -117,7 +129,10 @@ export function recognizeAcrossCopies(type: { readonly prototype: Error }, name:
   });
 }
 
-/** Why input from a replica or client was rejected. `punish` closes the sender's connection; `ignore` only counts the fault. */
+/**
+ * Why input from a replica or client was rejected. `punish` closes the sender's connection; `ignore` only counts the
+ * fault.
+ */
 export interface Rejection {
   readonly rejected: true;
   readonly action: "ignore" | "punish";
@@ -134,8 +149,8 @@ export function isRejection(value: unknown): value is Rejection {
 }
 
 /**
- * Decoders throw this error on malformed bytes, and `decoded()` turns it into a `Rejection`. A service throws it in `load` if it gets an
- * entry that it never stored.
+ * Decoders throw this error on malformed bytes, and `decoded()` turns it into a `Rejection`. A service throws it in
+ * `load` if it gets an entry that it never stored.
  */
 export class Malformed extends Error {
   override name = "Malformed";

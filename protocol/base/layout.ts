@@ -1,6 +1,7 @@
 /**
- * Fixed binary formats: big-endian numbers and length-prefixed byte strings. Each value has one encoding, so everything that is signed,
- * hashed or covered by a MAC is written with `Writer` or passed on unchanged. Both classes are on the hot path.
+ * Fixed binary formats: big-endian numbers and length-prefixed byte strings. Each value has one encoding, so everything
+ * that is signed, hashed or covered by a MAC is written with `Writer` or passed on unchanged. Both classes are on the
+ * hot path.
  */
 import { allocate, type ByteBuffer, ByteView, EMPTY, latin1Slice, writeLatin1 } from "./bytes.ts";
 import { assert, Malformed } from "./errors.ts";
@@ -103,7 +104,10 @@ export class Writer {
     return this.#view;
   }
 
-  /** Returns the written bytes in memory that the writer will not reuse. A large, full buffer is returned without a copy. */
+  /**
+   * Returns the written bytes in memory that the writer will not reuse. A large, full buffer is returned without a
+   * copy.
+   */
   finish(): Uint8Array {
     if (this.#at === this.#capacity && this.#at > this.#keptBytesMax) {
       const full = this.#bytes;

@@ -1,4 +1,7 @@
-/** The limits that replicas and clients share (protocol section 8). The assertions at the end check that they are consistent. */
+/**
+ * The limits that replicas and clients share (protocol section 8). The assertions at the end check that they are
+ * consistent.
+ */
 import { assert } from "./errors.ts";
 import { SINCE } from "./levels.ts";
 
@@ -14,7 +17,10 @@ export const KEY_BYTES_MAX = 4 * KIB;
 export const VALUE_BYTES_MAX = 1536 * KIB;
 export const REQUEST_BYTES_MAX = 2 * MIB;
 export const REQUEST_COMMANDS_MAX = 10_000;
-/** An envelope holds the view, public keys, the id of the replica that sends the full result, and a MAC per member or one signature. */
+/**
+ * An envelope holds the view, public keys, the id of the replica that sends the full result, and a MAC per member or
+ * one signature.
+ */
 export const ENVELOPE_BYTES_MAX = 2 * KIB;
 export const BATCH_BYTES_MAX = 4 * MIB;
 export const BATCH_REQUESTS_MAX = 4_000;
@@ -53,8 +59,9 @@ export const SESSIONS_MAX = 1_024;
 /** A session number is a timestamp. It may be this far ahead of the batch that contains the session's first request. */
 export const SESSION_AHEAD_MS_MAX = 60 * 60 * 1000;
 /**
- * Replaces `SESSION_AHEAD_MS_MAX` while the client table is full, from level 1 on. It is small because a client with a session in the
- * future cannot be evicted, but must exceed the 67 s by which the SDK may skip ahead after a session expires.
+ * Replaces `SESSION_AHEAD_MS_MAX` while the client table is full, from level 1 on. It is small because a client with a
+ * session in the future cannot be evicted, but must exceed the 67 s by which the SDK may skip ahead after a session
+ * expires.
  */
 export const SESSION_AHEAD_FULL_MS_MAX = 70 * 1000;
 /** Clients idle for this long are evicted, with their sessions. */
@@ -67,7 +74,10 @@ export const REGULAR_CLIENTS_MAX = 50_000;
 export const REGULAR_AFTER_MS = 60 * 60 * 1000;
 /** A regular client idle for this long can lose that status to another client. */
 export const REGULAR_IDLE_MS_MAX = 24 * 60 * 60 * 1000;
-/** Once the results reach this size, the service refuses large ones. A reply thus exceeds it by at most one result and fits in a frame. */
+/**
+ * Once the results reach this size, the service refuses large ones. A reply thus exceeds it by at most one result and
+ * fits in a frame.
+ */
 export const REQUEST_RESULTS_BYTES_MAX = 4 * MIB;
 /** For a larger result, the reply cache keeps only the status and the digest. */
 export const CACHED_REPLY_BYTES_MAX = 64 * KIB;
@@ -129,15 +139,25 @@ export function storeLimitsAt(level: number): StoreLimits {
 export const EARLIER_DECODED_BYTES_MAX: number = EARLIER_LIMITS.valueBytes + 64 * KIB;
 /** The limit for `raiseRevision`. It leaves half of the 53-bit range free. */
 export const RAISED_REVISION_MAX: number = 2 ** 52;
-/** Bytes of old values that one transaction may rewrite, e.g. with a `set` that only changes a lease. Request limits do not cover them. */
+/**
+ * Bytes of old values that one transaction may rewrite, e.g. with a `set` that only changes a lease. Request limits do
+ * not cover them.
+ */
 export const TXN_KEPT_BYTES_MAX = 2 * MIB;
-/** Per-batch limits on the values read by transactions and historical reads, and on the old values that are rewritten. */
+/**
+ * Per-batch limits on the values read by transactions and historical reads, and on the old values that are rewritten.
+ */
 export const BATCH_READ_BYTES_MAX = 64 * MIB;
 export const BATCH_KEPT_BYTES_MAX = BATCH_BYTES_MAX;
-/** Maximum count and total length of the keys deleted by a lease revocation, or by a range deletion at levels 2 and 3. */
+/**
+ * Maximum count and total length of the keys deleted by a lease revocation, or by a range deletion at levels 2 and 3.
+ */
 export const DELETED_KEYS_MAX = 10_000;
 export const DELETED_KEY_BYTES_MAX = 1 * MIB;
-/** The limits for range deletions from level 4 on. They keep the largest deletion near one client's share of batch execution time. */
+/**
+ * The limits for range deletions from level 4 on. They keep the largest deletion near one client's share of batch
+ * execution time.
+ */
 export const RANGE_DELETED_KEYS_MAX = 32_768;
 export const RANGE_DELETED_BYTES_MAX = 2 * MIB;
 /** Maximum keys examined per page and per `count`. */
@@ -152,8 +172,8 @@ export const HISTORY_BYTES = 1024 * MIB;
 /** Each retained change takes 27 bytes of memory. */
 export const HISTORY_CHANGES_MAX = 100_000_000;
 /**
- * Bounds for the retention setting. Below `min`, changes could be deleted before watches have sent them. Replicas enforce the bounds from
- * level 4 on, so changing a `min` needs a new level.
+ * Bounds for the retention setting. Below `min`, changes could be deleted before watches have sent them. Replicas
+ * enforce the bounds from level 4 on, so changing a `min` needs a new level.
  */
 export const HISTORY_LIMITS = {
   seconds: { min: 60, max: Number.MAX_SAFE_INTEGER },
@@ -197,7 +217,10 @@ export const COMMAND_COST = 256;
 export const BYTES_PER_COST = 4;
 /** The round-robin quantum: the approximate cost served per client and round. */
 export const ROUND_COST = 2 * REQUEST_COST;
-/** The minimum per-client allowance in a batch, in cost units. It rises if at least half of the clients need more (batch-filling.ts). */
+/**
+ * The minimum per-client allowance in a batch, in cost units. It rises if at least half of the clients need more
+ * (batch-filling.ts).
+ */
 export const BATCH_COST_EACH_MIN = 8 * REQUEST_COST;
 /** Costs that are known only at execution: per key examined, per entry read, per entry changed, and for bytes read. */
 export const KEY_COST = 8;
@@ -208,7 +231,10 @@ export const READ_BYTES_PER_COST = 16;
 export const LOADED_BYTES_PER_COST = 8;
 /** Cost units per millisecond of work. For results, this equals 40 MB/s. */
 export const RESULTS_PACE = 10_000;
-/** While other clients are active, a client over its work budget (*in debt*) waits at least this multiple of its work time. */
+/**
+ * While other clients are active, a client over its work budget (*in debt*) waits at least this multiple of its work
+ * time.
+ */
 export const DEBT_TIMES_MIN = 4;
 /** The longest wait for a client in debt. */
 export const DEBT_MS_MAX = 2_000;
@@ -217,52 +243,67 @@ export const RESULTS_FREE_COST = (64 * KIB) / BYTES_PER_COST;
 /** The sliding window in which active clients are counted, in batches and in time. */
 export const LATE_BATCHES = 32;
 export const LATE_MS = 1_000;
-/** A client with requests in this share of the window counts as fully active; a less frequent one counts as a fraction. */
+/**
+ * A client with requests in this share of the window counts as fully active; a less frequent one counts as a fraction.
+ */
 export const PRESENT_SHARE = 1 / 4;
 
 /**
- * Bounds on the queueing delay beyond which clients above their share get BUSY. Within them, the limit is twice the duration of the fastest
- * recent instance.
+ * Bounds on the queueing delay beyond which clients above their share get BUSY. Within them, the limit is twice the
+ * duration of the fastest recent instance.
  */
 export const QUEUE_US_MIN = 75_000;
 export const QUEUE_US_MAX = 1_000_000;
 /** Requests up to this total cost are always admitted, however slow they are. */
 export const QUEUE_COST_MIN = 512 * KIB;
-/** This many average-cost requests may always be pending, if they take at most `QUEUE_US_MAX`. Eight 1 MiB requests fill two batches. */
+/**
+ * This many average-cost requests may always be pending, if they take at most `QUEUE_US_MAX`. Eight 1 MiB requests fill
+ * two batches.
+ */
 export const QUEUE_REQUESTS_MIN = 8;
 /**
- * This many requests may be pending if no client has more than an equal share and they take at most `QUEUE_US_MAX`. Otherwise a program
- * that puts a hundred values of 64 KiB at once would get BUSY repeatedly.
+ * This many requests may be pending if no client has more than an equal share and they take at most `QUEUE_US_MAX`.
+ * Otherwise a program that puts a hundred values of 64 KiB at once would get BUSY repeatedly.
  */
 export const QUEUE_SHARED_REQUESTS = 256;
 /** The cost that may be pending until the replica has measured its speed. */
 export const QUEUE_COST_START = 16 * MIB;
-/** While at most this many clients have pending requests, each may have one large and some small ones, however full the queue is. */
+/**
+ * While at most this many clients have pending requests, each may have one large and some small ones, however full the
+ * queue is.
+ */
 export const QUEUE_CLIENTS_ASSURED = 64;
 export const QUEUE_SMALL_ASSURED = 8;
 /** With more clients, a costly first request is admitted until the queue reaches this multiple of its capacity. */
 export const QUEUE_CROWDED_MAX = 4;
 /**
- * Like `QUEUE_CROWDED_MAX`, for a session with nothing else pending, so that a thousand programs can share one identity. It is lower
- * because replicas cannot verify that nothing else is pending.
+ * Like `QUEUE_CROWDED_MAX`, for a session with nothing else pending, so that a thousand programs can share one
+ * identity. It is lower because replicas cannot verify that nothing else is pending.
  */
 export const QUEUE_CROWDED_BY_SESSIONS_MAX = 3;
 
 /**
- * A reserve above `PENDING_BYTES_MAX` for forwarded requests, in total and per client. Such requests show that the leader is ignoring a
- * client, which might starve if they were dropped.
+ * A reserve above `PENDING_BYTES_MAX` for forwarded requests, in total and per client. Such requests show that the
+ * leader is ignoring a client, which might starve if they were dropped.
  */
 export const FORWARDED_BYTES_RESERVE = 32 * MIB;
 export const FORWARDED_BYTES_PER_CLIENT_MAX = 8 * MIB;
-/** A reserve for `resolve` requests, so that a client can always learn an outcome: a count per client, and a total size. */
+/**
+ * A reserve for `resolve` requests, so that a client can always learn an outcome: a count per client, and a total size.
+ */
 export const RESERVED_PER_CLIENT_MAX = 1_088;
 export const RESERVED_BYTES_MAX = 32 * MIB;
 
-/** Maximum BUSY replies per 10 ms, per client and in total. Beyond that, excess requests are dropped undecoded, and clients resend them. */
+/**
+ * Maximum BUSY replies per 10 ms, per client and in total. Beyond that, excess requests are dropped undecoded, and
+ * clients resend them.
+ */
 export const BUSY_PER_CLIENT_MAX = 4;
 export const BUSY_MAX = 20;
 export const BUSY_WINDOW_US = 10_000;
-/** Limits for the read queue and the signature verification queue: requests per client, total requests, and total bytes. */
+/**
+ * Limits for the read queue and the signature verification queue: requests per client, total requests, and total bytes.
+ */
 export const WAITING_PER_CLIENT_MAX = 256;
 export const WAITING_MAX = 8_192;
 export const WAITING_BYTES_MAX = 64 * MIB;
@@ -279,7 +320,9 @@ export const DISK_RESERVE_BYTES_MIN = 32 * MIB;
 /** Buffered messages for later instances or regencies. */
 export const FUTURE_MESSAGES_PER_SENDER_MAX = 512;
 export const FUTURE_BYTES_PER_SENDER_MAX = 32 * MIB;
-/** Send queue limit per link. Beyond it the link is closed; after reconnecting, each end resends what the other needs. */
+/**
+ * Send queue limit per link. Beyond it the link is closed; after reconnecting, each end resends what the other needs.
+ */
 export const LINK_QUEUE_BYTES_MAX = 64 * MIB;
 /** Send queue limit per client connection. Beyond it the connection is closed. */
 export const CONNECTION_QUEUE_BYTES_MAX = 16 * MIB;
@@ -299,7 +342,9 @@ export const SEALED_REQUEST_BYTES_MAX = SEALED_BODY_BYTES_MAX + 9 * KIB;
 export const SEAL_BYTES_MAX = 256;
 /** Maximum unanswered sealed requests per connection. A client that sends more is disconnected. */
 export const SEALED_PER_CONNECTION_MAX = 2;
-/** How often a client checks its connections. "Timeouts" in docs/reference/limits.md explains how these timeouts relate. */
+/**
+ * How often a client checks its connections. "Timeouts" in docs/reference/limits.md explains how these timeouts relate.
+ */
 export const CLIENT_TICK_MS = 1_000;
 /** A client abandons a silent connection after this time, even if no new one can be opened. */
 export const CLIENT_SILENCE_MS_MAX = 15_000;
@@ -322,8 +367,8 @@ export const HISTORY_BYTES_MAX = 4 * MIB;
 export const HISTORY_BATCHES_MAX = 1_024;
 
 /**
- * Content-defined chunking (image.ts), so that a changed entry moves few chunk boundaries. Above this size, a chunk ends at a key whose
- * hash matches a pattern; above `CHUNK_BYTES_TARGET`, at any key.
+ * Content-defined chunking (image.ts), so that a changed entry moves few chunk boundaries. Above this size, a chunk
+ * ends at a key whose hash matches a pattern; above `CHUNK_BYTES_TARGET`, at any key.
  */
 export const CHUNK_BYTES_MIN = 256 * KIB;
 export const CHUNK_BYTES_TARGET = 1 * MIB;
@@ -341,7 +386,8 @@ export const ROOTS_KEPT = 16;
 /** The default of P, the number of instances between two checkpoints of one replica. */
 export const CHECKPOINT_PERIOD = 120_000;
 /**
- * Checkpoints are staggered, but once every this many periods all replicas hash their state at the same instance and compare the digests.
+ * Checkpoints are staggered, but once every this many periods all replicas hash their state at the same instance and
+ * compare the digests.
  */
 export const COMMON_ROOT_PERIODS = 16;
 /** A larger log triggers a checkpoint before the period ends. */
@@ -349,7 +395,10 @@ export const LOG_BYTES_MAX = 1024 * MIB;
 
 export const REPLICA_ID_MAX = 65_535;
 export const HOST_BYTES_MAX = 255;
-/** Maximum age, in instances, of the state that a joining replica reports in its READY. Equal to the default checkpoint period. */
+/**
+ * Maximum age, in instances, of the state that a joining replica reports in its READY. Equal to the default checkpoint
+ * period.
+ */
 export const READY_AGE_INSTANCES_MAX = 120_000;
 /** A RECONFIGURE in a larger batch is refused, so that view links stay small. */
 export const LINK_BATCH_BYTES_MAX = 8 * KIB;

@@ -1,4 +1,7 @@
-/** Reads digests that mostly repeat, such as a cluster's id. Comparing costs less than a new string, which each Map must also hash again. */
+/**
+ * Reads digests that mostly repeat, such as a cluster's id. Comparing costs less than a new string, which each Map must
+ * also hash again.
+ */
 import { DIGEST_BYTES, type Digest, latin1Slice } from "./bytes.ts";
 
 export class RecentDigest {

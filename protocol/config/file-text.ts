@@ -135,7 +135,9 @@ function decodeBase64(digits: string): string {
   return atob(whole.replaceAll("-", "+").replaceAll("_", "/"));
 }
 
-/** The bytes of a JSON file that a variable holds as it is, or in base64. `docker --env-file` keeps quotes around it. */
+/**
+ * The bytes of a JSON file that a variable holds as it is, or in base64. `docker --env-file` keeps quotes around it.
+ */
 export function decodeFileContent(text: string): Uint8Array {
   const content = text.replace(/^(["'])(.*)\1\s*$/s, "$2");
   const [, digits] = /^([\w+/-]{64,})={0,2}$/.exec(content.replace(/\s/g, "")) ?? [];
@@ -160,7 +162,8 @@ export function hasSecretKey(text: string): boolean {
 export const SECRET_AS_PATH = "contains a secret key, not a path; specify the path of the key file instead";
 
 /**
- * Refuses a secret key given as a path, because paths end up in logs. `source` names the argument. @throws QuorateError KEY_FILE_UNREADABLE
+ * Refuses a secret key given as a path, because paths end up in logs. `source` names the argument. @throws QuorateError
+ * KEY_FILE_UNREADABLE
  */
 export function refuseKeyAsPath(path: string, source: string): void {
   if (!hasSecretKey(path)) return;

@@ -1,6 +1,7 @@
 /**
  * The public data with which administrators add a replica or change its keys (protocol section 7). `kv init` writes
- * join.json and rotate.json next to the secret keys. The running replica supplies the READY, its proof that it has the state.
+ * join.json and rotate.json next to the secret keys. The running replica supplies the READY, its proof that it has the
+ * state.
  */
 import { z } from "zod";
 import { type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";

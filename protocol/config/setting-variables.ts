@@ -1,6 +1,6 @@
 /**
- * Gives every setting of a schema an environment variable: QUORATE_ and the setting's path in capitals, with "_" between
- * its words. So `listen.adminHost` is QUORATE_LISTEN_ADMIN_HOST.
+ * Gives every setting of a schema an environment variable: QUORATE_ and the setting's path in capitals, with "_"
+ * between its words. So `listen.adminHost` is QUORATE_LISTEN_ADMIN_HOST.
  */
 import type { z } from "zod";
 import { quoted } from "./json-text.ts";

@@ -21,7 +21,8 @@ export function shellWord(text: string): string {
 export function shellPath(path: string): string {
   const word = path.startsWith("-") ? `./${path}` : path;
   if (globalThis.process?.platform !== "win32") return shellWord(word);
-  // cmd.exe has no single quotes. All Windows shells accept slashes, and double quotes if the text has nothing to expand.
+  // cmd.exe has no single quotes. All Windows shells accept slashes, and double quotes if the text has nothing to
+  // expand.
   const slashed = word.replaceAll("\\", "/");
   return PLAIN.test(slashed) || /["$`\p{Cc}]/u.test(slashed) ? shellWord(slashed) : `"${slashed}"`;
 }

@@ -47,8 +47,8 @@ export interface Crypto {
    */
   verify(publicKey: Uint8Array, data: Uint8Array, signature: Uint8Array): boolean;
   /**
-   * Verifies a signature that a replica has already accepted. Accepts points of small order, because earlier releases did:
-   * certificates, view links and decided batches may contain them.
+   * Verifies a signature that a replica has already accepted. Accepts points of small order, because earlier releases
+   * did: certificates, view links and decided batches may contain them.
    */
   verifyRelayed(publicKey: Uint8Array, data: Uint8Array, signature: Uint8Array): boolean;
   /** X25519. @throws QuorateError KEY_FILE_INVALID for a public key of small order, whose shared secret is all zero */
@@ -62,8 +62,8 @@ export interface Crypto {
   /** Like `seal`, without joining the parts. Each encrypted part is as long as its plain part. */
   sealParts(used: SealedWith, parts: readonly Uint8Array[]): SealedParts;
   /**
-   * Decrypts the output of `seal`, or the joined parts of `sealParts` with their `tag`. Null if anything was changed. The
-   * result is in new memory, unless the caller allows it to `overwrite` the input.
+   * Decrypts the output of `seal`, or the joined parts of `sealParts` with their `tag`. Null if anything was changed.
+   * The result is in new memory, unless the caller allows it to `overwrite` the input.
    */
   unseal(
     used: SealedWith,

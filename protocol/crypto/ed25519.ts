@@ -13,8 +13,8 @@ export const SIGN_KEY_BYTES = 32;
 const SIGNATURE_BYTES = 64;
 
 /**
- * The y coordinates of the points of small order, little-endian, without the sign of x in the top bit. There are five values, and 0 and 1
- * have the second encodings p and p + 1 (p = 2^255 - 19). `ed25519.test.ts` recomputes them.
+ * The y coordinates of the points of small order, little-endian, without the sign of x in the top bit. There are five
+ * values, and 0 and 1 have the second encodings p and p + 1 (p = 2^255 - 19). `ed25519.test.ts` recomputes them.
  */
 const SMALL_ORDER = [
   `00${"00".repeat(31)}`, // 0: order 4
@@ -53,8 +53,8 @@ const GROUP_ORDER = Uint8Array.from(
 );
 
 /**
- * Whether S is below L, as RFC 8032 requires. tweetnacl does not check this, so a browser could accept a view that every server
- * refuses.
+ * Whether S is below L, as RFC 8032 requires. tweetnacl does not check this, so a browser could accept a view that
+ * every server refuses.
  */
 function isReduced(signature: Uint8Array): boolean {
   for (let at = 31; at >= 0; at--) {

@@ -1,9 +1,11 @@
 /**
- * Protects the frames of a client's connection or a replica link after its handshake (protocol section 2, "Encryption"). A sealed frame is
- * `MAC 16 | counter 8 | payload`, and each direction counts from 1. The payload is encrypted in one of two ways:
+ * Protects the frames of a client's connection or a replica link after its handshake (protocol section 2,
+ * "Encryption"). A sealed frame is `MAC 16 | counter 8 | payload`, and each direction counts from 1. The payload is
+ * encrypted in one of two ways:
  * - with AES-CTR, and the MAC (HMAC-SHA-256, truncated) covers the counter and the encrypted payload;
  * - with AES-GCM, whose nonce is the counter with `GCM_MARK` and whose tag takes the place of the MAC.
- * Standard Noise uses only AES-GCM, but node:crypto needs a new cipher object per frame, which is too slow for short frames (decision 068).
+ * Standard Noise uses only AES-GCM, but node:crypto needs a new cipher object per frame, which is too slow for short
+ * frames (decision 068).
  *
  * Guarantees: a frame opens only if it is the next one and is unmodified. `open` never throws.
  */
@@ -18,7 +20,10 @@ const MAC_BYTES = 16;
 const COUNTER_BYTES = 8;
 const U32_RANGE = 0x1_0000_0000;
 export const SEAL_BYTES = MAC_BYTES + COUNTER_BYTES;
-/** From this size on, AES-GCM is faster than AES-CTR with a MAC. Only senders use this number; receivers look at `GCM_MARK`. */
+/**
+ * From this size on, AES-GCM is faster than AES-CTR with a MAC. Only senders use this number; receivers look at
+ * `GCM_MARK`.
+ */
 export const GCM_BYTES_MIN = 1_024;
 /** Marks an AES-GCM frame in the counter's top byte, which real counters never reach. */
 export const GCM_MARK = 0x80;
@@ -77,7 +82,8 @@ export class FrameCipher {
   }
 
   /**
-   * Call when the peer has announced AES-GCM support. The next frame then uses AES-GCM even if it is short, to announce support in return.
+   * Call when the peer has announced AES-GCM support. The next frame then uses AES-GCM even if it is short, to announce
+   * support in return.
    */
   acceptGcm(): void {
     if (this.#gcmBytesMin > GCM_BYTES_MIN) this.#gcmBytesMin = 0;
@@ -91,8 +97,8 @@ export class FrameCipher {
   }
 
   /**
-   * Seals the payload `start` + `rest`. Writes the header and `start` into `sealed`, possibly in place. Returns the remainder of the frame
-   * in parts, to avoid copying a long `rest`.
+   * Seals the payload `start` + `rest`. Writes the header and `start` into `sealed`, possibly in place. Returns the
+   * remainder of the frame in parts, to avoid copying a long `rest`.
    */
   sealInto(sealed: Uint8Array, start: Uint8Array, rest: Uint8Array | null): readonly Uint8Array[] {
     const { mac: key, stream, gcm } = this.#send;

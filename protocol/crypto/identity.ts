@@ -16,8 +16,8 @@ export interface PublicKeys {
 }
 
 /**
- * The keys of a client, a replica or an administrator, 32 bytes each. `signSeed` (Ed25519) and `boxSecret` (X25519) are secret. `signKey`
- * and `boxKey` are their public keys.
+ * The keys of a client, a replica or an administrator, 32 bytes each. `signSeed` (Ed25519) and `boxSecret` (X25519) are
+ * secret. `signKey` and `boxKey` are their public keys.
  */
 export interface Identity extends PublicKeys {
   readonly signSeed: Uint8Array;
@@ -42,7 +42,10 @@ export function identityFrom(signSeed: Uint8Array, boxSecret: Uint8Array): Ident
   };
 }
 
-/** Concatenates `signKey` and `boxKey`. Sent in AUTH, and in envelopes until a quorum has executed one of the client's requests. */
+/**
+ * Concatenates `signKey` and `boxKey`. Sent in AUTH, and in envelopes until a quorum has executed one of the client's
+ * requests.
+ */
 export function publicKeysBytes(keys: PublicKeys): Uint8Array {
   return concat([keys.signKey, keys.boxKey]);
 }
@@ -69,7 +72,10 @@ export function sharedMacKey(
   return crypto.macKey(crypto.hkdf(secret, bytesOf(options.cluster), info, 32));
 }
 
-/** The content of a key file, which other users must not be able to read. Parsers recompute the public keys and compare them. */
+/**
+ * The content of a key file, which other users must not be able to read. Parsers recompute the public keys and compare
+ * them.
+ */
 export function keyFileText(role: Role, identity: Identity): string {
   const file = {
     format: 1,

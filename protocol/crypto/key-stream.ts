@@ -1,4 +1,7 @@
-/** Computes the key stream of a cipher in counter mode for several short frames at once, because a call of node:crypto costs far more than its bytes. */
+/**
+ * Computes the key stream of a cipher in counter mode for several short frames at once, because a call of node:crypto
+ * costs far more than its bytes.
+ */
 import { allocate, ByteView } from "../base/bytes.ts";
 import type { KeyStream } from "./contract.ts";
 

@@ -1,6 +1,7 @@
 /**
- * `Crypto` with node:crypto, and with short-sha256.ts for the shortest messages. `macKey` prepares the two padded blocks of HMAC, so the
- * MAC of a medium message is two one-shot hashes, which take a third of the time of `createHmac`.
+ * `Crypto` with node:crypto, and with short-sha256.ts for the shortest messages. `macKey` prepares the two padded
+ * blocks of HMAC, so the MAC of a medium message is two one-shot hashes, which take a third of the time of
+ * `createHmac`.
  */
 
 import builtin, {

@@ -153,7 +153,10 @@ export class NoiseHandshake {
     this.#hash = bytesOf(this.#crypto.sha256(concat([this.#hash, data])));
   }
 
-  /** After the last message, the hash would serve only for channel binding, which is not used. That payload may be large. */
+  /**
+   * After the last message, the hash would serve only for channel binding, which is not used. That payload may be
+   * large.
+   */
   #mixPayload(sealed: Uint8Array): void {
     if (this.#step < this.#options.pattern.messages.length) this.#mixHash(sealed);
   }

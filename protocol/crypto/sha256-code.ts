@@ -1,13 +1,17 @@
 /**
- * The compression function of SHA-256 (FIPS 180-4, section 6.2.2) as a WebAssembly module. No branch or address depends on the data.
- * `run(from, to)` hashes the blocks between these addresses into the state, and writes the state to `DIGEST_AT` in big-endian order.
+ * The compression function of SHA-256 (FIPS 180-4, section 6.2.2) as a WebAssembly module. No branch or address depends
+ * on the data. `run(from, to)` hashes the blocks between these addresses into the state, and writes the state to
+ * `DIGEST_AT` in big-endian order.
  */
 import { type Code, doWhile, encodeModule, get, I32, set, V128, vector, word } from "./wasm-code.ts";
 
 export const BLOCK_BYTES = 64;
 export const ROUNDS = 64;
 
-/** Addresses: eight words of state, the round constants, their sums with the message schedule, a block for the digest, the message. */
+/**
+ * Addresses: eight words of state, the round constants, their sums with the message schedule, a block for the digest,
+ * the message.
+ */
 export const STATE_AT = 0;
 export const CONSTANTS_AT = 64;
 const SCHEDULE_AT = CONSTANTS_AT + 4 * ROUNDS;

@@ -1,6 +1,6 @@
 /**
- * SHA-256 and its HMAC for short messages (decision 075). A call of node:crypto costs more than a block, and cannot resume after the
- * two blocks that depend only on an HMAC's key.
+ * SHA-256 and its HMAC for short messages (decision 075). A call of node:crypto costs more than a block, and cannot
+ * resume after the two blocks that depend only on an HMAC's key.
  */
 import { DIGEST_BYTES, type Digest, EMPTY, hex, latin1Slice } from "../base/bytes.ts";
 import { BLOCK_BYTES, CONSTANTS_AT, DIGEST_AT, encodeSha256Module, MESSAGE_AT, ROUNDS } from "./sha256-code.ts";
@@ -30,7 +30,9 @@ function deriveConstants(count: number, root: (prime: number) => number): Int32A
   return Int32Array.from(primes, (prime) => (root(prime) % 1) * 2 ** 32);
 }
 
-/** Null on a big-endian processor, and without WebAssembly, its vector instructions, or address space for its memory. */
+/**
+ * Null on a big-endian processor, and without WebAssembly, its vector instructions, or address space for its memory.
+ */
 export function openShortSha256(): ShortSha256 | null {
   try {
     const sha256 = new ShortSha256();
@@ -92,7 +94,10 @@ export class ShortSha256 {
     this.#run(MESSAGE_AT, end);
   }
 
-  /** Returns the end of the last block. Clears whole words, so the message, which has less than 8,000 bytes, must be written afterwards. */
+  /**
+   * Returns the end of the last block. Clears whole words, so the message, which has less than 8,000 bytes, must be
+   * written afterwards.
+   */
   #pad(start: number, length: number, hashedBytes: number): number {
     const bytes = this.#bytes;
     const words = this.#words;

@@ -1,4 +1,7 @@
-/** The few WebAssembly instructions that sha256-code.ts needs, as functions that return their encoding (WebAssembly 2.0, section 5). */
+/**
+ * The few WebAssembly instructions that sha256-code.ts needs, as functions that return their encoding (WebAssembly 2.0,
+ * section 5).
+ */
 
 export type Code = number | readonly Code[];
 

@@ -18,7 +18,8 @@ export interface AdminRequest {
   readonly replica: number;
   readonly timestampMs: number;
   /**
-   * "SEALED" marks an encrypted request. The method is signed so that an attacker cannot re-encrypt a plain request and read the answer.
+   * "SEALED" marks an encrypted request. The method is signed so that an attacker cannot re-encrypt a plain request and
+   * read the answer.
    */
   readonly method: "GET" | "SEALED";
   /** Includes the query string. */
@@ -79,8 +80,8 @@ export interface AdminRequestCheck {
 }
 
 /**
- * Why a signed request is refused, or null. `refuses` checks the sender's keys, and runs first because it is cheaper than
- * verifying the signature.
+ * Why a signed request is refused, or null. `refuses` checks the sender's keys, and runs first because it is cheaper
+ * than verifying the signature.
  */
 export function refusalOf(
   { crypto, cluster, replica, nowMs, toldMs }: AdminRequestCheck,

@@ -1,8 +1,8 @@
 /**
- * FETCH_LINKS, LINKS, and the frames that are encoded as them (protocol section 2). A gateway closes the connection on an unknown frame
- * type, but answers FETCH_LINKS for an unknown view with an empty LINKS. So each newer frame puts a reserved number in the view field, and
- * a gateway's frame puts its content in place of the first view link. This encoding is private to this file.
- * A new gateway capability gets a bit in CAPABILITIES, not another number.
+ * FETCH_LINKS, LINKS, and the frames that are encoded as them (protocol section 2). A gateway closes the connection on
+ * an unknown frame type, but answers FETCH_LINKS for an unknown view with an empty LINKS. So each newer frame puts a
+ * reserved number in the view field, and a gateway's frame puts its content in place of the first view link. This
+ * encoding is private to this file. A new gateway capability gets a bit in CAPABILITIES, not another number.
  */
 import { Malformed } from "../base/errors.ts";
 import { Reader, readU32, Writer } from "../base/layout.ts";
@@ -23,7 +23,10 @@ const SIGNALS = {
   CAN_GCM: 0xffff_fffb,
   /** Answered with PONG. Browsers cannot send WebSocket pings. */
   PING: 0xffff_fffa,
-  /** Like PING, from a client that cannot observe partly received frames. The gateway then sends a NOTICE before each large frame. */
+  /**
+   * Like PING, from a client that cannot observe partly received frames. The gateway then sends a NOTICE before each
+   * large frame.
+   */
   BLIND_PING: 0xffff_fff9,
   /** The client can decode the values that level 6 allows. */
   CAN_LARGE_VALUES: 0xffff_fff0,
@@ -61,9 +64,14 @@ export interface CollectorHint {
   readonly regency: number;
   /** The sender is the leader, and currently replies to clients on behalf of all replicas. */
   readonly collects: boolean;
-  /** The sender collects replies but recommends direct ones for small requests, because latency is high and CPU is idle. */
+  /**
+   * The sender collects replies but recommends direct ones for small requests, because latency is high and CPU is idle.
+   */
   readonly direct: boolean;
-  /** The sender refuses commands that add keys. Clients then send those to all replicas, because a refusal needs a quorum. */
+  /**
+   * The sender refuses commands that add keys. Clients then send those to all replicas, because a refusal needs a
+   * quorum.
+   */
   readonly full: boolean;
 }
 
@@ -76,7 +84,10 @@ export interface Capabilities {
   readonly uploadGrants: boolean;
 }
 
-/** Gateway frames that are encoded as LINKS. A field is null if the gateway has no value for it, or is too old to know the signal. */
+/**
+ * Gateway frames that are encoded as LINKS. A field is null if the gateway has no value for it, or is too old to know
+ * the signal.
+ */
 export type SignalAnswer =
   | { readonly type: "ADDRESSES"; readonly list: Uint8Array | null }
   | { readonly type: "LEADER"; readonly hint: CollectorHint | null }

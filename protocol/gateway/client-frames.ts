@@ -4,7 +4,8 @@
  * gateway HELLO -> client AUTH -> gateway WELCOME -> client REQUEST* / gateway REPLY*
  *
  * At any time after HELLO, a client may send the frames of capabilities.ts. After WELCOME it may send SEALED and the
- * frames of large-requests.ts, if the gateway has their capability. Decoded byte strings share the memory of their frame.
+ * frames of large-requests.ts, if the gateway has their capability. Decoded byte strings share the memory of their
+ * frame.
  */
 
 import { allocate, concat, type Digest, EMPTY } from "../base/bytes.ts";
@@ -79,8 +80,8 @@ export const REVOKED_REASON = "REVOKED";
 export const EXPIRED_REASON = "EXPIRED";
 
 /**
- * Encoded by index, so only append. Statuses from `BUSY` on are advisory: they come from one replica and do not end an ordered
- * request, unless a quorum sends REFUSED with the same reason.
+ * Encoded by index, so only append. Statuses from `BUSY` on are advisory: they come from one replica and do not end an
+ * ordered request, unless a quorum sends REFUSED with the same reason.
  */
 export const REPLY_STATUSES = [
   "OK",
@@ -100,12 +101,15 @@ export const REPLY_STATUSES = [
   "NOT_READY",
 ] as const;
 /**
- * The status of a reply. "OK": the commands were executed. All others say why there is no result: "SEQUENCE_CONFLICT", "DEADLINE",
- * "WINDOW_FULL", "ACKED", "CANCELLED", "SESSION_EXPIRED", "BUSY", "MUST_SIGN", "NEWER_VIEW", "REFUSED" or "NOT_READY".
+ * The status of a reply. "OK": the commands were executed. All others say why there is no result: "SEQUENCE_CONFLICT",
+ * "DEADLINE", "WINDOW_FULL", "ACKED", "CANCELLED", "SESSION_EXPIRED", "BUSY", "MUST_SIGN", "NEWER_VIEW", "REFUSED" or
+ * "NOT_READY".
  */
 export type ReplyStatus = (typeof REPLY_STATUSES)[number];
 
-/** How much of the result a reply contains. "gone": the request was executed, but the replica no longer has its result. */
+/**
+ * How much of the result a reply contains. "gone": the request was executed, but the replica no longer has its result.
+ */
 export const REPLY_BODIES = ["digest", "full", "gone"] as const;
 export type ReplyBody = (typeof REPLY_BODIES)[number];
 
@@ -141,7 +145,10 @@ export interface ReplyFields {
   readonly kind: RequestKind;
   readonly requestDigest: Digest;
   readonly status: ReplyStatus;
-  /** The instance of an ordered request, the store's revision for an unordered one, and 0 for an advisory status such as BUSY. */
+  /**
+   * The instance of an ordered request, the store's revision for an unordered one, and 0 for an advisory status such as
+   * BUSY.
+   */
   readonly position: number;
   readonly resultDigest: Digest;
 }
@@ -226,8 +233,8 @@ export function encodeAuth(auth: Omit<Auth, "type">): Uint8Array {
 }
 
 /**
- * The bytes that an AUTH's MAC covers. The nonce prevents replays. Encrypted handshakes use a separate tag, so that an attacker cannot
- * reuse a plaintext AUTH in one.
+ * The bytes that an AUTH's MAC covers. The nonce prevents replays. Encrypted handshakes use a separate tag, so that an
+ * attacker cannot reuse a plaintext AUTH in one.
  */
 export function authStatement(fields: {
   cluster: Digest;
@@ -340,10 +347,10 @@ const NO_REQUEST = "\0".repeat(32) as Digest;
 type ExpiryReport = Pick<ReplyFields, "requestDigest" | "status" | "position">;
 
 /**
- * A replica sends this report before each SESSION_EXPIRED (section 3, "Expired sessions"). `executedUpTo` is the session's highest sequence
- * number executed since the connection opened, or 0.
- * The report matches no request, so released clients drop it. If anything was executed, its status is ACKED, because the level 5 SDK
- * assumes that nothing was executed unless it sees a status other than SESSION_EXPIRED.
+ * A replica sends this report before each SESSION_EXPIRED (section 3, "Expired sessions"). `executedUpTo` is the
+ * session's highest sequence number executed since the connection opened, or 0. The report matches no request, so
+ * released clients drop it. If anything was executed, its status is ACKED, because the level 5 SDK assumes that nothing
+ * was executed unless it sees a status other than SESSION_EXPIRED.
  */
 export function expiryReport(executedUpTo: number): ExpiryReport {
   return { requestDigest: NO_REQUEST, status: executedUpTo > 0 ? "ACKED" : "SESSION_EXPIRED", position: executedUpTo };

@@ -1,8 +1,10 @@
 /**
  * Extensions to the first release's client handshake (HELLO, AUTH and WELCOME):
- * - The nonce of HELLO has 16 random bytes, the cluster's time (protocol section 3, "Client clocks"), whether the gateway can encrypt,
- *   and 8 bytes of a hash over these. The MAC of AUTH covers the nonce, so the gateway refuses a client whose HELLO was changed.
- * - Two frames begin the encryption (section 2, "Encryption"). The first one contains the AUTH, and the second one the WELCOME.
+ * - The nonce of HELLO has 16 random bytes, the cluster's time (protocol section 3, "Client clocks"), whether the
+ *   gateway can encrypt, and 8 bytes of a hash over these. The MAC of AUTH covers the nonce, so the gateway refuses a
+ *   client whose HELLO was changed.
+ * - Two frames begin the encryption (section 2, "Encryption"). The first one contains the AUTH, and the second one the
+ *   WELCOME.
  */
 import { concat, copyOf, type Digest, latin1, utf8, writeLatin1 } from "../base/bytes.ts";
 import { assert, decoded, isRejection } from "../base/errors.ts";

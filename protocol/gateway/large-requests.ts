@@ -1,6 +1,6 @@
 /**
- * Frames that avoid sending a large request twice over one connection (protocol section 3, "Slow links"). A client may send them after
- * WELCOME to a gateway with the capability `largeRequests`.
+ * Frames that avoid sending a large request twice over one connection (protocol section 3, "Slow links"). A client may
+ * send them after WELCOME to a gateway with the capability `largeRequests`.
  *
  * client PART -> gateway PART_ACK
  * client REPEAT -> gateway REQUEST_STATE, after a REPLY if there is one
@@ -34,7 +34,9 @@ export interface Part {
   readonly bytes: Uint8Array;
 }
 
-/** Announces the PARTs of a request, and withdraws the connection's unfinished upload. With 0 bytes, it only withdraws. */
+/**
+ * Announces the PARTs of a request, and withdraws the connection's unfinished upload. With 0 bytes, it only withdraws.
+ */
 export interface Upload {
   readonly type: "UPLOAD";
   readonly sequence: number;
@@ -80,7 +82,10 @@ export interface RequestState {
   readonly body: BodyState;
 }
 
-/** Encoded by index. "queued": an upload of the connection waits for its grant, or is under way. "held": the replica has the request. */
+/**
+ * Encoded by index. "queued": an upload of the connection waits for its grant, or is under way. "held": the replica has
+ * the request.
+ */
 const PLACES = ["absent", "queued", "held"] as const;
 
 export interface RequestProgress {

@@ -1,7 +1,7 @@
 /**
  * An encrypted request to one replica and its answer: the two messages of a new handshake (protocol section 2, "Sealed
- * requests"). Only the replica can read the request, and only its sender the answer. A stolen replica key decrypts recorded requests, but
- * not their answers.
+ * requests"). Only the replica can read the request, and only its sender the answer. A stolen replica key decrypts
+ * recorded requests, but not their answers.
  */
 import { type Digest, EMPTY, textOf, utf8 } from "../base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../base/errors.ts";

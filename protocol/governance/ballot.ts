@@ -1,10 +1,10 @@
 /**
- * A *ballot* is one administrator's approval or rejection of a proposal (protocol section 11). It has a signed *head* of
- * fixed size, and a *content* whose digest is in the head. The content of an approval is the proposal and a signature on
- * each step; a rejection has none.
+ * A *ballot* is one administrator's approval or rejection of a proposal (protocol section 11). It has a signed *head*
+ * of fixed size, and a *content* whose digest is in the head. The content of an approval is the proposal and a
+ * signature on each step; a rejection has none.
  *
- * Replicas check the head and the digest, and never read the content. So an invalid head or digest is the sender's fault, and invalid
- * content is the administrator's.
+ * Replicas check the head and the digest, and never read the content. So an invalid head or digest is the sender's
+ * fault, and invalid content is the administrator's.
  */
 import { concat, type Digest, EMPTY, latin1 } from "../base/bytes.ts";
 import { decoded, isRejection, Malformed, type Rejection, reject } from "../base/errors.ts";
@@ -136,7 +136,9 @@ export function decodeBallot(crypto: Hashing, bytes: Uint8Array): Ballot | Rejec
   });
 }
 
-/** Verifies the head's signature with the key that it names. The caller must check that this key is an administrator's. */
+/**
+ * Verifies the head's signature with the key that it names. The caller must check that this key is an administrator's.
+ */
 export function isGenuine(crypto: Pick<Crypto, "verify">, cluster: Digest, head: BallotHead): boolean {
   return crypto.verify(head.administrator, signedBytes(cluster, head), head.signature);
 }
@@ -177,8 +179,9 @@ export function supersedes(next: BallotHead, held: BallotHead | undefined): bool
 }
 
 /**
- * The ballots that fit their administrator's quota. Expired ones are evicted first, then rejections, then the oldest approvals.
- * The order depends only on signed fields, so nobody can push out a ballot by posting older ones of its administrator.
+ * The ballots that fit their administrator's quota. Expired ones are evicted first, then rejections, then the oldest
+ * approvals. The order depends only on signed fields, so nobody can push out a ballot by posting older ones of its
+ * administrator.
  */
 export function withinQuota<T extends BallotHead>(heads: Iterable<T>, nowMs: number): T[] {
   const rank = (head: T): number => (head.notAfterMs < nowMs ? VOTES.length : VOTES.indexOf(head.vote));

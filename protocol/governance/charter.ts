@@ -53,13 +53,18 @@ const charterSchema = z.strictObject({
     rotation,
     signedRequests,
     maxClients,
-    /** Where each party's client may write; it may read all keys. "none" grants no rights, and "open" gives everyone all rights. */
+    /**
+     * Where each party's client may write; it may read all keys. "none" grants no rights, and "open" gives everyone all
+     * rights.
+     */
     clients: z.enum(["own", "all", "none", "open"]),
     quotaBytes: z.optional(count),
   }),
   /** Sorted by name. A party's position is the id of its replica. */
   parties: longList(partyFileSchema),
-  /** The snapshot with the initial data. `unproven` and `formerView` record warnings about it that the parties accepted. */
+  /**
+   * The snapshot with the initial data. `unproven` and `formerView` record warnings about it that the parties accepted.
+   */
   snapshot: z.optional(
     z.strictObject({
       sha256: keySchema,
@@ -79,7 +84,10 @@ const charterSchema = z.strictObject({
       clients: longList(keySchema),
       /** The encoded bodies of GRANT statements. */
       grants: longList(z.string()),
-      /** Grants for the clients that parties added, and for each party's new main client. The latter replace `settings.clients`. */
+      /**
+       * Grants for the clients that parties added, and for each party's new main client. The latter replace
+       * `settings.clients`.
+       */
       partyGrants: z.optional(longList(z.strictObject({ grant: z.string(), parent: z.optional(keySchema) }))),
       finallyRevoked: z.optional(longList(keySchema)),
       names,

@@ -37,7 +37,10 @@ export function partyOf(name: string): string {
   return name.split("/")[0] as string;
 }
 
-/** Formats a name for display, e.g. `bob/app (7f3a09c1)`, or only the key prefix if there is no name. `key` is bytes or hex. */
+/**
+ * Formats a name for display, e.g. `bob/app (7f3a09c1)`, or only the key prefix if there is no name. `key` is bytes or
+ * hex.
+ */
 export function shownName(name: string | null | undefined, key: Uint8Array | string): string {
   const whole = typeof key === "string" ? key : hex(key);
   if (whole === JOINT_WRITER_ID) return JOINT_WRITER_NAME;

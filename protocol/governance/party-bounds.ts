@@ -1,4 +1,7 @@
-/** What a party with a quota can make a replica keep besides its keys, from level 8 on (docs/internals/rules.md, "Bounds per party"). */
+/**
+ * What a party with a quota can make a replica keep besides its keys, from level 8 on (docs/internals/rules.md, "Bounds
+ * per party").
+ */
 import { RECORDS_MAX, REPLIES_BYTES_MAX } from "../base/limits.ts";
 
 /** A smaller quota gets the bounds of this one, so that a party can always write at a useful rate. */
@@ -13,7 +16,9 @@ const READER_SHARES = 128;
 export interface HistoryUse {
   readonly changes: number;
   readonly changeBytes: number;
-  /** The weight (`weightOf`) of the keys that these changes created. A deleted key stays in the heap as long as they do. */
+  /**
+   * The weight (`weightOf`) of the keys that these changes created. A deleted key stays in the heap as long as they do.
+   */
   readonly created: number;
 }
 
@@ -32,7 +37,10 @@ export interface SessionBounds {
   readonly replyBytes: number;
 }
 
-/** Never more than an equal share of the client table's totals, so that no party causes the eviction of another's clients. */
+/**
+ * Never more than an equal share of the client table's totals, so that no party causes the eviction of another's
+ * clients.
+ */
 export function sessionBounds(quota: number, parties: number): SessionBounds {
   const base = Math.max(quota, BOUNDS_QUOTA_MIN);
   return {

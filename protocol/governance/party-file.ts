@@ -1,7 +1,7 @@
 /**
- * The *party file*: everything that other parties need to know about a party to found a cluster with it, or to let it join (protocol
- * section 11, "Founding"). It is public. Each of the party's three keys signs all of it, so nobody can change it or
- * list another party's signing key. Only comparing the fingerprint or the keys shows who made it.
+ * The *party file*: everything that other parties need to know about a party to found a cluster with it, or to let it
+ * join (protocol section 11, "Founding"). It is public. Each of the party's three keys signs all of it, so nobody can
+ * change it or list another party's signing key. Only comparing the fingerprint or the keys shows who made it.
  */
 import * as z from "zod/mini";
 import { bytesOf, type Digest, fromHex, hex, latin1, utf8 } from "../base/bytes.ts";
@@ -149,7 +149,9 @@ export function partyGrant({ name, client }: Pick<Party, "name" | "client">, wri
   return { keys: publicKeysBytes(client), read: ALL_RIGHTS.read, write, expiresMs: 0 };
 }
 
-/** The keys that get the party's name: the signing keys of its replica and its administrator, and the id of its client. */
+/**
+ * The keys that get the party's name: the signing keys of its replica and its administrator, and the id of its client.
+ */
 export function partyNamedKeys(crypto: Crypto, { replica, admin, client }: Party): Uint8Array[] {
   return [replica.signKey, admin.signKey, bytesOf(clientIdOf(crypto, client))];
 }

@@ -1,8 +1,9 @@
 /**
- * Who may do what (docs/internals/rules.md, "Parties"). Replicas enforce these functions, and listings and reviews show them.
- * Clients are identified by any string, and prefixes are latin1 strings.
+ * Who may do what (docs/internals/rules.md, "Parties"). Replicas enforce these functions, and listings and reviews show
+ * them. Clients are identified by any string, and prefixes are latin1 strings.
  *
- * Invariant: an added client never has a right that its parent lacks, and has none unless its parent is a main client of its party.
+ * Invariant: an added client never has a right that its parent lacks, and has none unless its parent is a main client
+ * of its party.
  */
 import type { Rights } from "../ordering/grants.ts";
 import { canonicalPrefixes, commonPrefixes } from "../store/key-ranges.ts";

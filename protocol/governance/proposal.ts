@@ -51,7 +51,10 @@ export function writeProposal(writer: Writer, proposal: Proposal): Writer {
   return writer;
 }
 
-/** Does not parse the steps' bodies. @throws Malformed; PROPOSAL_UNKNOWN for a flag or step that this release does not know */
+/**
+ * Does not parse the steps' bodies.
+ * @throws Malformed; PROPOSAL_UNKNOWN for a flag or step that this release does not know
+ */
 export function readProposal(reader: Reader): Proposal {
   const [number, notAfterMs, flags] = [reader.u53(), reader.u53(), reader.u8()];
   if (flags > 1) throw new Malformed("PROPOSAL_UNKNOWN");

@@ -1,6 +1,7 @@
 /**
- * Queries for names, clients, the log of administrators' statements, and a statement's status (protocol section 11). An answer contains the
- * view id and a page of data. Most pages change only through statements, so replicas return identical bytes whatever clients do.
+ * Queries for names, clients, the log of administrators' statements, and a statement's status (protocol section 11). An
+ * answer contains the view id and a page of data. Most pages change only through statements, so replicas return
+ * identical bytes whatever clients do.
  */
 
 import {
@@ -63,8 +64,8 @@ export const CLIENTS_READ = read("clients", record({ after: nullable(key) }), by
 const partyName = text({ max: NAME_LENGTH_MAX });
 
 /**
- * A party can change its *managed* clients, those that it has added or revoked, at any rate. So the next two reads leave them out.
- * `managing` lists the parties that have any.
+ * A party can change its *managed* clients, those that it has added or revoked, at any rate. So the next two reads
+ * leave them out. `managing` lists the parties that have any.
  */
 export const SETTLED_NAMES_READ = read(
   "settled-names",
@@ -115,8 +116,8 @@ export const RECORD_READ = read(
 );
 
 /**
- * Like `RECORD_READ`, but includes APPLY statements (level 7). `RECORD_READ` returns a placeholder for them, which older releases
- * can decode.
+ * Like `RECORD_READ`, but includes APPLY statements (level 7). `RECORD_READ` returns a placeholder for them, which
+ * older releases can decode.
  */
 export const WHOLE_RECORD_READ: typeof RECORD_READ = { ...RECORD_READ, path: "/governance/whole-record" };
 
@@ -164,7 +165,10 @@ const presentPage = record({
 export type PresentQuestion = Infer<typeof presentQuestion>;
 export type PresentPage = Infer<typeof presentPage>;
 
-/** Reads the data that a proposal would replace, for review. Unlike the other queries, its result changes with client writes. */
+/**
+ * Reads the data that a proposal would replace, for review. Unlike the other queries, its result changes with client
+ * writes.
+ */
 export const PRESENT_READ = read("present", presentQuestion, presentPage);
 
 /** Encodes into new memory: unlike the result of `encode`, these bytes may be retained. */

@@ -1,7 +1,7 @@
 /**
- * The *record*, a log of administrators' statements in execution order, and their *subjects*, such as the client that they affect (protocol
- * section 11). From level 6 on, statement numbers must increase only within a subject, so unrelated statements do not invalidate each
- * other. A statement is recorded once it has consumed its number.
+ * The *record*, a log of administrators' statements in execution order, and their *subjects*, such as the client that
+ * they affect (protocol section 11). From level 6 on, statement numbers must increase only within a subject, so
+ * unrelated statements do not invalidate each other. A statement is recorded once it has consumed its number.
  */
 import { type Digest, latin1 } from "../base/bytes.ts";
 import { Reader, Writer } from "../base/layout.ts";
@@ -60,8 +60,8 @@ export function decodeRecordEntry(input: Uint8Array): RecordEntry {
 }
 
 /**
- * A statement's subject: the client of a GRANT, the client or party of a REVOKE, the key of a NAME, or the body of an APPLY. For other
- * types, or a body that is too short, it is the type. Use the result only for comparison.
+ * A statement's subject: the client of a GRANT, the client or party of a REVOKE, the key of a NAME, or the body of an
+ * APPLY. For other types, or a body that is too short, it is the type. Use the result only for comparison.
  */
 export function subjectOf(crypto: Crypto, { type, body }: Pick<Statement, "type" | "body">): string {
   if (type === "grant" && body.length >= PUBLIC_KEYS_BYTES) {

@@ -1,5 +1,6 @@
 /**
- * Key rules, quotas and ownership offers, which are stored as ordinary keys (docs/internals/rules.md). Keys and values are latin1 strings.
+ * Key rules, quotas and ownership offers, which are stored as ordinary keys (docs/internals/rules.md). Keys and values
+ * are latin1 strings.
  */
 import { prefixOf } from "../store/key-ranges.ts";
 import { isPartyName } from "./names.ts";

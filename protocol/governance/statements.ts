@@ -1,4 +1,7 @@
-/** For each type of administrators' statement: the level that introduced it, and the codec of its body (protocol section 2). */
+/**
+ * For each type of administrators' statement: the level that introduced it, and the codec of its body (protocol section
+ * 2).
+ */
 import { FOUNDING_LEVEL, SINCE } from "../base/levels.ts";
 import * as membership from "../membership/reconfiguration.ts";
 import { decodeUpgrade, encodeUpgrade, type StatementType } from "../ordering/administration.ts";

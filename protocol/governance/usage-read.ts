@@ -1,7 +1,8 @@
 /**
- * The read from which a review predicts usage and the loss of history (protocol section 11). The history is divided into `HISTORY_CUTS`
- * parts with about equal numbers of changes, at the ends of revisions. A *holder* is a group of clients: `#` and the id in hex of a client in the question, or else the name of
- * clients up to the slash, which may be that of a removed party. The empty holder has all others.
+ * The read from which a review predicts usage and the loss of history (protocol section 11). The history is divided
+ * into `HISTORY_CUTS` parts with about equal numbers of changes, at the ends of revisions. A *holder* is a group of
+ * clients: `#` and the id in hex of a client in the question, or else the name of clients up to the slash, which may be
+ * that of a removed party. The empty holder has all others.
  */
 import { bytes, type Infer, list, record, text, u53 } from "../base/codec.ts";
 import { RULES_MAX } from "../base/limits.ts";
@@ -25,7 +26,10 @@ const usagePage = record({
   retainedSeconds: u53,
   /** The length of the history. */
   changes: u53,
-  /** For each part of the history: a time before which its changes were made, and how many changes go with it and the older parts. */
+  /**
+   * For each part of the history: a time before which its changes were made, and how many changes go with it and the
+   * older parts.
+   */
   cuts: list(record({ untilMs: u53, changes: u53 }), { max: HISTORY_CUTS }),
   /** `history[i]` is what would remain without the oldest i parts. */
   holders: list(record({ holder: name, used: u53, history: list(historyUse, { max: HISTORY_CUTS }) }), {

@@ -3,7 +3,8 @@
  * ones (protocol section 7, "Addresses without a quorum").
  *
  * Invariants:
- * 1. A list changes only where programs connect and members listen. Members, keys, votes and digests remain those of the view.
+ * 1. A list changes only where programs connect and members listen. Members, keys, votes and digests remain those of
+ *    the view.
  * 2. A newer list replaces an older one, never the reverse.
  * 3. If a later view changes a member's address, that address wins over the list.
  */
@@ -31,7 +32,9 @@ export interface AddressList {
   /** The view whose members the list names. */
   readonly view: number;
   readonly viewDigest: Digest;
-  /** Increases with each list for one view: the current time in microseconds, but at least the previous number plus 1. */
+  /**
+   * Increases with each list for one view: the current time in microseconds, but at least the previous number plus 1.
+   */
   readonly number: number;
   readonly addresses: readonly (Address & { readonly id: ReplicaId })[];
 }
@@ -98,7 +101,10 @@ export function decodeAddressList(bytes: Uint8Array): SignedAddressList | Reject
   });
 }
 
-/** Whether the list names a view of this chain with the right digest, and enough administrators of the view `by` signed it. */
+/**
+ * Whether the list names a view of this chain with the right digest, and enough administrators of the view `by` signed
+ * it.
+ */
 export function isSignedList(crypto: Crypto, chain: ViewChain, list: SignedAddressList, by: View): boolean {
   if (chain.of(list.view)?.digest !== list.viewDigest) return false;
   const checks = checksOf(signedBytes(chain.genesis.cluster, list), list.signatures, administratorsOf(by));
@@ -113,8 +119,8 @@ export function replaces(list: AddressList, known: AddressList | null): boolean 
 }
 
 /**
- * Returns the received list if it is valid and newer, or else the known list. Only the newest view's administrators count, so a former
- * administrator's stolen key cannot change an address.
+ * Returns the received list if it is valid and newer, or else the known list. Only the newest view's administrators
+ * count, so a former administrator's stolen key cannot change an address.
  */
 export function newestValidList(
   crypto: Crypto,

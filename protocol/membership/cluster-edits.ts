@@ -1,6 +1,6 @@
 /**
- * Builds the error text for a cluster file that was edited after founding, which is not allowed. It lists each edit with the `kv` command
- * that makes that change properly.
+ * Builds the error text for a cluster file that was edited after founding, which is not allowed. It lists each edit
+ * with the `kv` command that makes that change properly.
  */
 import type { ClusterFile } from "./cluster.ts";
 

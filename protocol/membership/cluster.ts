@@ -47,7 +47,10 @@ export const clusterFileSchema = z.strictObject({
   administrators: z.array(keySchema).check(z.minLength(1), z.maxLength(ADMINISTRATORS_MAX)),
   /** How many administrators must sign a statement. Default 1. */
   administratorThreshold: z.optional(z.int().check(z.minimum(1), z.maximum(ADMINISTRATORS_MAX))),
-  /** The ids of the allowed clients, as `kv id` prints them, or "open" to allow every client. Use "open" only for development. */
+  /**
+   * The ids of the allowed clients, as `kv id` prints them, or "open" to allow every client. Use "open" only for
+   * development.
+   */
   clients: z.union([z.literal("open"), z.array(keySchema).check(z.maxLength(10_000))]),
   /** If true, each request must have a signature instead of a vector of MACs. */
   signedRequests: z.boolean(),
@@ -57,12 +60,15 @@ export const clusterFileSchema = z.strictObject({
   rotation: z.optional(z.int().check(z.minimum(1), z.maximum(ROTATION_MAX))),
   maxClients: z.int().check(z.minimum(1), z.maximum(CLIENTS_MAX)),
   /**
-   * Where the first entries come from: the snapshot of `kv init --from-snapshot`, or the charter of `kv party found`. It is part of the
-   * genesis digest.
+   * Where the first entries come from: the snapshot of `kv init --from-snapshot`, or the charter of `kv party found`.
+   * It is part of the genesis digest.
    */
   origin: z.optional(
     z.strictObject({
-      /** The id of the cluster from which the snapshot was taken. `root` and `instance` belong to the state in the snapshot. */
+      /**
+       * The id of the cluster from which the snapshot was taken. `root` and `instance` belong to the state in the
+       * snapshot.
+       */
       clusterId: keySchema,
       root: keySchema,
       instance: z.int().check(z.minimum(0), z.maximum(Number.MAX_SAFE_INTEGER)),
@@ -73,7 +79,10 @@ export const clusterFileSchema = z.strictObject({
     }),
   ),
 });
-/** The content of `cluster.json`, which `kv init` writes: the members, the administrators and the clients of a new cluster. */
+/**
+ * The content of `cluster.json`, which `kv init` writes: the members, the administrators and the clients of a new
+ * cluster.
+ */
 export type ClusterFile = z.infer<typeof clusterFileSchema>;
 export type ClusterOrigin = NonNullable<ClusterFile["origin"]>;
 
@@ -159,8 +168,8 @@ export function clusterOf(crypto: Crypto, file: ClusterFile): Cluster {
 }
 
 /**
- * A cluster founded from a charter stores this flag in `origin.instance`. Without it, `clients: "open"` and an empty client list would give
- * the same fingerprint.
+ * A cluster founded from a charter stores this flag in `origin.instance`. Without it, `clients: "open"` and an empty
+ * client list would give the same fingerprint.
  */
 export function opennessOf(clients: ClusterFile["clients"]): number {
   return clients === "open" ? 1 : 0;

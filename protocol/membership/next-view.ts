@@ -201,8 +201,8 @@ function rotated(member: Member, { signKey, boxKey }: Pick<Member, "signKey" | "
 }
 
 /**
- * Refuses keys already in use, because an identity has one vote, and weak keys, because clients must agree on a key with
- * every member.
+ * Refuses keys already in use, because an identity has one vote, and weak keys, because clients must agree on a key
+ * with every member.
  */
 function keyRefusal(
   crypto: Crypto,
@@ -237,7 +237,10 @@ function sameAdministrators(view: View, change: Extract<Change, { type: "adminis
   return same && change.threshold === view.administratorThreshold;
 }
 
-/** A member that joins or gets new keys needs a recent READY, signed for the current view. Only a preview may omit the READY. */
+/**
+ * A member that joins or gets new keys needs a recent READY, signed for the current view. Only a preview may omit the
+ * READY.
+ */
 function readyRefusal(crypto: Crypto, view: View, at: { change: Change; instance: number }): RefusalCode | null {
   const claim = readyClaim(view, at.change);
   if (!claim?.ready) return null;

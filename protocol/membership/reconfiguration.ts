@@ -64,7 +64,10 @@ export function awaitsReady(change: Change): boolean {
   return "ready" in change && change.ready === null;
 }
 
-/** Attaches a READY to a RECONFIGURE that `awaitsReady`. Anyone may attach one, but only the joining replica can sign it. */
+/**
+ * Attaches a READY to a RECONFIGURE that `awaitsReady`. Anyone may attach one, but only the joining replica can sign
+ * it.
+ */
 export function withReady(signed: SignedStatement, ready: Ready): SignedStatement {
   return { ...signed, attached: writeReady(new Writer(128), ready).finish() };
 }
@@ -78,7 +81,9 @@ export function completeReconfiguration({ body, attached }: SignedStatement): Re
   return { ...signed, change: { ...change, ready: readReady(new Reader(attached)) } };
 }
 
-/** A change with the digests of the view before (`expected`) and after (`resulting`), so that administrators sign both. */
+/**
+ * A change with the digests of the view before (`expected`) and after (`resulting`), so that administrators sign both.
+ */
 export interface Reconfiguration {
   readonly expected: Digest;
   readonly resulting: Digest;
@@ -216,8 +221,8 @@ function readReady(reader: Reader): Ready {
 }
 
 /**
- * The bytes of a READY, which a replica signs with its new key to become `claim.member`. They name the current view, so an old
- * READY cannot bring a former member back.
+ * The bytes of a READY, which a replica signs with its new key to become `claim.member`. They name the current view, so
+ * an old READY cannot bring a former member back.
  */
 export function readyStatement(
   cluster: Digest,
@@ -230,7 +235,10 @@ export function readyStatement(
 /** Authorizes a future member to connect and fetch the state. */
 export interface Invitation {
   readonly member: Member;
-  /** The digest of the only view in which the invitation is valid, or null. Releases below level 6 refuse an invitation that has one. */
+  /**
+   * The digest of the only view in which the invitation is valid, or null. Releases below level 6 refuse an invitation
+   * that has one.
+   */
   readonly view: Digest | null;
 }
 

@@ -3,8 +3,8 @@
  * view sign the cluster id, type, number, not-after time and body. A statement is ordered like any request, and checked
  * when it is executed.
  *
- * Numbers must increase, from level 6 on within each subject. So a late or replayed statement cannot undo a later one: an
- * old GRANT cannot restore what a REVOKE removed.
+ * Numbers must increase, from level 6 on within each subject. So a late or replayed statement cannot undo a later one:
+ * an old GRANT cannot restore what a REVOKE removed.
  */
 import type { Digest } from "../base/bytes.ts";
 import { latin1 } from "../base/bytes.ts";
@@ -109,7 +109,10 @@ export function signaturesOn(
   return sorted.map(([, { signKey, sign }]) => ({ key: signKey, signature: sign(signed) }));
 }
 
-/** Adds the given administrators' signatures to the existing ones, and drops invalid ones. `known` lists the keys that may sign. */
+/**
+ * Adds the given administrators' signatures to the existing ones, and drops invalid ones. `known` lists the keys that
+ * may sign.
+ */
 export function countersign(
   crypto: Pick<Crypto, "verify">,
   signed: Uint8Array,
@@ -172,7 +175,8 @@ export function readSignatures(reader: Reader): readonly StatementSignature[] {
 }
 
 /**
- * Null for another kind of request, or an unknown type. Reads one byte, and checks no signature (see `statementChecks`).
+ * Null for another kind of request, or an unknown type. Reads one byte, and checks no signature (see
+ * `statementChecks`).
  */
 export function statementTypeOf(request: Pick<Request, "kind" | "commands">): StatementType | null {
   if (request.kind !== "administer") return null;
@@ -180,12 +184,17 @@ export function statementTypeOf(request: Pick<Request, "kind" | "commands">): St
   return first === undefined ? null : (STATEMENT_TYPES[first - 1] ?? null);
 }
 
-/** Whether the request is a RECONFIGURE, which must be alone in its batch. Unless it is refused, a new view begins after it. */
+/**
+ * Whether the request is a RECONFIGURE, which must be alone in its batch. Unless it is refused, a new view begins after
+ * it.
+ */
 export function reconfigures(request: Pick<Request, "kind" | "commands">): boolean {
   return statementTypeOf(request) === "reconfigure";
 }
 
-/** Whether the request is a RECONFIGURE with an attached READY. It takes effect only in a batch that begins with "QBT5". */
+/**
+ * Whether the request is a RECONFIGURE with an attached READY. It takes effect only in a batch that begins with "QBT5".
+ */
 export function attachesReady(request: Pick<Request, "kind" | "commands">): boolean {
   const command = request.commands[0];
   if (command === undefined || !reconfigures(request)) return false;

@@ -26,8 +26,8 @@ const OUTLINED_MAGIC = 0x5142_5433;
 /** "QBT4", from level 6 on: like "QBT3", with the elapsed time (u32) after the timestamp. */
 const TIMED_MAGIC = 0x5142_5434;
 /**
- * "QBT5", from level 6 on: a RECONFIGURE with an attached READY. This prefix proves the level to a verifier that sees only the view
- * link.
+ * "QBT5", from level 6 on: a RECONFIGURE with an attached READY. This prefix proves the level to a verifier that sees
+ * only the view link.
  */
 const ATTACHED_MAGIC = 0x5142_5435;
 /** "QBT!": the prefix with which malformed "QBT3" and "QBT4" bytes are hashed. No batch may begin with it. */
@@ -44,8 +44,8 @@ export const BATCH_REQUEST_HEADER_BYTES = 4;
 export interface Batch {
   readonly instance: number;
   /**
-   * Milliseconds since 1970, never less than the previous batch's timestamp. Once the batch is decided, this is the agreed
-   * time.
+   * Milliseconds since 1970, never less than the previous batch's timestamp. Once the batch is decided, this is the
+   * agreed time.
    */
   readonly timestampMs: number;
   readonly requests: readonly Request[];
@@ -169,8 +169,8 @@ export function decodeBatch(
 const outline = new Writer(64 * 1024);
 
 /**
- * The SHA-256 of the bytes, or for "QBT3" and "QBT4" of their *outline*: the same bytes with each large request replaced by its digest
- * (length prefixes are kept). `digestOf` supplies precomputed digests.
+ * The SHA-256 of the bytes, or for "QBT3" and "QBT4" of their *outline*: the same bytes with each large request
+ * replaced by its digest (length prefixes are kept). `digestOf` supplies precomputed digests.
  */
 export function batchDigestOf(
   crypto: Crypto,

@@ -1,6 +1,6 @@
 /**
- * The bodies of GRANT, REVOKE and LIST (protocol section 2). A grant has one encoding: its prefixes are sorted, and none is a prefix of
- * another.
+ * The bodies of GRANT, REVOKE and LIST (protocol section 2). A grant has one encoding: its prefixes are sorted, and
+ * none is a prefix of another.
  */
 import { bytesOf, type Digest, latin1 } from "../base/bytes.ts";
 import { bool, bytes, decode, encode, type Infer, list, nullable, record, u53, union } from "../base/codec.ts";

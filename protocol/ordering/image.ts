@@ -2,7 +2,8 @@
  * The *image* of a state is its entries in key order, in chunks, and the *root* is one digest over it (protocol section
  * 6, "Image and root"). The root depends only on the entries and the instance, so all replicas compute the same.
  *
- * Chunking is content-defined: a changed entry does not affect distant chunks, so most chunks of one checkpoint are reused in the next.
+ * Chunking is content-defined: a changed entry does not affect distant chunks, so most chunks of one checkpoint are
+ * reused in the next.
  */
 import type { Digest } from "../base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../base/errors.ts";

@@ -1,6 +1,6 @@
 /**
- * The kinds of lie, and which rejections of a member's messages show one (protocol section 12, "Verdicts"). A code accuses its sender only
- * if no correct replica of any release can earn it, whatever f others and the clients do.
+ * The kinds of lie, and which rejections of a member's messages show one (protocol section 12, "Verdicts"). A code
+ * accuses its sender only if no correct replica of any release can earn it, whatever f others and the clients do.
  */
 import type { ReplicaId } from "./view.ts";
 

@@ -2,11 +2,14 @@
 import type { Message, MessageOf, MessageType } from "./messages.ts";
 
 interface Route {
-  /** The handler. `health` and `views` are always active. During a state transfer, `transfer` also receives `core` messages. */
+  /**
+   * The handler. `health` and `views` are always active. During a state transfer, `transfer` also receives `core`
+   * messages.
+   */
   readonly owner: "core" | "replies" | "transfer" | "views" | "health";
   /**
-   * The allowed senders; each set includes the previous one. `view`: members, in the receiver's view. `members`: in any view, because the
-   * message proves its content. `invited`: also future members. `peers`: also removed members.
+   * The allowed senders; each set includes the previous one. `view`: members, in the receiver's view. `members`: in any
+   * view, because the message proves its content. `invited`: also future members. `peers`: also removed members.
    */
   readonly senders: "view" | "members" | "invited" | "peers";
 }

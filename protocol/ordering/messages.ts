@@ -1,6 +1,6 @@
 /**
- * The messages between replicas, and the exact bytes that replicas sign. Every message names its view and regency (protocol section
- * 4).
+ * The messages between replicas, and the exact bytes that replicas sign. Every message names its view and regency
+ * (protocol section 4).
  */
 import { bytesOf, DIGEST_BYTES, type Digest, inThisRealm, isBytes, latin1 } from "../base/bytes.ts";
 import {
@@ -77,7 +77,10 @@ const stopDataOf = record({ replica: u32, ...stopData });
 /** A STOPDATA inside a SYNC, signed by `replica`. */
 export type StopData = Infer<typeof stopDataOf>;
 
-/** In an OFFER: a vote that the receiver once sent, as the sender remembers it. A signed WRITE, or in cft mode an unsigned ACCEPT. */
+/**
+ * In an OFFER: a vote that the receiver once sent, as the sender remembers it. A signed WRITE, or in cft mode an
+ * unsigned ACCEPT.
+ */
 const voteRecord = record({ regency: u32, instance: u53, digest, signature: bytes({ max: SIGNATURE_BYTES }) });
 
 export const imageHeaderSchema: Schema<ImageHeader> = record({
@@ -131,8 +134,8 @@ const message = union({
   STOP: [10, { ...place, named: list(digest, { max: STOP_CLIENTS_MAX }) }],
   STOPDATA: [11, { ...place, ...stopData }],
   /**
-   * Replaces the PROPOSE in the first instance of `regency`. It has `envelopes` only if no STOPDATA has an accept record, in which case the
-   * synchronizer builds a new batch.
+   * Replaces the PROPOSE in the first instance of `regency`. It has `envelopes` only if no STOPDATA has an accept
+   * record, in which case the synchronizer builds a new batch.
    */
   SYNC: [
     12,
@@ -186,8 +189,8 @@ const message = union({
   /** The requests that the sender would vote for: it has authenticated them, or W members vouch for them. */
   HAVE: [24, { ...place, digests: list(digest, { max: HAVE_DIGESTS_MAX }) }],
   /**
-   * Sent to the leader, which replies for the quorum: the sender's 16-byte reply MAC for each request in `instance`. A MAC is zero if the
-   * client did not ask for collected replies, or the sender has no reply.
+   * Sent to the leader, which replies for the quorum: the sender's 16-byte reply MAC for each request in `instance`. A
+   * MAC is zero if the client did not ask for collected replies, or the sender has no reply.
    */
   REPLY_MACS: [25, { ...place, instance: u53, macs: bytes({ max: BATCH_REQUESTS_MAX * AUTHENTICATOR_BYTES }) }],
   /** The sender's clock, in milliseconds since 1970. */
@@ -199,8 +202,8 @@ const message = union({
   /** Measures the round-trip time for monitoring. The receiver echoes the nonce. */
   TIMING: [30, { ...place, nonce: u53, echo: bool }],
   /**
-   * Forwards requests by digest only. `decided` is the sender's last decided instance. With `echo`, the requests are already
-   * decided or settled at the sender, and cannot be fetched.
+   * Forwards requests by digest only. `decided` is the sender's last decided instance. With `echo`, the requests are
+   * already decided or settled at the sender, and cannot be fetched.
    */
   ANNOUNCE: [31, { ...place, decided: u53, echo: bool, digests: list(digest, { max: HAVE_DIGESTS_MAX }) }],
   /** Fetches announced requests, which are returned as FORWARD messages. */

@@ -14,7 +14,10 @@ export function decodeMove(body: Uint8Array): ReplicaId {
   return leader;
 }
 
-/** Why this replica cannot be made the leader, or null. Replicas must agree on the texts, so changing them needs a new level. */
+/**
+ * Why this replica cannot be made the leader, or null. Replicas must agree on the texts, so changing them needs a new
+ * level.
+ */
 export function moveFault(view: View, leader: ReplicaId): string | null {
   if (view.rotation > 0) return "the members of this cluster lead in turn, so none can be chosen";
   if (memberOf(view, leader)) return null;

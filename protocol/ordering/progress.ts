@@ -1,4 +1,7 @@
-/** Progress reports, which let timeouts distinguish a slow link from a dead peer (protocol section 5, "Slow links and disks"). */
+/**
+ * Progress reports, which let timeouts distinguish a slow link from a dead peer (protocol section 5, "Slow links and
+ * disks").
+ */
 
 /** The messages that can be large. */
 export type BulkType = "PROPOSE" | "SYNC" | "BATCH" | "FORWARD" | "HISTORY" | "MANIFEST" | "CHUNK";

@@ -22,8 +22,8 @@ export const REQUEST_KINDS = ["unordered", "ordered", "resolve", "administer"] a
 export type RequestKind = (typeof REQUEST_KINDS)[number];
 
 /**
- * The `ackedBelow` value that marks a local read. The digest covers it, so the answer cannot pass for that of a linearizable read. Earlier
- * releases ignore it.
+ * The `ackedBelow` value that marks a local read. The digest covers it, so the answer cannot pass for that of a
+ * linearizable read. Earlier releases ignore it.
  */
 export const LOCAL_READ = 1;
 
@@ -33,13 +33,17 @@ export interface RequestFields {
   readonly session: number;
   readonly sequence: number;
   /**
-   * The client has finished all lower sequence numbers, so their replies may be dropped. At most `sequence`; 0 or `LOCAL_READ` in an unordered request.
+   * The client has finished all lower sequence numbers, so their replies may be dropped. At most `sequence`; 0 or
+   * `LOCAL_READ` in an unordered request.
    */
   readonly ackedBelow: number;
   readonly kind: RequestKind;
   /** The deadline in agreed time, in milliseconds since 1970, or 0 for none. */
   readonly deadlineMs: number;
-  /** Opaque to all but the service. A `resolve` has exactly one (`encodeResolve`), as does an `administer` (a signed statement). */
+  /**
+   * Opaque to all but the service. A `resolve` has exactly one (`encodeResolve`), as does an `administer` (a signed
+   * statement).
+   */
   readonly commands: readonly Uint8Array[];
 }
 
@@ -178,7 +182,10 @@ export interface Envelope {
 /** Special `Envelope.replier`: every replica sends the full result. */
 export const EVERYBODY = 0xffff_ffff;
 
-/** Special `Envelope.replier`: only the leader received the request, and collects a quorum's replies (reply-collector.ts). */
+/**
+ * Special `Envelope.replier`: only the leader received the request, and collects a quorum's replies
+ * (reply-collector.ts).
+ */
 export const COLLECTOR = 0xffff_fffe;
 
 const FLAG_KEYS = 1;
@@ -239,7 +246,10 @@ export function macAt(macs: string, position: number): string {
 
 const statement = new TaggedWriter("quorate/request/1");
 
-/** The bytes that a client's MACs (purpose `client-to-replica`) or its signature cover. The next call overwrites the result. */
+/**
+ * The bytes that a client's MACs (purpose `client-to-replica`) or its signature cover. The next call overwrites the
+ * result.
+ */
 export function requestStatement(cluster: Digest, view: number, digest: Digest): Uint8Array {
   return statement.begin(cluster).u32(view).rawLatin1(digest).view();
 }

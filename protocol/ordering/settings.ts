@@ -1,4 +1,7 @@
-/** The bodies of LIMIT, HISTORY and ENCRYPTION statements, with which administrators change a replicated setting (protocol section 2). */
+/**
+ * The bodies of LIMIT, HISTORY and ENCRYPTION statements, with which administrators change a replicated setting
+ * (protocol section 2).
+ */
 import { Malformed } from "../base/errors.ts";
 import { Reader, Writer } from "../base/layout.ts";
 import { CLIENTS_MAX, HISTORY_BYTES, HISTORY_CHANGES, HISTORY_CHANGES_MAX, HISTORY_SECONDS } from "../base/limits.ts";
@@ -17,7 +20,8 @@ export function decodeClientLimit(body: Uint8Array): number {
 }
 
 /**
- * How much history the store keeps: the age, number and total size of changes. When any limit is exceeded, the oldest changes are dropped.
+ * How much history the store keeps: the age, number and total size of changes. When any limit is exceeded, the oldest
+ * changes are dropped.
  */
 export interface Retention {
   readonly seconds: number;

@@ -1,6 +1,6 @@
 /**
- * A member's report of the resources that it is low on (protocol section 8, "Space"). It is an `administer` request under the client id of
- * the member's own keys, so it is authenticated, forwarded and ordered like any request.
+ * A member's report of the resources that it is low on (protocol section 8, "Space"). It is an `administer` request
+ * under the client id of the member's own keys, so it is authenticated, forwarded and ordered like any request.
  */
 import type { Digest } from "../base/bytes.ts";
 import { encodeRequest, type Request } from "./request.ts";

@@ -51,7 +51,10 @@ export interface View {
   /** "bft": replicas may fail in any way. "cft": replicas may only crash. */
   readonly mode: Mode;
   readonly members: readonly Member[];
-  /** The ids of all members and former members are below this number, and a new member's id must be at least this number. */
+  /**
+   * The ids of all members and former members are below this number, and a new member's id must be at least this
+   * number.
+   */
   readonly idsBelow: number;
   /** The Ed25519 public keys of the administrators. */
   readonly administrators: readonly Uint8Array[];
@@ -68,19 +71,25 @@ export interface View {
   /** n-Q+1: without this many replicas, no quorum can form. At least one of them is correct. */
   readonly blocking: number;
   /**
-   * How many replicas must report a problem, such as an overdue request, before a replica acts: 2f+1 in bft, and 1 in cft. At least W of
-   * them are correct and also notify the leader, so a correct leader will act too.
+   * How many replicas must report a problem, such as an overdue request, before a replica acts: 2f+1 in bft, and 1 in
+   * cft. At least W of them are correct and also notify the leader, so a correct leader will act too.
    */
   readonly witnesses: number;
   /**
-   * How many members must answer before a replica that lost its journal may vote. In bft it is n-Q+f: that replica counts as one of the f
-   * faults, so the answers include a correct member of every quorum that it voted in. In cft, or if f is 0, it is n-Q+1, because no replica
-   * lies.
+   * How many members must answer before a replica that lost its journal may vote. In bft it is n-Q+f: that replica
+   * counts as one of the f faults, so the answers include a correct member of every quorum that it voted in. In cft, or
+   * if f is 0, it is n-Q+1, because no replica lies.
    */
   readonly rememberers: number;
-  /** How many members must answer before a replica votes after a restart with an intact journal: n-Q+f in bft, and n-f-1 in cft. */
+  /**
+   * How many members must answer before a replica votes after a restart with an intact journal: n-Q+f in bft, and n-f-1
+   * in cft.
+   */
   readonly consulted: number;
-  /** How many members besides the donor must confirm the root of a fetched state, for a total of W: f in bft, and 0 in cft. */
+  /**
+   * How many members besides the donor must confirm the root of a fetched state, for a total of W: f in bft, and 0 in
+   * cft.
+   */
   readonly rootWitnesses: number;
   /** n-f: this many replicas always answer. The synchronizer waits for this many STOPDATA messages. */
   readonly reachable: number;
@@ -251,7 +260,10 @@ export function genesisDigest(crypto: Crypto, view: View, clientsDigest: Digest)
   return crypto.sha256(writer.view());
 }
 
-/** Domain separation: everything that is signed, hashed or covered by a MAC begins with the tag of its kind and the cluster id. */
+/**
+ * Domain separation: everything that is signed, hashed or covered by a MAC begins with the tag of its kind and the
+ * cluster id.
+ */
 export function writeTag(writer: Writer, tag: string, cluster: Digest): Writer {
   return writer.u8(tag.length).rawLatin1(tag).rawLatin1(cluster);
 }
@@ -268,7 +280,9 @@ export class TaggedWriter {
     this.#tag = tag;
   }
 
-  /** Begins a statement with `writeTag`, and the id of its client if it has one. The previous statement is overwritten. */
+  /**
+   * Begins a statement with `writeTag`, and the id of its client if it has one. The previous statement is overwritten.
+   */
   begin(cluster: Digest, client: Digest = ""): Writer {
     if (cluster === this.#cluster && client === this.#client) return this.#writer.rewind(this.#startBytes);
     this.#cluster = cluster;

@@ -5,7 +5,8 @@
  * Invariants:
  * 1. Two notes that correct replicas of one cluster signed never contradict each other, whatever their views.
  * 2. A culprit's one key has signed both notes. So it is faulty, however many other members lie.
- * 3. A dissenter is faulty unless a whole quorum has signed a false note. If both notes have a quorum, there are no dissenters.
+ * 3. A dissenter is faulty unless a whole quorum has signed a false note. If both notes have a quorum, there are no
+ *    dissenters.
  */
 import type { Crypto } from "../crypto/contract.ts";
 import type { Member } from "../ordering/view.ts";
@@ -45,7 +46,10 @@ export function contradiction(a: Note, b: Note): string | null {
 
 type Listing = Extract<Note, { entries: unknown }>;
 
-/** The first entry that one note has and the other one lacks, although both cover it. Both notes are sorted the same way. */
+/**
+ * The first entry that one note has and the other one lacks, although both cover it. Both notes are sorted the same
+ * way.
+ */
 function differing(a: Listing, b: Listing, inBoth: (entry: NoteEntry) => boolean): NoteEntry | null {
   const shared = (one: Listing, other: Listing): NoteEntry[] =>
     one.entries.filter((entry) => inBoth(entry) && inRanges(other.ranges, entry.key));

@@ -1,6 +1,6 @@
 /**
- * Repairs the damage that editors and mail programs do to a receipt or to evidence. The repair need not be trusted, because the strict
- * parsers and the signatures validate its result. Undamaged text is left unchanged.
+ * Repairs the damage that editors and mail programs do to a receipt or to evidence. The repair need not be trusted,
+ * because the strict parsers and the signatures validate its result. Undamaged text is left unchanged.
  */
 import { fromHex } from "../base/bytes.ts";
 import { compressedText } from "../config/compression.ts";
@@ -73,7 +73,10 @@ function repaired(saved: string): { text: string; damage: string | null } {
   return { text: spaced(whole), damage: damages.find((damage) => damage !== false) ?? null };
 }
 
-/** Decodes quoted-printable as UTF-8. Another encoding would garble only the dashes, which are restored later, and cosigners' names. */
+/**
+ * Decodes quoted-printable as UTF-8. Another encoding would garble only the dashes, which are restored later, and
+ * cosigners' names.
+ */
 function decodedPrintable(text: string): string {
   const decoder = new TextDecoder();
   return text

@@ -1,6 +1,6 @@
 /**
- * The evidence file for notes that contradict each other (docs/reference/receipts.md). It contains only view links and signed notes, so a
- * verifier derives the faulty members independently.
+ * The evidence file for notes that contradict each other (docs/reference/receipts.md). It contains only view links and
+ * signed notes, so a verifier derives the faulty members independently.
  */
 import { encodeLink } from "../membership/view-chain.ts";
 import { type Finding, findingsAmong } from "./contradiction.ts";

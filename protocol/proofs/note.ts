@@ -4,7 +4,8 @@
  * Invariants:
  * 1. A note has one canonical form: `parseNote` accepts only what `noteText` writes.
  * 2. The text is printable ASCII in lines, and no key can end its quotes, its field or its line.
- * 3. The text begins with "q", so it cannot be confused with other signed data, whose first byte (a tag length) is smaller.
+ * 3. The text begins with "q", so it cannot be confused with other signed data, whose first byte (a tag length) is
+ *    smaller.
  */
 import { type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
 import { KEY_BYTES_MAX } from "../base/limits.ts";
@@ -21,7 +22,10 @@ interface Change {
   readonly modRevision: number;
   /** When the change was made; 0 if that was not recorded (before level 6). */
   readonly timeMs: number;
-  /** The id of the client that made the change. Null if it was not recorded, or the store made the change (an all-zero id). */
+  /**
+   * The id of the client that made the change. Null if it was not recorded, or the store made the change (an all-zero
+   * id).
+   */
   readonly writer: Digest | null;
 }
 

@@ -48,7 +48,8 @@ function check(condition: unknown, cause: string): asserts condition {
 }
 
 /**
- * Returns the leaves that the proof shows, if it leads to the root. Use `checkProof` to verify that a range is complete.
+ * Returns the leaves that the proof shows, if it leads to the root. Use `checkProof` to verify that a range is
+ * complete.
  *
  * @throws Malformed with a readable cause
  */

@@ -5,7 +5,10 @@ import type { KeyRange } from "../store/key-ranges.ts";
 import type { Tree } from "./tree.ts";
 import { ITEM, type LeafRecord, PAGE_ENTRIES_MAX, RECORD_BYTES, writeRecord } from "./tree-hashes.ts";
 
-/** Maximum size of a page's keys and values, unless it has only one entry. Keys count, so that any proof stays below 5 MiB. */
+/**
+ * Maximum size of a page's keys and values, unless it has only one entry. Keys count, so that any proof stays below
+ * 5 MiB.
+ */
 export const PAGE_BYTES_MAX = 1024 * 1024;
 
 export interface LeafEntry extends LeafRecord {

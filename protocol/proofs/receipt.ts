@@ -142,8 +142,8 @@ export function unsignedOf(text: string): Pick<ReceiptParts, "links" | "values" 
 const NOT_IN_KEY_NAME = /[\x00-\x1f+\p{White_Space}\p{Surrogate}]/u;
 
 /**
- * Parses the signature lines, including the last newline. Only the size of the whole text limits a name or a signature, because a
- * cosigner may use any algorithm.
+ * Parses the signature lines, including the last newline. Only the size of the whole text limits a name or a signature,
+ * because a cosigner may use any algorithm.
  * @throws QuorateError RECEIPT_INVALID
  */
 export function signaturesOf(text: string): NoteSignature[] {

@@ -1,6 +1,7 @@
 /**
- * The `sign` request and its answer (protocol section 12, "Signing notes"). Its tag is not that of any store command, so no level depends
- * on it: if it is ordered, or sent to a replica that does not sign, it is answered like an unknown command.
+ * The `sign` request and its answer (protocol section 12, "Signing notes"). Its tag is not that of any store command,
+ * so no level depends on it: if it is ordered, or sent to a replica that does not sign, it is answered like an unknown
+ * command.
  */
 import { bytesOf, latin1 } from "../base/bytes.ts";
 import { bytes, decode, encode, type Infer, list, nullable, record, u32, u53, union } from "../base/codec.ts";
@@ -15,10 +16,15 @@ export const NOTE_VALUE_BYTES_MAX = 4 * 1024 * 1024;
 export const NOTE_SCANNED_MAX = 100_000;
 /** Up to this size, every replica sends the values with its note. Above it, only `Envelope.replier` does. */
 export const SMALL_VALUES_BYTES = 16 * 1024;
-/** Replicas refuse to sign a time further ahead than this, because such a note would still look fresh when it is stale. */
+/**
+ * Replicas refuse to sign a time further ahead than this, because such a note would still look fresh when it is stale.
+ */
 export const NOTE_AHEAD_MS_MAX = 10_000;
 
-/** What a client wants signed. The ranges are non-empty, ascending and disjoint. A null `timeMs` means the revision's time. */
+/**
+ * What a client wants signed. The ranges are non-empty, ascending and disjoint. A null `timeMs` means the revision's
+ * time.
+ */
 export type Question = { readonly ranges: readonly KeyRange[] } & (
   | { readonly kind: "keys"; readonly revision: number; readonly timeMs: number | null }
   | { readonly kind: "changes"; readonly after: number; readonly revision: number; readonly timeMs: number | null }
@@ -95,7 +101,10 @@ export const DECLINES = [
 export type Decline = (typeof DECLINES)[number];
 
 const answerSchema = union({
-  /** `values` has the value of each `put` line of the note, or is null if they are large and another replica was asked for them. */
+  /**
+   * `values` has the value of each `put` line of the note, or is null if they are large and another replica was asked
+   * for them.
+   */
   note: [
     64,
     {

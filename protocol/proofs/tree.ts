@@ -178,7 +178,9 @@ export class Tree {
     }
   }
 
-  /** The tree in postfix order, with a hash for each subtree that has no key from `first` to `last`. Both must exist. */
+  /**
+   * The tree in postfix order, with a hash for each subtree that has no key from `first` to `last`. Both must exist.
+   */
   pruned(first: string, last: string): Part[] {
     this.rehash();
     // Parts are found in reverse: a node, its right subtree, its left subtree.

@@ -96,7 +96,10 @@ export function refuseCrashMode({ mode }: View): void {
   throw refusal("CRASH_MODE", `a cluster in crash mode (cft) has no receipts: ${why}`);
 }
 
-/** Extends the chain by `links`, which start at view 0 and must match the known ones. @throws QuorateError RECEIPT_INVALID */
+/**
+ * Extends the chain by `links`, which start at view 0 and must match the known ones.
+ * @throws QuorateError RECEIPT_INVALID
+ */
 export function chainWith({ crypto, chain }: Pick<Trust, "crypto" | "chain">, links: readonly Uint8Array[]): ViewChain {
   const { cluster, id: newest } = chain.newest;
   for (const [from, bytes] of links.slice(0, newest).entries()) {

@@ -31,7 +31,10 @@ export interface Equivocator {
   readonly member: Member;
   readonly regency: number;
   readonly instance: number;
-  /** The member still has this key in the newest view. Otherwise anyone who obtained the old key could have forged the file. */
+  /**
+   * The member still has this key in the newest view. Otherwise anyone who obtained the old key could have forged the
+   * file.
+   */
   readonly current: boolean;
   /** True if the verifier already knew this key, rather than learning it from the file's view links. */
   readonly known: boolean;

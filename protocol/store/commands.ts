@@ -1,6 +1,7 @@
 /**
  * The commands and results of the key-value service at levels 0 and 1; store-commands.ts has the later ones. Revisions
- * count from 1. `createRevision`, `modRevision` and `version` are as in etcd. In a condition, revision 0 means that the key must not exist.
+ * count from 1. `createRevision`, `modRevision` and `version` are as in etcd. In a condition, revision 0 means that the
+ * key must not exist.
  */
 import { allocate } from "../base/bytes.ts";
 import {
@@ -77,8 +78,9 @@ export const RESULTS = {
 } as const;
 export const resultSchema = union(RESULTS);
 /**
- * A result of the key-value service, as replicas send it. `type` says which one it is: "written" (put, cas), "found" (get), "absent",
- * "deleted", "conflict" (a condition failed), "page", "noop", "refused" (not executed: `code` and `message` say why) or "level".
+ * A result of the key-value service, as replicas send it. `type` says which one it is: "written" (put, cas), "found"
+ * (get), "absent", "deleted", "conflict" (a condition failed), "page", "noop", "refused" (not executed: `code` and
+ * `message` say why) or "level".
  */
 export type Result = Infer<typeof resultSchema>;
 export type ResultOf<T extends Result["type"]> = Extract<Result, { type: T }>;

@@ -1,6 +1,7 @@
 /**
  * A faster codec for the only messages where it gains 5% (decision 075): put and get, their usual results, and pages.
- * Its bytes and values equal those of their schemas. Where a function here returns null, cbor-x takes over, and reports what is wrong.
+ * Its bytes and values equal those of their schemas. Where a function here returns null, cbor-x takes over, and reports
+ * what is wrong.
  */
 import { allocate, ByteView, EMPTY } from "../base/bytes.ts";
 import { headLength, measureWire, type Wire } from "../base/codec.ts";

@@ -6,7 +6,10 @@
 import { countBefore } from "../base/binary-search.ts";
 import { prefixEnd } from "../base/bytes.ts";
 
-/** The keys with from <= key < to. If `to` is null, the range has no end. The range is empty if `to` is not above `from`. */
+/**
+ * The keys with from <= key < to. If `to` is null, the range has no end. The range is empty if `to` is not above
+ * `from`.
+ */
 export interface KeyRange {
   readonly from: string;
   readonly to: string | null;

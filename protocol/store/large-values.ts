@@ -1,6 +1,6 @@
 /**
- * Level 6 allows values that earlier releases cannot decode (docs/internals/store.md, "Large values"). Below that level, a command with
- * such a value is invalid. A client on an earlier release gets an error in place of the value.
+ * Level 6 allows values that earlier releases cannot decode (docs/internals/store.md, "Large values"). Below that
+ * level, a command with such a value is invalid. A client on an earlier release gets an error in place of the value.
  */
 import { EARLIER_DECODED_BYTES_MAX } from "../base/limits.ts";
 

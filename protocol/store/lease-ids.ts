@@ -1,6 +1,6 @@
 /**
- * Lease ids (docs/internals/store.md, "Lease ids"), as 8-character latin1 strings. From level 6 on, the 2^44 ids with a fixed 20-bit
- * prefix are *reserved* for replicas to assign. Below level 6, replicas assign sequential ids from 1.
+ * Lease ids (docs/internals/store.md, "Lease ids"), as 8-character latin1 strings. From level 6 on, the 2^44 ids with a
+ * fixed 20-bit prefix are *reserved* for replicas to assign. Below level 6, replicas assign sequential ids from 1.
  */
 import { bytesOf, type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
 

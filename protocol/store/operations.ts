@@ -1,6 +1,6 @@
 /**
- * The commands that a transaction may contain, and what each may write. The rules against writing a key twice, the refusal on a full
- * disk, and the SDK's choice between a write and a repeatable read all follow from this table.
+ * The commands that a transaction may contain, and what each may write. The rules against writing a key twice, the
+ * refusal on a full disk, and the SDK's choice between a write and a repeatable read all follow from this table.
  */
 import { latin1 } from "../base/bytes.ts";
 import { type KeyRange, rangeOfKey } from "./key-ranges.ts";

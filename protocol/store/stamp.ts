@@ -12,14 +12,18 @@ export interface Stamp {
   readonly writer: Digest | null;
 }
 
-/** The fields that `stamped` adds to an entry: 0 and empty without a stamp. An all-zero `writer` means the store itself. */
+/**
+ * The fields that `stamped` adds to an entry: 0 and empty without a stamp. An all-zero `writer` means the store itself.
+ */
 export interface WireStamp {
   readonly timeMs: number;
   readonly writer: Uint8Array;
 }
 
 export const STORE_WRITER = "\0".repeat(32) as Digest;
-/** The writer id recorded for the administrators' joint writes (APPLY). No client has it, because client ids are hashes. */
+/**
+ * The writer id recorded for the administrators' joint writes (APPLY). No client has it, because client ids are hashes.
+ */
 export const JOINT_WRITER = "\xff".repeat(32) as Digest;
 export const NO_STAMP: WireStamp = { timeMs: 0, writer: EMPTY };
 

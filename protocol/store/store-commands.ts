@@ -79,8 +79,8 @@ const READS = {
   getAt: [8, { key, revision: u53 }],
   rangeAt: [9, { from: key, to: nullable(key), revision: u53, limit: u32, reverse: bool, keysOnly: bool }],
   /**
-   * Like `rangeAt`, but of each folder only the first key, without its value. A key's folder ends with its first `delimiter` after
-   * `prefixBytes`. From level 9 on.
+   * Like `rangeAt`, but of each folder only the first key, without its value. A key's folder ends with its first
+   * `delimiter` after `prefixBytes`. From level 9 on.
    */
   childrenAt: [
     39,
@@ -139,7 +139,10 @@ export const storeCommandSchema = union({
   stamped: [27, { command: union(READS) }],
   /** The name that the administrators have given to a client. From level 6 on. */
   name: [28, { client: bytes({ min: 32, max: 32 }) }],
-  /** The compaction mark: the revision of the last Compact of the etcd API, which all API servers share. From level 8 on. */
+  /**
+   * The compaction mark: the revision of the last Compact of the etcd API, which all API servers share. From level 8
+   * on.
+   */
   compactionMark: [34, {}],
   /** Raises the mark to `mark`, and executes `compact` with `revision`. From level 8 on. */
   markCompaction: [35, { mark: u53, revision: u53 }],
@@ -214,11 +217,17 @@ export const storeResultSchema = union({
   stampedEntryAt: [25, { revision: u53, entry: nullable(stampedEntry) }],
   stampedPageAt: [26, { revision: u53, next: nullable(key), entries: list(stampedEntry, { max: RANGE_ENTRIES_MAX }) }],
   stampedVersions: [27, { revision: u53, more: bool, versions: list(stampedChange, { max: RANGE_ENTRIES_MAX }) }],
-  /** Watch changes with time and writer. These are sent only once per revision, so that the largest revision fits a frame. */
+  /**
+   * Watch changes with time and writer. These are sent only once per revision, so that the largest revision fits a
+   * frame.
+   */
   stampedChanges: [28, { after: u53, upTo: u53, changes: list(stampedChange, { max: REVISION_CHANGES_MAX }) }],
   /** The name is empty if the client has none. */
   name: [29, { name: text({ max: 128 }) }],
-  /** `mark` is null if none is set. `markCompaction` gets this result only if it came too late, and `compacted` otherwise. */
+  /**
+   * `mark` is null if none is set. `markCompaction` gets this result only if it came too late, and `compacted`
+   * otherwise.
+   */
   compactionMark: [34, { revision: u53, mark: nullable(u53) }],
   leaseShared: [36, { id: leaseId, leftMs: u53 }],
   /** 0 if there is no such lease. */
@@ -226,7 +235,10 @@ export const storeResultSchema = union({
 });
 /** The largest result is an answer to a watch, with up to nine items for each change: a list and eight fields. */
 const RESULT_ITEMS_MAX = 10 * REVISION_CHANGES_MAX;
-/** A result of the key-value service, as replicas send it: one of `Result`, or one that level 2 adds. `type` says which one it is. */
+/**
+ * A result of the key-value service, as replicas send it: one of `Result`, or one that level 2 adds. `type` says which
+ * one it is.
+ */
 export type StoreResult = Infer<typeof storeResultSchema>;
 export type StoreResultOf<T extends StoreResult["type"]> = Extract<StoreResult, { type: T }>;
 
@@ -298,8 +310,8 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
 };
 
 /**
- * The level that introduced a command. Below it, replicas treat the command as undecodable, because older releases do and all replicas must
- * give the same answer.
+ * The level that introduced a command. Below it, replicas treat the command as undecodable, because older releases do
+ * and all replicas must give the same answer.
  */
 export function levelOfCommand(command: StoreCommand): number {
   if (command.type === "stamped") return Math.max(LEVELS.stamped, LEVELS[command.command.type]);

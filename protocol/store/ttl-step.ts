@@ -1,6 +1,12 @@
-/** How the expiry of a key with a TTL is rounded, so that keys can share leases (docs/internals/store.md, "Keys with a TTL"). */
+/**
+ * How the expiry of a key with a TTL is rounded, so that keys can share leases (docs/internals/store.md, "Keys with a
+ * TTL").
+ */
 
-/** A step is at most this fraction of the TTL, and more than half of that. So a TTL spans fewer than twice as many steps. */
+/**
+ * A step is at most this fraction of the TTL, and more than half of that. So a TTL spans fewer than twice as many
+ * steps.
+ */
 const STEPS_PER_TTL = 32;
 
 /** A power of two in seconds. */

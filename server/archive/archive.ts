@@ -1,6 +1,6 @@
 /**
- * The data that a replica keeps for the others, and its integrity checks (protocol section 6): serves the log and checkpoints, compares
- * roots with the other members, and scrubs the disk.
+ * The data that a replica keeps for the others, and its integrity checks (protocol section 6): serves the log and
+ * checkpoints, compares roots with the other members, and scrubs the disk.
  */
 
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
@@ -25,7 +25,9 @@ import { Roots } from "./roots.ts";
 import { Scrub, type ScrubProgress } from "./scrub.ts";
 import { isTimedRootDue, type StateSize } from "./timed-roots.ts";
 
-/** How many recent state roots are resent to a peer when it connects, because it missed announcements while it was down. */
+/**
+ * How many recent state roots are resent to a peer when it connects, because it missed announcements while it was down.
+ */
 const ROOTS_REPEATED = 4;
 /** The replica counts as busy with clients for this long after it executed a request. */
 const BUSY_US = 1_000_000;

@@ -1,8 +1,9 @@
 /**
- * The completed checkpoints that other replicas can fetch, with their open snapshots (protocol section 6): the newest, and older ones that
- * are *pinned* by a running transfer. A pin ends after a minute without a request for a new chunk or an offer, or when the transfer is too slow to
- * catch up; that receiver then gets twice the time for its next checkpoint. It also ends when two newer checkpoints are pinned, unless a receiver used it last; this exception keeps a faulty member from
- * aborting other transfers.
+ * The completed checkpoints that other replicas can fetch, with their open snapshots (protocol section 6): the newest,
+ * and older ones that are *pinned* by a running transfer. A pin ends after a minute without a request for a new chunk
+ * or an offer, or when the transfer is too slow to catch up; that receiver then gets twice the time for its next
+ * checkpoint. It also ends when two newer checkpoints are pinned, unless a receiver used it last; this exception keeps
+ * a faulty member from aborting other transfers.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
@@ -118,7 +119,10 @@ export class HeldImages {
     held.lastUsedUs = this.#clock.nowUs();
   }
 
-  /** Extends the pin of the receiver's last checkpoint, because on a slow link one chunk can take longer than `PIN_IDLE_US_MAX`. */
+  /**
+   * Extends the pin of the receiver's last checkpoint, because on a slow link one chunk can take longer than
+   * `PIN_IDLE_US_MAX`.
+   */
   stillFetches(receiver: ReplicaId): void {
     const nowUs = this.#clock.nowUs();
     const held = this.#held.find(({ instance }) => instance === this.#lastUsed.get(receiver));

@@ -15,8 +15,8 @@ import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
  * Why a root was computed.
  * - "common": all replicas compute one at this instance, to compare their states.
  * - "checkpoint": it was scheduled, or the log was too large.
- * - "requested": a peer needed a checkpoint, or there was none. Truncates only an oversized log, so that a faulty replica cannot use
- *   requests to discard log that others need.
+ * - "requested": a peer needed a checkpoint, or there was none. Truncates only an oversized log, so that a faulty
+ *   replica cannot use requests to discard log that others need.
  */
 export type RootKind = "common" | "checkpoint" | "requested";
 const KINDS: readonly RootKind[] = ["common", "checkpoint", "requested"];
@@ -51,8 +51,9 @@ export function decodeRoots(bytes: Uint8Array): OwnRoot[] {
 }
 
 /**
- * Adds a root, and keeps at most `ROOTS_KEPT`, newest first. The two newest checkpoint roots always stay, because they limit log truncation.
- * So does the root of the checkpoint on offer, which a backup needs however many common roots have followed.
+ * Adds a root, and keeps at most `ROOTS_KEPT`, newest first. The two newest checkpoint roots always stay, because they
+ * limit log truncation. So does the root of the checkpoint on offer, which a backup needs however many common roots
+ * have followed.
  */
 export function withRoot(roots: readonly OwnRoot[], added: OwnRoot): OwnRoot[] {
   const kept = roots.filter((root) => root.instance !== added.instance);
@@ -70,7 +71,10 @@ export function withRoot(roots: readonly OwnRoot[], added: OwnRoot): OwnRoot[] {
   return kept;
 }
 
-/** The first instance that the log must keep: the one after the second-newest `counted` checkpoint. Null if there are fewer than two. */
+/**
+ * The first instance that the log must keep: the one after the second-newest `counted` checkpoint. Null if there are
+ * fewer than two.
+ */
 export function logNeededFrom(roots: readonly OwnRoot[], counted: (kind: RootKind) => boolean): number | null {
   const second = roots.filter((root) => counted(root.kind))[1];
   return second ? second.instance + 1 : null;

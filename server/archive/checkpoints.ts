@@ -1,8 +1,9 @@
 /**
  * Takes checkpoints, signs their roots, and truncates the log (protocol section 6).
  *
- * The schedules of the members are staggered, so that at most one computes a scheduled checkpoint at a time. Once in `COMMON_ROOT_PERIODS`
- * periods, and at intervals of agreed time (timed-roots.ts), all compute a root at the same instance, to compare them.
+ * The schedules of the members are staggered, so that at most one computes a scheduled checkpoint at a time. Once in
+ * `COMMON_ROOT_PERIODS` periods, and at intervals of agreed time (timed-roots.ts), all compute a root at the same
+ * instance, to compare them.
  *
  * A checkpoint begins with a snapshot of the state after exactly one instance. Its image is computed in the background,
  * one at a time. The log always has all instances after the second-newest completed checkpoint, unless `renew` has
@@ -26,19 +27,23 @@ import type { StateSize } from "./timed-roots.ts";
 
 const NOTE = "roots";
 /**
- * Delay before the first checkpoint after startup or a membership change, unless a peer requests one earlier. The schedules of the members are staggered by
- * `START_STEP_US`, so that they do not all compute at once.
+ * Delay before the first checkpoint after startup or a membership change, unless a peer requests one earlier. The
+ * schedules of the members are staggered by `START_STEP_US`, so that they do not all compute at once.
  */
 const START_US = 2_000_000;
 const START_STEP_US = 2_000_000;
 /**
- * The minimum interval between requested checkpoints. It is also at least `REQUEST_SPACING_FACTOR` times the last checkpoint's duration.
+ * The minimum interval between requested checkpoints. It is also at least `REQUEST_SPACING_FACTOR` times the last
+ * checkpoint's duration.
  */
 const REQUEST_SPACING_US = 5_000_000;
 const REQUEST_SPACING_FACTOR = 4;
 /** The minimum interval between checkpoints triggered by log size. */
 const LOG_SPACING_US = 30_000_000;
-/** The maximum number of snapshots whose root is still being computed. Two allow a checkpoint directly followed by a root comparison. */
+/**
+ * The maximum number of snapshots whose root is still being computed. Two allow a checkpoint directly followed by a
+ * root comparison.
+ */
 const UNDER_WAY_MAX = 2;
 /** The maximum number of records removed from the log in one write; new records must wait for that write. */
 const TRUNCATED_AT_ONCE_MAX = 4_096;
@@ -89,7 +94,10 @@ export class Checkpoints {
   /** Snapshots that were requested and have no complete image yet. */
   #underWay = 0;
   #checkpointUnderWay: RootKind | null = null;
-  /** A scheduled checkpoint waits for a requested one. If it were skipped, requests could keep the log from being truncated. */
+  /**
+   * A scheduled checkpoint waits for a requested one. If it were skipped, requests could keep the log from being
+   * truncated.
+   */
   #postponed = false;
   /** The future instance at which each member, or null for any client, has last requested a checkpoint. */
   readonly #appointments = new Map<ReplicaId | null, number>();
@@ -129,8 +137,8 @@ export class Checkpoints {
   }
 
   /**
-   * Must run before the next instance executes. After a level upgrade all replicas compare roots, because a bug in an earlier release may
-   * have left a deleted key in a state (decision 050).
+   * Must run before the next instance executes. After a level upgrade all replicas compare roots, because a bug in an
+   * earlier release may have left a deleted key in a state (decision 050).
    */
   executed(instance: number, raisedLevel = false): void {
     const { view, period } = this.#parts;
@@ -150,7 +158,9 @@ export class Checkpoints {
     }
   }
 
-  /** Computes a root at the instance just executed. It neither takes a checkpoint's place nor counts toward its limits. */
+  /**
+   * Computes a root at the instance just executed. It neither takes a checkpoint's place nor counts toward its limits.
+   */
   takeTimedRoot(): void {
     const { port, settledFrom } = this.#parts;
     if (this.#closed || this.#timedUnderWay || this.#renewing || port.executed() < settledFrom) return;
@@ -159,7 +169,10 @@ export class Checkpoints {
     });
   }
 
-  /** Handles a FETCH_OFFER's request for a checkpoint at `rootsFrom` or later. Takes one if there is none, subject to the rate limit. */
+  /**
+   * Handles a FETCH_OFFER's request for a checkpoint at `rootsFrom` or later. Takes one if there is none, subject to
+   * the rate limit.
+   */
   requested(rootsFrom: number, asker: ReplicaId | null = null): void {
     const { clock, port } = this.#parts;
     // 0 asks only for an offer, as every replica does at its start.
@@ -182,8 +195,8 @@ export class Checkpoints {
   }
 
   /**
-   * Drops all checkpoints, which pin old state files, and the log below `keptFrom`. Then awaits `meanwhile` and starts a new checkpoint;
-   * returns false if it cannot. Must not be called while a checkpoint is in progress.
+   * Drops all checkpoints, which pin old state files, and the log below `keptFrom`. Then awaits `meanwhile` and starts
+   * a new checkpoint; returns false if it cannot. Must not be called while a checkpoint is in progress.
    */
   async renew(keptFrom: number, meanwhile: () => Promise<void>): Promise<boolean> {
     this.#renewing = true;
@@ -294,7 +307,8 @@ export class Checkpoints {
     const sinceUs = clock.nowUs();
     let held = false;
     try {
-      // All members take a requested checkpoint at once, and somebody waits for it. So it uses the gaps between requests.
+      // All members take a requested checkpoint at once, and somebody waits for it. So it uses the gaps between
+      // requests.
       const pace = kind === "requested" ? { clock, busy: () => port.hasRequests(), duty: QUARTER_DUTY } : undefined;
       const image = this.#closed ? null : await this.#builder.build(snapshot, pace);
       // There is no image if the build was cancelled, as by `release`.
@@ -381,7 +395,8 @@ export class Checkpoints {
 }
 
 /**
- * The minimum checkpoint period. With a shorter one, a member's checkpoint could fall on the instance at which all members compare roots.
+ * The minimum checkpoint period. With a shorter one, a member's checkpoint could fall on the instance at which all
+ * members compare roots.
  */
 export function leastPeriod(n: number): number {
   return 2 * n;

@@ -1,8 +1,14 @@
-/** Frees a scan's buffers in minor collections. Otherwise V8 accumulates about 100 MiB of them and runs a full collection. */
+/**
+ * Frees a scan's buffers in minor collections. Otherwise V8 accumulates about 100 MiB of them and runs a full
+ * collection.
+ */
 import type { GcTrigger } from "../../platform/gc-trigger.ts";
 import type { StateSnapshot } from "../../storage/base/contract.ts";
 
-/** Scales down a scan's byte count, because `GcTrigger.read` assumes several copies of each byte and a scan makes only one. */
+/**
+ * Scales down a scan's byte count, because `GcTrigger.read` assumes several copies of each byte and a scan makes only
+ * one.
+ */
 export const SCAN_WEIGHT = 1 / 2;
 
 export type Collector = Pick<GcTrigger, "read">;

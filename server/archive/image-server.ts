@@ -1,7 +1,7 @@
 /**
- * Serves the manifest and chunks of checkpoints from their open snapshots (protocol section 6). Receivers are served round-robin.
- * Requests beyond a few per receiver are dropped, and the receiver retries them. While clients are being served, all receivers
- * share one rate limit.
+ * Serves the manifest and chunks of checkpoints from their open snapshots (protocol section 6). Receivers are served
+ * round-robin. Requests beyond a few per receiver are dropped, and the receiver retries them. While clients are being
+ * served, all receivers share one rate limit.
  */
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
@@ -16,7 +16,10 @@ import type { PaceClock } from "./pause.ts";
 
 const RATE_BYTES_PER_SECOND = 24 * 1024 * 1024;
 const WAITING_MAX = 8;
-/** The number of concurrent chunk reads. One would be slow, because under load each step of a read waits for the event loop. */
+/**
+ * The number of concurrent chunk reads. One would be slow, because under load each step of a read waits for the event
+ * loop.
+ */
 const SERVING_MAX = 2;
 /** Backpressure: a receiver gets no answer while its link has more bytes queued. */
 const LINK_BYTES_MAX = CHUNK_BYTES_MAX;

@@ -1,6 +1,7 @@
 /**
  * Serves the log to replicas that are behind (protocol sections 4.7 and 6): a range of batches with a proof, or one
- * batch by its digest. While an answer for a replica is being prepared, its further requests of that kind are dropped, and it retries them.
+ * batch by its digest. While an answer for a replica is being prepared, its further requests of that kind are dropped,
+ * and it retries them.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -21,8 +22,8 @@ export interface LogServerPort {
   /** The last instance that may be served to `to`. */
   lastFor(to: ReplicaId): number;
   /**
-   * Verifies a certificate before it is sent. Certificates are journaled before their signatures are checked (section 4.3), and an invalid
-   * one would make this replica look faulty.
+   * Verifies a certificate before it is sent. Certificates are journaled before their signatures are checked (section
+   * 4.3), and an invalid one would make this replica look faulty.
    */
   holds(certificate: Certificate): Promise<boolean>;
   /** The journal cannot be read: the storage is damaged. */
@@ -30,9 +31,9 @@ export interface LogServerPort {
 }
 
 /**
- * How many batches to send: a response with an UPGRADE stops before the next batch in the level 5 format ("QBT3"). A release without level
- * 5 cannot hash such a batch, so it would reject the
- * whole response and never see the UPGRADE (protocol section 9, rule 5).
+ * How many batches to send: a response with an UPGRADE stops before the next batch in the level 5 format ("QBT3"). A
+ * release without level 5 cannot hash such a batch, so it would reject the whole response and never see the UPGRADE
+ * (protocol section 9, rule 5).
  */
 function sendableCount(batches: readonly Uint8Array[]): number {
   const outlined = batches.findIndex(isOutlined);

@@ -11,11 +11,15 @@ import type { Checkpoints } from "./checkpoints.ts";
 import type { PaceClock } from "./pause.ts";
 
 const MIB = 1024 * 1024;
-/** Space is reclaimed only if the state shrank by this fraction and at least as much can be freed. This bounds the cost per freed byte. */
+/**
+ * Space is reclaimed only if the state shrank by this fraction and at least as much can be freed. This bounds the cost
+ * per freed byte.
+ */
 const SHARE = 1 / 8;
 const FREED_BYTES_MIN = 4 * MIB;
 /**
- * Reclaiming space keeps this much log for lagging replicas, plus `SHARE` of the state, and everything from the last `CHECKS_KEPT` checks.
+ * Reclaiming space keeps this much log for lagging replicas, plus `SHARE` of the state, and everything from the last
+ * `CHECKS_KEPT` checks.
  */
 const LOG_BYTES_KEPT = 2 * MIB;
 const CHECKS_KEPT = 10;
@@ -23,7 +27,9 @@ const CHECKS_KEPT = 10;
 const START_WASTE_BYTES = 64 * MIB;
 const PAUSE_US_MIN = 5_000_000;
 const PAUSE_TIMES = 4;
-/** On a low disk, checkpoints are dropped once free space has fallen by this fraction and is below the default reserve. */
+/**
+ * On a low disk, checkpoints are dropped once free space has fallen by this fraction and is below the default reserve.
+ */
 const RELEASE_SHARE = 1 / 8;
 
 export interface ReclaimParts {
@@ -70,8 +76,8 @@ export class Reclaim {
   }
 
   /**
-   * Drops checkpoints on a low disk: they pin the tables that LevelDB replaces, so compactions alone could fill the disk. Call after each
-   * measurement of the free space.
+   * Drops checkpoints on a low disk: they pin the tables that LevelDB replaces, so compactions alone could fill the
+   * disk. Call after each measurement of the free space.
    */
   guard(low: boolean, freeBytes: number): void {
     this.#mostFreeBytes = low ? Math.max(this.#mostFreeBytes, freeBytes) : 0;

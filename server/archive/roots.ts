@@ -55,7 +55,9 @@ export class Roots {
     if (keep(this.#ours, instance, root)) this.#compare(instance);
   }
 
-  /** Like `ours`, for a root that was just computed. It replaces a stored one, because the disk may have changed since. */
+  /**
+   * Like `ours`, for a root that was just computed. It replaces a stored one, because the disk may have changed since.
+   */
   computed(root: { readonly instance: number; readonly root: Digest }): void {
     this.#ours.delete(root.instance);
     this.#computedMs.set(root.instance, this.#port.wallMs());

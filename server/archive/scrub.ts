@@ -133,7 +133,10 @@ export class Scrub {
     });
   }
 
-  /** Checks the next part of the journal, up to the state's last instance. Records of later instances may still be replaced. */
+  /**
+   * Checks the next part of the journal, up to the state's last instance. Records of later instances may still be
+   * replaced.
+   */
   async #journalPiece(after: {
     instance: number;
     digest: Digest;
@@ -144,7 +147,8 @@ export class Scrub {
     if (at.instance >= to) return { next: null };
     const limits = { maxRecords: RECORDS_PER_PIECE, maxBytes: this.#pace.pieceBytes };
     const records = await this.#journal.range({ from: at.instance + 1, to, ...limits });
-    // `records` can be empty during a truncation, which removes records before it raises `base`. Lost records cause an exception instead.
+    // `records` can be empty during a truncation, which removes records before it raises `base`. Lost records cause an
+    // exception instead.
     for (const record of records) at = this.#checked(record, at);
     return { next: at };
   }

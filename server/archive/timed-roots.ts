@@ -20,7 +20,9 @@ export function rootIntervalMs({ bytes, entries }: StateSize): number {
   return times * INTERVAL_MS_MIN;
 }
 
-/** `beforeMs` and `nowMs` are the agreed times of two consecutive batches. A cluster's first batch has none before it. */
+/**
+ * `beforeMs` and `nowMs` are the agreed times of two consecutive batches. A cluster's first batch has none before it.
+ */
 export function isTimedRootDue(beforeMs: number, nowMs: number, measure: () => StateSize): boolean {
   // This runs for every batch, so the state is measured only where some interval begins.
   if (beforeMs === 0 || nowMs - beforeMs <= nowMs % INTERVAL_MS_MIN) return false;

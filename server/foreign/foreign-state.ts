@@ -140,7 +140,8 @@ export class ForeignState {
 
   #executeOnTrial(executor: Executor, { bytes, digest }: ProvenBatch, view: View): Group | null {
     const batch = decodeBatch(this.#options.crypto, bytes);
-    // The replica must vote on this batch with the view and level from before it, which the root after it cannot confirm.
+    // The replica must vote on this batch with the view and level from before it, which the root after it cannot
+    // confirm.
     const canVote =
       executor.view.digest === view.digest && (batch.upgrade ?? executor.level + 1) === executor.level + 1;
     executor.execute(batch, digest);

@@ -1,11 +1,12 @@
 /**
- * The ballots that one replica keeps (protocol section 11). They are not part of the replicated state, so no failure here
- * stops the replica. Only the heads are in memory, from the first request on.
+ * The ballots that one replica keeps (protocol section 11). They are not part of the replicated state, so no failure
+ * here stops the replica. Only the heads are in memory, from the first request on.
  *
  * Invariants:
  * 1. A ballot is on disk before it is confirmed, and only genuine, undamaged ballots are served.
  * 2. Nothing replaces an approval.
- * 3. Each administrator has its own quota and its own queue of writes, so it can neither evict nor delay another's ballots.
+ * 3. Each administrator has its own quota and its own queue of writes, so it can neither evict nor delay another's
+ *    ballots.
  */
 import { bytesOf, type Digest, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
@@ -62,7 +63,10 @@ export class BallotStore {
     this.#options = options;
   }
 
-  /** The heads of the current administrators' ballots. Deletes expired ballots. @throws if the directory is unreadable */
+  /**
+   * The heads of the current administrators' ballots. Deletes expired ballots.
+   * @throws if the directory is unreadable
+   */
   async heads(): Promise<BallotHead[]> {
     await this.#load();
     const { chain, nowMs } = this.#options;
@@ -104,7 +108,8 @@ export class BallotStore {
     if (ballot.notAfterMs > nowMs() + PROPOSAL_VALID_MS_MAX + PROPOSAL_AHEAD_MS_MAX) return "ahead";
     if (!isGenuine(crypto, cluster, ballot)) return "forged";
     const held = await this.head(slotOf(ballot));
-    // Verify the stored file before confirming it. Skipped for a smaller ballot, which is a different one and must not trigger a larger read.
+    // Verify the stored file before confirming it. Skipped for a smaller ballot, which is a different one and must not
+    // trigger a larger read.
     if (held && held.sizeBytes <= ballot.sizeBytes) await this.read(held);
     const shelf = this.#shelfOf(ballot.administrator);
     // Also checked before queueing, so that replayed old ballots do not fill the queue.
@@ -141,7 +146,10 @@ export class BallotStore {
     return "kept";
   }
 
-  /** The ballots to keep. Those signed by unknown keys stay, because after `kv recover` the replica may not know all views yet. */
+  /**
+   * The ballots to keep. Those signed by unknown keys stay, because after `kv recover` the replica may not know all
+   * views yet.
+   */
   #kept({ key, heads }: Shelf, nowMs: number): BallotHead[] {
     if (heads.size === 0 || isFormer(this.#options.chain(), key)) return [];
     return withinQuota(heads.values(), nowMs).filter(({ notAfterMs }) => nowMs <= notAfterMs + BALLOT_KEPT_MS);

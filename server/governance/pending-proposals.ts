@@ -1,4 +1,6 @@
-/** Counts the proposals that can still be executed (protocol section 11). Reads each ballot once, and verifies no step. */
+/**
+ * Counts the proposals that can still be executed (protocol section 11). Reads each ballot once, and verifies no step.
+ */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { approvalIn, type BallotHead } from "../../protocol/governance/ballot.ts";

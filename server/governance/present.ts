@@ -6,7 +6,10 @@ import type { Executor } from "../service/executor.ts";
 
 const VALUES_BYTES_MAX = 256 * 1024;
 
-/** Returns one page of current contents. The size limits apply to all ranges together. Values are returned only for single keys. */
+/**
+ * Returns one page of current contents. The size limits apply to all ranges together. Values are returned only for
+ * single keys.
+ */
 export function presentPage(executor: Executor, question: PresentQuestion, showsValues: boolean): PresentPage {
   const { history } = executor;
   let keysLeft = PRESENT_KEYS_MAX;

@@ -1,7 +1,6 @@
 /**
- * Answers reads of names, clients, the record of administrators' changes and the governance status from the last executed state (protocol
- * section 11). Like a
- * get, they are answered only while that state cannot be stale.
+ * Answers reads of names, clients, the record of administrators' changes and the governance status from the last
+ * executed state (protocol section 11). Like a get, they are answered only while that state cannot be stale.
  */
 import { bytesOf, EMPTY, hex, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { decode } from "../../protocol/base/codec.ts";
@@ -93,7 +92,8 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
     executor.screening.permitsAll(clientIdOf(crypto, keys), nowMs());
   const anybody = (): boolean => true;
   /**
-   * An administrator sees values only if it already has access: through its party's replica, or a grant that needs only its own signature.
+   * An administrator sees values only if it already has access: through its party's replica, or a grant that needs only
+   * its own signature.
    */
   const seesValues = (executor: Executor, keys: PublicKeys): boolean => {
     const { view } = executor;

@@ -1,6 +1,6 @@
 /**
- * Routes the paths under /governance/ (protocol section 11). Handlers receive only sealed requests signed by a key of the cluster. Each
- * handler checks permissions itself, and must be idempotent.
+ * Routes the paths under /governance/ (protocol section 11). Handlers receive only sealed requests signed by a key of
+ * the cluster. Each handler checks permissions itself, and must be idempotent.
  */
 import { utf8 } from "../../protocol/base/bytes.ts";
 import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";

@@ -11,7 +11,9 @@ type Times = Pick<AgreedTime, "aheadMs" | "clockCorrectionMs">;
 
 /** The smallest clock difference that raises an alarm; smaller ones are normal. */
 const AHEAD_MS_MIN = 5_000;
-/** Consecutive checks before CLOCK_WRONG: after overload or a partition, the other clocks seem behind for a few seconds. */
+/**
+ * Consecutive checks before CLOCK_WRONG: after overload or a partition, the other clocks seem behind for a few seconds.
+ */
 const ALARM_AFTER_CHECKS = 10;
 
 export class ClockAlarms {

@@ -1,10 +1,12 @@
 /**
- * The alarm CUT_OFF: a running member takes no part in ordering, because messages do not reach it. The others keep their leader, so
- * nothing else would show that the cluster tolerates one fewer fault.
+ * The alarm CUT_OFF: a running member takes no part in ordering, because messages do not reach it. The others keep
+ * their leader, so nothing else would show that the cluster tolerates one fewer fault.
  *
  * An *outage* lasts while either of these holds:
- * 1. So many members have fallen silent on open links that the rest are no quorum. A member that stops or crashes closes its links.
- * 2. The leader is not heard, and the others keep deciding. A dead leader of an idle cluster is no outage of its followers.
+ * 1. So many members have fallen silent on open links that the rest are no quorum. A member that stops or crashes
+ *    closes its links.
+ * 2. The leader is not heard, and the others keep deciding. A dead leader of an idle cluster is no outage of its
+ *    followers.
  *
  * Time is counted in checks, two a second, which ignores suspensions of this process.
  */
@@ -17,7 +19,10 @@ import type { Stage } from "./host-view.ts";
 const SILENT_TICKS = 4;
 /** A single outage raises the alarm after this many checks. */
 const OUTAGE_TICKS = 6;
-/** An outage this soon after another means that the link flaps. It raises the alarm at once, and for this long after its end. */
+/**
+ * An outage this soon after another means that the link flaps. It raises the alarm at once, and for this long after its
+ * end.
+ */
 const FLAPPING_TICKS = 30;
 
 export interface Surroundings {

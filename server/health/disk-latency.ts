@@ -1,6 +1,6 @@
 /**
- * The alarms DISK_STALLED and DISK_SLOW. Operations are timed while they run, because they may never finish. Time is counted in timer
- * ticks, so a suspended process raises no false alarm.
+ * The alarms DISK_STALLED and DISK_SLOW. Operations are timed while they run, because they may never finish. Time is
+ * counted in timer ticks, so a suspended process raises no false alarm.
  */
 import { utimes } from "node:fs/promises";
 import { syncPath } from "../../platform/sync.ts";
@@ -10,7 +10,10 @@ import type { DiskObserver, DiskOperation } from "../../storage/base/watched-sto
 import type { DriverLogger } from "../ports/logger.ts";
 
 const TICK_MS = 1_000;
-/** The stall threshold for a journal write or a sync, which are small. Other operations may have to wait for a compaction. */
+/**
+ * The stall threshold for a journal write or a sync, which are small. Other operations may have to wait for a
+ * compaction.
+ */
 const STALLED_TICKS = 10;
 const STALLED_TICKS_OTHER = 30;
 /** The disk is slow after `SLOW_TIMES` consecutive journal writes or syncs of this length. */

@@ -44,7 +44,9 @@ export class EvidenceFiles {
     this.#folder = join(parts.dataDir, FOLDER);
   }
 
-  /** Queues evidence for the next periodic check to write. Only the first evidence against a member in a view is kept. */
+  /**
+   * Queues evidence for the next periodic check to write. Only the first evidence against a member in a view is kept.
+   */
   add({ view, replica }: { readonly view: number; readonly replica: ReplicaId }, text: string): void {
     const name = `${view}-${replica}`;
     if (this.#stored.has(name) || this.#unwritten.has(name)) return;

@@ -1,7 +1,7 @@
 /**
- * Detects a cluster that cannot start because too few replicas have a journal (protocol section 4, "Lost journal"). A replica without a
- * journal votes only after enough peers with one have reported its earlier votes. The usual causes are a first start without the data
- * directories of kv init, or an unmounted disk.
+ * Detects a cluster that cannot start because too few replicas have a journal (protocol section 4, "Lost journal"). A
+ * replica without a journal votes only after enough peers with one have reported its earlier votes. The usual causes
+ * are a first start without the data directories of kv init, or an unmounted disk.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";

@@ -71,7 +71,10 @@ export class LastingAlarms {
     return [{ code: "OTHER_HISTORY", detail, sinceMs: this.#differingSinceMs }];
   }
 
-  /** Sets the OTHER_HISTORY alarm from its marker file in `aside/`. Null clears the alarm, as when an operator has deleted that file. */
+  /**
+   * Sets the OTHER_HISTORY alarm from its marker file in `aside/`. Null clears the alarm, as when an operator has
+   * deleted that file.
+   */
   set keptHistory(kept: KeptHistory | null) {
     this.#otherHistory = kept && { code: "OTHER_HISTORY", detail: keptText(kept), sinceMs: kept.sinceMs };
   }

@@ -1,5 +1,6 @@
 /**
- * Adds the names of the members and clients that a log line or an alarm mentions, taken from this replica's state. Text without known names is unchanged.
+ * Adds the names of the members and clients that a log line or an alarm mentions, taken from this replica's state. Text
+ * without known names is unchanged.
  */
 import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { shownName } from "../../protocol/governance/names.ts";

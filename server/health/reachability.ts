@@ -86,7 +86,8 @@ export class Reachability {
     this.#absent.add(peer);
     const dialers = members.filter(({ id }) => id < self.id);
     if (this.#reached || this.#alarm || dialers.some(({ id }) => !this.#absent.has(id))) return;
-    // Up to f members may simply be down, so their absence is suspicious only if the bound address differs from the advertised one.
+    // Up to f members may simply be down, so their absence is suspicious only if the bound address differs from the
+    // advertised one.
     const differs = overridden && bound !== self.host && !ANY_HOST.includes(bound);
     if (this.#warned === null && !differs && dialers.length <= f) return;
     const todo = `check that the other replicas are running, that ${SETTING} and the firewall allow their connections, and that no copy of this replica is running at that address`;

@@ -1,13 +1,15 @@
 /**
- * Measures each link's round-trip time, including queueing and event loop delays. A *probe* is a nonce that is sent with
- * a HEALTH and echoed immediately.
- * A faulty replica can make its own links look slower, but not faster, because it cannot echo a nonce before receiving it. It cannot affect other links.
+ * Measures each link's round-trip time, including queueing and event loop delays. A *probe* is a nonce that is sent
+ * with a HEALTH and echoed immediately. A faulty replica can make its own links look slower, but not faster, because it
+ * cannot echo a nonce before receiving it. It cannot affect other links.
  */
 import { randomInt } from "node:crypto";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { lowerMedian } from "../consensus/state/median.ts";
 
-/** The probe interval once a link has `RECENT_SAMPLES` samples. It is long, because each probe wakes two idle processes. */
+/**
+ * The probe interval once a link has `RECENT_SAMPLES` samples. It is long, because each probe wakes two idle processes.
+ */
 const PROBE_MS = 4_000;
 const RECENT_SAMPLES = 5;
 const SAMPLES_MAX = 16;

@@ -1,4 +1,7 @@
-/** The effective settings, for the log and `/status`, and a warning for each setting that is overridden, ignored or ineffective. */
+/**
+ * The effective settings, for the log and `/status`, and a warning for each setting that is overridden, ignored or
+ * ineffective.
+ */
 import { readVariable } from "../../platform/environment.ts";
 import { usableCores } from "../../platform/usable-cores.ts";
 import { SINCE } from "../../protocol/base/levels.ts";

@@ -98,8 +98,8 @@ export class Health implements AdminRoutes {
   }
 
   /**
-   * The signed READY of a replica that is joining or rotating its keys. Null if it could not vote, is far behind or has no recent root.
-   * If the newest root is old, starts a checkpoint for a later call to use.
+   * The signed READY of a replica that is joining or rotating its keys. Null if it could not vote, is far behind or has
+   * no recent root. If the newest root is old, starts a checkpoint for a later call to use.
    */
   ready(): string | null {
     const { host, config, keys } = this.#parts;
@@ -116,7 +116,10 @@ export class Health implements AdminRoutes {
     return readyText({ view: newest.digest, replica: config.replica, ready: { ...proven, signature } });
   }
 
-  /** How many instances this replica lags behind the highest one that a weak quorum claims. Faulty members alone cannot inflate it. */
+  /**
+   * How many instances this replica lags behind the highest one that a weak quorum claims. Faulty members alone cannot
+   * inflate it.
+   */
   get #lag(): number {
     const claims = this.#peers().map((peer) => peer.decided ?? 0);
     const credible = claims.sort((a, b) => b - a)[this.#view.weakQuorum - 1] ?? 0;

@@ -1,7 +1,7 @@
 /**
- * Tracks which members take part in ordering (docs/operating/monitoring.md). A replica without a journal, disk space or a leader stays
- * connected, so each member reports twice a second whether it votes (HEALTH).
- * Only health checks use this. A faulty member can lie only about itself.
+ * Tracks which members take part in ordering (docs/operating/monitoring.md). A replica without a journal, disk space or
+ * a leader stays connected, so each member reports twice a second whether it votes (HEALTH). Only health checks use
+ * this. A faulty member can lie only about itself.
  */
 
 import { bytesOf } from "../../protocol/base/bytes.ts";
@@ -17,7 +17,10 @@ import type { HostView, Stage } from "./host-view.ts";
 import { stateOf } from "./replica-state.ts";
 import { RoundTrips } from "./round-trips.ts";
 
-/** A member silent for this many checks is frozen or partitioned. Counting checks, not time, ignores suspensions of this process. */
+/**
+ * A member silent for this many checks is frozen or partitioned. Counting checks, not time, ignores suspensions of this
+ * process.
+ */
 const SILENT_TICKS = 10;
 /** A leader change is normal. Ordering is stuck if one takes longer than both this and `STUCK_TIMEOUTS` times T. */
 const STUCK_MS = 10_000;
@@ -84,7 +87,8 @@ export class Voters {
   }
 
   /**
-   * Why this replica does not vote, or null. It counts as voting only after notifying its peers, when it is safe to stop the next replica.
+   * Why this replica does not vote, or null. It counts as voting only after notifying its peers, when it is safe to
+   * stop the next replica.
    */
   hindrance(stage: Stage): string | null {
     return this.#hindrance(stage) ?? (this.#told ? null : "it has only just started");
@@ -105,7 +109,8 @@ export class Voters {
     this.roundTrips.keepOnly(links.connected());
     const place = replica?.place() ?? { view: 0, regency: 0 };
     const payload = encodeMessage({ type: "HEALTH", ...place, votes: this.#told, genesis: this.#genesis });
-    // Flush only if needed: a HEALTH that repeats that this replica votes can go out with the next STATUS, which saves a wakeup.
+    // Flush only if needed: a HEALTH that repeats that this replica votes can go out with the next STATUS, which saves
+    // a wakeup.
     let isUrgent = !voted || !this.#told;
     for (const peer of links.connected()) {
       if (links.knows(peer, "HEALTH")) links.send(peer, payload);

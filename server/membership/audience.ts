@@ -62,7 +62,10 @@ export class Audience {
     return this.#removals.get(replica)?.link.instance ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Returns the message in its permitted form, or null. A removed member cannot make this replica read or take checkpoints. */
+  /**
+   * Returns the message in its permitted form, or null. A removed member cannot make this replica read or take
+   * checkpoints.
+   */
   permitted(from: ReplicaId, message: Message): Message | null {
     this.#heard(from, message);
     if (!this.#removals.has(from)) return message;
@@ -105,8 +108,8 @@ export class Audience {
   }
 
   /**
-   * The STATUS for a removed member, from the start of the first view without it. Earlier releases retire only on a STATUS of
-   * exactly that view.
+   * The STATUS for a removed member, from the start of the first view without it. Earlier releases retire only on a
+   * STATUS of exactly that view.
    */
   #statusFor(to: ReplicaId, { view, link }: Removal): MessageOf<"STATUS"> {
     const known = this.#statuses.get(to);

@@ -3,9 +3,9 @@
  * in memory only: the administrators repeat an invitation while they wait for the new member.
  *
  * Invariants:
- * 1. An invitation needs valid signatures of enough administrators of the newest view. It expires at its stated time, when too few of its
- *    signers are still administrators, or when a view has used its id. One that names a view ends with that view, like the proposal that it
- *    belongs to.
+ * 1. An invitation needs valid signatures of enough administrators of the newest view. It expires at its stated time,
+ *    when too few of its signers are still administrators, or when a view has used its id. One that names a view ends
+ *    with that view, like the proposal that it belongs to.
  * 2. At most `INVITED_MAX` replicas are invited at a time, none with the id of an earlier member.
  */
 

@@ -1,7 +1,7 @@
 /**
  * Retires a replica that the cluster has removed (protocol section 7). It serves view links, log and checkpoints until
- * enough members have reached the next view. One that was down at its removal learns of it after restarting, and retires without the
- * remaining log if that is unavailable.
+ * enough members have reached the next view. One that was down at its removal learns of it after restarting, and
+ * retires without the remaining log if that is unavailable.
  */
 
 import type { Link, ViewChain } from "../../protocol/membership/view-chain.ts";
@@ -52,12 +52,15 @@ export function formerMembers(chain: ViewChain, view: View): Member[] {
   return [...former.values()];
 }
 
-/** Polls until enough members have reached `view`, of which this replica is not a member, and then retires the replica. */
+/**
+ * Polls until enough members have reached `view`, of which this replica is not a member, and then retires the replica.
+ */
 export function retireWhenDone(replica: Leaving, view: View, clock: Clock): void {
   clock.at(clock.nowUs() + INTERVAL_US, () => {
     if (replica.halted || replica.readiness.draining) return;
     const awaited = view.members.filter(({ id }) => replica.core.statusOf(id) === undefined);
-    // Neither this replica nor a joiner sends STATUS, so nothing else may tell the successor of an only member about the view.
+    // Neither this replica nor a joiner sends STATUS, so nothing else may tell the successor of an only member about
+    // the view.
     for (const { id } of awaited) replica.send(id, { type: "FETCH_LINKS", view: view.id, regency: 0 });
     if (view.n - awaited.length >= view.reachable) replica.leave({ type: "retired" });
     else retireWhenDone(replica, view, clock);
@@ -65,8 +68,8 @@ export function retireWhenDone(replica: Leaving, view: View, clock: Clock): void
 }
 
 /**
- * Like `retireWhenDone`, for a replica in a state transfer. `retired` resolves once enough members report a view at or after the `removal`,
- * and never if there is none.
+ * Like `retireWhenDone`, for a replica in a state transfer. `retired` resolves once enough members report a view at or
+ * after the `removal`, and never if there is none.
  */
 export function retirementWithoutState(
   removal: Removal | undefined,

@@ -113,7 +113,8 @@ export class Views {
   }
 
   /**
-   * Handles the view information in a message; `mine` is this replica's view. Returns the answer, and whether the chain grew.
+   * Handles the view information in a message; `mine` is this replica's view. Returns the answer, and whether the chain
+   * grew.
    * - View links are verified and added.
    * - Any other message of the view `mine` gets no answer.
    * - A sender that names an older view than the newest known, as FETCH_LINKS does, gets the view links.
@@ -146,7 +147,10 @@ export class Views {
     return this.#chain.linksFrom(viewId).slice(0, LINKS_PER_ANSWER_MAX).map(encodeLink);
   }
 
-  /** Returns the new links that validly extend the chain, without changing it. Verification stops at the first invalid link. */
+  /**
+   * Returns the new links that validly extend the chain, without changing it. Verification stops at the first invalid
+   * link.
+   */
   leadingOn(links: readonly Uint8Array[]): { readonly proven: readonly Uint8Array[]; readonly all: boolean } {
     const { crypto } = this.#parts;
     const fresh = this.#fresh(links);
@@ -161,7 +165,10 @@ export class Views {
     return { proven, all: proven.length === fresh.length };
   }
 
-  /** Filters out the view links that the chain already has. Compares instances, because copies of a link can have different signatures. */
+  /**
+   * Filters out the view links that the chain already has. Compares instances, because copies of a link can have
+   * different signatures.
+   */
   #fresh(links: readonly Uint8Array[]): Uint8Array[] {
     const firstInstance = this.#chain.firstInstanceOf(this.#chain.newest.id);
     return links.filter((bytes) => {

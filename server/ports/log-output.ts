@@ -38,7 +38,10 @@ export class LogOutput {
     if (this.#retry === null) this.#flush();
   }
 
-  /** The number of lines dropped since the last call; 0 while the queue is not empty, because a report could not be written yet. */
+  /**
+   * The number of lines dropped since the last call; 0 while the queue is not empty, because a report could not be
+   * written yet.
+   */
   takeLost(): number {
     if (this.#waitingBytes > 0) return 0;
     const lost = this.linesLost - this.#reported;
@@ -61,8 +64,8 @@ export class LogOutput {
         this.#retry = setTimeout(() => this.#flush(), RETRY_MS).unref();
         return;
       }
-      // The reader is gone, or stderr is a file on a full disk. The waiting lines are dropped, except a partly written one. The
-      // next `write` tries again.
+      // The reader is gone, or stderr is a file on a full disk. The waiting lines are dropped, except a partly written
+      // one. The next `write` tries again.
       const begun = this.#waiting.splice(0, this.#begun ? 1 : 0);
       this.linesLost += this.#waiting.length;
       this.#waiting = begun;
@@ -86,7 +89,8 @@ function nonBlocking(): number {
     // Reopen stderr, so that O_NONBLOCK does not affect other programs that share the pipe or terminal.
     return openSync(`/dev/fd/${stderr}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
   } catch {
-    // Reopening fails for a socket (as under systemd) or another user's pipe. Accessing `process.stderr` makes it non-blocking.
+    // Reopening fails for a socket (as under systemd) or another user's pipe. Accessing `process.stderr` makes it
+    // non-blocking.
     void process.stderr;
     return stderr;
   }

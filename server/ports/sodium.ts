@@ -2,8 +2,8 @@
  * Ed25519 and X25519 with libsodium, if sodium-native is installed or packed (build/pack-server.ts). A signature takes
  * a third of the time of node:crypto.
  *
- * Invariant: a signature is valid here exactly if it is valid with node:crypto (decision 045). libsodium is stricter, so signatures that it
- * rejects are rechecked with node:crypto.
+ * Invariant: a signature is valid here exactly if it is valid with node:crypto (decision 045). libsodium is stricter,
+ * so signatures that it rejects are rechecked with node:crypto.
  */
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -29,8 +29,8 @@ interface Sodium {
 type BufferSlice = readonly [buffer: ArrayBufferLike, offset: number, length: number];
 
 /**
- * The bare binary of sodium-native. It checks no lengths, so a wrong one can crash the process. Failure is a status other
- * than 0.
+ * The bare binary of sodium-native. It checks no lengths, so a wrong one can crash the process. Failure is a status
+ * other than 0.
  */
 interface SodiumBinary {
   crypto_sign_seed_keypair(publicKey: Uint8Array, secretKey: Uint8Array, seed: Uint8Array): number;

@@ -1,6 +1,6 @@
 /**
- * Rate-limits repeated log lines, so that no peer or client can flood the log. Lines are grouped by message and replica. The last
- * suppressed line is written at the end of each period, so the log always shows the latest state.
+ * Rate-limits repeated log lines, so that no peer or client can flood the log. Lines are grouped by message and
+ * replica. The last suppressed line is written at the end of each period, so the log always shows the latest state.
  */
 import type { DriverLogger, Log } from "./logger.ts";
 

@@ -3,8 +3,8 @@ import type { Worker } from "node:worker_threads";
 import { InvariantViolation } from "../../protocol/base/errors.ts";
 
 /**
- * The URL of the `worker` program next to the given module: `worker.js` when compiled. From source, each thread must load tsx
- * itself.
+ * The URL of the `worker` program next to the given module: `worker.js` when compiled. From source, each thread must
+ * load tsx itself.
  */
 export function workerProgram(moduleUrl: string): URL {
   if (!moduleUrl.endsWith(".ts")) return new URL("./worker.js", moduleUrl);

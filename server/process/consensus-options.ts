@@ -7,7 +7,10 @@ import type { ConsensusOptions } from "../consensus/state/contract.ts";
 import { batchBytesMax } from "../health/settings.ts";
 
 const BATCH_WAIT_US = 40_000;
-/** The latency of an instance above which larger batches save little, because an instance costs only about 1 ms of CPU time. */
+/**
+ * The latency of an instance above which larger batches save little, because an instance costs only about 1 ms of CPU
+ * time.
+ */
 const FAR_US = 20_000;
 const CLOCK_DRIFT_MS = 5_000;
 const EXECUTION_LAG_MAX = 16;

@@ -4,7 +4,9 @@ import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 const START_AGAIN = 1;
 const NEEDS_OPERATOR = 2;
 
-/** Errors that may be gone after a restart: another process holds a port or the directory, or a disk does not respond. */
+/**
+ * Errors that may be gone after a restart: another process holds a port or the directory, or a disk does not respond.
+ */
 const PASSING: ReadonlySet<ErrorCode> = new Set(["PORT_IN_USE", "STORAGE_LOCKED", "STORAGE_FAILED"]);
 /** File system errors that persist until an operator acts. */
 const LASTING: ReadonlySet<unknown> = new Set([

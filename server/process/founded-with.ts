@@ -1,6 +1,7 @@
 /**
  * Keeps a copy of the cluster file in the data directory. It shows what was edited when the file no longer matches the
- * journal's digest, and reveals the one edit that keeps the digest. A missing or unreadable copy never prevents a start.
+ * journal's digest, and reveals the one edit that keeps the digest. A missing or unreadable copy never prevents a
+ * start.
  */
 import { existsSync } from "node:fs";
 import { readFile, rm, writeFile } from "node:fs/promises";

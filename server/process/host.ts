@@ -1,6 +1,6 @@
 /**
- * Runs one replica until its process exits, even if its disk is lost or damaged (protocol section 6). The host opens the
- * directory and runs *stages* on it: a replica, or a transfer if the log cannot complete the state. After a failure
+ * Runs one replica until its process exits, even if its disk is lost or damaged (protocol section 6). The host opens
+ * the directory and runs *stages* on it: a replica, or a transfer if the log cannot complete the state. After a failure
  * that it can repair, it restarts as it would after a crash. Only a new view continues with the state in memory.
  *
  * With an empty directory (a lost disk, or a new replica) these stages follow each other:
@@ -60,7 +60,10 @@ export class Host implements HostView {
   readonly #lasting: LastingAlarms;
   readonly #repairs: Repairs;
   readonly #rollback: Rollback;
-  /** The number of state transfers that found no checkpoint. After the first, even an empty replica catches up from the log. */
+  /**
+   * The number of state transfers that found no checkpoint. After the first, even an empty replica catches up from the
+   * log.
+   */
   #transfersWithoutCheckpoint = 0;
   /** True if the cluster's initial state is not available locally and must be fetched from other replicas. */
   #unfounded = false;
@@ -187,9 +190,9 @@ export class Host implements HostView {
   }
 
   /**
-   * Halts a replica whose stores were deleted, so that they are repaired like damaged ones. Otherwise its writes would be lost unnoticed
-   * until LevelDB needs a new file. A store that has lost only its log file is flushed instead: the same cleanup job may
-   * run on all replicas, and setting all journals aside would destroy the cluster.
+   * Halts a replica whose stores were deleted, so that they are repaired like damaged ones. Otherwise its writes would
+   * be lost unnoticed until LevelDB needs a new file. A store that has lost only its log file is flushed instead: the
+   * same cleanup job may run on all replicas, and setting all journals aside would destroy the cluster.
    */
   async checkStores(): Promise<void> {
     const stage = this.#stage;
@@ -284,7 +287,8 @@ export class Host implements HostView {
   }
 
   /**
-   * Chooses a transfer only if replaying the log is not enough: there is a gap after the state, or the cluster's initial charter or snapshot is missing.
+   * Chooses a transfer only if replaying the log is not enough: there is a gap after the state, or the cluster's
+   * initial charter or snapshot is missing.
    */
   async #firstStage(storage: Storage): Promise<Next> {
     const { found, cluster, self } = this.#parts;
@@ -471,7 +475,8 @@ export class Host implements HostView {
     for (const guest of this.#guests) {
       if (invited.some(({ id }) => id === guest)) continue;
       this.#guests.delete(guest);
-      // Disconnect only if the id is still unassigned. An assigned id is now a member, or is disconnected in the next view.
+      // Disconnect only if the id is still unassigned. An assigned id is now a member, or is disconnected in the next
+      // view.
       if (guest >= newest.idsBelow) stage.links.dismiss(guest);
     }
   }

@@ -1,6 +1,7 @@
 /**
- * Fetches the view links that were lost when the state was rebuilt from the journal (protocol section 7), from the members of that state's
- * view. Until they arrive, the replica does not participate in views older than the newest in its journal.
+ * Fetches the view links that were lost when the state was rebuilt from the journal (protocol section 7), from the
+ * members of that state's view. Until they arrive, the replica does not participate in views older than the newest in
+ * its journal.
  */
 import { isRejection } from "../../protocol/base/errors.ts";
 import type { View } from "../../protocol/ordering/view.ts";

@@ -1,6 +1,7 @@
 /**
- * The only member of a view cannot recover from a lost journal, because no peer remembers its votes (protocol section 4, "Lost journal").
- * It first waits for members of a later view, in case the cluster has grown and the view links were lost too.
+ * The only member of a view cannot recover from a lost journal, because no peer remembers its votes (protocol section
+ * 4, "Lost journal"). It first waits for members of a later view, in case the cluster has grown and the view links were
+ * lost too.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { memberOf } from "../../protocol/ordering/view.ts";
@@ -17,7 +18,9 @@ const LATER_VIEW_US = 10_000_000;
 const ALONE =
   "the only replica has lost its journal, and no other replica has its data; restore the data directory or, if the cluster now has more members, start them first; otherwise rescue what is left with kv snapshot salvage";
 
-/** @throws QuorateError STORAGE_UNFOUNDED if this replica has lost its journal and is the only member of the newest view */
+/**
+ * @throws QuorateError STORAGE_UNFOUNDED if this replica has lost its journal and is the only member of the newest view
+ */
 export async function requireOtherMembers(options: {
   readonly parts: HostParts;
   readonly views: Views;

@@ -3,8 +3,10 @@
  *
  * Invariants:
  * 1. A port is opened at an address that a proven view, or a signed list, has given to this replica.
- * 2. The view's address is tried first. If it fails, the newest address that the members know follows, and then those before a move.
- * 3. The only member also serves clients at the address that it has just left, because nobody else can tell them the new one.
+ * 2. The view's address is tried first. If it fails, the newest address that the members know follows, and then those
+ *    before a move.
+ * 3. The only member also serves clients at the address that it has just left, because nobody else can tell them the
+ *    new one.
  * 4. A port that stays at an earlier address has an alarm.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";

@@ -1,4 +1,7 @@
-/** `kv-server health`: asks the replica on this machine for its health, for container engines that can only run a command. */
+/**
+ * `kv-server health`: asks the replica on this machine for its health, for container engines that can only run a
+ * command.
+ */
 import { get } from "node:http";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import { reachedAt } from "../../protocol/membership/address-list.ts";

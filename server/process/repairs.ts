@@ -4,7 +4,8 @@
  *
  * Invariants:
  * 1. Every repair is reported once, with its cause: as an alarm, a log line and in the metrics.
- * 2. After `REPAIRS_MAX` repairs the disk counts as unusable. The next repair closes the directory and throws its cause.
+ * 2. After `REPAIRS_MAX` repairs the disk counts as unusable. The next repair closes the directory and throws its
+ *    cause.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Repair, Storage } from "../../storage/base/contract.ts";
@@ -58,8 +59,8 @@ export class Repairs {
   }
 
   /**
-   * Moves both stores to `aside/`, so that the replica adopts the other replicas' history. The moved stores are evidence that those
-   * replicas lied or were rolled back.
+   * Moves both stores to `aside/`, so that the replica adopts the other replicas' history. The moved stores are
+   * evidence that those replicas lied or were rolled back.
    */
   async setHistoryAside(storage: Storage | null, detail: string): Promise<void> {
     await this.#allow(new QuorateError("STORAGE_DAMAGED", detail, { store: "journal" }), storage);

@@ -1,9 +1,9 @@
 /**
- * The replica's keys in each view (protocol section 7). `kv init --rotate-key` writes new keys to a `.next` file next to the key file. When
- * a view names them, the replica uses them, and that file replaces the key file.
+ * The replica's keys in each view (protocol section 7). `kv init --rotate-key` writes new keys to a `.next` file next
+ * to the key file. When a view names them, the replica uses them, and that file replaces the key file.
  *
- * After a data loss the replica starts in a view from before the rotation, and cannot tell rotated keys from wrong ones. It accepts them,
- * because peers and clients refuse wrong keys, and leaves a marker for later starts.
+ * After a data loss the replica starts in a view from before the rotation, and cannot tell rotated keys from wrong
+ * ones. It accepts them, because peers and clients refuse wrong keys, and leaves a marker for later starts.
  */
 import { existsSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -84,7 +84,8 @@ export class ReplicaKeys {
   /** If the directory is read-only, both files remain, and the `.next` file is read at every start. */
   #replaceFile(): void {
     try {
-      // Write the marker first: without it, a restart between the two steps would reject keys that differ from the cluster file's.
+      // Write the marker first: without it, a restart between the two steps would reject keys that differ from the
+      // cluster file's.
       writeFileSync(this.#rotatedPath, "");
       renameSync(this.#nextPath, this.#keyPath);
     } catch (error) {
@@ -97,8 +98,8 @@ export class ReplicaKeys {
   }
 
   /**
-   * Keeps the current keys although the view names others, and logs a warning. After a key rotation this is the only sign of a wrong key
-   * file, because peers refuse the replica's connections.
+   * Keeps the current keys although the view names others, and logs a warning. After a key rotation this is the only
+   * sign of a wrong key file, because peers refuse the replica's connections.
    */
   #withOthersThan({ id }: View): Identity {
     if (this.#saidOf !== id) {

@@ -200,8 +200,8 @@ function driverOf(
 }
 
 /**
- * Backs off after `times` transfers found no checkpoint, so that the replica does not flap between log and transfer. During a transfer it
- * cannot take part in a leader change.
+ * Backs off after `times` transfers found no checkpoint, so that the replica does not flap between log and transfer.
+ * During a transfer it cannot take part in a leader change.
  */
 function withoutCheckpoint(options: ConsensusOptions, times: number): ConsensusOptions {
   const outOfReachMs = Math.min(OUT_OF_REACH_MS_MAX, OUT_OF_REACH_MS * 2 ** (times - 1));

@@ -1,6 +1,7 @@
 /**
- * Remembers a disk rollback, detected when a peer shows a vote of this replica that the journal lacks (protocol section 4). The journal
- * write that records it may fail, and the peer may be gone later, so the next stage writes the record first.
+ * Remembers a disk rollback, detected when a peer shows a vote of this replica that the journal lacks (protocol section
+ * 4). The journal write that records it may fail, and the peer may be gone later, so the next stage writes the record
+ * first.
  */
 import type { Storage } from "../../storage/base/contract.ts";
 import { UNBOUNDED } from "../consensus/agreement/restart.ts";

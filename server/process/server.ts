@@ -37,7 +37,10 @@ export interface RunningServer {
   readonly addresses: { readonly clients: string; readonly peers: string; readonly http: string };
   /** Resolves when the replica can no longer keep its guarantees. */
   readonly failed: Promise<unknown>;
-  /** Resolves with a view without this replica, once its data is no longer needed. The caller should then erase its keys. */
+  /**
+   * Resolves with a view without this replica, once its data is no longer needed. The caller should then erase its
+   * keys.
+   */
   readonly retired: Promise<number>;
   /**
    * Waits a moment for pending requests, journals the messages that the next start must send again, and closes
@@ -54,7 +57,8 @@ export interface Application {
 const REAL_PARTS: ServerParts = { openLinks: openTcpLinks, openGateway };
 
 /**
- * `parts` is for tests and cannot be set by configuration. `waiting` waits for addresses that this machine does not have yet; ending it aborts the start.
+ * `parts` is for tests and cannot be set by configuration. `waiting` waits for addresses that this machine does not
+ * have yet; ending it aborts the start.
  * @throws QuorateError for storage and ports (STORAGE_*, CLUSTER_MISMATCH, PORT_IN_USE, CONFIG_INVALID)
  */
 export async function startServer(

@@ -125,8 +125,8 @@ export class Survivor {
   }
 
   /**
-   * Includes a last batch that was only accepted, because its writes may have been acknowledged. An accepted membership change is excluded,
-   * because it has no view link.
+   * Includes a last batch that was only accepted, because its writes may have been acknowledged. An accepted membership
+   * change is excluded, because it has no view link.
    */
   async #executable(): Promise<{ decided: number; last: number }> {
     const { journal, state } = this.#storage;

@@ -30,9 +30,9 @@ export interface TransferStageOptions {
 }
 
 /**
- * A member that has just been removed may be needed for the state, and runs in the new view until enough members have arrived. So every
- * second attempt asks the previous members, if this replica's state is in their view.
- * With a gap after the state, an attempt never gives up, so it must ask the newest members.
+ * A member that has just been removed may be needed for the state, and runs in the new view until enough members have
+ * arrived. So every second attempt asks the previous members, if this replica's state is in their view. With a gap
+ * after the state, an attempt never gives up, so it must ask the newest members.
  */
 function chooseSources({ views, storage, peers: { view }, transfersWithoutCheckpoint }: TransferStageOptions): View {
   const { instance } = storage.state.applied;

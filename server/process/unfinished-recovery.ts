@@ -1,12 +1,15 @@
-/** What a recovery from a lost journal means in a later view than the one in which it began (protocol section 4, "Lost journal"). */
+/**
+ * What a recovery from a lost journal means in a later view than the one in which it began (protocol section 4, "Lost
+ * journal").
+ */
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { Journal } from "../../storage/base/contract.ts";
 import { type Forgotten, forgottenFrom } from "../consensus/agreement/restart.ts";
 
 /**
- * Returns what the replica has still forgotten in `view`, where recovery normally starts over. But a view with f = 0 may need every member to
- * decide, so there a member whose lost votes end in an earlier view has recovered.
+ * Returns what the replica has still forgotten in `view`, where recovery normally starts over. But a view with f = 0
+ * may need every member to decide, so there a member whose lost votes end in an earlier view has recovered.
  */
 export async function forgottenIn(
   view: View,

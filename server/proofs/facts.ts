@@ -1,6 +1,6 @@
 /**
- * Reads a note's content from the store (protocol section 12, "Signing notes"). The result depends only on the history, as long as
- * that is kept, and the work is bounded.
+ * Reads a note's content from the store (protocol section 12, "Signing notes"). The result depends only on the history,
+ * as long as that is kept, and the work is bounded.
  */
 import { ENTRY_COST, KEY_COST, READ_BYTES_PER_COST } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -44,8 +44,9 @@ export class Facts {
   }
 
   /**
-   * Returns the timestamp for a note about `revision`: `askedMs` if the revision was current at that time, or, if `askedMs` is null, the
-   * earliest known time at which it was current. For the newest revision, the caller must check that agreed time has reached the result.
+   * Returns the timestamp for a note about `revision`: `askedMs` if the revision was current at that time, or, if
+   * `askedMs` is null, the earliest known time at which it was current. For the newest revision, the caller must check
+   * that agreed time has reached the result.
    */
   timeOf(revision: number, askedMs: number | null): number | Decline {
     const untilMs = this.#replacedMs(revision);
@@ -63,7 +64,8 @@ export class Facts {
   }
 
   /**
-   * When the revision was superseded, from the next change's stamp. `timeOf` is not used: for the last revision before level 6 it is too late.
+   * When the revision was superseded, from the next change's stamp. `timeOf` is not used: for the last revision before
+   * level 6 it is too late.
    */
   #replacedMs(revision: number): number | null {
     if (revision === this.#history.revision) return Number.POSITIVE_INFINITY;

@@ -1,5 +1,6 @@
 /**
- * Buffers the changes loaded at startup for one tree, in order. Inserting them directly would make startup 50% slower, and a Map would fill the heap.
+ * Buffers the changes loaded at startup for one tree, in order. Inserting them directly would make startup 50% slower,
+ * and a Map would fill the heap.
  */
 import { type Digest, latin1Slice } from "../../protocol/base/bytes.ts";
 import { release } from "../../protocol/proofs/tree.ts";

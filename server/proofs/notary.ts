@@ -1,6 +1,7 @@
 /**
  * Answers `sign` requests (protocol section 12, "Signing notes"). Invariants:
- * 1. A note is true in the decided history, because it comes from an executed state that is settled. The signer keeps no state.
+ * 1. A note is true in the decided history, because it comes from an executed state that is settled. The signer keeps
+ *    no state.
  * 2. Its time is at most the agreed time of a state in the note's view, and so never after the end of that view.
  * 3. A client that may not read all keys of the ranges learns nothing that depends on them, not even from an error.
  */
@@ -131,7 +132,10 @@ export class Notary {
     return { note: { kind: "changes", after: question.after, revision, timeMs, entries, ...header }, values };
   }
 
-  /** Why a note cannot be signed for this time yet, or null. Until agreed time reaches `timeMs`, earlier changes are still possible. */
+  /**
+   * Why a note cannot be signed for this time yet, or null. Until agreed time reaches `timeMs`, earlier changes are
+   * still possible.
+   */
   #unreached(timeMs: number): "TIME_AHEAD" | "NOT_READY" | null {
     const { clock, executor } = this.#parts;
     if (timeMs > clock.wallMs() + this.#replica.core.time.clockCorrectionMs + NOTE_AHEAD_MS_MAX) return "TIME_AHEAD";

@@ -2,8 +2,10 @@
  * The tree of one mirrored prefix, updated asynchronously (protocol section 12, "Trees and heads").
  * 1. Applying the waiting cuts in order, then the open changes, to the tree gives the state of the prefix.
  * 2. A root is taken only when the tree has all changes up to its cut, and no later one.
- * 3. Only `read` and `work` touch the tree, so its depth delays neither startup nor a batch. At most `CUTS_MAX` cuts wait.
- * 4. Keys read from the store may be newer than queued changes. So no cut is made, and 1 does not hold, until reading ends.
+ * 3. Only `read` and `work` touch the tree, so its depth delays neither startup nor a batch. At most `CUTS_MAX` cuts
+ *    wait.
+ * 4. Keys read from the store may be newer than queued changes. So no cut is made, and 1 does not hold, until reading
+ *    ends.
  */
 import { type Digest, prefixEnd } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
@@ -15,7 +17,8 @@ import { type LeafChange, LoadedChanges } from "./loaded-changes.ts";
 
 export const HEADS_KEPT = 64;
 /**
- * With more cuts (queued sets of changes) than this, tree heads are computed only at multiples of `MERGED_MS`, so lagging replicas still agree on some.
+ * With more cuts (queued sets of changes) than this, tree heads are computed only at multiples of `MERGED_MS`, so
+ * lagging replicas still agree on some.
  */
 const CUTS_BEFORE_MERGING = 8;
 const MERGED_MS = 8_000;
@@ -91,8 +94,8 @@ export class PrefixTree {
   }
 
   /**
-   * Reads one key; call before `work`. False if none is left. The highest key is read first and bounds the range, so that appended keys
-   * cannot prolong the scan indefinitely.
+   * Reads one key; call before `work`. False if none is left. The highest key is read first and bounds the range, so
+   * that appended keys cannot prolong the scan indefinitely.
    */
   read(first: (scan: Scan) => readonly [key: string, hash: Digest] | null): boolean {
     const unread = this.#unread;

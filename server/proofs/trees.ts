@@ -5,7 +5,8 @@
  * 1. The head of a whole second T shows the state after all batches with an agreed time below T. So it depends only on
  *    the decided history, and all correct replicas that have it agree.
  * 2. Only a settled state at level 6 gets a head.
- * 3. Execution only hashes leaves. All other work is done in slices between its batches, and each tree gets an equal share.
+ * 3. Execution only hashes leaves. All other work is done in slices between its batches, and each tree gets an equal
+ *    share.
  */
 import { bytesOf, type Digest, textOf } from "../../protocol/base/bytes.ts";
 import { type Hasher, leafHash } from "../../protocol/proofs/tree-hashes.ts";

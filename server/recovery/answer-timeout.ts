@@ -1,6 +1,6 @@
 /**
- * The timeout for one large answer (protocol section 6, "Slow links"). Only silence ends it, however slowly the bytes arrive. Bytes beyond
- * the size of the largest correct answer count as silence.
+ * The timeout for one large answer (protocol section 6, "Slow links"). Only silence ends it, however slowly the bytes
+ * arrive. Bytes beyond the size of the largest correct answer count as silence.
  */
 import type { BulkType, Progress } from "../../protocol/ordering/progress.ts";
 

@@ -26,10 +26,15 @@ import type { StagingReport, TransferEffect, TransferPort } from "./transfer-con
 import { Trial } from "./trial.ts";
 import { Witnesses } from "./witnesses.ts";
 
-/** Another donor is tried after this multiple of `#silenceUs` without log, or after this many periods in which the log trickles in. */
+/**
+ * Another donor is tried after this multiple of `#silenceUs` without log, or after this many periods in which the log
+ * trickles in.
+ */
 const LOG_SILENCE_TIMES = 2;
 const LOG_TRICKLE_PERIODS = 12;
-/** Another donor may make the fetched data useless, so these limits are at least this fraction of the time that it took. */
+/**
+ * Another donor may make the fetched data useless, so these limits are at least this fraction of the time that it took.
+ */
 const INVESTED_SHARE = 1 / 4;
 /** The timeout while waiting for a state root. */
 const ROOT_STALL_US = 60_000_000;
@@ -176,7 +181,10 @@ export class Attempt {
     return Math.max(this.#options.donors.silenceUs(member), INVESTED_SHARE * this.#investedUs);
   }
 
-  /** Restarts the timeout when proven log arrives, unless only faulty members may have the log: they could then stall the transfer. */
+  /**
+   * Restarts the timeout when proven log arrives, unless only faulty members may have the log: they could then stall
+   * the transfer.
+   */
   onLog(): void {
     this.progressed();
     if (this.#options.logFetch.plentiful) this.#logExcusedUs = this.#logWaitUs;
@@ -264,8 +272,8 @@ export class Attempt {
     )
       this.#witnesses.add(instance, this.#root);
     this.#witnesses.judge();
-    // If no other member has to confirm the root (f = 0, or crash mode), the proven history must confirm the checkpoint, unless there is no
-    // history above it yet.
+    // If no other member has to confirm the root (f = 0, or crash mode), the proven history must confirm the
+    // checkpoint, unless there is no history above it yet.
     const grounded = view.rootWitnesses > 0 || log.baseDigest !== null || this.header.instance >= offers.target;
     if (!this.#witnesses.refuted && this.#witnesses.believed && grounded) this.#believe();
   }
@@ -313,15 +321,16 @@ export class Attempt {
     // On a slow link, one answer can take longer than the timeout, and another donor would not make it faster.
     if (this.#needsLog && logFetch.arriving && !this.#logIsOverdue) return null;
     const other = donors.other(this.donor);
-    // Do not wait for state roots if the log alone would suffice: the members without a root may be fetching state too, causing a deadlock.
+    // Do not wait for state roots if the log alone would suffice: the members without a root may be fetching state too,
+    // causing a deadlock.
     if (!forLog && !other && donors.logMayDo) return { type: "needless" };
     // Wait longer for roots, which are slow to compute, unless another donor's checkpoint is already confirmed.
     if (needsRoots && !forLog && !other?.witnessed && stalledUs < ROOT_STALL_US) return null;
     // Once a trial has had its time, even a donor that failed before is better: this one may have made up its instance.
     const exhausted = this.#provenEnd === instance && donors.canReplace(this.donor);
     if (other || exhausted) return { type: "dropped", code: forLog ? "LOG_MISSING" : "ROOTS_MISSING" };
-    // There is no other donor, and no member sends the log after this state. If no member can lie (crash mode, or f = 0), accept the state
-    // as it is: the others may be waiting for this replica's votes.
+    // There is no other donor, and no member sends the log after this state. If no member can lie (crash mode, or f =
+    // 0), accept the state as it is: the others may be waiting for this replica's votes.
     if (!needsRoots) this.#believe();
     else {
       // The log may have been claimed by a member that has since died. Treat it as ending here, and give a trial of the

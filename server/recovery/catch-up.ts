@@ -163,7 +163,10 @@ export class CatchUp {
     return this.#claims.provable;
   }
 
-  /** True if the next instance is decided and can be fetched. This replica then cannot tell which of its requests still wait. */
+  /**
+   * True if the next instance is decided and can be fetched. This replica then cannot tell which of its requests still
+   * wait.
+   */
   get lags(): boolean {
     return this.#claims.provable > this.#chain.lastDecided.instance;
   }
@@ -235,7 +238,10 @@ export class CatchUp {
     this.#end = end;
   }
 
-  /** Reports that these members have decided everything below `instance`. Asks them immediately, without waiting for votes. */
+  /**
+   * Reports that these members have decided everything below `instance`. Asks them immediately, without waiting for
+   * votes.
+   */
   historyAt(instance: number, replicas: readonly ReplicaId[]): void {
     if (instance - 1 <= this.#chain.lastDecided.instance) return;
     for (const replica of replicas) if (replica !== this.#context.self) this.#claims.raise(replica, instance - 1);
@@ -287,8 +293,8 @@ export class CatchUp {
   }
 
   /**
-   * The last instance to fetch for now. Later ones arrive as proposals, and are not fetched if they are likely to fit in the
-   * message buffer.
+   * The last instance to fetch for now. Later ones arrive as proposals, and are not fetched if they are likely to fit
+   * in the message buffer.
    */
   get #horizon(): number {
     const { instance } = this.#chain.lastDecided;
@@ -365,8 +371,8 @@ export class CatchUp {
   }
 
   /**
-   * A replica that is far behind fetches a checkpoint instead of the whole log, but only while its state is empty. So it
-   * must not learn the first batch before enough STATUS messages show how far behind it is.
+   * A replica that is far behind fetches a checkpoint instead of the whole log, but only while its state is empty. So
+   * it must not learn the first batch before enough STATUS messages show how far behind it is.
    */
   #awaitsClaims(instance: number, nowUs: number): boolean {
     const { view } = this.#context;

@@ -8,7 +8,8 @@
  * 3. Chunks are identified by digest. A staged chunk is not fetched again, even from another donor or after a restart.
  * 4. A chunk is requested from a second source only if that source is idle and much faster, or to measure it.
  * 5. The donor counts as slow only in comparison with a secondary source, so a slow link is not held against it.
- * 6. The donor supplies no input of the time that it is allowed. Its header, manifest and rate can only end that time sooner.
+ * 6. The donor supplies no input of the time that it is allowed. Its header, manifest and rate can only end that time
+ *    sooner.
  */
 
 import { countBefore } from "../../protocol/base/binary-search.ts";
@@ -25,18 +26,24 @@ import type { VerifiedChunk } from "./transfer-contract.ts";
 const MIB = 1024 * 1024;
 /** No more chunks are requested while this many bytes are waiting to be written. */
 const UNSTAGED_BYTES_MAX = 16 * MIB;
-/** Chunks wait for earlier ones up to this size. It is below the limit above, so that a late source holds up no other. */
+/**
+ * Chunks wait for earlier ones up to this size. It is below the limit above, so that a late source holds up no other.
+ */
 const REORDERED_BYTES_MAX = 12 * MIB;
 /** Chunks are written in groups of this size. */
 const STAGE_BYTES = 4 * MIB;
-/** Secondary sources are added if a review period brings fewer bytes than this. Faster transfers are usually CPU-bound. */
+/**
+ * Secondary sources are added if a review period brings fewer bytes than this. Faster transfers are usually CPU-bound.
+ */
 const REVIEW_US = 5_000_000;
 const REVIEW_BYTES = 40 * MIB;
 /** A member becomes a secondary source at most once in this time. */
 const REST_US = 60_000_000;
 /** The donor is compared with other members only if it would need longer than this for the checkpoint. */
 const LONG_US = 60_000_000;
-/** A measurement is kept this long, or as long as the fetch had lasted before it. So few extra chunks cross a slow link. */
+/**
+ * A measurement is kept this long, or as long as the fetch had lasted before it. So few extra chunks cross a slow link.
+ */
 const MEASURED_KEPT_US = 60_000_000;
 
 export interface CheckpointFetchOptions extends SourceContext {
@@ -111,17 +118,23 @@ export class CheckpointFetch {
     return [...this.#sources.values()].reduce((sum, source) => sum + source.partialBytes, 0);
   }
 
-  /** True if the fetch takes long, and a member that would need far less time for a whole checkpoint has no more of its chunks. */
+  /**
+   * True if the fetch takes long, and a member that would need far less time for a whole checkpoint has no more of its
+   * chunks.
+   */
   get outpaced(): boolean {
     if (!this.#takesLong) return false;
     const bytes = this.#options.credibleBytes();
-    // A faster member that is still sending has chunks in common with the donor, and replacing the donor would gain nothing yet.
+    // A faster member that is still sending has chunks in common with the donor, and replacing the donor would gain
+    // nothing yet.
     return [...this.#measured].some(
       ([member, { usPerByte }]) => this.#expectedUs > OUTPACED_TIMES * bytes * usPerByte && !this.#isHelping(member),
     );
   }
 
-  /** A source with the donor's checkpoint helps even while it is idle, because it takes over every chunk that is late. */
+  /**
+   * A source with the donor's checkpoint helps even while it is idle, because it takes over every chunk that is late.
+   */
   #isHelping(member: ReplicaId): boolean {
     const source = this.#sources.get(member);
     if (!source) return false;
@@ -171,7 +184,9 @@ export class CheckpointFetch {
     if (hasRoom) this.#reviewSources();
   }
 
-  /** Adds each member that offers the donor's checkpoint, once. One that fails is then treated like any other member. */
+  /**
+   * Adds each member that offers the donor's checkpoint, once. One that fails is then treated like any other member.
+   */
   #addEqualSources(nowUs: number): void {
     const { manifest, checkpoint } = this.#donor;
     if (!manifest || this.#fetched) return;
@@ -241,8 +256,8 @@ export class CheckpointFetch {
     if (this.#fetched || endsSoon || gained >= REVIEW_BYTES) return;
     // A slow donor is compared at once, even with a member that was idle before.
     const restUs = this.#lacksComparison ? 0 : REST_US;
-    // An idle source with the donor's checkpoint stays. Otherwise the donor would count as outpaced by it, merely because
-    // the receiver's own line delivered that source's chunk first.
+    // An idle source with the donor's checkpoint stays. Otherwise the donor would count as outpaced by it, merely
+    // because the receiver's own line delivered that source's chunk first.
     for (const [member, source] of this.#sources)
       if (source !== this.#donor && !this.#isHelping(member)) this.#remove(source);
     const addedUs = ({ member }: OfferedCheckpoint): number => this.#addedUs.get(member) ?? this.#startedUs - REST_US;
@@ -258,7 +273,8 @@ export class CheckpointFetch {
     const { member } = source.checkpoint;
     this.#addedUs.set(member, nowUs);
     this.#sources.set(member, source);
-    // A source takes over late chunks only after it has sent one. If it counted as measured, it might not be asked for any.
+    // A source takes over late chunks only after it has sent one. If it counted as measured, it might not be asked for
+    // any.
     if (this.#isEqual(source)) this.#measured.delete(member);
   }
 
@@ -337,7 +353,10 @@ export class CheckpointFetch {
     return countBefore(this.#arrived, (arrived) => arrived.index < index);
   }
 
-  /** Several sources deliver out of order. If the chunks were written so, LevelDB would rewrite each entry once or twice. */
+  /**
+   * Several sources deliver out of order. If the chunks were written so, LevelDB would rewrite each entry once or
+   * twice.
+   */
   #stageInOrder(): void {
     const [gap] = this.#missing.values();
     if (!gap || this.#arrivedBytes >= REORDERED_BYTES_MAX) {

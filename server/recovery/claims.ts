@@ -1,4 +1,6 @@
-/** Tracks the progress that each member claims (protocol section 4.7), from its unverified STATUS and other messages. */
+/**
+ * Tracks the progress that each member claims (protocol section 4.7), from its unverified STATUS and other messages.
+ */
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
@@ -67,8 +69,8 @@ export class Claims {
   }
 
   /**
-   * The highest instance whose decision correct members can prove, whatever the others do: by a certificate for the next one, or by
-   * the STATUS of W of them.
+   * The highest instance whose decision correct members can prove, whatever the others do: by a certificate for the
+   * next one, or by the STATUS of W of them.
    */
   get provable(): number {
     return Math.max(this.credible - 1, this.#sorted()[this.#view.quorum - 1] ?? 0);

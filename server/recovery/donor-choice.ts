@@ -1,6 +1,6 @@
 /**
- * Chooses the member whose checkpoint is fetched (protocol section 6), from the offers alone. f faulty members can neither make
- * this replica fetch unbounded data nor keep it from finding a donor that works.
+ * Chooses the member whose checkpoint is fetched (protocol section 6), from the offers alone. f faulty members can
+ * neither make this replica fetch unbounded data nor keep it from finding a donor that works.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { CHUNKS_MAX } from "../../protocol/base/limits.ts";
@@ -10,7 +10,10 @@ import { SAMPLE_BYTES } from "./answer-timeout.ts";
 
 /** Below this much log to replay, waiting for a newer checkpoint does not pay off. */
 const STALE_BYTES = 2 * 1024 * 1024;
-/** A checkpoint's claimed size may be at most this multiple of the W-th largest claim, which f faulty members cannot inflate. */
+/**
+ * A checkpoint's claimed size may be at most this multiple of the W-th largest claim, which f faulty members cannot
+ * inflate.
+ */
 const SIZE_TOLERANCE = 1.25;
 /** This size is always allowed, because a small state can grow severalfold in one instance. */
 export const SIZE_BYTES_ALWAYS = 8 * 1024 * 1024;
@@ -46,7 +49,10 @@ export interface DonorQuestion {
 export interface DonorChoice {
   readonly donor: ReplicaId;
   readonly header: ImageHeader;
-  /** Enough other members have signed state roots to confirm this checkpoint, within the provable log or directly after it. */
+  /**
+   * Enough other members have signed state roots to confirm this checkpoint, within the provable log or directly after
+   * it.
+   */
   readonly witnessed: boolean;
 }
 

@@ -18,7 +18,10 @@ const OFFERS_WAIT_US = 1_000_000;
 const NO_DONOR_US = 5_000_000;
 /** How long the search lasts if fetching the log is an alternative. */
 const OPTIONAL_US = 20_000_000;
-/** How long to wait for a newer checkpoint before using a stale one. The time to compute it at `IMAGE_BYTES_PER_US` is added. */
+/**
+ * How long to wait for a newer checkpoint before using a stale one. The time to compute it at `IMAGE_BYTES_PER_US` is
+ * added.
+ */
 const YOUNGER_WAIT_US = 10_000_000;
 const IMAGE_BYTES_PER_US = 10;
 /** A smaller state is loaded twice sooner than the members could meet at one instance. */
@@ -144,8 +147,8 @@ export class DonorSearch {
   }
 
   /**
-   * Whether to give up on a checkpoint and fetch the log. The wait is bounded, because a cluster that needs this replica's votes cannot
-   * create new checkpoints.
+   * Whether to give up on a checkpoint and fetch the log. The wait is bounded, because a cluster that needs this
+   * replica's votes cannot create new checkpoints.
    */
   get needless(): boolean {
     // A transfer is optional only if the journal continues the current state. With a gap, it must never give up.
@@ -177,7 +180,10 @@ export class DonorSearch {
     return this.#choose(donor) !== null;
   }
 
-  /** The time that a donor has before its speed is judged. It doubles with each slow donor, so that a transfer finishes on any link. */
+  /**
+   * The time that a donor has before its speed is judged. It doubles with each slow donor, so that a transfer finishes
+   * on any link.
+   */
   get periodUs(): number {
     return this.#periodUs;
   }
@@ -236,7 +242,10 @@ export class DonorSearch {
     });
   }
 
-  /** A faulty member can offer a checkpoint at once, so the others get the time to compute theirs before a suspect is used. */
+  /**
+   * A faulty member can offer a checkpoint at once, so the others get the time to compute theirs before a suspect is
+   * used.
+   */
   #awaitsUnsuspected({ donor, header }: DonorChoice): boolean {
     // A correct member vouches for a common checkpoint, so it is safe to load even from a suspect.
     if (!this.#suspects.includes(donor) || this.isCommon(donor, header)) return false;

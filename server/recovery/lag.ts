@@ -1,6 +1,6 @@
 /**
- * The catch-up deadline (protocol section 5, "Reasons and timers"): a replica that W members have left behind fetches the log after
- * T, whatever is arriving. Clients depend on this replica if the leader withholds its replies.
+ * The catch-up deadline (protocol section 5, "Reasons and timers"): a replica that W members have left behind fetches
+ * the log after T, whatever is arriving. Clients depend on this replica if the leader withholds its replies.
  *
  * Invariant: only decisions end the wait, so no message that a member sends can prolong it.
  */

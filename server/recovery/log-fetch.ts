@@ -5,8 +5,8 @@
  * Invariants, in addition to those of log-requests.ts
  * 1. The donor is busy sending chunks, so it is asked only for log that no other member sends in time.
  * 2. A member whose segment contradicts its own proof is not asked again.
- * 3. The last batch of a view is taken only with a certificate of a later one. Without the view link, this replica could not run in the
- *    next view, and the others may need its vote to complete the link.
+ * 3. The last batch of a view is taken only with a certificate of a later one. Without the view link, this replica
+ *    could not run in the next view, and the others may need its vote to complete the link.
  */
 
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -41,7 +41,9 @@ export interface LogFetchOptions {
   readonly port: TransferPort;
   readonly offers: Offers;
   readonly log: ProvenLog;
-  /** Called when an answer proves something new: missing batches, or the history digest of the state's last instance. */
+  /**
+   * Called when an answer proves something new: missing batches, or the history digest of the state's last instance.
+   */
   readonly proven: (from: ReplicaId) => void;
 }
 

@@ -1,8 +1,9 @@
 /**
- * Tracks which member is asked for which part of the log, during catch-up (catch-up.ts) and in a transfer (log-fetch.ts).
+ * Tracks which member is asked for which part of the log, during catch-up (catch-up.ts) and in a transfer
+ * (log-fetch.ts).
  *
- * A slow source may be faulty, or this replica's link may be slow. Only a comparison can tell, so a request that takes long *cedes* its
- * first batches: it no longer covers them, and the caller asks another member for them too.
+ * A slow source may be faulty, or this replica's link may be slow. Only a comparison can tell, so a request that takes
+ * long *cedes* its first batches: it no longer covers them, and the caller asks another member for them too.
  *
  * Invariants
  * 1. Each member has at most one open request.
@@ -172,7 +173,10 @@ export class LogRequests {
       if (timeout.silentUs >= SILENCE_US) this.#giveUp(member, "it is silent");
   }
 
-  /** Makes the request for `next`, the first missing instance, cede batches if it is slow. Call only while nothing else is being fetched. */
+  /**
+   * Makes the request for `next`, the first missing instance, cede batches if it is slow. Call only while nothing else
+   * is being fetched.
+   */
   review({ weakQuorum }: Pick<View, "weakQuorum">, next: number): void {
     // This many sources include a correct one.
     const sourcesMax = Math.max(2, weakQuorum);
@@ -192,21 +196,28 @@ export class LogRequests {
         this.#port.debug?.({ peer: member, batches: count }, "a peer sends the log slowly; trying another one too");
         request.from = Math.max(request.from, next) + count;
         request.cededUs = this.#port.nowUs();
-        // Reset this member's rate. Members that are far slower than the best rate are not asked, and now one of them is needed.
+        // Reset this member's rate. Members that are far slower than the best rate are not asked, and now one of them
+        // is needed.
         this.#rates.set(member, { rate: 0, atUs: this.#port.nowUs() });
         if (request.from > request.to) this.#giveUp(member, "others may be faster");
       }
     }
   }
 
-  /** True if a request below the minimum rate found no help. It must not stay open, or catch-up would never fall back to a checkpoint. */
+  /**
+   * True if a request below the minimum rate found no help. It must not stay open, or catch-up would never fall back to
+   * a checkpoint.
+   */
   #isLeftAlone({ cededUs, period, timeout }: OpenRequest): boolean {
     const nowUs = this.#port.nowUs();
     if (cededUs === null || nowUs - cededUs < SECOND_SOURCE_US || this.#open.size > 1) return false;
     return timeout.bytes - period.bytes < (this.#port.linkBytesPerSMin * (nowUs - period.sinceUs)) / 1_000_000;
   }
 
-  /** One batch if too few other members are measured. Otherwise, what a member that may be far faster sends in a short time. */
+  /**
+   * One batch if too few other members are measured. Otherwise, what a member that may be far faster sends in a short
+   * time.
+   */
   #batchesToCede(source: ReplicaId, request: OpenRequest, samplesMin: number): number {
     const { timeout, period } = request;
     const nowUs = this.#port.nowUs();
@@ -253,7 +264,10 @@ export class LogRequests {
     this.#avoidUntilUs.delete(member);
   }
 
-  /** Abandons the open request, and backs off. The next request is smaller, in case connections are too short-lived for this one. */
+  /**
+   * Abandons the open request, and backs off. The next request is smaller, in case connections are too short-lived for
+   * this one.
+   */
   disconnected(member: ReplicaId): void {
     this.#giveUp(member, "its connection was lost");
     const lost = this.#givenUp.get(member);

@@ -5,8 +5,8 @@
  * Invariants
  * 1. `#roots` and `newest` contain only verified data.
  * 2. At most `OFFERED_ROOTS_MAX` roots are kept per member.
- * 3. A member that equivocated (two roots for one instance) or sent an invalid signature is not a witness: its roots do not
- *    count.
+ * 3. A member that equivocated (two roots for one instance) or sent an invalid signature is not a witness: its roots do
+ *    not count.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { OFFERED_ROOTS_MAX } from "../../protocol/base/limits.ts";
@@ -74,8 +74,8 @@ export class Offers {
   }
 
   /**
-   * The certificate to keep after a transfer that ends at `place`: the newest up to `place`, or else the lowest above it. In the latter
-   * case the next STOPDATA names a batch that only other members have.
+   * The certificate to keep after a transfer that ends at `place`: the newest up to `place`, or else the lowest above
+   * it. In the latter case the next STOPDATA names a batch that only other members have.
    */
   certificateAt(place: number): Certificate | null {
     const offered = [...this.#certificates.values()].sort((a, b) => a.instance - b.instance);

@@ -1,6 +1,7 @@
 /**
- * Finds members whose history differs from ours (protocol section 6, "Another history"). Evidence requires W of them, so f faulty members
- * cannot make a correct replica doubt its history. Q members with a common history can continue without this replica.
+ * Finds members whose history differs from ours (protocol section 6, "Another history"). Evidence requires W of them,
+ * so f faulty members cannot make a correct replica doubt its history. Q members with a common history can continue
+ * without this replica.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { HistoryPoint } from "../../protocol/base/position.ts";
@@ -50,7 +51,9 @@ export class OtherHistories {
     this.#context.emit({ type: "otherHistory", ...prevailing });
   }
 
-  /** Compares the histories of members that have lagged for a while. One restored from an old disk may have diverged. */
+  /**
+   * Compares the histories of members that have lagged for a while. One restored from an old disk may have diverged.
+   */
   compareBehind(statuses: ReadonlyMap<ReplicaId, Status>, instance: number, nowUs: number): void {
     const before = this.#comparedAt;
     if (nowUs - before.atUs < COMPARE_US) return;

@@ -110,7 +110,9 @@ export class ProvenLog {
     return true;
   }
 
-  /** Removes the next batches up to and including `to`: at most `bytesMax` bytes, but at least one batch if available. */
+  /**
+   * Removes the next batches up to and including `to`: at most `bytesMax` bytes, but at least one batch if available.
+   */
   take(to: number, bytesMax: number): ProvenBatch[] {
     const taken: ProvenBatch[] = [];
     let bytes = 0;

@@ -1,6 +1,7 @@
 /**
  * Asks all members for a checkpoint at one instance, so that W equal roots confirm it before any entry is loaded
- * (protocol section 6, "A common checkpoint"). The instance is a little ahead of the cluster, or its last if it is idle.
+ * (protocol section 6, "A common checkpoint"). The instance is a little ahead of the cluster, or its last if it is
+ * idle.
  *
  * Invariants
  * 1. It affects only speed. Whatever the members answer, the checkpoint is confirmed like any other.

@@ -83,7 +83,9 @@ export type TransferEffect =
   | { readonly type: "blame"; readonly replica: ReplicaId; readonly code: string; readonly final: boolean }
   /** The staged state is confirmed: enough other members have the same roots. `instance` is its last instance. */
   | { readonly type: "believed"; readonly instance: number }
-  /** Ends the transfer: the data of W members, and therefore of a correct one, needs a later release or a larger heap. */
+  /**
+   * Ends the transfer: the data of W members, and therefore of a correct one, needs a later release or a larger heap.
+   */
   | { readonly type: "unsupported"; readonly error: QuorateError }
   /** Ends the transfer: no member has anything newer, or there is no donor and the missing log may suffice. */
   | { readonly type: "needless" }

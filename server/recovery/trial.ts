@@ -7,8 +7,8 @@
  *
  * Invariants
  * 1. One batch is tried at a time, and each member can provide only one.
- * 2. A batch is tried only if it continues the history of the state and its timestamp does not decrease. So the same root at a
- *    correct member confirms both the batch and the state.
+ * 2. A batch is tried only if it continues the history of the state and its timestamp does not decrease. So the same
+ *    root at a correct member confirms both the batch and the state.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -50,7 +50,10 @@ export class Trial {
   #silenceUs = FIRST_SILENCE_US;
   /** The member whose batch is being executed. */
   #trying: ReplicaId | null = null;
-  /** The instance of a trial whose root matched, or 0. The state is known to be correct once that instance is decided and executed. */
+  /**
+   * The instance of a trial whose root matched, or 0. The state is known to be correct once that instance is decided
+   * and executed.
+   */
   settledFrom = 0;
 
   constructor(options: TrialOptions) {
@@ -105,7 +108,9 @@ export class Trial {
     return answers && message.batches.length > 0;
   }
 
-  /** Call with an answer that `awaits` accepted. Returns the batch to try, or null if it does not continue the state. */
+  /**
+   * Call with an answer that `awaits` accepted. Returns the batch to try, or null if it does not continue the state.
+   */
   begin(from: ReplicaId, message: MessageOf<"HISTORY">, place: Position): ProvenBatch | null {
     const { crypto, view, witnesses } = this.#options;
     this.#asked = null;

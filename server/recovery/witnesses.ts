@@ -85,7 +85,10 @@ export class Witnesses {
     for (const { id, instance, root } of this.#compared) this.#compare(id, instance, root);
   }
 
-  /** The lowest instance from `executed` to `reachable` (the end of the provable log) for which a member not yet compared has a root. */
+  /**
+   * The lowest instance from `executed` to `reachable` (the end of the provable log) for which a member not yet
+   * compared has a root.
+   */
   next(executed: number, reachable: number): number | null {
     let next: number | null = null;
     for (const id of this.#unjudged()) {
@@ -100,7 +103,10 @@ export class Witnesses {
     return this.#unjudged().filter((id) => this.#options.rootsOf(id).has(instance));
   }
 
-  /** Records the root of a trial with `member`'s batch. Returns true if some member has the same root, which confirms the state. */
+  /**
+   * Records the root of a trial with `member`'s batch. Returns true if some member has the same root, which confirms
+   * the state.
+   */
   tried(member: ReplicaId, instance: number, root: Digest): boolean {
     const matching = this.at(instance).filter((id) => this.#options.rootsOf(id).get(instance) === root);
     for (const id of matching) this.#matched.set(id, instance);

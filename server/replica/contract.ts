@@ -1,5 +1,6 @@
 /**
- * The dependencies of a running replica, and the ways it can end. All its I/O goes through them, so the simulator can run the same driver.
+ * The dependencies of a running replica, and the ways it can end. All its I/O goes through them, so the simulator can
+ * run the same driver.
  */
 
 import type { GcTrigger } from "../../platform/gc-trigger.ts";

@@ -1,10 +1,11 @@
 /**
- * The core of a replica: it wires together consensus/ and catch-up, without I/O (protocol section 4). The driver calls the synchronous
- * `step(input) -> effects` in real and simulated replicas. Every message, vote and decision comes from a step.
+ * The core of a replica: it wires together consensus/ and catch-up, without I/O (protocol section 4). The driver calls
+ * the synchronous `step(input) -> effects` in real and simulated replicas. Every message, vote and decision comes from
+ * a step.
  *
  * Two things bypass `step`, and neither can cause a vote:
- * - The intake uses `queue` directly, so that refusing a request costs no step. Besides reading it, it marks the queue as crowded (`room`) and
- *   a request as resent (`askedAgain`), and drops a flood's waiting requests (`forget`).
+ * - The intake uses `queue` directly, so that refusing a request costs no step. Besides reading it, it marks the queue
+ *   as crowded (`room`) and a request as resent (`askedAgain`), and drops a flood's waiting requests (`forget`).
  * - The getters report the core's state to the driver.
  *
  * During a step, the core queries the driver through the functions that state/context.ts lists.
@@ -53,7 +54,10 @@ import type { OtherHistory } from "../recovery/other-histories.ts";
 import { ProvenEnd } from "./proven-end.ts";
 
 const TIMERS_INTERVAL_US = 50_000;
-/** After this much idle time, a replica sends STATUS half as often. That is safe: peers tolerate four intervals of silence. */
+/**
+ * After this much idle time, a replica sends STATUS half as often. That is safe: peers tolerate four intervals of
+ * silence.
+ */
 const IDLE_AFTER_US = 3_000_000;
 const IDLE_INTERVALS = 2;
 
@@ -158,7 +162,8 @@ export class Core {
     this.#wakeTime = wakeTime;
     this.#synchronization = synchronization;
 
-    // The order in which the parts receive events. Those that can make progress come before those that judge the leader.
+    // The order in which the parts receive events. Those that can make progress come before those that judge the
+    // leader.
     context.listeners = [
       voteRecovery,
       catchUp,
@@ -230,7 +235,10 @@ export class Core {
     return this.#ordering.chain.lastDecided.instance;
   }
 
-  /** True once a batch that ends the view is accepted or decided. Reads are then refused: the next view may have newer writes. */
+  /**
+   * True once a batch that ends the view is accepted or decided. Reads are then refused: the next view may have newer
+   * writes.
+   */
   get ending(): boolean {
     return this.#ordering.ending;
   }
@@ -262,7 +270,10 @@ export class Core {
     return this.#policy.wantsDirect;
   }
 
-  /** True if this replica has voted in the running instance. Until the decision, ticks have nothing to do unless a timer is due. */
+  /**
+   * True if this replica has voted in the running instance. Until the decision, ticks have nothing to do unless a timer
+   * is due.
+   */
   get voting(): boolean {
     return (
       this.#regency.isSynced &&
@@ -367,13 +378,15 @@ export class Core {
 
   /**
    * Records no clean shutdown
-   * - while journal writes are suspended: the journal may lack the regency of the new messages, and the previous record must stay valid;
+   * - while journal writes are suspended: the journal may lack the regency of the new messages, and the previous record
+   *   must stay valid;
    * - at the end of a view: the next start may be in the next view, where an earlier process may have voted.
    */
   #stop(): void {
     this.#stopped = true;
     const messages = this.#context.holdsJournal || this.ending ? null : this.#ordering.stop();
-    // After a downgrade, release 0.1.0 could not read an UPGRADE in the record, and releases up to 0.4.0 would send a second SYNC.
+    // After a downgrade, release 0.1.0 could not read an UPGRADE in the record, and releases up to 0.4.0 would send a
+    // second SYNC.
     const upgrades = messages?.some((message) => "batch" in message && holdsUpgrade(message.batch));
     this.#context.emit({ type: "stopping", messages: upgrades || this.#synchronization.hidesSync ? null : messages });
   }
@@ -539,8 +552,8 @@ export class Core {
   #status(): MessageOf<"STATUS"> {
     const { chain, permission } = this.#ordering;
     const { instance: decided, digest } = chain.lastDecided;
-    // Workaround for level 5 leaders, which exclude some members from voting unless one abstains. Reporting an abstention in the decided
-    // instance 1 disables that, and has no other effect (decision 067).
+    // Workaround for level 5 leaders, which exclude some members from voting unless one abstains. Reporting an
+    // abstention in the decided instance 1 disables that, and has no other effect (decision 067).
     const everybodyVotes = decided > 0 && this.#context.level() < SINCE.allMembersVote ? 1 : 0;
     const abstainingUntil = Math.max(permission.abstainingUntil, everybodyVotes);
     const regency = this.#regency.durable;

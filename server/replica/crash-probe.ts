@@ -1,18 +1,21 @@
 /**
- * Finds out whether a member without a link has crashed, by connecting to its client port (protocol section 5, "A crashed leader").
+ * Finds out whether a member without a link has crashed, by connecting to its client port (protocol section 5, "A
+ * crashed leader").
  *
  * Invariants
- * 1. A refusal counts only from an address that accepted a connection while the member's last link was open. A firewall or an outdated
- *    address may refuse connections all the time.
- * 2. That connection is made after the member's first STATUS of this view. A member that is still in an earlier view will close its ports
- *    to switch, and one that is starting has not opened its client port yet.
+ * 1. A refusal counts only from an address that accepted a connection while the member's last link was open. A firewall
+ *    or an outdated address may refuse connections all the time.
+ * 2. That connection is made after the member's first STATUS of this view. A member that is still in an earlier view
+ *    will close its ports to switch, and one that is starting has not opened its client port yet.
  */
 import type { Message } from "../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { Links } from "../network/base/contract.ts";
 import type { Clock } from "../ports/clock.ts";
 
-/** The pauses before further attempts. A dying process closes its sockets one by one, so its port may outlive its links. */
+/**
+ * The pauses before further attempts. A dying process closes its sockets one by one, so its port may outlive its links.
+ */
 const PAUSES_US = [10_000, 50_000, 250_000] as const;
 
 /** What is known about a member since its last link opened. */

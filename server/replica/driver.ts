@@ -2,8 +2,9 @@
  * The driver: one event loop that feeds inputs into the core and performs its effects in order (effects.ts). It
  * reaches links, gateway, storage and clock only through ports, so that the simulator runs the same code.
  *
- * In each pass of the event loop the core gets the time and may propose. Then messages are flushed, one decided batch is executed and
- * answered, and messages are flushed again. So the next proposal leaves before the last decided batch executes.
+ * In each pass of the event loop the core gets the time and may propose. Then messages are flushed, one decided batch
+ * is executed and answered, and messages are flushed again. So the next proposal leaves before the last decided batch
+ * executes.
  *
  * Each part gets only the members and callbacks that its own interface names.
  */
@@ -46,7 +47,10 @@ import { advancesRound, isVote } from "./voting-round.ts";
 import { WakeUp } from "./wake-up.ts";
 import { Witness } from "./witness.ts";
 
-/** Maximum age, in instances, of the state root that a joining replica reports (READY). If it is older, a new one is computed first. */
+/**
+ * Maximum age, in instances, of the state root that a joining replica reports (READY). If it is older, a new one is
+ * computed first.
+ */
 const PROVEN_STATE_AGE = 10_000;
 
 export class Driver {
@@ -90,8 +94,8 @@ export class Driver {
     this.space = new Space(parts);
     this.#wakeUp = new WakeUp(parts.clock, () => this.schedule());
     this.authenticity = new Authenticity({ crypto, cluster, self, identity, known: executor.governed.grants });
-    // A statement also needs valid signatures of the administrators. Otherwise a client could fill batches with invalid signatures that
-    // every replica has to verify.
+    // A statement also needs valid signatures of the administrators. Otherwise a client could fill batches with invalid
+    // signatures that every replica has to verify.
     const authenticate: Authenticate = hooks.authenticating((request, envelope) =>
       request.kind === "administer" && !executor.screening.proven(request)
         ? "unproven"
@@ -293,8 +297,8 @@ export class Driver {
   }
 
   /**
-   * Feeds an input to the core, deferring execution to the next pass. During a voting round, only flushes messages instead of
-   * scheduling a pass.
+   * Feeds an input to the core, deferring execution to the next pass. During a voting round, only flushes messages
+   * instead of scheduling a pass.
    */
   input(input: Input): void {
     if (this.#shutdown.closing) return;
@@ -371,7 +375,10 @@ export class Driver {
 
   // ---- a full disk
 
-  /** Handles a failed write by halting, unless the disk is full. Then the replica keeps serving reads, so that they still get a quorum. */
+  /**
+   * Handles a failed write by halting, unless the disk is full. Then the replica keeps serving reads, so that they
+   * still get a quorum.
+   */
   #failed(error: unknown): void {
     if (this.space.diskFull) return;
     const full = error instanceof QuorateError && error.code === "STORAGE_FULL";

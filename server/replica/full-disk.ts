@@ -1,6 +1,7 @@
 /**
- * The effects that a replica still performs on a full disk (protocol section 8). It sends nothing that depends on a write, and fetches
- * nothing. It still executes what its journal holds, so reads see every batch that a quorum has journaled.
+ * The effects that a replica still performs on a full disk (protocol section 8). It sends nothing that depends on a
+ * write, and fetches nothing. It still executes what its journal holds, so reads see every batch that a quorum has
+ * journaled.
  */
 import type { Effect } from "../consensus/state/contract.ts";
 

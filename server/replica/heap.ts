@@ -14,7 +14,8 @@ import type { ProcessMemory } from "./process-memory.ts";
 const MIB = 1024 * 1024;
 /**
  * The share of the heap that keys may not fill. It is for transient data: requests, unwritten changes, caches, and
- * tables that double when they grow. Also, V8 may abort the process when consecutive collections leave over 80 % in use.
+ * tables that double when they grow. Also, V8 may abort the process when consecutive collections leave over 80 % in
+ * use.
  */
 const RESERVE = 0.3;
 const RESERVE_BYTES_MIN = 64 * MIB;
@@ -29,8 +30,8 @@ const FINE = 0.93;
 const FULL = 0.5;
 const FULL_TIMES = 2;
 /**
- * While refusing keys, a replica forces a GC at this interval (at least `PAUSE_TIMES` GC durations), because an idle V8 runs none and freed
- * memory would go unnoticed.
+ * While refusing keys, a replica forces a GC at this interval (at least `PAUSE_TIMES` GC durations), because an idle V8
+ * runs none and freed memory would go unnoticed.
  */
 const COLLECTED_MS_MAX = 5_000;
 const PAUSE_TIMES = 100;
@@ -197,7 +198,9 @@ export class Heap {
     this.#collectionMs = this.#collectedAtMs - beganMs;
   }
 
-  /** @throws QuorateError MEMORY_FULL when the keys do not fit. Otherwise V8 would soon abort without an explanation. */
+  /**
+   * @throws QuorateError MEMORY_FULL when the keys do not fit. Otherwise V8 would soon abort without an explanation.
+   */
   readonly require = (): void => {
     if (this.#fullTimes < FULL_TIMES) return;
     const { bytesMax } = this.#figures;
@@ -212,8 +215,8 @@ export class Heap {
 }
 
 /**
- * The old generation's limit in bytes. V8's own limit includes the young generation (48 MiB up to Node.js 22, 192 MiB later), so an option
- * that sets the old generation is preferred.
+ * The old generation's limit in bytes. V8's own limit includes the young generation (48 MiB up to Node.js 22, 192 MiB
+ * later), so an option that sets the old generation is preferred.
  */
 function oldGenerationMax(): number {
   const { heap_size_limit: limit } = getHeapStatistics();

@@ -1,6 +1,7 @@
 /**
  * Writes the updates of the saved index in the background, one at a time (docs/internals/store.md, "The saved index").
- * An update takes effect only when the stored state has reached its instance, so the index is never ahead of the entries.
+ * An update takes effect only when the stored state has reached its instance, so the index is never ahead of the
+ * entries.
  */
 import type { StateStore } from "../../storage/base/contract.ts";
 import { type PaceClock, Slices } from "../archive/pause.ts";

@@ -29,7 +29,8 @@ export class LeaderHint {
     const { core, readiness, space, floods } = this.#replica;
     const { regency, leads, behind, queue } = core;
     const able = readiness.recovered && !behind && !readiness.draining && !space.diskFull && rotation === 0;
-    // If the leader is in cautious mode or its queue is nearly full, clients must send their requests to the other replicas as well.
+    // If the leader is in cautious mode or its queue is nearly full, clients must send their requests to the other
+    // replicas as well.
     const collects = leads && able && !queue.cautious && !floods.crowded && faultModel !== "malicious";
     return { view, regency, collects, direct: collects && core.wantsDirect, full: space.refusesSome };
   }

@@ -32,7 +32,10 @@ export interface LoadOptions {
 /** "unusable" means that the saved index was incomplete, damaged or too old. */
 export type IndexUse = "used" | "none" | "unusable";
 
-/** Loads all entries. @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED, LEVEL_UNKNOWN, MEMORY_FULL, CONFIG_INVALID */
+/**
+ * Loads all entries.
+ * @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED, LEVEL_UNKNOWN, MEMORY_FULL, CONFIG_INVALID
+ */
 export function loadExecutor(options: LoadOptions): Promise<Executor> {
   return loadAllEntries(options, newExecutor(options));
 }

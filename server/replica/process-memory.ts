@@ -45,7 +45,9 @@ function memoryLimit(): number {
   return Math.min(...limits.filter((bytes) => bytes > 0));
 }
 
-/** On Linux, excludes mapped files, such as LevelDB's tables: the kernel drops those pages before it kills a process. */
+/**
+ * On Linux, excludes mapped files, such as LevelDB's tables: the kernel drops those pages before it kills a process.
+ */
 function residentBytes(): number {
   try {
     const kib = /^RssAnon:\s*(\d+)/m.exec(readFileSync("/proc/self/status", "latin1"))?.[1];

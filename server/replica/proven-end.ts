@@ -1,6 +1,6 @@
 /**
- * Finishes a view whose end another replica has already proven (protocol section 7): catches up to the instance below the view
- * link's, and takes the last batch from the link itself. membership/view-transition.ts lists all steps.
+ * Finishes a view whose end another replica has already proven (protocol section 7): catches up to the instance below
+ * the view link's, and takes the last batch from the link itself. membership/view-transition.ts lists all steps.
  *
  * Invariant: a view link that waits here is verified, and its instance is not decided here yet.
  */

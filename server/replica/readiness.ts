@@ -24,8 +24,8 @@ export class Readiness {
   /** No read is answered while there is one, so that no client sees a lower level. */
   readonly #foundingUpgrade: ReturnType<typeof followFounding>;
   /**
-   * Reads wait until this instance is executed: the newest journaled at startup, or the one after which a fetched state is known
-   * to be correct.
+   * Reads wait until this instance is executed: the newest journaled at startup, or the one after which a fetched state
+   * is known to be correct.
    */
   readonly #readsFrom: number;
 
@@ -57,7 +57,9 @@ export class Readiness {
     return this.recovered && this.#core.current && !this.#core.ending;
   }
 
-  /** Local reads need no peers, so a lone survivor can answer them. A replica that has executed nothing refuses them. */
+  /**
+   * Local reads need no peers, so a lone survivor can answer them. A replica that has executed nothing refuses them.
+   */
   get answersLocalReads(): boolean {
     const least = Math.max(1, this.#parts.settledFrom);
     return (
@@ -68,7 +70,10 @@ export class Readiness {
     );
   }
 
-  /** Grants expire by agreed time, which does not advance while nothing is ordered. So this check uses the local clock, too. */
+  /**
+   * Grants expire by agreed time, which does not advance while nothing is ordered. So this check uses the local clock,
+   * too.
+   */
   admits(client: Digest): boolean {
     return this.#parts.executor.screening.permits(client, this.#core.time.nowMs);
   }

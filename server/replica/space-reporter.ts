@@ -1,7 +1,8 @@
 /**
  * Publishes this member's disk and memory shortages to the replicated state (protocol section 8, "Space").
  *
- * A recovering member also repeats its entry when nothing is decided. It needs more batches, and the others blame a leader only for a request.
+ * A recovering member also repeats its entry when nothing is decided. It needs more batches, and the others blame a
+ * leader only for a request.
  */
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { Signer } from "../../protocol/crypto/contract.ts";

@@ -1,9 +1,10 @@
 /**
- * Turns what a replica sees of the other members into observations (protocol section 12, "Verdicts"). It influences nothing.
+ * Turns what a replica sees of the other members into observations (protocol section 12, "Verdicts"). It influences
+ * nothing.
  *
  * Invariants
- * 1. A vote is compared only with this replica's own ACCEPT for the same view, regency and instance. That ACCEPT has a verified
- *    certificate, and no round has certificates for two batches. So a correct member's ACCEPT never differs.
+ * 1. A vote is compared only with this replica's own ACCEPT for the same view, regency and instance. That ACCEPT has a
+ *    verified certificate, and no round has certificates for two batches. So a correct member's ACCEPT never differs.
  * 2. An observation names the member's key in this replica's view, so it ends with that key.
  * 3. Each member has its own `SLOTS` votes of each type, so none can displace another's.
  */

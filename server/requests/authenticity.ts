@@ -60,8 +60,8 @@ export class Authenticity {
   }
 
   /**
-   * Accepts only signed requests from this client from now on. Called when W members, and therefore a correct one, could not
-   * authenticate a request: the client may have sent a wrong MAC. The oldest such client is evicted.
+   * Accepts only signed requests from this client from now on. Called when W members, and therefore a correct one,
+   * could not authenticate a request: the client may have sent a wrong MAC. The oldest such client is evicted.
    */
   demandSignatures(client: Digest): void {
     this.#mustSign.add(client);
@@ -89,7 +89,10 @@ export class Authenticity {
     return this.#matches(keys, statement, macAt(authenticator.macs, this.#position)) ? "authentic" : "unproven";
   }
 
-  /** Whether the envelope's keys may be used. An `administer` request needs no known client, because its statement is signed. */
+  /**
+   * Whether the envelope's keys may be used. An `administer` request needs no known client, because its statement is
+   * signed.
+   */
   #learnable(request: Request): boolean {
     return request.kind === "administer" || this.#known.knows(request.client);
   }

@@ -1,4 +1,7 @@
-/** Tracks large requests that are not in the queue yet, and large batches, in order to answer a REPEAT (protocol section 3, "Slow links"). */
+/**
+ * Tracks large requests that are not in the queue yet, and large batches, in order to answer a REPEAT (protocol section
+ * 3, "Slow links").
+ */
 import { type Digest, EMPTY } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { REPEAT_BYTES_MIN, type Repeat, type RequestProgress } from "../../protocol/gateway/large-requests.ts";

@@ -1,7 +1,7 @@
 /**
- * Undoes what a flood leaves behind when the flood guard cuts it off (protocol section 8, "Floods"): pending requests, which would slow
- * every batch for seconds, and a queue that counts as crowded. It is as if the replica had refused those requests. One that any member has
- * forwarded stays, so no leader is blamed for it.
+ * Undoes what a flood leaves behind when the flood guard cuts it off (protocol section 8, "Floods"): pending requests,
+ * which would slow every batch for seconds, and a queue that counts as crowded. It is as if the replica had refused
+ * those requests. One that any member has forwarded stays, so no leader is blamed for it.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { RequestQueue } from "../consensus/queue/request-queue.ts";

@@ -1,6 +1,7 @@
 /**
  * Admits client requests (protocol sections 2, 3 and 8):
- * 1. Queue space is checked before any hash or MAC. Without space the answer is BUSY, as often as `BusyAllowance` permits.
+ * 1. Queue space is checked before any hash or MAC. Without space the answer is BUSY, as often as `BusyAllowance`
+ *    permits.
  * 2. The intake stage (intake-stage/) authenticates the request.
  * 3. The state shows whether the client has rights, and whether the request was already executed.
  * 4. The core receives the request with its original bytes, so it is never re-encoded.
@@ -48,7 +49,9 @@ import { Watches } from "./watches/watches.ts";
 /** A revoked client's connection is closed after this many answers. */
 const TURNED_AWAY_MAX = 64;
 
-/** Under overload, requests are refused pseudorandomly. The seed changes at this interval, so that a retry can succeed. */
+/**
+ * Under overload, requests are refused pseudorandomly. The seed changes at this interval, so that a retry can succeed.
+ */
 const LOTS_MS = 1_000;
 /** Up to this size a request is not refused for lack of memory, so that large ones cannot crowd it out. */
 const SMALL_REQUEST_BYTES = 1_024;
@@ -373,8 +376,8 @@ export class Intake {
   }
 
   /**
-   * Handles a request for which the queue has no room. If it was executed, resends its reply if that is small; if it is queued, sends
-   * nothing; otherwise sends BUSY.
+   * Handles a request for which the queue has no room. If it was executed, resends its reply if that is small; if it is
+   * queued, sends nothing; otherwise sends BUSY.
    */
   #withoutRoom(connection: ClientConnection, request: Request): null {
     if (!this.#hasRights(connection, request)) return this.#turnAway(connection, request);

@@ -1,7 +1,8 @@
 /**
  * Bounds a queue that all accounts share, so that a few of them cannot fill it (protocol section 8, "Fairness").
  *
- * Invariant: only accounts within their *share* use the second half of the queue. So it takes about 16 other accounts to refuse one of those.
+ * Invariant: only accounts within their *share* use the second half of the queue. So it takes about 16 other accounts
+ * to refuse one of those.
  */
 import { CLIENT_FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 

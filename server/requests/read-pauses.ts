@@ -1,24 +1,31 @@
 /**
- * Makes a client pause after unordered work that delays others: large reads, and watches that replay the history (protocol section
- * 8, "Work and results"). Round-robin scheduling is not enough, because a write needs several passes of the event loop and would wait for a large read
- * in each of them.
+ * Makes a client pause after unordered work that delays others: large reads, and watches that replay the history
+ * (protocol section 8, "Work and results"). Round-robin scheduling is not enough, because a write needs several passes
+ * of the event loop and would wait for a large read in each of them.
  *
  * Invariants
- *  1. A read causes a pause only if another client was served just before, with an ordered request or a much smaller read.
+ *  1. A read causes a pause only if another client was served just before, with an ordered request or a much smaller
+ *     read.
  *  2. Then its large reads take at most 1 / (1 + `PAUSE_TIMES`) of this replica's time.
- *  3. The exception is a lone large reader that reads sequentially, as a list does, while the others are served only occasionally.
- *     Its pause grows with their rate of commands. Batches are no measure: under load they grow larger and rarer.
+ *  3. The exception is a lone large reader that reads sequentially, as a list does, while the others are served only
+ *     occasionally. Its pause grows with their rate of commands. Batches are no measure: under load they grow larger
+ *     and rarer.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { DEBT_MS_MAX, REQUEST_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
 import type { Clock } from "../ports/clock.ts";
 
-/** The pause as a multiple of the read's duration. Large, because replicas pause at different times and a write needs a quorum. */
+/**
+ * The pause as a multiple of the read's duration. Large, because replicas pause at different times and a write needs a
+ * quorum.
+ */
 const PAUSE_TIMES = 10;
 const FREE_COST = 4 * REQUEST_COST;
 /** A read counts as much smaller if the large one costs this many times more. */
 const SMALL_READ_DIVISOR = 4;
-/** Another client counts as active if it was served within the would-be pause, or within this time if that is longer. */
+/**
+ * Another client counts as active if it was served within the would-be pause, or within this time if that is longer.
+ */
 const RECENT_US_MIN = 10_000;
 /** Pauses below the timer resolution accumulate. */
 const TIMER_US = 1_000;

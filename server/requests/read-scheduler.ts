@@ -1,4 +1,7 @@
-/** Answers the requests that need no ordering. Accounts are served round-robin, and each pass of the event loop has a budget (protocol section 8). */
+/**
+ * Answers the requests that need no ordering. Accounts are served round-robin, and each pass of the event loop has a
+ * budget (protocol section 8).
+ */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { LARGE_RESULT_BYTES, READ_BYTES_PER_COST, READS_PASS_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
 import { EVERYBODY, LOCAL_READ } from "../../protocol/ordering/request.ts";
@@ -12,10 +15,16 @@ import type { Refusals } from "./refusals.ts";
 import type { Replies } from "./replies.ts";
 import type { Watches } from "./watches/watches.ts";
 
-/** A request that is answered without ordering: an unordered request, or one whose `answer` sends the reply and returns its cost. */
+/**
+ * A request that is answered without ordering: an unordered request, or one whose `answer` sends the reply and returns
+ * its cost.
+ */
 type Task = Received | (Asking & { readonly answer: () => number });
 
-/** A client is paused this long after each answer to a replayed statement or a forbidden request, plus 1 µs per request byte. */
+/**
+ * A client is paused this long after each answer to a replayed statement or a forbidden request, plus 1 µs per request
+ * byte.
+ */
 const THROTTLE_US = 25_000;
 
 type Parts = Pick<IntakeParts, "executor" | "clock" | "crypto" | "garbage">;

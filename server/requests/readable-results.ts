@@ -1,4 +1,7 @@
-/** Replaces results that an older client cannot decode with an error that names the cause (protocol/store/large-values.ts). */
+/**
+ * Replaces results that an older client cannot decode with an error that names the cause
+ * (protocol/store/large-values.ts).
+ */
 
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";

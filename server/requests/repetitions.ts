@@ -1,6 +1,6 @@
 /**
- * A token bucket per client for costly requests that execution does not meter: replayed statements and RESOLVEs, and statements with
- * invalid signatures (protocol section 8, "Replays and forbidden requests").
+ * A token bucket per client for costly requests that execution does not meter: replayed statements and RESOLVEs, and
+ * statements with invalid signatures (protocol section 8, "Replays and forbidden requests").
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 

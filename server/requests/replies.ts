@@ -72,7 +72,10 @@ export class Replies {
     this.collector = new ReplyCollector(cluster.view, executor.applied.instance, (replies) => this.#collected(replies));
   }
 
-  /** Maintains `#executedUpTo` for SESSION_EXPIRED replies. Must be called for every batch, even one that gets no replies. */
+  /**
+   * Maintains `#executedUpTo` for SESSION_EXPIRED replies. Must be called for every batch, even one that gets no
+   * replies.
+   */
   note(replies: readonly OrderedReply[], gateway: Pick<Gateway, "connectionOf"> | null): void {
     for (const { request, status } of replies) {
       const connection = status === "OK" && gateway?.connectionOf(request.client, request.session);
@@ -84,8 +87,8 @@ export class Replies {
   }
 
   /**
-   * Sends the replies to an executed batch. The leader answers on behalf of all replicas if a request was sent only to it. Returns the MACs
-   * that the leader needs for those replies, or null if there are none.
+   * Sends the replies to an executed batch. The leader answers on behalf of all replicas if a request was sent only to
+   * it. Returns the MACs that the leader needs for those replies, or null if there are none.
    */
   executed(
     { instance, replies, envelopes, leader }: ExecutedReplies,
@@ -109,8 +112,8 @@ export class Replies {
   }
 
   /**
-   * Whether the leader answers for all. The flag in the envelope is only the leader's claim, so it is ignored if the client also sent the
-   * request here.
+   * Whether the leader answers for all. The flag in the envelope is only the leader's claim, so it is ignored if the
+   * client also sent the request here.
    */
   #isCollected({ status, request, result }: OrderedReply, envelope: Uint8Array | undefined): boolean {
     if (status !== "OK" || !envelope || !asksCollector(envelope) || isLostIfWithheld(result)) return false;

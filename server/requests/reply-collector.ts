@@ -48,8 +48,8 @@ export class ReplyCollector {
   }
 
   /**
-   * Must be called for every executed instance, because MACs are accepted only near the last one. `replies` has an element per
-   * request, null where all replicas answer themselves; it is null if there is nothing to collect.
+   * Must be called for every executed instance, because MACs are accepted only near the last one. `replies` has an
+   * element per request, null where all replicas answer themselves; it is null if there is nothing to collect.
    */
   executed(instance: number, replies: (OrderedReply | null)[] | null): void {
     this.#executedUpTo = instance;

@@ -1,4 +1,7 @@
-/** Tracks whether disk or heap space is low, and which requests are refused as a result (protocol section 8, "Space", "Full disks"). */
+/**
+ * Tracks whether disk or heap space is low, and which requests are refused as a result (protocol section 8, "Space",
+ * "Full disks").
+ */
 import type { Request } from "../../protocol/ordering/request.ts";
 import { LOW_DISK, LOW_MEMORY, type Shortage } from "../../protocol/ordering/space-report.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";

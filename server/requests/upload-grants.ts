@@ -1,7 +1,7 @@
 /**
- * Schedules the uploads of large requests, so that a crowd of writers waits at the clients instead of on the replica's link (protocol section 3,
- * "Uploads"). A *grant* counts against a window from the GRANT until its request leaves the queue. Grants only advise: the gateway accepts
- * an upload without one, or after it has lapsed.
+ * Schedules the uploads of large requests, so that a crowd of writers waits at the clients instead of on the replica's
+ * link (protocol section 3, "Uploads"). A *grant* counts against a window from the GRANT until its request leaves the
+ * queue. Grants only advise: the gateway accepts an upload without one, or after it has lapsed.
  *
  * Invariants:
  * 1. Accounts are served round-robin, one grant each.
@@ -9,7 +9,8 @@
  * 3. Only grants count, so clients that never ask cannot starve those that do.
  * 4. A grant counts only while its upload uses the link, or its request waits for nothing but the leader.
  * 5. A connection has at most one upload that waits or is under way.
- * 6. An account without a grant gets one when it is *due*, even if the window is full. Others affect that time only by their number.
+ * 6. An account without a grant gets one when it is *due*, even if the window is full. Others affect that time only by
+ *    their number.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { BYTES_PER_COST } from "../../protocol/base/limits.ts";
@@ -18,22 +19,33 @@ import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
 import type { ClientConnection } from "../network/base/contract.ts";
 
 const WINDOW_BYTES_MIN = 1024 * 1024;
-/** The window grows to the bytes executed in about this time. It must exceed the life of a grant on the longest supported round trip. */
+/**
+ * The window grows to the bytes executed in about this time. It must exceed the life of a grant on the longest
+ * supported round trip.
+ */
 const WINDOW_US = 6_000_000;
 /** A cluster that executes this much in `WINDOW_US` has links of about 100 Mbit/s or more. */
 const OPEN_BYTES_MIN = 24 * 1024 * 1024;
-/** A follower's window is smaller, and may be one request: its link must carry the proposals, and the other members fetch what it holds. */
+/**
+ * A follower's window is smaller, and may be one request: its link must carry the proposals, and the other members
+ * fetch what it holds.
+ */
 const FOLLOWER_SHARE = 1 / 8;
 /** The interval at which uploads must show progress. Longer than two TCP retransmission timeouts. */
 const CHECK_US = 2_000_000;
-/** If all uploads together are slower than half of the minimum bandwidth, the gateway's link is not what delays them. */
+/**
+ * If all uploads together are slower than half of the minimum bandwidth, the gateway's link is not what delays them.
+ */
 const CHECK_BYTES_MIN = (BANDWIDTH_MBIT_MIN * CHECK_US) / 8 / 2;
 const RISE = 1.1;
-/** How long an account stays *active*. Longer than a client waits for the leader alone, so that a follower counts the whole crowd. */
+/**
+ * How long an account stays *active*. Longer than a client waits for the leader alone, so that a follower counts the
+ * whole crowd.
+ */
 const ACTIVE_US = 30_000_000;
 /**
- * The bytes ahead of an upload count at 2.5 Mbit/s up to `QUICK_BYTES`, and then at 1 Mbit/s. Four replicas order more than that at the minimum
- * bandwidth, so in a large crowd a correct leader serves a request before it is due.
+ * The bytes ahead of an upload count at 2.5 Mbit/s up to `QUICK_BYTES`, and then at 1 Mbit/s. Four replicas order more
+ * than that at the minimum bandwidth, so in a large crowd a correct leader serves a request before it is due.
  */
 const QUICK_BYTES = 3_000_000;
 const QUICK_US_PER_BYTE = 3.2;
@@ -113,7 +125,9 @@ export class UploadGrants {
     if (this.#waiting.size > 0) this.#replica.wakeBy(this.#replica.nowUs());
   }
 
-  /** A request has arrived. If it completes the connection's upload, its grant now waits for the request's execution. */
+  /**
+   * A request has arrived. If it completes the connection's upload, its grant now waits for the request's execution.
+   */
   arrived(connection: ClientConnection, key: string): void {
     // A request that was sent in one frame may overtake an upload.
     const upload = this.#uploading.get(connection)?.bytes ?? this.#waitingOf(connection)?.frameBytes;

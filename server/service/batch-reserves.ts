@@ -1,6 +1,6 @@
 /**
- * Keeps a part of a batch's limit for each account (protocol section 8, "Work and results"). The leader chooses the order of a batch, so
- * without this it could put others' reads ahead of one account's commands every time.
+ * Keeps a part of a batch's limit for each account (protocol section 8, "Work and results"). The leader chooses the
+ * order of a batch, so without this it could put others' reads ahead of one account's commands every time.
  *
  * Invariant: at most `ACCOUNTS_MAX` accounts get a reserve in one batch, so all reserves together equal the limit.
  */
@@ -18,7 +18,10 @@ export class BatchReserves {
     this.#accountsMax = level >= SINCE.accountShares ? ACCOUNTS_MAX : 0;
   }
 
-  /** The part of a limit that this account may use whatever the others have used. It is 0 once too many others have claimed theirs. */
+  /**
+   * The part of a limit that this account may use whatever the others have used. It is 0 once too many others have
+   * claimed theirs.
+   */
   claim(account: Digest): number {
     if (this.#accounts.size < this.#accountsMax) this.#accounts.add(account);
     return this.#accounts.has(account) ? 1 / ACCOUNTS_MAX : 0;

@@ -1,6 +1,6 @@
 /**
- * The extra cost charged to each client for the last batch (protocol section 8, "Work and results"). Charges only delay later requests:
- * they are not replicated state, and no result depends on them.
+ * The extra cost charged to each client for the last batch (protocol section 8, "Work and results"). Charges only delay
+ * later requests: they are not replicated state, and no result depends on them.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { evictOldest } from "../../protocol/base/eviction.ts";
@@ -9,7 +9,8 @@ const REPEATABLE_MAX = 16_384;
 
 export class Charges {
   /**
-   * Extra work per client, in `REQUEST_COST` units. It delays a client only while other clients are waiting. Includes every client in `pausesMs`.
+   * Extra work per client, in `REQUEST_COST` units. It delays a client only while other clients are waiting. Includes
+   * every client in `pausesMs`.
    */
   work: Map<Digest, number> | null = null;
   /** Delays for wasting log space. They apply even if no other client waits. */

@@ -1,5 +1,6 @@
 /**
- * Passes a request's commands to the service. Checks rights, bounds replies and meters work for every command (protocol sections 2 and 8).
+ * Passes a request's commands to the service. Checks rights, bounds replies and meters work for every command (protocol
+ * sections 2 and 8).
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -18,7 +19,10 @@ import type { Service } from "./contract.ts";
 import { mayDoAll, missingRight, permits } from "./rights/grants.ts";
 import type { ReplicatedState } from "./state.ts";
 
-/** An unordered request that reaches this cost before its last command must be ordered, so that it cannot block the event loop. */
+/**
+ * An unordered request that reaches this cost before its last command must be ordered, so that it cannot block the
+ * event loop.
+ */
 const QUERY_COST_MAX = REQUEST_RESULTS_BYTES_MAX / BYTES_PER_COST;
 
 /** Space reserved for each result that is returned even when the reply is full, and for the reply's other fields. */
@@ -29,7 +33,10 @@ function replyBytesLeft(usedBytes: number, commandsLeft: number): number {
   return FRAME_BYTES_MAX - REPLY_FIELDS_BYTES - usedBytes - SMALL_RESULT_BYTES * commandsLeft;
 }
 
-/** Forbidden writes up to this size are still ordered: that makes the refusal final, and costs no more than cancelling the request. */
+/**
+ * Forbidden writes up to this size are still ordered: that makes the refusal final, and costs no more than cancelling
+ * the request.
+ */
 const FORBIDDEN_BYTES_MAX = 1_024;
 /** The rate at which a client's forbidden commands may add to the log: 20 kB/s. */
 const FORBIDDEN_BYTES_PER_MS = 20;
@@ -128,7 +135,9 @@ export class CommandRunner {
     return encodeResults(results);
   }
 
-  /** Whether the request has large forbidden writes and no permitted one, so that ordering it would only fill the log. */
+  /**
+   * Whether the request has large forbidden writes and no permitted one, so that ordering it would only fill the log.
+   */
   isForbidden({ bytes, commands }: Request, rights: Rights): boolean {
     const rules = this.#service.accessRules;
     if (rights === ALL_RIGHTS || rules === undefined || bytes.length <= FORBIDDEN_BYTES_MAX) return false;
@@ -148,7 +157,10 @@ export class CommandRunner {
     return cost <= COMMAND_COST ? 0 : cost - COMMAND_COST * countCommands([command]);
   }
 
-  /** The refusal for a command that exceeds the rights, or null. With a null `client`, the refusal omits the explanation. */
+  /**
+   * The refusal for a command that exceeds the rights, or null. With a null `client`, the refusal omits the
+   * explanation.
+   */
   #refusalFor(rights: Rights, command: Uint8Array, client: Digest | null): Uint8Array | null {
     const rules = this.#service.accessRules;
     if (rights === ALL_RIGHTS || rules === undefined) return null;

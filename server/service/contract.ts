@@ -94,8 +94,8 @@ export interface OrderedBatch {
   /** Agreed time, in milliseconds since 1970. */
   readonly timestampMs: number;
   /**
-   * The cluster's running time since the previous batch, independent of wall clocks. Set from level 6 on, while `wakeMs` is at most one
-   * second after the last batch.
+   * The cluster's running time since the previous batch, independent of wall clocks. Set from level 6 on, while
+   * `wakeMs` is at most one second after the last batch.
    */
   readonly elapsedMs?: number | undefined;
   /** The id of the cluster. A cluster that was founded from a snapshot has a new one. */
@@ -108,9 +108,10 @@ export interface OrderedBatch {
 }
 
 /**
- * A replicated service. It needs only `load`, `execute` and `query`; `ServiceHooks` are optional, and `StoreExtension` is for the key-value
- * service. Data that must survive a restart belongs in the `ServiceState`: the library stores, checkpoints, transfers and compares these
- * entries, and passes them to `load` at startup. BatchExecutable and Recoverable are the counterparts in the Java library BFT-SMaRt.
+ * A replicated service. It needs only `load`, `execute` and `query`; `ServiceHooks` are optional, and `StoreExtension`
+ * is for the key-value service. Data that must survive a restart belongs in the `ServiceState`: the library stores,
+ * checkpoints, transfers and compares these entries, and passes them to `load` at startup. BatchExecutable and
+ * Recoverable are the counterparts in the Java library BFT-SMaRt.
  */
 export interface Service extends ServiceHooks, StoreExtension {
   /**
@@ -121,11 +122,16 @@ export interface Service extends ServiceHooks, StoreExtension {
   load(key: string, value: Uint8Array): void;
   /** Executes one ordered command. It must never throw, even for invalid bytes: a refusal is a result. */
   execute(command: Uint8Array, context: ExecutionContext): Uint8Array;
-  /** Answers a command from the last executed state, or returns null if it is not a query. Must not change the state. */
+  /**
+   * Answers a command from the last executed state, or returns null if it is not a query. Must not change the state.
+   */
   query(command: Uint8Array): Uint8Array | null;
 }
 
-/** Optional members of a `Service`. For each batch the library calls `beginBatch`, `execute` for each command in order, and `endBatch`. */
+/**
+ * Optional members of a `Service`. For each batch the library calls `beginBatch`, `execute` for each command in order,
+ * and `endBatch`.
+ */
 export interface ServiceHooks {
   /** Receives the whole batch before its first command, to look ahead or to do work once per batch. */
   beginBatch?(batch: OrderedBatch): void;
@@ -139,8 +145,8 @@ export interface ServiceHooks {
    */
   readonly queryCost?: number | undefined;
   /**
-   * The cost of the last `execute`. A client with costly commands waits longer until it is served again. The cost must be
-   * counted, not measured, so that it is the same on every replica.
+   * The cost of the last `execute`. A client with costly commands waits longer until it is served again. The cost must
+   * be counted, not measured, so that it is the same on every replica.
    */
   readonly executionCost?: number | undefined;
   /**

@@ -247,7 +247,8 @@ export class Executor {
 
   #answer(request: Request, place: BatchPlace, context: Context, room: ResultRoom): Answer {
     const { charges, clients, cluster, commands, space } = this.#parts;
-    // Correct replicas never vote for such a request, but it gets an answer because client input must never fail an assertion.
+    // Correct replicas never vote for such a request, but it gets an answer because client input must never fail an
+    // assertion.
     if (request.cluster !== cluster) return clients.refusal("CLUSTER_MISMATCH", place.instance);
     if (request.kind === "unordered") return clients.refusal("INVALID_ARGUMENT", place.instance);
     // A statement is authorized by its own signatures, so its sender needs no rights.
@@ -279,8 +280,8 @@ export class Executor {
   }
 
   /**
-   * Cleans up after revoked clients. Runs after the request, because a client may revoke itself. Clients that they added keep their
-   * sessions, since they may be added again. Returns the clients whose leases end.
+   * Cleans up after revoked clients. Runs after the request, because a client may revoke itself. Clients that they
+   * added keep their sessions, since they may be added again. Returns the clients whose leases end.
    */
   #release(clients: readonly Digest[], place: BatchPlace): Iterable<Digest> {
     for (const client of clients) this.#parts.clients.forget(client, place);
@@ -291,7 +292,10 @@ export class Executor {
     return ended;
   }
 
-  /** Refuses a request without consuming a session or sequence number. An already executed request still gets its result. */
+  /**
+   * Refuses a request without consuming a session or sequence number. An already executed request still gets its
+   * result.
+   */
   #refuse(request: Request, reason: Refusal, instance: number): Answer {
     const known = request.kind === "ordered" ? this.#parts.clients.lookup(request, instance) : null;
     return known ?? { ...this.#parts.clients.answerOf(utf8(reason), instance), status: "REFUSED" };

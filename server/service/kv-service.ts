@@ -56,7 +56,10 @@ function decodeAt(level: number, bytes: Uint8Array): StoreCommand | null {
   return isRejection(command) || levelOfCommand(command) > level ? null : command;
 }
 
-/** Maps the key of an ownership transfer offer to the offered key, because writing the offer requires write access to that key. */
+/**
+ * Maps the key of an ownership transfer offer to the offered key, because writing the offer requires write access to
+ * that key.
+ */
 function offeredIn(range: KeyRange): KeyRange {
   const isOffer = range.from.startsWith(OFFER_PREFIX) && isOneKey(range);
   return isOffer ? rangeOfKey(range.from.slice(OFFER_PREFIX.length)) : range;
@@ -74,8 +77,8 @@ function encoded(outcome: Outcome): Uint8Array {
 }
 
 /**
- * The key-value service, which `kvService` creates. A service that wraps it must forward every call, including `beginBatch`
- * and `endBatch`.
+ * The key-value service, which `kvService` creates. A service that wraps it must forward every call, including
+ * `beginBatch` and `endBatch`.
  */
 export class KvService implements Service {
   /** Null means level 0. */
@@ -92,8 +95,8 @@ export class KvService implements Service {
   #checked: { readonly bytes: Uint8Array; readonly level: number; readonly command: StoreCommand | null } | null = null;
 
   /**
-   * Without `level`, the service follows the cluster's level if a replica runs it directly. Inside another service, or on your own state,
-   * it stays at level 0, which needs only `load`, `execute` and `query`.
+   * Without `level`, the service follows the cluster's level if a replica runs it directly. Inside another service, or
+   * on your own state, it stays at level 0, which needs only `load`, `execute` and `query`.
    */
   constructor(state: ServiceState, level?: () => number) {
     this.#levelSource = level ?? null;
@@ -283,7 +286,10 @@ export class KvService implements Service {
     return outcome ? encoded(outcome) : null;
   }
 
-  /** Whether the command could use more of the resource. A new value for an existing key needs disk space, but no memory. */
+  /**
+   * Whether the command could use more of the resource. A new value for an existing key needs disk space, but no
+   * memory.
+   */
   grows(bytes: Uint8Array, resource: Resource = "disk"): boolean {
     const command = this.#decode(bytes);
     if (command === null) return false;

@@ -63,8 +63,8 @@ export class Screening {
   }
 
   /**
-   * The answer to a request that need not be ordered: it was executed, cancelled or acknowledged, its session has expired, or its sequence
-   * number is used. Otherwise null. Read-only.
+   * The answer to a request that need not be ordered: it was executed, cancelled or acknowledged, its session has
+   * expired, or its sequence number is used. Otherwise null. Read-only.
    */
   lookup(request: Request): OrderedReply | null {
     if (request.cluster !== this.#parts.cluster) return null;
@@ -117,7 +117,9 @@ export class Screening {
     return statement ? statementDigest(this.#parts.crypto, this.#parts.cluster, statement) : request.digest;
   }
 
-  /** Whether the request is a statement signed by the current administrators, or a member's report of its free space. */
+  /**
+   * Whether the request is a statement signed by the current administrators, or a member's report of its free space.
+   */
   proven(request: Request): boolean {
     if (this.#parts.space.senderOf(request) !== null) return true;
     const signed = this.#parts.administration.statementIn(request);
@@ -125,8 +127,8 @@ export class Screening {
   }
 
   /**
-   * Like `proven`, for a statement received directly from its signers. Also rejects weak signatures, which only some Node.js versions
-   * accept (protocol/crypto/ed25519.ts).
+   * Like `proven`, for a statement received directly from its signers. Also rejects weak signatures, which only some
+   * Node.js versions accept (protocol/crypto/ed25519.ts).
    */
   takes(request: Request): boolean {
     const signatures = this.#parts.administration.statementIn(request)?.signatures;

@@ -28,7 +28,8 @@ export interface SnapshottedService extends Omit<Service, "load"> {
   /** The whole state. After the same batches, every replica must return the same bytes. */
   snapshot(): Uint8Array;
   /**
-   * Restores the state from a snapshot. Called at most once, before any other function. @throws Malformed if the bytes are not a snapshot
+   * Restores the state from a snapshot. Called at most once, before any other function. @throws Malformed if the bytes
+   * are not a snapshot
    */
   install(snapshot: Uint8Array): void;
 }

@@ -5,7 +5,8 @@ import { assert } from "../../protocol/base/errors.ts";
 export type Tree<V> = sortedBtree.default<string, V>;
 type TreeClass = typeof sortedBtree.default;
 
-// The package is built as CommonJS. Its default import is the module object in Node, and the class itself in bundlers and test runners.
+// The package is built as CommonJS. Its default import is the module object in Node, and the class itself in bundlers
+// and test runners.
 const imported: unknown = sortedBtree;
 const BTree = (
   typeof imported === "function" ? imported : (imported as { readonly default: unknown }).default
@@ -98,7 +99,9 @@ export function* entriesIn<V>(
   }
 }
 
-/** Like a forward `entriesIn`, but much faster, because it does not compare each key. Stops when `visit` returns false. */
+/**
+ * Like a forward `entriesIn`, but much faster, because it does not compare each key. Stops when `visit` returns false.
+ */
 export function visitRange<V>(
   tree: Tree<V>,
   { from, to }: { readonly from: string; readonly to: string | null },

@@ -73,7 +73,10 @@ export class StateLoader {
     this.#parts.service.loadNamed(name, value);
   }
 
-  /** Whether this entry was deleted and has reappeared, judging by the entries loaded so far (decision 050). Do not load such an entry. */
+  /**
+   * Whether this entry was deleted and has reappeared, judging by the entries loaded so far (decision 050). Do not load
+   * such an entry.
+   */
   isStray(key: string): boolean {
     if (key.startsWith(SERVICE_SPACE) || isStoreEntry(key)) return false;
     const stray = decoded(() => this.#parts.clients.isStray(key));

@@ -14,7 +14,10 @@ export interface ServiceSpaceUse {
   readonly compactions: number;
 }
 
-/** The members of a `Service` that serve the key-value store. Your own service needs them only if it wraps a `KvService`. */
+/**
+ * The members of a `Service` that serve the key-value store. Your own service needs them only if it wraps a
+ * `KvService`.
+ */
 export interface StoreExtension {
   /**
    * Receives the entries of its other name spaces, in the order of their full names.

@@ -8,8 +8,8 @@ const PACKED_BYTES_MAX = 4 * 1024;
 const TINY_BYTES_MAX = 16;
 
 /**
- * Copies small byte strings into shared *slabs*, which saves allocations and frees their network buffers. A slab lives as long as any of
- * its strings, so an arena's strings should have similar lifetimes.
+ * Copies small byte strings into shared *slabs*, which saves allocations and frees their network buffers. A slab lives
+ * as long as any of its strings, so an arena's strings should have similar lifetimes.
  */
 export class Arena {
   #slab = new ArrayBuffer(0);

@@ -22,7 +22,10 @@ const NO_RIGHT = "this client may not read every key";
 
 /** Each method returns null if the replica does not have what is requested. */
 export interface SnapshotSource {
-  /** With `rootsFrom` above 0, takes a checkpoint unless there is one at that instance or later; if it is ahead, when it gets there. */
+  /**
+   * With `rootsFrom` above 0, takes a checkpoint unless there is one at that instance or later; if it is ahead, when it
+   * gets there.
+   */
   offer(rootsFrom: number): Promise<MessageOf<"OFFER"> | null>;
   manifest(checkpoint: { instance: number; root: Digest }): Promise<MessageOf<"MANIFEST"> | null>;
   chunk(checkpoint: { instance: number; root: Digest }, index: number): Promise<MessageOf<"CHUNK"> | null>;

@@ -59,8 +59,8 @@ export function readCharter(
 }
 
 /**
- * The charter's state entries in key order: level, grants, names, settings and default quota. `revision` is the store's first. @throws
- * QuorateError LEVEL_UNKNOWN
+ * The charter's state entries in key order: level, grants, names, settings and default quota. `revision` is the store's
+ * first. @throws QuorateError LEVEL_UNKNOWN
  */
 export function charterEntries(crypto: Crypto, charter: Charter, revision = 1): Entry[] {
   const { settings, kept, formerNames = [] } = charter;

@@ -1,4 +1,7 @@
-/** The contents of a verified snapshot after its last instance. The snapshot's `standing` says how far they can be trusted. */
+/**
+ * The contents of a verified snapshot after its last instance. The snapshot's `standing` says how far they can be
+ * trusted.
+ */
 import type { ListedClient } from "../../protocol/ordering/grants.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 import type { Executor } from "../service/executor.ts";

@@ -70,8 +70,8 @@ export const rootsSchema = list(record({ replica: u32, instance: u53, root: dige
 export const salvageSchema = record({ replica: u32, signature });
 
 /**
- * Distinct from `rootStatement`, because a salvaged state may include an undecided batch. If it counted as a signed root, f faulty replicas
- * could use it to prove a state that never existed.
+ * Distinct from `rootStatement`, because a salvaged state may include an undecided batch. If it counted as a signed
+ * root, f faulty replicas could use it to prove a state that never existed.
  */
 export function salvageStatement(view: View, root: Digest): Uint8Array {
   return writeTag(new Writer(128), "quorate/salvage/1", view.cluster).u32(view.id).rawLatin1(root).finish();

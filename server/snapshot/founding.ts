@@ -45,8 +45,8 @@ export interface OriginOptions {
 }
 
 /**
- * Builds the replica's initial state if necessary. "ready": nothing to do. "installed": the state was built. "gone": the state must be
- * fetched from peers, because a file is missing, or is damaged after an earlier run.
+ * Builds the replica's initial state if necessary. "ready": nothing to do. "installed": the state was built. "gone":
+ * the state must be fetched from peers, because a file is missing, or is damaged after an earlier run.
  * @throws QuorateError SNAPSHOT_INVALID, CONFIG_INVALID (the charter), LEVEL_UNKNOWN
  */
 export async function foundOrigin(options: OriginOptions): Promise<"ready" | "installed" | "gone"> {
@@ -85,7 +85,10 @@ export async function foundOrigin(options: OriginOptions): Promise<"ready" | "in
   return "installed";
 }
 
-/** Whether the cluster is known to have one member. Without its journal, a replica cannot know whether the cluster has grown. */
+/**
+ * Whether the cluster is known to have one member. Without its journal, a replica cannot know whether the cluster has
+ * grown.
+ */
 function isAlone({ view }: Cluster, { journal: { atOpen } }: Storage): boolean {
   return view.n === 1 && atOpen.regency.view === 0 && atOpen.forgotten === null;
 }
@@ -129,7 +132,10 @@ export async function foundFromSnapshot(options: {
   );
 }
 
-/** Verifies `file`, and that it is the snapshot from which the cluster was founded. @throws QuorateError SNAPSHOT_INVALID */
+/**
+ * Verifies `file`, and that it is the snapshot from which the cluster was founded.
+ * @throws QuorateError SNAPSHOT_INVALID
+ */
 export async function withOrigin(
   options: Pick<SnapshotOptions, "crypto" | "file" | "scratchParent"> & { cluster: Cluster; charter: Charter | null },
   use: (snapshot: VerifiedSnapshot) => Promise<void>,

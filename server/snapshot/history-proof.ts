@@ -11,8 +11,8 @@ import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import { type ProvenBatch, provenCount, segmentOf } from "../recovery/segments.ts";
 
 /**
- * The prefix of the batches that the certificate proves; empty if it is invalid. Always empty in cft mode, where certificates are unsigned
- * and cannot be forwarded.
+ * The prefix of the batches that the certificate proves; empty if it is invalid. Always empty in cft mode, where
+ * certificates are unsigned and cannot be forwarded.
  */
 export function provenBatches(crypto: Crypto, chain: ViewChain, history: MessageOf<"HISTORY">): readonly ProvenBatch[] {
   const { batches, proof } = history;

@@ -1,7 +1,7 @@
 /**
- * The initial entries of a cluster founded from a snapshot: the newest version and stamp of each key, in key order and in the format of
- * levels 0 and 1. History, leases and leased keys are omitted (docs/internals/store.md, "History"). The level is included and, from level 6
- * on, the old lease id counter, so that clients cannot choose those ids.
+ * The initial entries of a cluster founded from a snapshot: the newest version and stamp of each key, in key order and
+ * in the format of levels 0 and 1. History, leases and leased keys are omitted (docs/internals/store.md, "History").
+ * The level is included and, from level 6 on, the old lease id counter, so that clients cannot choose those ids.
  */
 
 import { copyOf } from "../../protocol/base/bytes.ts";
@@ -35,7 +35,10 @@ interface Options {
 
 const UNCHANGED = { set: () => undefined, delete: () => undefined };
 
-/** The first entry is the store's revision plus `revisionOffset`. Values are read on demand, so the state must stay open. */
+/**
+ * The first entry is the store's revision plus `revisionOffset`. Values are read on demand, so the state must stay
+ * open.
+ */
 export async function newestEntries(origin: Origin, options: Options): Promise<Generator<Entry>> {
   const { newLevel = origin.summary.level } = options;
   const leases = new LeaseTable(UNCHANGED);

@@ -1,6 +1,7 @@
 /**
- * Rejects entries that no correct replica writes (docs/internals/snapshot-format.md, "Standing"). A forged state could otherwise list one
- * client but grant rights to another, or contain a counter whose overflow halts every replica of the new cluster.
+ * Rejects entries that no correct replica writes (docs/internals/snapshot-format.md, "Standing"). A forged state could
+ * otherwise list one client but grant rights to another, or contain a counter whose overflow halts every replica of the
+ * new cluster.
  */
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";
@@ -9,7 +10,9 @@ import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import type { SnapshotContents } from "./contents.ts";
 import { snapshotInvalid } from "./file.ts";
 
-/** The largest counter value accepted. No real cluster reaches it, and it leaves half of all safe integers as headroom. */
+/**
+ * The largest counter value accepted. No real cluster reaches it, and it leaves half of all safe integers as headroom.
+ */
 const COUNTER_MAX = 2 ** 52;
 const SHOWN_KEY_BYTES = 32;
 

@@ -1,6 +1,6 @@
 /**
- * Rates a snapshot against the views that the verifier knows (docs/internals/snapshot-format.md, "Standing"). Retired keys may have leaked,
- * so they prove nothing after their view, and never make a snapshot current.
+ * Rates a snapshot against the views that the verifier knows (docs/internals/snapshot-format.md, "Standing"). Retired
+ * keys may have leaked, so they prove nothing after their view, and never make a snapshot current.
  */
 import { sameBytes } from "../../protocol/base/bytes.ts";
 import type { Position } from "../../protocol/base/position.ts";
@@ -68,8 +68,8 @@ export interface Proof {
 }
 
 /**
- * Whether current keys prove the snapshot. A weak quorum of them must have signed a root and, unless that is the root of the last state,
- * also certified the log. Otherwise retired keys could append a false log to a true root.
+ * Whether current keys prove the snapshot. A weak quorum of them must have signed a root and, unless that is the root
+ * of the last state, also certified the log. Otherwise retired keys could append a false log to a true root.
  */
 export function isCurrent(chain: ViewChain, { view, signedBy, instance, certificate }: Proof): boolean {
   const { newest } = chain;

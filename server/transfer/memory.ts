@@ -1,6 +1,6 @@
 /**
- * Answers other replicas' vote recovery queries from the journal during a state transfer, so that they need not wait for it to finish
- * (protocol section 4, "Lost journal").
+ * Answers other replicas' vote recovery queries from the journal during a state transfer, so that they need not wait
+ * for it to finish (protocol section 4, "Lost journal").
  */
 
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -15,8 +15,8 @@ import { acceptedIn } from "../replica/recover.ts";
 export type Memory = (asker: ReplicaId) => MessageOf<"OFFER">;
 
 /**
- * Null if this replica has lost its own journal, or if that is in a later view than the known one, because the view links were lost with the
- * state. Its records of the known view may then be truncated.
+ * Null if this replica has lost its own journal, or if that is in a later view than the known one, because the view
+ * links were lost with the state. Its records of the known view may then be truncated.
  * @throws QuorateError STORAGE_DAMAGED
  */
 export async function memoryOf(options: {

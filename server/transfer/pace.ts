@@ -1,6 +1,7 @@
 /**
- * Measures how fast checkpoint and log arrive, and estimates the time until the replica votes: the missing bytes at that
- * rate, plus the local work that follows. The time that writing the chunks took indicates how fast this machine is.
+ * Measures how fast checkpoint and log arrive, and estimates the time until the replica votes: the missing bytes at
+ * that rate, plus the local work that follows. The time that writing the chunks took indicates how fast this machine
+ * is.
  */
 import type { TransferState } from "../recovery/transfer-contract.ts";
 
@@ -8,8 +9,8 @@ import type { TransferState } from "../recovery/transfer-contract.ts";
 const WINDOW_US = 5_000_000;
 const WINDOW_US_MIN = 1_000_000;
 /**
- * Estimated local work after the download, in multiples of the time spent writing the state. Replaying the log adds a load and a
- * root computation.
+ * Estimated local work after the download, in multiples of the time spent writing the state. Replaying the log adds a
+ * load and a root computation.
  */
 const START_TIMES = 0.8;
 const REPLAY_TIMES = 1.1;

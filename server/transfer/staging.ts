@@ -186,7 +186,9 @@ export class Staging {
     return { view: this.#options.cluster.view.id, batches: this.#tail };
   }
 
-  /** Resets for another donor. Keeps the staged chunks, unless a state was built from them and may have changed them. */
+  /**
+   * Resets for another donor. Keeps the staged chunks, unless a state was built from them and may have changed them.
+   */
   async discard(): Promise<StagingReport> {
     this.#abandoned = false;
     this.#believed = false;

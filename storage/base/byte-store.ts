@@ -1,6 +1,6 @@
 /**
- * The sorted byte store, with atomic synced writes, under the journal and the state. Production uses LevelDB, and the simulator an
- * in-memory implementation.
+ * The sorted byte store, with atomic synced writes, under the journal and the state. Production uses LevelDB, and the
+ * simulator an in-memory implementation.
  */
 import { systemCause } from "../../platform/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -56,9 +56,9 @@ export interface ByteStore {
    */
   write(changes: Iterable<Change>): Promise<void>;
   /**
-   * Flushes LevelDB's write-ahead log into tables, and frees the space of deleted entries in the range. Reads and writes continue. False if
-   * parts were skipped for lack of free space. `liveBytes`, an upper bound on the store's live data, lowers the estimate of the space
-   * needed.
+   * Flushes LevelDB's write-ahead log into tables, and frees the space of deleted entries in the range. Reads and
+   * writes continue. False if parts were skipped for lack of free space. `liveBytes`, an upper bound on the store's
+   * live data, lowers the estimate of the space needed.
    */
   compact(range: KeyRange, liveBytes?: number): Promise<boolean>;
   /**
@@ -83,8 +83,8 @@ export interface ReadLimits {
 }
 
 /**
- * A store whose range reads must not overlap a write; `QuietStore` ensures this. An iterator open during a write makes LevelDB keep old
- * versions, which later reads may return instead of the newest (decision 050).
+ * A store whose range reads must not overlap a write; `QuietStore` ensures this. An iterator open during a write makes
+ * LevelDB keep old versions, which later reads may return instead of the newest (decision 050).
  */
 export interface BareStore extends Omit<ByteStore, "chunks" | "shrink"> {
   /** Rewrites one sparse value file, which counts as a write. `thorough` lowers the threshold for sparse. */

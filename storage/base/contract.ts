@@ -1,7 +1,7 @@
 /**
  * Durable storage (protocol section 6). The journal syncs every write, and contains the log. The state follows later,
- * in *groups*: atomic synced writes of whole instances. A damaged store is *set aside*, into `aside/` in the data directory. Every
- * implementation must pass `test/unit/storage/contract.ts`.
+ * in *groups*: atomic synced writes of whole instances. A damaged store is *set aside*, into `aside/` in the data
+ * directory. Every implementation must pass `test/unit/storage/contract.ts`.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Position } from "../../protocol/base/position.ts";
@@ -39,8 +39,8 @@ export interface InstanceRecord {
 export type JournalRecord =
   | ({ readonly type: "instance" } & InstanceRecord)
   /**
-   * The journal was lost, and with it the replica's own votes (protocol section 4, "Lost journal"). They reach at most up to instance
-   * `until` (null while unknown) and to `regency`.
+   * The journal was lost, and with it the replica's own votes (protocol section 4, "Lost journal"). They reach at most
+   * up to instance `until` (null while unknown) and to `regency`.
    */
   | { readonly type: "forgotten"; readonly until: number | null; readonly regency: number }
   /** Ends `forgotten`: the forgotten votes can no longer influence a decision. */
@@ -49,8 +49,8 @@ export type JournalRecord =
   /** The regency that the replica requests. Synced before its STOP is sent. */
   | { readonly type: "wanted"; readonly view: number; readonly regency: number }
   /**
-   * Written at a clean stop: the replica's still-valid PROPOSE and WRITE messages, to be resent unchanged after a restart. Valid only
-   * as the newest record.
+   * Written at a clean stop: the replica's still-valid PROPOSE and WRITE messages, to be resent unchanged after a
+   * restart. Valid only as the newest record.
    */
   | { readonly type: "cleanStop"; readonly messages: readonly Uint8Array[] }
   /** Invalidates the clean-stop record. Synced before any new vote is sent. */
@@ -102,19 +102,24 @@ export interface Journal {
   /** The first instance of the longest tail of records that fits in `bytesMax`, but at most `last`. */
   tailFrom(bytesMax: number): number;
   /**
-   * Appends the records atomically and syncs them, in call order; queued calls share a write. The records must not change until the promise
-   * settles. After a failure all calls are refused, because an fsync must not be retried.
-   * @throws QuorateError STORAGE_FAILED, STORAGE_FULL (rejections); InvariantViolation synchronously for a gap between instances
+   * Appends the records atomically and syncs them, in call order; queued calls share a write. The records must not
+   * change until the promise settles. After a failure all calls are refused, because an fsync must not be retried.
+   * @throws QuorateError STORAGE_FAILED, STORAGE_FULL (rejections); InvariantViolation synchronously for a gap between
+   *   instances
    */
   append(records: readonly JournalRecord[]): Promise<void>;
   /** @throws QuorateError STORAGE_DAMAGED */
   read(instance: number): Promise<InstanceRecord | null>;
   /**
-   * The records from `from` to `to`, inclusive; empty if `from` has no record. Only the first record may exceed `maxBytes`.
+   * The records from `from` to `to`, inclusive; empty if `from` has no record. Only the first record may exceed
+   * `maxBytes`.
    * @throws QuorateError STORAGE_DAMAGED
    */
   range(options: { from: number; to: number; maxRecords: number; maxBytes: number }): Promise<InstanceRecord[]>;
-  /** The history digest after `instance`, from its record or from `base`; null if neither has it. @throws QuorateError STORAGE_DAMAGED */
+  /**
+   * The history digest after `instance`, from its record or from `base`; null if neither has it.
+   * @throws QuorateError STORAGE_DAMAGED
+   */
   digestAt(instance: number): Promise<Digest | null>;
   /**
    * Deletes the records below `instance`, whose own record must exist, in one synced write and in order with the
@@ -136,7 +141,8 @@ export interface StateStore {
   /**
    * Writes one group (null deletes a key), in a write of its own and in the order of the calls. The journal records of
    * its instances must be on disk already. Failures are treated as in `Journal.append`.
-   * @throws QuorateError STORAGE_FAILED, STORAGE_FULL (rejections); InvariantViolation synchronously if instances do not increase
+   * @throws QuorateError STORAGE_FAILED, STORAGE_FULL (rejections); InvariantViolation synchronously if instances do
+   *   not increase
    */
   write(group: { changes: ReadonlyMap<string, Uint8Array | null>; applied: Position }): Promise<void>;
   /**
@@ -241,8 +247,8 @@ export interface Storage {
   keptHistory(): Promise<KeptHistory | null>;
   diskUse(): Promise<DiskUse>;
   /**
-   * Frees the space of deleted data that no snapshot pins. Reads and writes continue. `thorough` allows more rewriting. False if parts were
-   * skipped for lack of free space.
+   * Frees the space of deleted data that no snapshot pins. Reads and writes continue. `thorough` allows more rewriting.
+   * False if parts were skipped for lack of free space.
    */
   shrink(thorough: boolean): Promise<boolean>;
   /** The store whose files were deleted or moved (the journal, if both), or null. Never rejects. */

@@ -21,8 +21,8 @@ export async function exists(path: string): Promise<boolean> {
 }
 
 /**
- * The total size of the files under `path`; 0 if it is missing. A hard-linked file is counted proportionally. Always an integer, as the
- * status format requires.
+ * The total size of the files under `path`; 0 if it is missing. A hard-linked file is counted proportionally. Always an
+ * integer, as the status format requires.
  */
 export async function sizeBytes(path: string): Promise<number> {
   let bytes = 0;

@@ -1,7 +1,7 @@
 /**
- * If a replica has diverged from the others, both its stores are set aside as evidence (protocol section
- * 6, "Another history"). A *note* next to them says what was found, and causes an alarm at every start until an operator
- * deletes it.
+ * If a replica has diverged from the others, both its stores are set aside as evidence (protocol section 6, "Another
+ * history"). A *note* next to them says what was found, and causes an alarm at every start until an operator deletes
+ * it.
  */
 
 export const KEPT_HISTORY_NOTE = "other-history.json";

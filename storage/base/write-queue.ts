@@ -1,6 +1,6 @@
 /**
- * Group commit: one write at a time, in call order; items that arrive during a write share the next. After a failure all items are refused,
- * because a failed fsync can lose data even if a retry succeeds (protocol section 6).
+ * Group commit: one write at a time, in call order; items that arrive during a write share the next. After a failure
+ * all items are refused, because a failed fsync can lose data even if a retry succeeds (protocol section 6).
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { failed, type StoreName } from "./byte-store.ts";

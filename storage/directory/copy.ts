@@ -1,5 +1,6 @@
 /**
- * Copies the stores of a stopped replica for read-only tools, because opening a store modifies it. The original may be on a read-only file system.
+ * Copies the stores of a stopped replica for read-only tools, because opening a store modifies it. The original may be
+ * on a read-only file system.
  */
 import { constants } from "node:fs";
 import { chmod, copyFile, link, mkdir, readdir, stat, symlink } from "node:fs/promises";
@@ -13,7 +14,10 @@ import type { StoreDirectory } from "./directory.ts";
 const STORE_DIRECTORIES: readonly StoreDirectory[] = ["journal", "state", "staging", "removed"];
 const LOCK = "LOCK";
 
-/** `to` must be an empty directory. Returns false if there is no store. @throws QuorateError STORAGE_LOCKED; system errors */
+/**
+ * `to` must be an empty directory. Returns false if there is no store.
+ * @throws QuorateError STORAGE_LOCKED; system errors
+ */
 export async function copyStores({ from, to }: { readonly from: string; readonly to: string }): Promise<boolean> {
   const lock = await holdLock(from, join(to, "lock"));
   try {
@@ -32,8 +36,8 @@ export async function copyStores({ from, to }: { readonly from: string; readonly
 }
 
 /**
- * Takes the journal's lock, through an empty database whose lock file links to it, so that no server can start meanwhile. Null if this user
- * cannot lock it; a running server is then detected only by file changes.
+ * Takes the journal's lock, through an empty database whose lock file links to it, so that no server can start
+ * meanwhile. Null if this user cannot lock it; a running server is then detected only by file changes.
  */
 async function holdLock(directory: string, probe: string): Promise<Level | null> {
   const lock = resolve(directory, "journal", LOCK);

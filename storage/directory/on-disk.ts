@@ -1,6 +1,7 @@
 /**
- * The data directory on a file system, with stores on LevelDB (protocol section 6; docs/internals/formats.md). Every write is synced,
- * because a crash could otherwise leave a gap between writes. LevelDB's lock keeps a second server out.
+ * The data directory on a file system, with stores on LevelDB (protocol section 6; docs/internals/formats.md). Every
+ * write is synced, because a crash could otherwise leave a gap between writes. LevelDB's lock keeps a second server
+ * out.
  */
 
 import { chmod, mkdir, open, readdir, readFile, rename, rm } from "node:fs/promises";
@@ -50,8 +51,8 @@ export const openStorage: OpenStorage = async ({ directory, founding, observer, 
 };
 
 /**
- * Creates a data directory (mode 0700) for a new replica of the cluster with this id (64 hexadecimal digits). The directory contains only
- * the marker file, which allows a server to create the stores of a new replica there.
+ * Creates a data directory (mode 0700) for a new replica of the cluster with this id (64 hexadecimal digits). The
+ * directory contains only the marker file, which allows a server to create the stores of a new replica there.
  * @throws QuorateError DIRECTORY_EXISTS if the directory is not empty, STORAGE_FAILED
  */
 export async function prepareDirectory(options: { directory: string; clusterId: string }): Promise<void> {

@@ -185,8 +185,8 @@ class Opening {
   }
 
   /**
-   * The state is written after the journal, so the journal must contain the state's last instance with the same digest, or begin after it.
-   * `scan` is null if the journal was set aside; `sound` is false if the state was.
+   * The state is written after the journal, so the journal must contain the state's last instance with the same digest,
+   * or begin after it. `scan` is null if the journal was set aside; `sound` is false if the state was.
    */
   async #checkTogether(scan: Scan, state: StoredState): Promise<{ scan: Scan | null; sound: boolean }> {
     const { instance, digest } = state.applied;

@@ -1,6 +1,7 @@
 /**
- * Finds the stores that `kv recover` has set aside since the last start, using an empty marker file in `aside/recover-N`
- * (docs/internals/formats.md). The next open deletes the marker, so later losses are not attributed to `kv recover`.
+ * Finds the stores that `kv recover` has set aside since the last start, using an empty marker file in
+ * `aside/recover-N` (docs/internals/formats.md). The next open deletes the marker, so later losses are not attributed
+ * to `kv recover`.
  */
 import { readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";

@@ -76,8 +76,8 @@ export class HeldRecords {
   }
 
   /**
-   * Computes the bookkeeping for write `next`, which deletes the records below `instance`. `writesFrom` is the lowest write with a
-   * remaining record; `superseded` lists the later writes without one, ascending.
+   * Computes the bookkeeping for write `next`, which deletes the records below `instance`. `writesFrom` is the lowest
+   * write with a remaining record; `superseded` lists the later writes without one, ascending.
    */
   accountFrom(instance: number, next: number): { writesFrom: number; superseded: number[] } {
     const writes = this.#writes.subarray(instance - this.first, this.#count);

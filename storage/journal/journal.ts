@@ -1,11 +1,12 @@
 /**
- * The journal (protocol sections 4 and 6): the batches that were accepted or decided, each synced before another replica learns of it. It
- * is also the log from which peers catch up.
+ * The journal (protocol sections 4 and 6): the batches that were accepted or decided, each synced before another
+ * replica learns of it. It is also the log from which peers catch up.
  *
  * Invariants:
  * 1. The instances have no gaps, and the first follows the base.
  * 2. Writes are numbered from 0, and every record has the number of its write. A write lists the writes whose records
- *    it deletes or replaces, and a truncation stores the lowest number that must still exist. So the next open detects any lost write before the newest.
+ *    it deletes or replaces, and a truncation stores the lowest number that must still exist. So the next open detects
+ *    any lost write before the newest.
  * 3. A clean-stop record is valid only while it is the newest write.
  * 4. The write with the first UPGRADE raises the format number. So releases without levels refuse the journal, instead
  *    of reporting that batch as damage. The UPGRADE to level 5, or the first batch of that level, raises it again; no
@@ -75,10 +76,14 @@ export interface Beginning {
   readonly format: number;
 }
 
-/** Creates a journal in an empty store, and flushes its first records to a table, so that they survive damage to LevelDB's log. */
+/**
+ * Creates a journal in an empty store, and flushes its first records to a table, so that they survive damage to
+ * LevelDB's log.
+ */
 export async function foundJournal(store: ByteStore, crypto: Crypto, beginning: Beginning): Promise<Scan> {
   const { founding, base, keptCertificate, forgotten, format } = beginning;
-  // A new replica has not voted, so an empty clean-stop record lets it vote at once. A replica that lost its journal may have voted.
+  // A new replica has not voted, so an empty clean-stop record lets it vote at once. A replica that lost its journal
+  // may have voted.
   const cleanStop = forgotten ? null : [];
   const writes = { writesFrom: 0, controlsFrom: 0, superseded: [], bared: [] };
   const control: ControlRecord = {
@@ -446,7 +451,10 @@ export class StoredJournal implements Journal {
 class Group {
   readonly changes: Change[] = [];
   readonly instances: (readonly [key: Uint8Array, record: InstanceRecord])[] = [];
-  /** Earlier writes from which this write removes a record, plus the writes listed in any control record that it deletes. */
+  /**
+   * Earlier writes from which this write removes a record, plus the writes listed in any control record that it
+   * deletes.
+   */
   readonly touched: number[] = [];
   /** The `touched` writes whose control record was deleted. */
   readonly bared: number[] = [];

@@ -18,7 +18,8 @@ import type { Founding, InstanceRecord, JournalBase, JournalSummary } from "../b
 /** The journal's initial format number. A new format must take the next free number, `JOURNAL_FORMAT_FILES` + 1. */
 export const JOURNAL_FORMAT = 2;
 /**
- * The format after the first UPGRADE. The layout is unchanged; the number locks out releases without levels, which would report that batch as damage.
+ * The format after the first UPGRADE. The layout is unchanged; the number locks out releases without levels, which
+ * would report that batch as damage.
  */
 const JOURNAL_FORMAT_LEVELS = 3;
 /** The format after the UPGRADE to level 5, or a batch or state of that level: large records may be in value files. */
@@ -32,8 +33,9 @@ const STOP_MESSAGES_MAX = 1_000_000;
 export const KIND = { founding: 0, control: 1, instance: 2 } as const;
 
 /**
- * The journal's metadata. The newest record is valid; older ones contribute only `superseded` and `bared`. Written at creation, when a
- * field changes, at a clean stop and the next start, and when an instance record is replaced or deleted.
+ * The journal's metadata. The newest record is valid; older ones contribute only `superseded` and `bared`. Written at
+ * creation, when a field changes, at a clean stop and the next start, and when an instance record is replaced or
+ * deleted.
  */
 export interface ControlRecord {
   readonly view: number;

@@ -1,6 +1,6 @@
 /**
- * Checks the whole journal when it is opened (docs/internals/formats.md, "At open"): checksums, the chain of history digests,
- * and that no instance and no write is missing. LevelDB would skip damaged records without an error.
+ * Checks the whole journal when it is opened (docs/internals/formats.md, "At open"): checksums, the chain of history
+ * digests, and that no instance and no write is missing. LevelDB would skip damaged records without an error.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -271,7 +271,8 @@ class InstancePass {
 }
 
 /**
- * The record must exist. Uses a range read, which returns the newest version even if an earlier release left stale ones (decision 050).
+ * The record must exist. Uses a range read, which returns the newest version even if an earlier release left stale ones
+ * (decision 050).
  * @throws QuorateError STORAGE_DAMAGED
  */
 export async function readRecord(store: ByteStore, crypto: Crypto, instance: number): Promise<InstanceRecord> {

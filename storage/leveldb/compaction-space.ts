@@ -5,7 +5,8 @@
 import type { KeyRange } from "../base/byte-store.ts";
 
 /**
- * The assumed overlap of a new table with the next level, in tables of `maxFileSize`. LevelDB ends an output table once it overlaps ten.
+ * The assumed overlap of a new table with the next level, in tables of `maxFileSize`. LevelDB ends an output table once
+ * it overlaps ten.
  */
 const NEW_OVERLAP_TABLES = 14;
 /** LevelDB adds input tables to a compaction step while their total size stays below this many tables. */
@@ -19,7 +20,10 @@ export interface ListedTable {
 
 export type Levels = readonly (readonly ListedTable[])[];
 
-/** Parses the property `leveldb.sstables`. A key with a quote or a backslash may be parsed incorrectly, which skews a plan. */
+/**
+ * Parses the property `leveldb.sstables`. A key with a quote or a backslash may be parsed incorrectly, which skews a
+ * plan.
+ */
 export function levelsIn(listing: string): Levels {
   const byteOf = (_: string, digits: string): string => String.fromCharCode(Number.parseInt(digits, 16));
   const keyOf = (text: string): Buffer => Buffer.from(text.replace(/\\x([0-9a-f]{2})/g, byteOf), "latin1");

@@ -18,7 +18,10 @@ import { tableIntact, tableName } from "./tables.ts";
 
 const NAMES_FILE_LIST = /^(MANIFEST-\d{1,20})\n$/;
 const HOLDS_DATA = /\.(ldb|log|values)$/;
-/** The factor by which a read buffer is oversized, so that it also fits the next table, which usually has almost the same size. */
+/**
+ * The factor by which a read buffer is oversized, so that it also fits the next table, which usually has almost the
+ * same size.
+ */
 const SPARE = 9 / 8;
 
 const readAt = promisify(readWithCallback);
@@ -28,7 +31,9 @@ class Damage extends Error {}
 class FileBuffer {
   #bytes = Buffer.alloc(0);
 
-  /** Reads the whole file; valid until the next call. Opens synchronously, so that the read overlaps the caller's work. */
+  /**
+   * Reads the whole file; valid until the next call. Opens synchronously, so that the read overlaps the caller's work.
+   */
   async read(path: string): Promise<Buffer> {
     const file = openSync(path, "r");
     try {
@@ -48,8 +53,8 @@ class FileBuffer {
 }
 
 /**
- * Describes the damage, or returns null. At most two files are in memory at a time. Without `needsLastWrites`, the last log file may be
- * missing or damaged: a state that loses its last writes only lags behind the journal.
+ * Describes the damage, or returns null. At most two files are in memory at a time. Without `needsLastWrites`, the last
+ * log file may be missing or damaged: a state that loses its last writes only lags behind the journal.
  */
 export async function damageIn(directory: string, { needsLastWrites = false } = {}): Promise<string | null> {
   try {
@@ -83,7 +88,8 @@ async function namesIn(directory: string): Promise<string[]> {
 
 async function checkTables(directory: string): Promise<void> {
   const tables = [...(await readFileList(directory)).tables.keys()];
-  // Double buffering: the next table is read while one is checked. Allocating per table would cost as much as the check.
+  // Double buffering: the next table is read while one is checked. Allocating per table would cost as much as the
+  // check.
   const [even, odd] = [new FileBuffer(), new FileBuffer()];
   const begin = (at: number): Promise<Buffer | null> | null => {
     const table = tables[at];

@@ -61,7 +61,8 @@ function isFull(directory: string): boolean {
 }
 
 /**
- * Detects a bad sector: reading fails (EIO), but other files can be written. A failed disk or an unresponsive file server does not count as damage.
+ * Detects a bad sector: reading fails (EIO), but other files can be written. A failed disk or an unresponsive file
+ * server does not count as damage.
  */
 export function isUnreadable(cause: unknown, directory: string): boolean {
   return errnoOf(cause) === "EIO" && tryWriting(directory, 1) === "";

@@ -55,10 +55,11 @@ export function* recordsIn(log: Buffer): Iterable<Buffer> {
 }
 
 /**
- * Whether an intact record begins after a damaged one. Each write is synced before the next, so a crash can tear only the last. LevelDB would
- * silently drop the rest of the damaged block, and with it writes that were acknowledged.
+ * Whether an intact record begins after a damaged one. Each write is synced before the next, so a crash can tear only
+ * the last. LevelDB would silently drop the rest of the damaged block, and with it writes that were acknowledged.
  *
- * It looks only where a header must be. A search at every offset could find a record inside a client's value, and take a torn write for damage.
+ * It looks only where a header must be. A search at every offset could find a record inside a client's value, and take
+ * a torn write for damage.
  */
 export function hasDamagedRecord(log: Buffer): boolean {
   let intactUpTo = 0;

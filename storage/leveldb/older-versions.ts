@@ -1,8 +1,7 @@
 /**
- * Repairs a state store in which LevelDB returns a stale version of a key, as releases up to commit 3b6550c could cause (decision 050), by
- * rewriting the newest versions.
- * The check reads all tables, so a *note* file records the MANIFEST name afterwards. If another release opens the store, that name changes
- * and the check runs again.
+ * Repairs a state store in which LevelDB returns a stale version of a key, as releases up to commit 3b6550c could cause
+ * (decision 050), by rewriting the newest versions. The check reads all tables, so a *note* file records the MANIFEST
+ * name afterwards. If another release opens the store, that name changes and the check runs again.
  */
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -42,7 +41,9 @@ async function isNoted(directory: string): Promise<boolean> {
   }
 }
 
-/** The runs in LevelDB's search order: each table of its level 0 is a run, the newest first, and then each higher level. */
+/**
+ * The runs in LevelDB's search order: each table of its level 0 is a run, the newest first, and then each higher level.
+ */
 function runsOf(directory: string, { tables }: FileList): Runs {
   const files = [...tables].map(([number, { level, smallest }]) => {
     const table: Table = { path: join(directory, tableName(number)) };

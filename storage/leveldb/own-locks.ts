@@ -1,6 +1,6 @@
 /**
- * The journals that this process has open. A POSIX lock belongs to the process, and ends when it closes any descriptor of the file. So
- * LevelDB must never be asked to open a store twice: it would refuse, and drop the lock of the first.
+ * The journals that this process has open. A POSIX lock belongs to the process, and ends when it closes any descriptor
+ * of the file. So LevelDB must never be asked to open a store twice: it would refuse, and drop the lock of the first.
  */
 import { realpathSync } from "node:fs";
 

@@ -1,14 +1,16 @@
 /**
- * Stores each `FileValue` in a plain file, and everything else in LevelDB (docs/internals/formats.md, "Value files"). For such a value,
- * LevelDB has an empty value under the key, and a *pointer* under a second key. The caller handles checksums.
+ * Stores each `FileValue` in a plain file, and everything else in LevelDB (docs/internals/formats.md, "Value files").
+ * For such a value, LevelDB has an empty value under the key, and a *pointer* under a second key. The caller handles
+ * checksums.
  *
  * Invariants:
- * 1. A value and its file name are synced before the pointer is written, so the LevelDB write commits all changes atomically.
+ * 1. A value and its file name are synced before the pointer is written, so the LevelDB write commits all changes
+ *    atomically.
  * 2. A key has an empty value in LevelDB exactly if it has a pointer. Both change in the same write.
  * 3. A file is deleted only after the write that removed its last pointer is synced.
  * 4. Bytes in a file never change, so a snapshot needs only hard links.
- * 5. After each write, the files use at most twice the size of the live values, plus two files. This may not hold on a nearly full disk: a
- *    rewrite needs space first, and a snapshot can pin the old file.
+ * 5. After each write, the files use at most twice the size of the live values, plus two files. This may not hold on a
+ *    nearly full disk: a rewrite needs space first, and a snapshot can pin the old file.
  * 6. Opening changes no value file, so a store that is refused or set aside keeps them all.
  */
 import { join } from "node:path";
@@ -136,7 +138,8 @@ export class SplitStore implements BareStore {
       await this.#directory.system.remove(to);
     };
     try {
-      // If LevelDB failed to flush after a value file was rewritten, its tables point to the deleted file. A dummy write surfaces that failure.
+      // If LevelDB failed to flush after a value file was rewritten, its tables point to the deleted file. A dummy
+      // write surfaces that failure.
       if (this.#rewritten) await this.#level.write([[POINTERS.from, null]]);
       this.#rewritten = false;
       if (this.#used.size > 0) await this.#files.link(this.#used.keys(), to);
@@ -213,7 +216,9 @@ export class SplitStore implements BareStore {
     return !isFileValue(value) && value?.length !== 0 && !this.#hasPointer(key);
   }
 
-  /** Yields the changes for LevelDB, with a placeholder for each large value, and collects the large values in `large`. */
+  /**
+   * Yields the changes for LevelDB, with a placeholder for each large value, and collects the large values in `large`.
+   */
   *#split(changes: Iterable<Change>, large: FileChanges): Iterable<PlainChange> {
     for (const change of changes) {
       // An array pattern would run an iterator for each change (decision 075).

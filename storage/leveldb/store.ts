@@ -26,8 +26,9 @@ import { NODE_SYSTEM } from "./value-system.ts";
 
 const MIB = 1024 * 1024;
 /**
- * No compression: CPU time is scarcer than disk space, and tables.ts can check blocks directly. The journal has large tables, which
- * compactions only move because it is written in key order. It and the staged state are rarely read, so they need little cache.
+ * No compression: CPU time is scarcer than disk space, and tables.ts can check blocks directly. The journal has large
+ * tables, which compactions only move because it is written in key order. It and the staged state are rarely read, so
+ * they need little cache.
  */
 const OPTIONS = {
   journal: { compression: false, maxFileSize: 32 * MIB, cacheSize: 1 * MIB },
@@ -36,8 +37,8 @@ const OPTIONS = {
 } as const;
 
 /**
- * Memtable sizes differ by replica, because with equal sizes all replicas would flush at once and stall every quorum. Eight consecutive ids
- * get 16, 11, 14, 9, 12, 15, 10 and 13 MiB.
+ * Memtable sizes differ by replica, because with equal sizes all replicas would flush at once and stall every quorum.
+ * Eight consecutive ids get 16, 11, 14, 9, 12, 15, 10 and 13 MiB.
  */
 const MEMTABLE_MIB_MAX = 16;
 const MEMTABLE_SIZES = 8;
@@ -60,14 +61,17 @@ const SLICE_TABLES_MAX = 32;
 const SPARE_MEMTABLES = 2;
 
 /**
- * Scales the sizes above down for a reserve below the default, because LevelDB's own compactions write up to 25 tables before freeing any.
+ * Scales the sizes above down for a reserve below the default, because LevelDB's own compactions write up to 25 tables
+ * before freeing any.
  */
 export function scaleFor(reserveBytes: number): number {
   if (reserveBytes === 0) return 1;
   return Math.min(1, Math.max(reserveBytes, DISK_RESERVE_BYTES_MIN) / DISK_RESERVE_BYTES);
 }
 
-/** Options for a synced write. The encodings are explicit, because `level` otherwise copies the options for each write. */
+/**
+ * Options for a synced write. The encodings are explicit, because `level` otherwise copies the options for each write.
+ */
 const SYNCED = { sync: true, keyEncoding: "buffer", valueEncoding: "buffer" } as const;
 
 /** The subdirectory for copies of the store's files. LevelDB ignores it. */
@@ -79,7 +83,8 @@ async function removeCopies(path: string): Promise<void> {
 }
 
 /**
- * A chained batch of `level`. The internal `_put` and `_del` skip options, hooks and encodings, which cost more than LevelDB's own work.
+ * A chained batch of `level`. The internal `_put` and `_del` skip options, hooks and encodings, which cost more than
+ * LevelDB's own work.
  */
 interface WriteBatch {
   readonly length: number;
@@ -180,7 +185,8 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
       const iterator = this.#level.iterator({ ...range, fillCache: false, highWaterMarkBytes: bytes });
       try {
         const piece = await iterator.nextv(entries);
-        // `level` keeps a native copy of the last piece until a full garbage collection, and V8 does not count it. Make that piece small.
+        // `level` keeps a native copy of the last piece until a full garbage collection, and V8 does not count it. Make
+        // that piece small.
         if (piece.length > 1) await iterator.nextv(1);
         return piece;
       } finally {

@@ -2,7 +2,8 @@
  * Copies an open LevelDB store by hard links to its tables, which never change. The copy takes space only for tables
  * that LevelDB replaces later.
  *
- * LevelDB's own snapshots are avoided, because they make compactions keep old versions that later reads may return (decision 050).
+ * LevelDB's own snapshots are avoided, because they make compactions keep old versions that later reads may return
+ * (decision 050).
  */
 import { constants, copyFile, link, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";

@@ -1,5 +1,6 @@
 /**
- * A k-way merge that finds the newest version of each key in any table. LevelDB's level-by-level search can return a stale one (decision 050).
+ * A k-way merge that finds the newest version of each key in any table. LevelDB's level-by-level search can return a
+ * stale one (decision 050).
  */
 import type { Entry, KeyRange } from "../base/byte-store.ts";
 import { type Table, TableRun } from "./table-run.ts";
@@ -11,7 +12,10 @@ const NO_KEY: Buffer = Buffer.alloc(0);
 /** The chunk size. The replica can serve requests between chunks. */
 export const CHUNK = { entries: 512, bytes: 256 * 1024 } as const;
 
-/** The entries with from <= key < to, each with its newest value. @throws RangeError for an invalid table; file system errors */
+/**
+ * The entries with from <= key < to, each with its newest value.
+ * @throws RangeError for an invalid table; file system errors
+ */
 export async function* merged(tables: Runs, { from, to }: KeyRange): AsyncIterable<readonly Entry[]> {
   const versions = new Versions(tables, { from, to });
   try {

@@ -6,7 +6,10 @@ import { type FileHandle, open } from "node:fs/promises";
 import { ByteView } from "../../protocol/base/bytes.ts";
 import { type BlockHandle, blockIn, footerOf, handlesIn, TABLE_FOOTER_BYTES, TRAILER_BYTES } from "./tables.ts";
 
-/** The maximum size of one read. Under load each read waits for a pass of the event loop, so fewer, larger reads are faster. */
+/**
+ * The maximum size of one read. Under load each read waits for a pass of the event loop, so fewer, larger reads are
+ * faster.
+ */
 const PIECE_BYTES_MAX = 512 * 1024;
 /** The *mark* after every key: a u8 type and a u56 sequence number, little-endian. */
 const MARK_BYTES = 8;
@@ -23,7 +26,10 @@ interface TableIndex {
 export interface Table {
   readonly path: string;
   highest?: Uint8Array | undefined;
-  /** The table's block index. Cached for the last table read and its neighbours, because the next range often begins there. */
+  /**
+   * The table's block index. Cached for the last table read and its neighbours, because the next range often begins
+   * there.
+   */
   index?: TableIndex | undefined;
 }
 
@@ -100,7 +106,8 @@ export class TableRun {
   /** Reads the next blocks; false at the end of the run. @throws RangeError for an invalid table */
   async read(): Promise<boolean> {
     while (this.#block === this.#blocksEnd) {
-      // Remember the actual last key, because LevelDB shortens a table's last bound, often too much to skip the table later.
+      // Remember the actual last key, because LevelDB shortens a table's last bound, often too much to skip the table
+      // later.
       if (this.#readToEnd) this.#readToEnd.highest = new Uint8Array(this.key);
       this.#readToEnd = undefined;
       await this.close();

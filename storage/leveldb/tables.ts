@@ -1,7 +1,7 @@
 /**
- * Checks the block checksums of LevelDB's tables (`*.ldb`), because classic-level does not offer `verify_checksums`.
- * A bit flip in a key or a Bloom filter can hide an entry or expose an old version, which value digests cannot detect. It can also abort
- * the process in a LevelDB assertion.
+ * Checks the block checksums of LevelDB's tables (`*.ldb`), because classic-level does not offer `verify_checksums`. A
+ * bit flip in a key or a Bloom filter can hide an entry or expose an old version, which value digests cannot detect. It
+ * can also abort the process in a LevelDB assertion.
  *
  * @see https://github.com/google/leveldb/blob/main/doc/table_format.md
  */

@@ -181,7 +181,10 @@ export class ValueFiles {
     }
   }
 
-  /** Whether there is space for a rewrite; pass `movedBytes` if the old file is freed immediately. True if the free space is unknown. */
+  /**
+   * Whether there is space for a rewrite; pass `movedBytes` if the old file is freed immediately. True if the free
+   * space is unknown.
+   */
   async hasSpace(movedBytes?: number): Promise<boolean> {
     const free = await this.#system.freeBytes(this.#path).catch(() => null);
     return free === null || free >= (movedBytes === undefined ? REWRITE_SPACE_BYTES : movedBytes + this.#fileBytes);

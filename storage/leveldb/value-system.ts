@@ -1,4 +1,6 @@
-/** What value files need from the operating system. The simulator has its own file system, which loses unsynced data. */
+/**
+ * What value files need from the operating system. The simulator has its own file system, which loses unsynced data.
+ */
 
 import { closeSync, existsSync, openSync, read, readSync } from "node:fs";
 import { mkdir, open, readdir, rm, stat } from "node:fs/promises";

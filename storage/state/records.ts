@@ -115,7 +115,10 @@ function scratchFor(key: Uint8Array, value: Uint8Array): Buffer {
   return length <= scratch.length ? scratch : Buffer.allocUnsafeSlow(length);
 }
 
-/** The first 8 bytes of SHA-256(u32 key length, key, value). The hashed input remains in `bytes`, after the digest's space. */
+/**
+ * The first 8 bytes of SHA-256(u32 key length, key, value). The hashed input remains in `bytes`, after the digest's
+ * space.
+ */
 function digestIn(bytes: Buffer, crypto: Crypto, key: Uint8Array, value: Uint8Array): string {
   const end = DIGEST_BYTES + 4 + key.length + value.length;
   bytes.writeUInt32BE(key.length, DIGEST_BYTES);
@@ -159,7 +162,8 @@ export function sealedWithCrc(key: Uint8Array, value: Uint8Array): Uint8Array | 
   if (valueBytes >= FILED_ENTRY_BYTES_MIN || end > scratch.length) {
     return { head: new Writer(DIGEST_BYTES).u32(CRC_MARK).u32(crcOf(key, value)).view(), body: value };
   }
-  // Key and value are made contiguous to save a zlib call. The mark and the CRC then overwrite the bytes before the value.
+  // Key and value are made contiguous to save a zlib call. The mark and the CRC then overwrite the bytes before the
+  // value.
   scratch.set(key, DIGEST_BYTES);
   scratch.set(value, DIGEST_BYTES + keyBytes);
   writeU32(scratch, keyBytes + 4, crc32(checked.of(DIGEST_BYTES, end)));
@@ -240,7 +244,10 @@ function readApplied(reader: Reader): Position {
   return { instance: reader.u53(), digest: reader.rawLatin1(32), timestampMs: reader.u53() };
 }
 
-/** Written to a staged state just before it is installed. The next open aligns the journal with `applied`, and deletes the note. */
+/**
+ * Written to a staged state just before it is installed. The next open aligns the journal with `applied`, and deletes
+ * the note.
+ */
 export interface InstallNote {
   readonly applied: Position;
   readonly certificate: Certificate | null;

@@ -3,8 +3,8 @@
  * disk"). Each chunk is written atomically. The key ranges of chunks never overlap, even if a manifest is wrong, so
  * deleting one never deletes entries of another.
  *
- * Entries are written in key order, so LevelDB's compactions need not rewrite them. The chunk list is recomputed after a restart, because chunk
- * boundaries depend only on the entries (protocol/ordering/image.ts).
+ * Entries are written in key order, so LevelDB's compactions need not rewrite them. The chunk list is recomputed after
+ * a restart, because chunk boundaries depend only on the entries (protocol/ordering/image.ts).
  */
 
 import { countBefore } from "../../protocol/base/binary-search.ts";
@@ -108,7 +108,8 @@ export class StoredStaging implements StagedState {
     assert(this.#state === null, "a state is completed once");
     await this.#queue.push(async () => {
       if (formatOf(this.#store, this.#crypto, "staging") < STATE_FORMAT_FILES) await this.#sealWithDigests();
-      // Flush first: a table with both the last entries and the group record would overlap all others and force a rewrite.
+      // Flush first: a table with both the last entries and the group record would overlap all others and force a
+      // rewrite.
       await this.#store.compact(NO_KEYS);
       const parts = { store: this.#store, crypto: this.#crypto, name: "staging" } as const;
       this.#state = await StoredState.begin(parts, { applied, changes: [] });
@@ -167,7 +168,10 @@ export class StoredStaging implements StagedState {
     }
   }
 
-  /** Converts the entries to the older format. Chunks are written in the newest one, because the level is known only at the end. */
+  /**
+   * Converts the entries to the older format. Chunks are written in the newest one, because the level is known only at
+   * the end.
+   */
   async #sealWithDigests(): Promise<void> {
     for await (const entries of this.#store.chunks({ ...RANGE.entries, entriesMax: Number.POSITIVE_INFINITY })) {
       await this.#store.write(this.#withDigests(entries));
@@ -192,7 +196,9 @@ async function* entriesOf(store: ByteStore): AsyncIterable<readonly Entry[]> {
   }
 }
 
-/** Recomputes the chunks from the entries. Leftover entries form chunks with unknown digests, which `retain` deletes. */
+/**
+ * Recomputes the chunks from the entries. Leftover entries form chunks with unknown digests, which `retain` deletes.
+ */
 async function chunksIn(store: ByteStore, crypto: Crypto): Promise<Map<Digest, ChunkNote>> {
   const notes = new Map<Digest, ChunkNote>();
   const builder = new ChunkBuilder();

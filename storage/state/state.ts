@@ -4,8 +4,8 @@
  *
  * Invariants:
  * 1. `applied` is written atomically with its changes.
- * 2. Every group writes a numbered *group record* and deletes that of the previous group, so there is exactly one. Finding two shows that
- *    LevelDB lost a group.
+ * 2. Every group writes a numbered *group record* and deletes that of the previous group, so there is exactly one.
+ *    Finding two shows that LevelDB lost a group.
  * 3. Every value has a digest of key and value, which every read checks.
  * 4. The write with the first level above 0 raises the format number. So releases without levels refuse the store.
  * 5. The write with level 5 raises it again. From then on entries have a CRC-32 instead of the digest, and large ones

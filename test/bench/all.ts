@@ -1,6 +1,7 @@
 /**
- * Measures every figure of docs/performance.md, one part after the other. Each part is printed with its command, so that it can be repeated
- * alone. A part that fails or misses a target is reported, and the others still run. Nothing else should run on the machine meanwhile.
+ * Measures every figure of docs/performance.md, one part after the other. Each part is printed with its command, so
+ * that it can be repeated alone. A part that fails or misses a target is reported, and the others still run. Nothing
+ * else should run on the machine meanwhile.
  *
  *   npm run bench -- all --etcd FILE
  *   npm run bench -- all modes start       only these parts
@@ -17,7 +18,10 @@ import { BUILD, versionText } from "../../platform/version.ts";
 import { commandOf, startProgram } from "./benchmarks.ts";
 import { sitesIn } from "./harness/sites.ts";
 
-/** The most important first. Rounds are shorter and data is smaller than by default, so that all fit into 35 minutes on two cores. */
+/**
+ * The most important first. Rounds are shorter and data is smaller than by default, so that all fit into 35 minutes on
+ * two cores.
+ */
 const PARTS = [
   "peers --clients 1000,100 --value-bytes 100 --seconds 3 --warmup 3 --rounds 3",
   // One client needs long to make Node.js optimize the path of a put.

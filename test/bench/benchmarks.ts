@@ -1,4 +1,7 @@
-/** The names that `npm run bench` knows. The first comment of each program says what it measures, and with which options. */
+/**
+ * The names that `npm run bench` knows. The first comment of each program says what it measures, and with which
+ * options.
+ */
 import { type ChildProcess, type StdioOptions, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
@@ -68,7 +71,10 @@ export function helpOf(name: string): string {
   return comment.replace(/^(?:\/\*\*| \*) ?/gm, "").trim();
 }
 
-/** Starts Node.js, with tsx for a TypeScript file. A signal that ends this process goes to the child, which ends its clusters. */
+/**
+ * Starts Node.js, with tsx for a TypeScript file. A signal that ends this process goes to the child, which ends its
+ * clusters.
+ */
 export function startProgram(
   [file, ...args]: readonly [string, ...string[]],
   stdio: StdioOptions,

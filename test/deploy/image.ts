@@ -1,6 +1,6 @@
 /**
- * Runs the steps of deploy/Containerfile, and commands in the result, as a container engine would. This machine's /usr and /etc
- * stand in for the base image, below an overlay; the image is what the steps add.
+ * Runs the steps of deploy/Containerfile, and commands in the result, as a container engine would. This machine's /usr
+ * and /etc stand in for the base image, below an overlay; the image is what the steps add.
  */
 import { execFileSync } from "node:child_process";
 import {

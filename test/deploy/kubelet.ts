@@ -1,7 +1,7 @@
 /**
- * Emulates the node for a real control plane: runs its pods in the image, with their volumes, variables and probes, and reports their
- * status. It also emulates DNS and the load balancers from the Services. It restarts no container. Like OpenShift, it assigns the
- * ids that a pod omits, and it binds a claim only when a pod uses it.
+ * Emulates the node for a real control plane: runs its pods in the image, with their volumes, variables and probes, and
+ * reports their status. It also emulates DNS and the load balancers from the Services. It restarts no container. Like
+ * OpenShift, it assigns the ids that a pod omits, and it binds a claim only when a pod uses it.
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
@@ -222,7 +222,9 @@ export class Kubelet {
     });
   }
 
-  /** Files belong to root and the fsGroup. A claim's files are opened to that group at each mount, as some drivers do. */
+  /**
+   * Files belong to root and the fsGroup. A claim's files are opened to that group at each mount, as some drivers do.
+   */
   async #mount(pod: Pod, { name, secret, persistentVolumeClaim: claim }: Volume): Promise<void> {
     const { fsGroup = ASSIGNED_ID } = pod.object.spec.securityContext;
     const claimed = claim && (await this.#ask<PodObject>(pod, "GET", `persistentvolumeclaims/${claim.claimName}`));

@@ -1,6 +1,6 @@
 /**
- * `npm run test:deploy`: builds the image without a container engine, and runs the tests of this folder in a network and a
- * process namespace of their own, so that nothing outlives them. Further arguments go to vitest.
+ * `npm run test:deploy`: builds the image without a container engine, and runs the tests of this folder in a network
+ * and a process namespace of their own, so that nothing outlives them. Further arguments go to vitest.
  */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,7 +1,7 @@
 /**
- * Sends inputs at their boundaries to a simulated cluster with one faulty member, through checkpoints, restarts, a state transfer, view
- * changes and clock jumps. No correct replica may halt or diverge, the SDK may throw only its own errors, the audit must replay the log,
- * and afterwards the cluster must serve writes.
+ * Sends inputs at their boundaries to a simulated cluster with one faulty member, through checkpoints, restarts, a
+ * state transfer, view changes and clock jumps. No correct replica may halt or diverge, the SDK may throw only its own
+ * errors, the audit must replay the log, and afterwards the cluster must serve writes.
  */
 import { strictEqual } from "node:assert";
 import type { Kv } from "../../client/kv/kv.ts";
@@ -186,7 +186,8 @@ class Run {
         this.#clients.send(this.#inputs.policyRemoval(Math.floor(this.#user.clock.wallMs())));
     };
     this.#user.write();
-    // The faulty member may abstain because of its own forged votes. With a lost journal, that makes more than f faults.
+    // The faulty member may abstain because of its own forged votes. With a lost journal, that makes more than f
+    // faults.
     const lacksQuorum = (): boolean => world.machines.filter(({ replica }) => replica?.core.state.forgotten).length > 1;
     await this.#until("a write", () => this.#user.finished || lacksQuorum());
     if (!this.#user.finished) return;

@@ -1,6 +1,7 @@
 /**
- * Executes inputs at their boundaries on two executors, through eviction and expiry. One of them restarts from its stored entries, as
- * after a crash or a state transfer. Nothing may throw, both must agree, and the client's decoder must accept every result.
+ * Executes inputs at their boundaries on two executors, through eviction and expiry. One of them restarts from its
+ * stored entries, as after a crash or a state transfer. Nothing may throw, both must agree, and the client's decoder
+ * must accept every result.
  */
 import { deepStrictEqual } from "node:assert";
 import { runInNewContext } from "node:vm";

@@ -1,4 +1,7 @@
-/** A checkpoint with entries at their boundaries and consistent digests. A replica loads it before others can refute its root. */
+/**
+ * A checkpoint with entries at their boundaries and consistent digests. A replica loads it before others can refute its
+ * root.
+ */
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import { ChunkBuilder, encodeManifest, imageHeader, rootOf } from "../../protocol/ordering/image.ts";

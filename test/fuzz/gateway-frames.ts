@@ -1,4 +1,7 @@
-/** What a faulty member sends to a client: frames with fields at their boundaries, and with a valid MAC and result digest. */
+/**
+ * What a faulty member sends to a client: frames with fields at their boundaries, and with a valid MAC and result
+ * digest.
+ */
 import { isRejection } from "../../protocol/base/errors.ts";
 import { Writer } from "../../protocol/base/layout.ts";
 import { encodeAddresses, encodeLeader, encodeLinks, encodeNotice } from "../../protocol/gateway/capabilities.ts";

@@ -1,4 +1,7 @@
-/** `npm run fuzz -- SECONDS [FIRST_SEED] [--trace]` tries one seed after the other. With 0 seconds it replays only the first. */
+/**
+ * `npm run fuzz -- SECONDS [FIRST_SEED] [--trace]` tries one seed after the other. With 0 seconds it replays only the
+ * first.
+ */
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { bundled, NODE_OPTIONS } from "../simulation/bundled.ts";

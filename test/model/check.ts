@@ -80,7 +80,9 @@ function definitionsOf(configuration: Configuration, { without, strict }: Search
   return [...Object.entries(values).map(([name, value]) => `-D${name}=${Number(value)}`), `-DWITHOUT=${without ?? 0}`];
 }
 
-/** Returns the verifier's report, the violated assertions and, if a rule was removed, the steps that lead to the first. */
+/**
+ * Returns the verifier's report, the violated assertions and, if a rule was removed, the steps that lead to the first.
+ */
 async function search(configuration: Configuration, options: Search) {
   const cwd = mkdtempSync(join(tmpdir(), "quorate-model-"));
   const run = async (program: string, ...args: string[]): Promise<string> =>

@@ -1,6 +1,6 @@
 /*
- * Sizes (protocol section 1), rule names and witnesses for all models. Parameters: CFT (0 or 1), N, F, WITNESSES, and WITHOUT, a rule to
- * remove. Spin cannot compile a d_step that ends with a loop, so a `skip` follows such loops.
+ * Sizes (protocol section 1), rule names and witnesses for all models. Parameters: CFT (0 or 1), N, F, WITNESSES, and
+ * WITHOUT, a rule to remove. Spin cannot compile a d_step that ends with a loop, so a `skip` follows such loops.
  */
 
 #define ONE_WRITE 1
@@ -55,8 +55,9 @@
 #define MAX(a, b) ((a) > (b) -> (a) : (b))
 
 /*
- * Asserts that `condition` never holds, which must fail: check.ts expects this violation, and lets the search continue. `name` is a
- * hidden variable, so it is not part of the state and reports each witness once. Only valid in a d_step, whose undo leaves it set.
+ * Asserts that `condition` never holds, which must fail: check.ts expects this violation, and lets the search continue.
+ * `name` is a hidden variable, so it is not part of the state and reports each witness once. Only valid in a d_step,
+ * whose undo leaves it set.
  */
 inline witness(name, condition) {
   if

@@ -1,17 +1,20 @@
 /*
- * Agreement with one faulty member at a time: votes, SYNC, crashes, clean stops and lost journals. The rules, and what is left out,
- * are in docs/internals/protocol/model.md.
+ * Agreement with one faulty member at a time: votes, SYNC, crashes, clean stops and lost journals. The rules, and what
+ * is left out, are in docs/internals/protocol/model.md.
  *
- * A message that was sent stays available to everyone, so it may be lost, delayed, reordered or duplicated. The liar has no state: it
- * counts towards every quorum, and as leader it proposes both batches. It cannot forge a signature.
+ * A message that was sent stays available to everyone, so it may be lost, delayed, reordered or duplicated. The liar
+ * has no state: it counts towards every quorum, and as leader it proposes both batches. It cannot forge a signature.
  *
  * Parameters
  * - REGENCIES (up to 3), INSTANCES (up to 5), RESTARTS and LOSSES bound a run.
- * - LIAR: one member lies, from the end of the last recovery on. It can act like a correct one, so a later start adds nothing.
- * - STOPS: STOPs are messages, and the floor comes from the answers. Otherwise a replica installs any regency at any time, and the model
- *   ASSUMES the floor lemma, which stops.pml checks: a recovery ends in no lower regency than the replica has ever installed.
- * - FOCUS: each run checks one instance: any one (1), or the last (2). The others are over-approximated: they have one batch, need no
- *   WRITEs, and their ACCEPTs count across regencies. Nobody accepts them after their decision, which could only raise a bound or a selection.
+ * - LIAR: one member lies, from the end of the last recovery on. It can act like a correct one, so a later start adds
+ *   nothing.
+ * - STOPS: STOPs are messages, and the floor comes from the answers. Otherwise a replica installs any regency at any
+ *   time, and the model ASSUMES the floor lemma, which stops.pml checks: a recovery ends in no lower regency than the
+ *   replica has ever installed.
+ * - FOCUS: each run checks one instance: any one (1), or the last (2). The others are over-approximated: they have one
+ *   batch, need no WRITEs, and their ACCEPTs count across regencies. Nobody accepts them after their decision, which
+ *   could only raise a bound or a selection.
  * - STRICT: also check that no correct replica equivocates.
  */
 #include "common.pml"
@@ -19,7 +22,10 @@
 #define COUNT(set) (IN(0, set) + IN(1, set) + IN(2, set) + IN(3, set))
 #define QUORUM(set) (COUNT((set) | liar) >= Q)
 
-/* A vote or record names instance i, regency r and batch v, which is 0 or 1. A newer one is a higher number, and 0 is no record. */
+/*
+ * A vote or record names instance i, regency r and batch v, which is 0 or 1. A newer one is a higher number, and 0 is
+ * no record.
+ */
 #define VOTE(i, r, v) (2 + ((i) - 1) * 2 * REGENCIES + 2 * (r) + (v))
 #define VOTES VOTE(INSTANCES + 1, 0, 0)
 #define INSTANCE_OF(x) (((x) / 2 + REGENCIES - 1) / REGENCIES)
@@ -35,10 +41,16 @@ byte syncedAt[REGENCIES];           /* the lowest instance of a SYNC, or 0 */
 byte oldest[REGENCIES * N];         /* 1 + the oldest record in a member's STOPDATAs, or 0 */
 int reported[REGENCIES];            /* the records in all STOPDATAs */
 
-/* Each replica's journal: its regency, the highest that it asked for, its newest accept record, and its newest instance. */
+/*
+ * Each replica's journal: its regency, the highest that it asked for, its newest accept record, and its newest
+ * instance.
+ */
 byte regency[N], wanted[N], record[N], newest[N];
 byte unerased; /* the replicas with an outdated, empty clean-stop record */
-/* Each replica's memory of its regency: the instances of its last WRITE and PROPOSE, how far it abstains, and whether it may SYNC. */
+/*
+ * Each replica's memory of its regency: the instances of its last WRITE and PROPOSE, how far it abstains, and whether
+ * it may SYNC.
+ */
 byte wrote[N], proposed[N], abstains[N], sync_state[N];
 byte learned[N]; /* the decided instance that ended its recovery, until its next restart or regency */
 #define CLOSED 0
@@ -177,7 +189,10 @@ inline accept(i, v) {
   }
 }
 
-/* A recovered replica may have a record for which it never sent an ACCEPT. With the rule, `accept` covers sending it later. */
+/*
+ * A recovered replica may have a record for which it never sent an ACCEPT. With the rule, `accept` covers sending it
+ * later.
+ */
 inline repeatAccept() {
   d_step {
     !HAS(ACCEPT_IN_REGENCY) && ACTIVE && record[p] > 0 && !IN(p, accepts[record[p]]) && decided[INSTANCE_OF(record[p])] != 1 + record[p] % 2;
@@ -232,7 +247,10 @@ inline install(r) {
 #define RANK(x) (HAS(NEWEST_REGENCY) -> (HAS(NEWEST_INSTANCE) -> (x) / 2 : REGENCY_OF(x) + ((x) > 0)) : INSTANCE_OF(x))
 #define PERMITS(q, r, x) (q < N && (IN(q, liar) || oldest[r * N + q % N] && RANK(oldest[r * N + q % N] - 1) <= RANK(x)))
 #define ENOUGH(r, x) (PERMITS(0, r, x) + PERMITS(1, r, x) + PERMITS(2, r, x) + PERMITS(3, r, x) >= N - F - !HAS(ENOUGH_STOPDATA))
-/* Whether some n-f STOPDATAs select record x. The liar's has no record, or any that exists. 0 and 1 stand for the two free batches. */
+/*
+ * Whether some n-f STOPDATAs select record x. The liar's has no record, or any that exists. 0 and 1 stand for the two
+ * free batches.
+ */
 #define SELECTABLE(r, x) (x < 2 -> ENOUGH(r, 0) && (x == 0 || EXACT(1)) : \
   (IN(x, reported[r]) || liar && REGENCY_OF(x) < r && (EXISTS(x) || !HAS(VALID_CERTIFICATE))) && ENOUGH(r, x))
 #define SYNC_INSTANCE(x) (x < 2 -> 1 : INSTANCE_OF(x))
@@ -312,7 +330,10 @@ inline catchUp() {
   }
 }
 
-/* With ERASE_CLEAN_STOP, a crash before the erasure equals another clean stop. A stop that writes no record equals a crash. */
+/*
+ * With ERASE_CLEAN_STOP, a crash before the erasure equals another clean stop. A stop that writes no record equals a
+ * crash.
+ */
 inline stopCleanly() {
   d_step {
     MAY_RESTART && (abstains[p] <= newest[p] || !HAS(CLEAN_STOP_KNOWS));
@@ -365,7 +386,10 @@ inline restartRecovery() {
   }
 }
 
-/* Further answers, or the replica's own record, could only raise `until`, and would give the floor of another choice of members. */
+/*
+ * Further answers, or the replica's own record, could only raise `until`, and would give the floor of another choice of
+ * members.
+ */
 inline answer() {
   d_step {
     awaited && !IN(p, recovering | answered);
@@ -402,8 +426,9 @@ inline startLying() {
 }
 
 /*
- * Nobody sees what a passive replica journals, so it does all of that in this step. Its newest record x is for a decided batch, or is a
- * newer one from a regency that it has been in. It knows that until + 1 is decided: it proposes only above it, and writes in no earlier one.
+ * Nobody sees what a passive replica journals, so it does all of that in this step. Its newest record x is for a
+ * decided batch, or is a newer one from a regency that it has been in. It knows that until + 1 is decided: it proposes
+ * only above it, and writes in no earlier one.
  */
 inline recover() {
   IN(p, recovering) && !awaited && until < INSTANCES && decided[until + 1] && (R >= floor || !HAS(REGENCY_FLOOR));

@@ -1,7 +1,7 @@
 /*
- * A replica that joins, and loses its journal before or after that (docs/internals/protocol/model.md). It checks "one vote": the joiner
- * never ends a recovery in the old view if it has voted in the new one. Members may lose their journals, or lie; the joiner does not count
- * towards their F. Parameters: those of common.pml, and LIAR.
+ * A replica that joins, and loses its journal before or after that (docs/internals/protocol/model.md). It checks "one
+ * vote": the joiner never ends a recovery in the old view if it has voted in the new one. Members may lose their
+ * journals, or lie; the joiner does not count towards their F. Parameters: those of common.pml, and LIAR.
  */
 #include "common.pml"
 
@@ -9,7 +9,10 @@
 #define COUNT(set) (IN(0, set) + IN(1, set) + IN(2, set) + IN(3, set) + IN(4, set))
 #define ENDED (COUNT(accepted | liars) >= Q)
 
-/* Sets of members. `accepted` have sent an ACCEPT for the view's last batch, and `records` still have it in their journals. */
+/*
+ * Sets of members. `accepted` have sent an ACCEPT for the view's last batch, and `records` still have it in their
+ * journals.
+ */
 byte accepted, records, passive, liars;
 
 /* The joiner. `writes`: it has voted in the new view. `shown`: an answer has the record of the last batch. */
@@ -26,7 +29,10 @@ active [N] proctype member() {
   :: d_step { COUNT(passive | liars) < F ->
        passive = passive | BIT(_pid); records = records & ~BIT(_pid);
        printf("%d loses its journal\n", _pid) }
-  /* A recovery needs an instance beyond the lost votes. So it ends in this view only if the batch was not decided after all. */
+  /*
+   * A recovery needs an instance beyond the lost votes. So it ends in this view only if the batch was not decided after
+   * all.
+   */
   :: d_step { IN(_pid, passive) && !ENDED ->
        passive = passive & ~BIT(_pid); accepted = 0; records = 0; shown = 0;
        printf("%d recovers, after another batch was decided\n", _pid) }

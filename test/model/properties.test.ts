@@ -1,7 +1,7 @@
 // Tier: model
 /**
- * Checks the models exhaustively with all rules, and that each search reaches the states that make it worthwhile. The gate has small
- * bounds; `npm run soak -- model` has the large ones, and prints each result.
+ * Checks the models exhaustively with all rules, and that each search reaches the states that make it worthwhile. The
+ * gate has small bounds; `npm run soak -- model` has the large ones, and prints each result.
  */
 import { describe, expect, test } from "vitest";
 import { SEARCH_MS_MAX, SOAK, variants } from "../support/soak.ts";

@@ -1,11 +1,12 @@
 /*
- * Execution that lags behind decisions, and quorum reads, with up to F faulty members at a time and any number of losses and restarts.
- * It checks that no read misses a write that was acknowledged before the read began. The rules are in docs/internals/protocol/model.md.
+ * Execution that lags behind decisions, and quorum reads, with up to F faulty members at a time and any number of
+ * losses and restarts. It checks that no read misses a write that was acknowledged before the read began. The rules are
+ * in docs/internals/protocol/model.md.
  *
- * It ASSUMES agreement, which consensus.pml checks. So there are no batches and no regencies, and a recovery may end sooner than in the code.
- * Each run follows the write of one instance, any one, so a replica's state either includes that write or is stale. Any Q stale
- * answers count as equal. Parameters: INSTANCES, and LIAR, which lets members begin to lie at any time. A liar accepts every instance,
- * acknowledges the write, and gives stale answers.
+ * It ASSUMES agreement, which consensus.pml checks. So there are no batches and no regencies, and a recovery may end
+ * sooner than in the code. Each run follows the write of one instance, any one, so a replica's state either includes
+ * that write or is stale. Any Q stale answers count as equal. Parameters: INSTANCES, and LIAR, which lets members begin
+ * to lie at any time. A liar accepts every instance, acknowledges the write, and gives stale answers.
  */
 #include "common.pml"
 
@@ -37,7 +38,10 @@ hidden byte restartInRecovery, lossInRecovery, twoRecoveries, liarAfterRecovery;
 #define COUNT(field) (HOLDS(0, field) + HOLDS(1, field) + HOLDS(2, field) + HOLDS(3, field) + HOLDS(4, field))
 #define READS (!ME.lies && (!ME.slot || !HAS(PASSIVE)) && (!ME.replays || !HAS(REPLAY_FIRST)))
 
-/* The batch is journaled with its accept record, and all earlier ones before it. A late ACCEPT could only raise a bound. */
+/*
+ * The batch is journaled with its accept record, and all earlier ones before it. A late ACCEPT could only raise a
+ * bound.
+ */
 inline accept() {
   d_step {
     decided < INSTANCES && ME.record <= decided && !ME.lies && !ME.slot;

@@ -1,5 +1,8 @@
 // Tier: model
-/** Removes one rule at a time from the models, and expects a counterexample. `npm run soak -- model` checks all, and prints them. */
+/**
+ * Removes one rule at a time from the models, and expects a counterexample. `npm run soak -- model` checks all, and
+ * prints them.
+ */
 import { describe, expect, test } from "vitest";
 import { SEARCH_MS_MAX, SOAK, variants } from "../support/soak.ts";
 import { type Configuration, type Property, refute, SPIN_MISSING } from "./check.ts";
@@ -75,7 +78,8 @@ describe.skipIf(SPIN_MISSING)(
       expect(found?.steps.length).toBeGreaterThan(3);
     });
 
-    // The members that accepted the instance beyond `until` have a newer record than any lost one, and meet every quorum.
+    // The members that accepted the instance beyond `until` have a newer record than any lost one, and meet every
+    // quorum.
     if (SOAK)
       test("keep their properties without the rule NEWER_RECORD, which EXECUTED makes redundant", async () => {
         const search = { without: "NEWER_RECORD", strict: true, optimized: true, timeoutMs: SEARCH_MS_MAX };

@@ -1,11 +1,11 @@
 /*
- * STOPs and regency floors, with up to F faulty members at a time and any number of losses and restarts. It checks the FLOOR LEMMA, which
- * consensus.pml assumes unless it has STOPS: a recovery ends in no lower regency than the replica has ever installed. The rules are in
- * docs/internals/protocol/model.md.
+ * STOPs and regency floors, with up to F faulty members at a time and any number of losses and restarts. It checks the
+ * FLOOR LEMMA, which consensus.pml assumes unless it has STOPS: a recovery ends in no lower regency than the replica
+ * has ever installed. The rules are in docs/internals/protocol/model.md.
  *
- * The conditions on instances are left out, so a recovery may end sooner than in the code. A crash of an ordinary replica changes
- * nothing here. Parameters: N and REGENCIES (up to 5), REACH, and LIAR, which lets members begin to lie at any time. A liar asks for every regency,
- * and answers with 0.
+ * The conditions on instances are left out, so a recovery may end sooner than in the code. A crash of an ordinary
+ * replica changes nothing here. Parameters: N and REGENCIES (up to 5), REACH, and LIAR, which lets members begin to lie
+ * at any time. A liar asks for every regency, and answers with 0.
  */
 #include "common.pml"
 
@@ -31,7 +31,9 @@ hidden byte liarAfterRecovery;
 #define ASKS(q, r) (q < N && (replicas[q % N].lies || replicas[q % N].asked >= r))
 #define ASKERS(r) (ASKS(0, r) + ASKS(1, r) + ASKS(2, r) + ASKS(3, r) + ASKS(4, r))
 
-/* Journaling a STOP without sending it could only raise a floor. Without the rule, a crash may follow the STOP at once. */
+/*
+ * Journaling a STOP without sending it could only raise a floor. Without the rule, a crash may follow the STOP at once.
+ */
 inline stop(r) {
   d_step {
     r < REGENCIES && !ME.lies && r > ME.asked && (r <= ME.regency + REACH || ASKERS(r) >= W || !HAS(BOUNDED_STOP));
@@ -81,7 +83,10 @@ inline restartRecovery() {
   }
 }
 
-/* The floor is the highest of exactly `rememberers` answers. Further answers would give the floor of another choice of members. */
+/*
+ * The floor is the highest of exactly `rememberers` answers. Further answers would give the floor of another choice of
+ * members.
+ */
 inline answer(s) {
   d_step {
     s < F && awaited[s % F] && ME.slot != s + 1 && (!ME.slot || !HAS(PASSIVE)) && !IN(s, ME.answered);

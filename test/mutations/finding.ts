@@ -18,7 +18,10 @@ export type Search = SeedSearch | TestSearch;
 export interface Finding {
   /** A seed, or a test title, which is empty outside any test. */
   readonly at: string;
-  /** A crash or timeout does not show that a check guards the rule. "invalid" means that the bug no longer fits the code. */
+  /**
+   * A crash or timeout does not show that a check guards the rule. "invalid" means that the bug no longer fits the
+   * code.
+   */
   readonly how: "check" | "crash" | "timeout" | "invalid";
   readonly message: string;
 }

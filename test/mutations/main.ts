@@ -1,6 +1,6 @@
 /**
- * `npm run planted-bugs` plants each bug in a copy of the tree, and requires its test file or search to fail. The same tests and
- * seeds must then pass without a bug. Exits 1 otherwise.
+ * `npm run planted-bugs` plants each bug in a copy of the tree, and requires its test file or search to fail. The same
+ * tests and seeds must then pass without a bug. Exits 1 otherwise.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
@@ -22,7 +22,10 @@ const USAGE = `npm run planted-bugs -- [options]
   --silence S     the timeout of one seed or test, in seconds (default 120)
   --workers W     bugs to run in parallel (default 2)
   --no-control    does not check that the tests and seeds pass without a bug`;
-/** The test title or seed that last found each bug, which is tried first. Seeds change with any timing, so the source has none. */
+/**
+ * The test title or seed that last found each bug, which is tried first. Seeds change with any timing, so the source
+ * has none.
+ */
 const PLACES_CACHE = join(homedir(), ".cache/quorate/planted-bugs.json");
 
 const { values } = parseArgs({

@@ -1,4 +1,7 @@
-/** Tests create thousands of identities, and tweetnacl needs milliseconds for each. Only the tests of cryptography keep it. */
+/**
+ * Tests create thousands of identities, and tweetnacl needs milliseconds for each. Only the tests of cryptography keep
+ * it.
+ */
 import nacl from "tweetnacl";
 import { afterAll, expect } from "vitest";
 import { nodeCrypto, signKeyOf } from "../../protocol/crypto/node.ts";

@@ -1,14 +1,15 @@
 /**
- * The groups of tests, which are vitest's projects (docs/internals/testing.md). A test file states its tier in its first line, as in
- * `// Tier: system` or `// Tier: system, soak only`. A file without that line is a unit test.
+ * The groups of tests, which are vitest's projects (docs/internals/testing.md). A test file states its tier in its
+ * first line, as in `// Tier: system` or `// Tier: system, soak only`. A file without that line is a unit test.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { SOAK } from "../support/soak.ts";
 
 /**
- * Groups run in this `order`, so that no search competes with a real cluster; those with the same number run together. Tests that often
- * wait get a third worker. The model's large bounds take several GB, and each call that times out slows etcd's validators down.
+ * Groups run in this `order`, so that no search competes with a real cluster; those with the same number run together.
+ * Tests that often wait get a third worker. The model's large bounds take several GB, and each call that times out
+ * slows etcd's validators down.
  */
 const TIERS = {
   smoke: { order: 1, maxWorkers: 2 },

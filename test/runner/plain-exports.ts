@@ -1,6 +1,7 @@
 /**
- * Makes the code under test about as fast in vitest as in the build. Vitest keeps the exports of a module as getters in a hash table, and
- * looks there at every use of an import. Once the module has run, this plugin turns the getters into plain properties.
+ * Makes the code under test about as fast in vitest as in the build. Vitest keeps the exports of a module as getters in
+ * a hash table, and looks there at every use of an import. Once the module has run, this plugin turns the getters into
+ * plain properties.
  */
 import type { Plugin } from "vitest/config";
 

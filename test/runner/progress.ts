@@ -1,4 +1,6 @@
-/** Prints a line of progress every few seconds where there is no terminal, and the slowest files at the end if asked. */
+/**
+ * Prints a line of progress every few seconds where there is no terminal, and the slowest files at the end if asked.
+ */
 import type { Reporter, TestModule, TestSpecification } from "vitest/node";
 
 const LINE_MS = 5_000;

@@ -1,4 +1,7 @@
-/** A test gets the same random input, keys and jitter whether it runs alone or after others. Child processes and threads are not seeded. */
+/**
+ * A test gets the same random input, keys and jitter whether it runs alone or after others. Child processes and threads
+ * are not seeded.
+ */
 import { relative } from "node:path";
 import fc from "fast-check";
 import { beforeEach, expect } from "vitest";

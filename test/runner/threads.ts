@@ -1,4 +1,7 @@
-/** A worker thread that starts from the sources needs a second for tsx, and hundreds of tests start one. So tests run them as bundles. */
+/**
+ * A worker thread that starts from the sources needs a second for tsx, and hundreds of tests start one. So tests run
+ * them as bundles.
+ */
 import { vi } from "vitest";
 
 vi.mock(import("../../server/ports/worker-threads.ts"), async (original) => {

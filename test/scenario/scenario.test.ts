@@ -1,6 +1,6 @@
 /**
- * Every scenario does what its transcript says. `npm run scenario -- --update` records anew; the change is then reviewed as a
- * diff. How scenarios are written: script.ts. A transcript's first line, a comment, is the test's title.
+ * Every scenario does what its transcript says. `npm run scenario -- --update` records anew; the change is then
+ * reviewed as a diff. How scenarios are written: script.ts. A transcript's first line, a comment, is the test's title.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";

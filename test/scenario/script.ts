@@ -1,7 +1,8 @@
 /**
- * How a scenario is written. Lines that start with ">" are commands, "#" starts a comment, and indented lines are what a
- * command made the replicas do, as it was recorded; "1,2 ->" are several that did the same. r0 is a regency, i1 an instance,
- * [a b] the batch of requests a and b, or the history that ends with it; [a b]' is another batch of the same requests.
+ * How a scenario is written. Lines that start with ">" are commands, "#" starts a comment, and indented lines are what
+ * a command made the replicas do, as it was recorded; "1,2 ->" are several that did the same. r0 is a regency, i1 an
+ * instance, [a b] the batch of requests a and b, or the history that ends with it; [a b]' is another batch of the same
+ * requests.
  *
  * | command | meaning |
  * |---|---|

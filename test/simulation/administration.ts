@@ -1,4 +1,6 @@
-/** What administrators order in a simulated world: changes of the view, signed and handed to every replica that runs. */
+/**
+ * What administrators order in a simulated world: changes of the view, signed and handed to every replica that runs.
+ */
 
 import { type Digest, EMPTY, sameBytes } from "../../protocol/base/bytes.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";

@@ -2,7 +2,10 @@ import type { Transport } from "../../client/base/ports.ts";
 import { encodeParts, PART, PartJoiner, UPLOAD } from "../../protocol/gateway/large-requests.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 
-/** A transport on which each frame of the client is replaced, before it is encrypted, by those that `alter` returns. It sees parts joined. */
+/**
+ * A transport on which each frame of the client is replaced, before it is encrypted, by those that `alter` returns. It
+ * sees parts joined.
+ */
 export function altered(
   transport: Transport,
   alter: (frame: Uint8Array, to: Member) => readonly Uint8Array[],

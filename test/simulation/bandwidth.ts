@@ -1,7 +1,7 @@
 /**
- * The bandwidth of simulated sites. A limited endpoint has an uplink and a downlink, which its busy connections share max-min fairly, as
- * TCP does in the long run. A path may have a lower rate of its own. There is no slow start, no header and no router queue. Nothing here
- * draws a random number.
+ * The bandwidth of simulated sites. A limited endpoint has an uplink and a downlink, which its busy connections share
+ * max-min fairly, as TCP does in the long run. A path may have a lower rate of its own. There is no slow start, no
+ * header and no router queue. Nothing here draws a random number.
  */
 import type { Scheduled, Scheduler } from "./scheduler.ts";
 
@@ -134,7 +134,10 @@ export class Bandwidth {
     else this.#schedule();
   }
 
-  /** Progressive filling: the link with the smallest fair share fixes the rate of its flows, and so on with what is left. */
+  /**
+   * Progressive filling: the link with the smallest fair share fixes the rate of its flows, and so on with what is
+   * left.
+   */
   #share(): void {
     let open: Link[] = [];
     for (const flow of this.#busy) {

@@ -1,6 +1,6 @@
 /**
- * A script of the simulator as one file, made as the programs are (build/faster-code.ts). It runs much faster than under tsx, which names
- * each closure when it is created, and reaches each import through an object.
+ * A script of the simulator as one file, made as the programs are (build/faster-code.ts). It runs much faster than
+ * under tsx, which names each closure when it is created, and reaches each import through an object.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";

@@ -1,7 +1,7 @@
 /**
- * One correct client of a simulated world: the production SDK on a simulated transport and clock, and callers that issue a
- * seeded mix of commands on few keys, alone and in bundles. Every written value is unique. What callers experienced is
- * recorded call by call.
+ * One correct client of a simulated world: the production SDK on a simulated transport and clock, and callers that
+ * issue a seeded mix of commands on few keys, alone and in bundles. Every written value is unique. What callers
+ * experienced is recorded call by call.
  */
 import { UnknownOutcomeError } from "../../client/base/errors.ts";
 import type { Clock, Transport } from "../../client/base/ports.ts";
@@ -147,7 +147,9 @@ export class SimulatedClient {
     }
   }
 
-  /** The process ends and another begins: what was pending is lost to its callers, the new session knows nothing of it. */
+  /**
+   * The process ends and another begins: what was pending is lost to its callers, the new session knows nothing of it.
+   */
   restart(): void {
     const kv = this.#kv;
     if (!kv) return;
@@ -168,7 +170,10 @@ export class SimulatedClient {
     this.restart();
   }
 
-  /** After the world healed: settles every write of unknown outcome, then writes and reads once more, however long it takes. */
+  /**
+   * After the world healed: settles every write of unknown outcome, then writes and reads once more, however long it
+   * takes.
+   */
   finish(): void {
     this.#guard(this.#finish());
   }
@@ -359,7 +364,8 @@ export class SimulatedClient {
         return;
       } catch (failure) {
         if (!(failure instanceof QuorateError)) throw failure;
-        // Clocks that were hours ahead were set back before anything was decided: that the write was not executed is certain hours later.
+        // Clocks that were hours ahead were set back before anything was decided: that the write was not executed is
+        // certain hours later.
         if (failure.detail.reason === "SESSION_AHEAD") {
           trace.count("outcome of a write in a session that lies ahead");
           return;

@@ -1,7 +1,8 @@
 /**
- * The clients of a core cluster, with what an intake would do for them (server/requests/intake.ts). Correct ones ask everybody,
- * again and again, and sign once W replicas demand it. Byzantine ones send authenticators that are good at some replicas
- * only, two payloads under one sequence, old requests again, and signatures that are none. In the malicious fault model all sign.
+ * The clients of a core cluster, with what an intake would do for them (server/requests/intake.ts). Correct ones ask
+ * everybody, again and again, and sign once W replicas demand it. Byzantine ones send authenticators that are good at
+ * some replicas only, two payloads under one sequence, old requests again, and signatures that are none. In the
+ * malicious fault model all sign.
  */
 import { bytesOf, type Digest, utf8 } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";

@@ -1,8 +1,8 @@
 /**
  * A cluster of real cores under one seeded scheduler: messages are delivered in any order between links and in order on
- * each, links are cut and come back, journals complete late, replicas crash and restart with exactly what was synced. Some
- * lie: through a `liar` hook, through attackers (byzantine/), or because two slots play one member. Checks agreement and
- * every message of a correct replica (checkers/votes.ts) at every step.
+ * each, links are cut and come back, journals complete late, replicas crash and restart with exactly what was synced.
+ * Some lie: through a `liar` hook, through attackers (byzantine/), or because two slots play one member. Checks
+ * agreement and every message of a correct replica (checkers/votes.ts) at every step.
  */
 
 import { type Digest, utf8 } from "../../protocol/base/bytes.ts";

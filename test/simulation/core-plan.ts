@@ -1,4 +1,7 @@
-/** What the seed of a core schedule stands for: sizes, who lies how, and the rate of each fault, none of them in many runs. */
+/**
+ * What the seed of a core schedule stands for: sizes, who lies how, and the rate of each fault, none of them in many
+ * runs.
+ */
 import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { faultsTolerated, type Mode, type ReplicaId } from "../../protocol/ordering/view.ts";
 import { type Character, drawCharacter } from "./byzantine/attacker.ts";
@@ -45,7 +48,9 @@ export interface CorePlan {
   readonly skewMsMax: number;
 }
 
-/** Every fourth seed or so is one of crash mode: by the seed alone, so that nothing else of a schedule depends on it. */
+/**
+ * Every fourth seed or so is one of crash mode: by the seed alone, so that nothing else of a schedule depends on it.
+ */
 function coreModeOf(seed: number): Mode {
   return seeded(seed).chance(0.25) ? "cft" : "bft";
 }
@@ -54,8 +59,8 @@ const FAULT_MODEL_SALT = 0x5eed;
 const DISTANCE_SALT = 0xfa4;
 
 /**
- * Short turns, so that a run sees many of them. From a generator of its own: what a seed draws besides stays the same. In crash
- * mode leaders do not take turns.
+ * Short turns, so that a run sees many of them. From a generator of its own: what a seed draws besides stays the same.
+ * In crash mode leaders do not take turns.
  */
 function drawRotation(random: Random, mode: Mode): number {
   return mode === "bft" && random.chance(0.4) ? random.pick([1, 1, 2, 5, 20]) : 0;

@@ -1,7 +1,7 @@
 /**
  * One replica of a core cluster: a real core, what it has under way, and the disk that survives it. Booting follows
- * server/replica/recover.ts: what is on disk says where the core stands, and only records whose certificate verifies count as
- * accepted.
+ * server/replica/recover.ts: what is on disk says where the core stands, and only records whose certificate verifies
+ * count as accepted.
  */
 
 import { bytesOf, type Digest, latin1, utf8 } from "../../protocol/base/bytes.ts";
@@ -40,8 +40,8 @@ export function signerOf(id: number): (data: Uint8Array) => Uint8Array {
 }
 
 /**
- * n members; f of them may lie (in cft mode: crash), or as many as n allows; leaders that take turns have `rotation` instances
- * each.
+ * n members; f of them may lie (in cft mode: crash), or as many as n allows; leaders that take turns have `rotation`
+ * instances each.
  */
 export function coreView(
   n: number,

@@ -1,6 +1,6 @@
 /**
- * `npm run sim -- --core`: many core schedules on all cores, or one by its name with a readable trace. A failure prints the
- * one command that replays it; exits like `npm run sim`.
+ * `npm run sim -- --core`: many core schedules on all cores, or one by its name with a readable trace. A failure prints
+ * the one command that replays it; exits like `npm run sim`.
  */
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";

@@ -1,8 +1,8 @@
 /**
- * Random schedules of real cores, without driver, disk and SDK: some hundred times as fast as a world. One schedule is a
- * safety phase, in which anything may fail and up to f replicas lie, and a liveness phase, in which the network is healed
- * and up to f stay dead or go on lying: every request of a correct client must be executed by every correct replica that
- * lives, and their heights meet. The same schedule gives the same digest.
+ * Random schedules of real cores, without driver, disk and SDK: some hundred times as fast as a world. One schedule is
+ * a safety phase, in which anything may fail and up to f replicas lie, and a liveness phase, in which the network is
+ * healed and up to f stay dead or go on lying: every request of a correct client must be executed by every correct
+ * replica that lives, and their heights meet. The same schedule gives the same digest.
  */
 
 import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
@@ -27,7 +27,10 @@ import { type Piece, ScheduleRandom, scheduleName } from "./schedule-random.ts";
 const REQUEST_TIMEOUT_MS = 200;
 const LEAP_US_MAX = 150_000;
 const STEP_US_MAX = 20_000;
-/** With distant members, faults are this many times rarer and time passes as much slower, so that a leader lasts long enough to propose early. */
+/**
+ * With distant members, faults are this many times rarer and time passes as much slower, so that a leader lasts long
+ * enough to propose early.
+ */
 const FAR_CALM = 4;
 const SKEWED_JUMP = 0.3;
 /** Of 60 ms each: for every liar in a row, twice a time-out that has doubled five times. */

@@ -1,6 +1,6 @@
 /**
- * What happened in a core schedule: a digest over every input of every core, and, when somebody listens, a line for each.
- * Two runs of one schedule must agree on the digest.
+ * What happened in a core schedule: a digest over every input of every core, and, when somebody listens, a line for
+ * each. Two runs of one schedule must agree on the digest.
  */
 import type { Message } from "../../protocol/ordering/messages.ts";
 import type { Input } from "../../server/consensus/state/contract.ts";

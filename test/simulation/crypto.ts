@@ -34,7 +34,10 @@ function signer(seed: Uint8Array): Signer {
 const expected = new Uint8Array(SIGNATURE_BYTES);
 const verify: Crypto["verify"] = (publicKey, data, signature) => sameBytes(mixed(expected, publicKey, data), signature);
 
-/** Sequence numbers have a generator of their own, so that the number of sessions does not shift the draws of a schedule. */
+/**
+ * Sequence numbers have a generator of their own, so that the number of sessions does not shift the draws of a
+ * schedule.
+ */
 export function worldCrypto(random: Random): Crypto {
   const sequences = seeded(SEQUENCE_DRAW_BYTES);
   return {

@@ -1,7 +1,7 @@
 /**
- * How close a core schedule comes to trouble: conflicting write certificates in reach, accept records of different batches
- * for one instance, replicas split over regencies, regency after regency in which an instance is voted on again. Equal
- * dangers are one cell: guided runs (guided.ts) keep one schedule for each.
+ * How close a core schedule comes to trouble: conflicting write certificates in reach, accept records of different
+ * batches for one instance, replicas split over regencies, regency after regency in which an instance is voted on
+ * again. Equal dangers are one cell: guided runs (guided.ts) keep one schedule for each.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";

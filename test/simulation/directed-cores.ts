@@ -1,4 +1,7 @@
-/** Cores that recover their votes, moved by a test: it chooses the links, and which messages, writes and executions must wait. */
+/**
+ * Cores that recover their votes, moved by a test: it chooses the links, and which messages, writes and executions must
+ * wait.
+ */
 import type { Message } from "../../protocol/ordering/messages.ts";
 import type { Mode } from "../../protocol/ordering/view.ts";
 import type { CoreRecord } from "../../server/consensus/state/contract.ts";

@@ -4,8 +4,8 @@
  * so losses move from one replica to the next (protocol section 4, "Lost journal", and section 6).
  *
  * A rolled-back disk is recovering like a lost one. The replica learns of the rollback only if others heard its newer
- * votes; until then, what it says is not checked. Crash mode does not tolerate a rollback that goes unnoticed, so there the disk is
- * then lost altogether.
+ * votes; until then, what it says is not checked. Crash mode does not tolerate a rollback that goes unnoticed, so there
+ * the disk is then lost altogether.
  */
 import { Violation } from "./contract.ts";
 import type { DiskCopy } from "./disk.ts";
@@ -48,7 +48,10 @@ export class DiskFaults {
     });
   }
 
-  /** Notes who has recovered. Crashes alone must damage no store: a repair would hide a missing sync. Nor may they lose a view link. */
+  /**
+   * Notes who has recovered. Crashes alone must damage no store: a repair would hide a missing sync. Nor may they lose
+   * a view link.
+   */
   check(): void {
     for (const machine of this.#world.machines) {
       if (!machine.trusted || this.#harmed.has(machine)) continue;
@@ -158,7 +161,9 @@ export class DiskFaults {
     if (machine.aware) machine.forgetful = false;
   }
 
-  /** Call after each step of a core, before its effects. True if the machine has lost its disk for this, and is down. */
+  /**
+   * Call after each step of a core, before its effects. True if the machine has lost its disk for this, and is down.
+   */
   missedRollback(machine: Machine): boolean {
     const { forgetful, aware, replica } = machine;
     if (!forgetful || aware || this.#world.options.mode !== "cft" || !this.#copies.has(machine)) return false;

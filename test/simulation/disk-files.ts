@@ -1,6 +1,6 @@
 /**
- * The value files of one store on a simulated disk. A crash takes every file whose name was not synced, and the bytes of the others that
- * were not synced.
+ * The value files of one store on a simulated disk. A crash takes every file whose name was not synced, and the bytes
+ * of the others that were not synced.
  */
 import { dirname, join } from "node:path";
 import { QuorateError } from "../../protocol/base/errors.ts";

@@ -1,7 +1,7 @@
 /**
- * A disk in memory: the production journal, state store and value files over bytes that survive crashes of the replica, with the faults
- * of real disks on demand. A write reaches the disk when the scheduler says so; a crash before that keeps or loses it
- * (protocol sections 4 and 6). Deterministic: no clock, no randomness of its own.
+ * A disk in memory: the production journal, state store and value files over bytes that survive crashes of the replica,
+ * with the faults of real disks on demand. A write reaches the disk when the scheduler says so; a crash before that
+ * keeps or loses it (protocol sections 4 and 6). Deterministic: no clock, no randomness of its own.
  */
 import { type Digest, latin1 } from "../../protocol/base/bytes.ts";
 import { assert, QuorateError } from "../../protocol/base/errors.ts";
@@ -179,8 +179,8 @@ export class SimulatedDisk {
   }
 
   /**
-   * The replica is gone at once: its open storage never answers again. Of the writes not completed those are on the disk
-   * that `keep` says (by number); each is atomic, a torn one is as good as lost.
+   * The replica is gone at once: its open storage never answers again. Of the writes not completed those are on the
+   * disk that `keep` says (by number); each is atomic, a torn one is as good as lost.
    */
   crash(options: { keep: "none" | "all" | ((write: number) => boolean) }): void {
     const { keep } = options;
@@ -193,14 +193,16 @@ export class SimulatedDisk {
   }
 
   /**
-   * Makes the `nth` write from now on fail (1: the next). With `reachesDisk` the bytes are there nevertheless, as after a
-   * failed fsync.
+   * Makes the `nth` write from now on fail (1: the next). With `reachesDisk` the bytes are there nevertheless, as after
+   * a failed fsync.
    */
   failWrite(options: { nth: number; code: FaultCode; reachesDisk?: boolean }): void {
     this.#faults.set(this.#writes + options.nth, { code: options.code, reachesDisk: options.reachesDisk ?? false });
   }
 
-  /** Makes the `nth` write from now on get lost though it is acknowledged, as writes in the middle of a damaged log do. */
+  /**
+   * Makes the `nth` write from now on get lost though it is acknowledged, as writes in the middle of a damaged log do.
+   */
   loseWrite(options: { nth: number }): void {
     this.#lost.add(this.#writes + options.nth);
   }
@@ -226,7 +228,10 @@ export class SimulatedDisk {
     return { contents: this.#copyOf({ media: this.#media, marked: this.#marked, keptHistory: this.#keptHistory }) };
   }
 
-  /** The disk is as it was when the copy was taken: an old backup, or a virtual machine rolled back. The replica is gone. */
+  /**
+   * The disk is as it was when the copy was taken: an old backup, or a virtual machine rolled back. The replica is
+   * gone.
+   */
   restore({ contents }: DiskCopy): void {
     this.crash({ keep: "none" });
     const { media, marked, keptHistory } = this.#copyOf(contents);

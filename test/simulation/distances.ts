@@ -1,6 +1,6 @@
 /**
- * Long and uneven delays that last for a whole run, also after the healing. Machines and clients stand at a few sites. Every path between
- * two sites has a delay of its own, so the way back may be longer, and a detour may be shorter.
+ * Long and uneven delays that last for a whole run, also after the healing. Machines and clients stand at a few sites.
+ * Every path between two sites has a delay of its own, so the way back may be longer, and a detour may be shorter.
  */
 import type { Endpoint } from "./network.ts";
 import type { Plan } from "./plan.ts";

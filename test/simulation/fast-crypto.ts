@@ -1,6 +1,6 @@
 /**
- * `Crypto` for simulations: real SHA-256, but signatures are a keyed hash of the public key, some fifty times faster than
- * Ed25519. Only who knows the seed calls `signer`, so honest code cannot forge; a test that forges says so.
+ * `Crypto` for simulations: real SHA-256, but signatures are a keyed hash of the public key, some fifty times faster
+ * than Ed25519. Only who knows the seed calls `signer`, so honest code cannot forge; a test that forges says so.
  */
 import { bytesOf, concat, type Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";

@@ -1,7 +1,7 @@
 /**
  * The faults of a run, within the model: at any time at most f replicas lie or have lost what their disks should hold
- * (disk-faults.ts); every other one may crash, stand still or be cut off at any moment, all of them at once too. `heal` ends
- * everything: whoever lost its disk comes back and catches up.
+ * (disk-faults.ts); every other one may crash, stand still or be cut off at any moment, all of them at once too. `heal`
+ * ends everything: whoever lost its disk comes back and catches up.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { memberOf } from "../../protocol/ordering/view.ts";
@@ -66,8 +66,8 @@ export class Faults {
   }
 
   /**
-   * Ends all faults. Whoever is down comes back, with whatever its disk holds, but for `deadAtLast` that stay dead: with
-   * those that lie or are recovering no more than f, and none that alone have what others lost.
+   * Ends all faults. Whoever is down comes back, with whatever its disk holds, but for `deadAtLast` that stay dead:
+   * with those that lie or are recovering no more than f, and none that alone have what others lost.
    * @returns the correct machines that live from now on
    */
   heal(): Machine[] {

@@ -1,6 +1,7 @@
 /**
- * Clients and gateways over simulated streams: the production rules of a gateway (server/network/gateway/client-session.ts) on one
- * side, the SDK's `Transport` (client/base/ports.ts) on the other, real frames in between.
+ * Clients and gateways over simulated streams: the production rules of a gateway
+ * (server/network/gateway/client-session.ts) on one side, the SDK's `Transport` (client/base/ports.ts) on the other,
+ * real frames in between.
  */
 
 import type { Channel, ChannelEvents, Transport } from "../../client/base/ports.ts";
@@ -45,7 +46,10 @@ export interface GatewayPort {
   readonly replica: ReplicaId;
   readonly identity: Identity;
   readonly time: SessionTime;
-  /** Runs what concerns the replica on this machine as its process would: later while it is paused, never once it is gone. */
+  /**
+   * Runs what concerns the replica on this machine as its process would: later while it is paused, never once it is
+   * gone.
+   */
   enter(run: () => void): void;
   admits(client: Digest): boolean;
   timeMs(): number;
@@ -69,7 +73,10 @@ export class GatewayHub {
   readonly #identities: readonly ReplicaId[];
   readonly #encrypts: boolean;
 
-  /** `identities`: the member that each machine plays. Unless it `encrypts`, the wires count as encrypted, and nothing is. */
+  /**
+   * `identities`: the member that each machine plays. Unless it `encrypts`, the wires count as encrypted, and nothing
+   * is.
+   */
   constructor(options: {
     network: Network;
     cluster: Cluster;

@@ -1,7 +1,7 @@
 /**
- * Guided search over core schedules: keeps, for each kind of danger (danger.ts), a schedule that leads into it, and tries
- * other futures from there. A schedule is a seed and the steps from which other seeds take over, so what is kept is exact
- * and a failure has a name that replays it.
+ * Guided search over core schedules: keeps, for each kind of danger (danger.ts), a schedule that leads into it, and
+ * tries other futures from there. A schedule is a seed and the steps from which other seeds take over, so what is kept
+ * is exact and a failure has a name that replays it.
  */
 import { parseArgs } from "node:util";
 import { runCoreSchedule } from "./core-schedules.ts";

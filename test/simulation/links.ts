@@ -1,7 +1,7 @@
 /**
- * The links between simulated machines (server/network/base/contract.ts): one stream per pair, dialled again after it ended. A
- * machine plays one member of the view; two machines may play the same one (`twins`): then a peer has a link to each, and
- * blocked paths decide whom it reaches.
+ * The links between simulated machines (server/network/base/contract.ts): one stream per pair, dialled again after it
+ * ended. A machine plays one member of the view; two machines may play the same one (`twins`): then a peer has a link
+ * to each, and blocked paths decide whom it reaches.
  */
 
 import type { Progress } from "../../protocol/ordering/progress.ts";
@@ -107,7 +107,10 @@ export class LinkHub {
     for (const pair of this.#pairsOf(port.machine)) this.#dialSoon(pair);
   }
 
-  /** The replica on this machine is gone. With `linger` its kernel lives on: what it sent last arrives, and its ports refuse connections. */
+  /**
+   * The replica on this machine is gone. With `linger` its kernel lives on: what it sent last arrives, and its ports
+   * refuse connections.
+   */
   detach(machine: number, options: { linger: boolean }): void {
     const { scheduler } = this.#network;
     this.#ports.delete(machine);

@@ -1,7 +1,7 @@
 /**
  * One simulated machine: a disk that outlives its processes, a clock of its own, and, while a process runs on it, the
- * production replica composed as server/process/real-host.ts composes it. A process ends by a crash, by a clean stop or by halting; a
- * supervisor starts the next one. What a paused process would do is done when it goes on.
+ * production replica composed as server/process/real-host.ts composes it. A process ends by a crash, by a clean stop or
+ * by halting; a supervisor starts the next one. What a paused process would do is done when it goes on.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";

@@ -1,6 +1,7 @@
 /**
- * `npm run sim`: runs seeds of the simulator, many on all cores or one with a readable trace. Exits 129 when a promise was
- * broken, 128 when something stalled, 127 when something threw; each failure prints the one command that replays it.
+ * `npm run sim`: runs seeds of the simulator, many on all cores or one with a readable trace. Exits 129 when a promise
+ * was broken, 128 when something stalled, 127 when something threw; each failure prints the one command that replays
+ * it.
  */
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";

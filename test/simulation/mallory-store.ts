@@ -1,6 +1,7 @@
 /**
- * What the lying client tries from level 2 on. If the world has rights, this client has none for the keys of others ("k...", "s/..."), so the
- * cluster must never tell it what is there. `checkers/rights.ts` judges what was ordered; here are the answers that no log shows.
+ * What the lying client tries from level 2 on. If the world has rights, this client has none for the keys of others
+ * ("k...", "s/..."), so the cluster must never tell it what is there. `checkers/rights.ts` judges what was ordered;
+ * here are the answers that no log shows.
  */
 import type { Kv } from "../../client/kv/kv.ts";
 import { compare, op } from "../../client/kv/operations.ts";

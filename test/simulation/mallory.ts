@@ -36,7 +36,10 @@ class SameNumber extends SessionNumbers {
   }
 }
 
-/** Both copies draw the same sequence numbers within a period. Later ones are higher, so that the replicas still take them. */
+/**
+ * Both copies draw the same sequence numbers within a period. Later ones are higher, so that the replicas still take
+ * them.
+ */
 function withSameSequences(crypto: Crypto, clock: Clock): Crypto {
   const drawn = () => new Writer(8).u53(Math.floor(clock.monotonicMs() / DRAW_MS) * SESSION_WINDOW).finish();
   const random = (length: number) => (length === SEQUENCE_DRAW_BYTES ? drawn().slice(-length) : crypto.random(length));

@@ -1,6 +1,7 @@
 /**
- * Pairs of correct programs of a simulated world that have one key, and draw the same session number. Both try to create the same key with
- * the same command. At most one may be told that it has, by the reply or by `outcome()`. Some lose their connection before they ask.
+ * Pairs of correct programs of a simulated world that have one key, and draw the same session number. Both try to
+ * create the same key with the same command. At most one may be told that it has, by the reply or by `outcome()`. Some
+ * lose their connection before they ask.
  */
 import { UnknownOutcomeError } from "../../client/base/errors.ts";
 import type { Clock } from "../../client/base/ports.ts";

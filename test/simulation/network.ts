@@ -1,8 +1,8 @@
 /**
  * The wires of a simulated world: between any two endpoints (machines and clients, by number) a path in each direction
- * with its own delay, which may be clogged or blocked, and streams on top that behave as TCP does: in order, nothing lost but
- * at the end of the stream, what was sent into a blocked path arrives when it opens. A lossy profile goes beyond TCP: single
- * packets vanish, double and overtake each other on streams that allow it.
+ * with its own delay, which may be clogged or blocked, and streams on top that behave as TCP does: in order, nothing
+ * lost but at the end of the stream, what was sent into a blocked path arrives when it opens. A lossy profile goes
+ * beyond TCP: single packets vanish, double and overtake each other on streams that allow it.
  */
 
 import { Bandwidth, BYTES_PER_MBIT, Flow } from "./bandwidth.ts";
@@ -251,7 +251,10 @@ export class Stream<P> implements AnyStream {
     }
   }
 
-  /** Calls `arrive` when a tiny packet would, behind all that was sent. It draws no random number, and a blocked path loses it. */
+  /**
+   * Calls `arrive` when a tiny packet would, behind all that was sent. It draws no random number, and a blocked path
+   * loses it.
+   */
   trail(side: Side, arrive: () => void): void {
     const { scheduler, bandwidth } = this.#network;
     const flow = this.#flows[side];
@@ -264,8 +267,8 @@ export class Stream<P> implements AnyStream {
   }
 
   /**
-   * One side is gone. What it sent may still arrive (`linger`), and then the other side learns of the end; or the stream
-   * breaks at once.
+   * One side is gone. What it sent may still arrive (`linger`), and then the other side learns of the end; or the
+   * stream breaks at once.
    */
   end(side: Side, options: { linger: boolean }): void {
     if (!this.#alive || this.#ended[side]) return;

@@ -1,6 +1,7 @@
 /**
- * Honest clients beside odd ones, which prove their requests to some replicas only (protocol section 4, "Vouching"): real cores
- * in virtual time, where each message, write and check takes 2 ms. Tells how long honest requests wait, and what it costs in leaders.
+ * Honest clients beside odd ones, which prove their requests to some replicas only (protocol section 4, "Vouching"):
+ * real cores in virtual time, where each message, write and check takes 2 ms. Tells how long honest requests wait, and
+ * what it costs in leaders.
  */
 import { type Digest, utf8 } from "../../protocol/base/bytes.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
@@ -46,7 +47,10 @@ export interface OddOptions {
   readonly targets?: readonly number[];
   /** Which replicas can check an odd request that is brought to this one; it reaches all of them. */
   readonly checkable?: (at: number, odd: number) => readonly number[];
-  /** The same sequence of one client at every replica, each with another payload, or with one for the leader and one for the rest. */
+  /**
+   * The same sequence of one client at every replica, each with another payload, or with one for the leader and one for
+   * the rest.
+   */
   readonly payloads?: "different" | "leader-differs";
   /** The first odd requests are such that replicas become cautious, whatever comes after them. */
   readonly cautiousFirst?: boolean;

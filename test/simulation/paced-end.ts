@@ -1,6 +1,6 @@
 /**
- * The product's flow control at one end of a simulated connection. It sits below the machine, so that attackers and checkers see whole
- * messages, and twins have one each.
+ * The product's flow control at one end of a simulated connection. It sits below the machine, so that attackers and
+ * checkers see whole messages, and twins have one each.
  */
 
 import type { LinkEvents } from "../../server/network/base/contract.ts";

@@ -1,6 +1,6 @@
 /**
- * What one seed stands for: sizes, tunables, workload, and the swarm of faults, each kind enabled or not and with a rate
- * of its own. Runs in which few kinds are enabled find what a mix of everything hides.
+ * What one seed stands for: sizes, tunables, workload, and the swarm of faults, each kind enabled or not and with a
+ * rate of its own. Runs in which few kinds are enabled find what a mix of everything hides.
  */
 
 import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
@@ -238,7 +238,9 @@ function asReleased(plan: Plan, random: Random): Plan {
   };
 }
 
-/** Settings that no release has, old levels, and upgrades under faults. Tests with fixed seeds rely on what it draws. */
+/**
+ * Settings that no release has, old levels, and upgrades under faults. Tests with fixed seeds rely on what it draws.
+ */
 export function drawOddPlan(seed: number): Plan {
   const plan = drawFaults(seeded(seed));
   // From generators of their own, so that the other draws of a seed stay the same.
@@ -275,7 +277,10 @@ function hasSmallBatches(seed: number): boolean {
   return seeded(seed ^ SMALL_BATCHES_SALT).chance(0.2);
 }
 
-/** Clocks stay wrong only where nobody lies as well: more than f wrong clocks and a liar may keep replicas from agreeing about the time. */
+/**
+ * Clocks stay wrong only where nobody lies as well: more than f wrong clocks and a liar may keep replicas from agreeing
+ * about the time.
+ */
 function drawClockJumps(seed: number, { byzantine }: Plan): ClockJumps | null {
   const random = seeded(seed ^ CLOCKS_SALT);
   if (!random.chance(0.25)) return null;
@@ -335,8 +340,8 @@ function drawFaults(random: Random): Plan {
 }
 
 /**
- * The same in crash mode: fewer replicas, and none that lies. A disk that goes back in time is no crash fault: nothing proves
- * to its replica that votes of it are missing there (decision 025; disk-faults.ts has the case of one write).
+ * The same in crash mode: fewer replicas, and none that lies. A disk that goes back in time is no crash fault: nothing
+ * proves to its replica that votes of it are missing there (decision 025; disk-faults.ts has the case of one write).
  */
 function inCrashMode(plan: Plan, random: Random): Plan {
   const n = random.pick([3, 3, 3, 4, 5]);

@@ -1,6 +1,6 @@
 /**
- * A checker that fails on purpose, so that tests see what the command does then. `QUORATE_SIM_PLANT` says how: "violation",
- * "stall" or "crash"; unset in every other run.
+ * A checker that fails on purpose, so that tests see what the command does then. `QUORATE_SIM_PLANT` says how:
+ * "violation", "stall" or "crash"; unset in every other run.
  */
 import type { RunObserver } from "./checkers/events.ts";
 import { Stall, Violation } from "./contract.ts";

@@ -1,6 +1,6 @@
 /**
- * Work spread over processes: each runs one script, takes one task after the other and answers each. A process that dies
- * fails its task, and another takes its place.
+ * Work spread over processes: each runs one script, takes one task after the other and answers each. A process that
+ * dies fails its task, and another takes its place.
  */
 import { type ChildProcess, fork } from "node:child_process";
 

@@ -1,6 +1,6 @@
 /**
- * Gives agreement random answers to all that it asks of the queue and of policy (server/consensus/agreement/policy.ts), and suspects leaders
- * at random. The two trusted answers may miss, but never lie.
+ * Gives agreement random answers to all that it asks of the queue and of policy (server/consensus/agreement/policy.ts),
+ * and suspects leaders at random. The two trusted answers may miss, but never lie.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { HistorySource, Policy } from "../../server/consensus/agreement/policy.ts";

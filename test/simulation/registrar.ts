@@ -1,6 +1,6 @@
 /**
- * The administrator of a simulated world: grants the lying client the keys below "a/", less than that, or nothing, again and
- * again, with the production SDK. Correct clients are founding ones and keep all rights.
+ * The administrator of a simulated world: grants the lying client the keys below "a/", less than that, or nothing,
+ * again and again, with the production SDK. Correct clients are founding ones and keep all rights.
  */
 import { Administration } from "../../client/admin/administration.ts";
 import { SessionNumbers } from "../../client/requests/session-opening.ts";

@@ -1,6 +1,6 @@
 /**
- * The connection of a simulated client once more, as a `Kv` of which every call and answer is reported to the checkers, whichever method was called.
- * Its caller closes the connection.
+ * The connection of a simulated client once more, as a `Kv` of which every call and answer is reported to the checkers,
+ * whichever method was called. Its caller closes the connection.
  */
 import { utf8 as text } from "../../client/base/codecs.ts";
 import type { Clock } from "../../client/base/ports.ts";

@@ -52,15 +52,20 @@ const UPGRADE_US_MAX = 5_000_000;
 /** Steps of the search before a history counts as undecided, which the report says. */
 const SEARCH_STEPS_MAX = 2_000_000;
 
-/** The most a replica may hold under the workloads drawn here; of decided batches the lag it stops at, and one range of log. */
+/**
+ * The most a replica may hold under the workloads drawn here; of decided batches the lag it stops at, and one range of
+ * log.
+ */
 const MEMORY_LIMITS = { pendingRequests: 2_000, bufferedMessages: 4_096, executionBacklog: 16 + 256 };
 /**
- * The log reaches down to the second-newest checkpoint. What comes on top: the instance of a checkpoint may pass while the
- * one before is still computed, or be skipped by a transfer.
+ * The log reaches down to the second-newest checkpoint. What comes on top: the instance of a checkpoint may pass while
+ * the one before is still computed, or be skipped by a transfer.
  */
 const LOG_PERIODS_MAX = 4;
 const LOG_RECORDS_ON_TOP_MAX = 64;
-/** A receiver holds the log for a minute after its last chunk, in which so much may be decided; a liar again and again. */
+/**
+ * A receiver holds the log for a minute after its last chunk, in which so much may be decided; a liar again and again.
+ */
 const LOG_RECORDS_HELD_MAX = 300;
 /** Where clients use level 2, they go on for the whole safety phase, and leases want a batch a second. */
 const LOG_RECORDS_HELD_BY_STORE_MAX = 1_500;
@@ -230,7 +235,10 @@ function kindsOf(plan: Plan, level: number, tactics: ReadonlySet<string>): strin
   ];
 }
 
-/** Where each kind of client begins, counted like clients. First come the one that lies and the administrator that grants it rights. */
+/**
+ * Where each kind of client begins, counted like clients. First come the one that lies and the administrator that
+ * grants it rights.
+ */
 function endpointsOf(
   plan: Plan,
 ): Record<"strangers" | "crowding" | "visitors" | "leases" | "parties" | "namesakes" | "end", number> {
@@ -286,7 +294,8 @@ async function phases(world: World, plan: Plan, askers: Askers | null): Promise<
   askers?.start(plan.safetyUs);
   const upgrader = upgraderOf(world, plan);
   upgrader?.start();
-  // So the clients use level 2 during all faults. In the other worlds with level 2 there are faults while the level rises.
+  // So the clients use level 2 during all faults. In the other worlds with level 2 there are faults while the level
+  // rises.
   if (upgrader && !plan.released && plan.storeUs === 0) {
     await world.run({ untilUs: world.nowUs + UPGRADE_US_MAX, done: () => upgrader.reached });
   }

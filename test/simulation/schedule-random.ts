@@ -1,6 +1,6 @@
 /**
- * The choices of a core schedule: one generator per piece of it. A schedule with another last piece is the same up to where
- * that begins, which is what guided runs (guided.ts) mutate and what a replay needs to name.
+ * The choices of a core schedule: one generator per piece of it. A schedule with another last piece is the same up to
+ * where that begins, which is what guided runs (guided.ts) mutate and what a replay needs to name.
  */
 import { type Random, seeded } from "./random.ts";
 

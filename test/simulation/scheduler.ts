@@ -1,6 +1,6 @@
 /**
- * The time of a simulated world: a virtual clock in microseconds, one queue of events, one generator for all chance. All
- * that the product knows of time comes from here. The same seed, the same run.
+ * The time of a simulated world: a virtual clock in microseconds, one queue of events, one generator for all chance.
+ * All that the product knows of time comes from here. The same seed, the same run.
  *
  * Product code awaits promises between events, so after every event all microtasks run dry before the next one starts:
  * a tick queued from a microtask runs only once no microtask is left. No real timer, socket or file is ever involved.
@@ -32,7 +32,10 @@ class Event implements Scheduled {
 /** Yields to the real event loop after this many events, so that a test runner or parent process is served. */
 const EVENTS_PER_BREATH = 50_000;
 
-/** Resolves when every microtask that is ready, and every one that those make ready, has run. To be called from a microtask. */
+/**
+ * Resolves when every microtask that is ready, and every one that those make ready, has run. To be called from a
+ * microtask.
+ */
 function drained(): Promise<void> {
   return new Promise((resolve) => process.nextTick(resolve));
 }
@@ -94,7 +97,8 @@ export class Scheduler {
    */
   async run(options: { untilUs: number; done?: () => boolean }): Promise<void> {
     const { untilUs, done } = options;
-    // A tick queued by the callback of a timer or of a message would run before the microtasks: leave the callback first.
+    // A tick queued by the callback of a timer or of a message would run before the microtasks: leave the callback
+    // first.
     await null;
     await drained();
     for (;;) {

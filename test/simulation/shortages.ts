@@ -1,4 +1,6 @@
-/** Any number of replicas run low on memory or disk, and recover, during the other faults (protocol section 8, "Space"). */
+/**
+ * Any number of replicas run low on memory or disk, and recover, during the other faults (protocol section 8, "Space").
+ */
 import { type Random, seeded } from "./random.ts";
 import type { World } from "./world.ts";
 

@@ -1,6 +1,9 @@
 import type { HostParts } from "../../server/process/host-contract.ts";
 
-/** A heap whose only limits are `inFlightBytesMax`, and no room for unwritten state while `stalls`. Execution then waits for the state store. */
+/**
+ * A heap whose only limits are `inFlightBytesMax`, and no room for unwritten state while `stalls`. Execution then waits
+ * for the state store.
+ */
 export function stallingHeap(
   stalls: () => boolean,
   inFlightBytesMax = Number.POSITIVE_INFINITY,

@@ -1,6 +1,6 @@
 /**
- * Stand-ins for the keyed primitives of cryptography, built on a checksum of 64 bits. Another key or another byte gives another result,
- * and that is all: simulated liars do not try to break them.
+ * Stand-ins for the keyed primitives of cryptography, built on a checksum of 64 bits. Another key or another byte gives
+ * another result, and that is all: simulated liars do not try to break them.
  */
 import { allocate, concat, type Digest, EMPTY, latin1Slice, sameBytes } from "../../protocol/base/bytes.ts";
 import type { Crypto, KeyStream, SealedWith } from "../../protocol/crypto/contract.ts";

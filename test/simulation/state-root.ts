@@ -1,6 +1,6 @@
 /**
- * A digest of the replicated state after an instance, kept up entry by entry so that it costs nothing to ask after every
- * one: all entries of the service, and what the client table said about each request of the batch.
+ * A digest of the replicated state after an instance, kept up entry by entry so that it costs nothing to ask after
+ * every one: all entries of the service, and what the client table said about each request of the batch.
  */
 
 import { bytesOf, concat, type Digest, utf8 } from "../../protocol/base/bytes.ts";

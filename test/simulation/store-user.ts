@@ -1,6 +1,7 @@
 /**
- * What the program of a simulated client does from level 2 on, on a few keys that all clients share: transactions over several keys, reads
- * of the past, counts, deletions by prefix, keys under leases, and watches. It uses the connection of its client, and chance of its own.
+ * What the program of a simulated client does from level 2 on, on a few keys that all clients share: transactions over
+ * several keys, reads of the past, counts, deletions by prefix, keys under leases, and watches. It uses the connection
+ * of its client, and chance of its own.
  */
 
 import type { Lease } from "../../client/base/lease.ts";
@@ -190,7 +191,10 @@ export class StoreUser {
     return this.#random.pick(PREFIXES);
   }
 
-  /** Every third value is so long that, from level 5 on, the digest of its batch is computed from the digest of its request. */
+  /**
+   * Every third value is so long that, from level 5 on, the digest of its batch is computed from the digest of its
+   * request.
+   */
   #value(): string {
     const value = `${this.#parts.number}:${++this.#values}`;
     return this.#values % 3 === 0 ? value.padEnd(LARGE_VALUE_BYTES, ".") : value;
@@ -271,7 +275,9 @@ export class StoreUser {
     await kv.put(this.#key(), this.#value(), { lease: this.#random.pick(this.#leases) });
   }
 
-  /** A key under a lease that nobody keeps. Often nobody else uses this key, so it is still there when the lease ends. */
+  /**
+   * A key under a lease that nobody keeps. Often nobody else uses this key, so it is still there when the lease ends.
+   */
   async #abandoned(kv: Kv<string>): Promise<void> {
     const key = this.#random.chance(0.3) ? this.#key() : `${PREFIX}l/${this.#value()}`;
     const command = encodeStoreCommand({ type: "grantLease", id: null, seconds: 5 });

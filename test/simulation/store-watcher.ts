@@ -1,6 +1,6 @@
 /**
- * One watch of a simulated client: it goes on in the next process where the last one ended. What it was told is reported to the checkers when
- * it ends.
+ * One watch of a simulated client: it goes on in the next process where the last one ended. What it was told is
+ * reported to the checkers when it ends.
  */
 
 import type { Kv } from "../../client/kv/kv.ts";

@@ -1,6 +1,6 @@
 /**
- * Clients of a simulated world that come once each, under a new identity, and prove their request to some replicas only. What they want is
- * ordered or not; it must harm nobody (protocol section 4, "Vouching").
+ * Clients of a simulated world that come once each, under a new identity, and prove their request to some replicas
+ * only. What they want is ordered or not; it must harm nobody (protocol section 4, "Vouching").
  */
 
 import type { Transport } from "../../client/base/ports.ts";

@@ -16,8 +16,8 @@ export function rateUnderLoss({ lossRate, roundTripUs }: LossyPath): number {
 }
 
 /**
- * A lost segment costs a round trip if later ones reveal the loss. The last one of a write costs a retransmission timeout, and so does a
- * lost retransmission, twice as long each time.
+ * A lost segment costs a round trip if later ones reveal the loss. The last one of a write costs a retransmission
+ * timeout, and so does a lost retransmission, twice as long each time.
  */
 export function lossPauseUs({ lossRate, roundTripUs }: LossyPath, bytes: number, random: Random): number {
   const earlier = Math.max(0, Math.ceil(bytes / SEGMENT_BYTES) - 1);

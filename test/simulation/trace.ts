@@ -36,8 +36,8 @@ export class Trace {
   }
 
   /**
-   * One event: who (a machine or client), up to two numbers that tell it from others, and, made only when somebody listens,
-   * the words for it.
+   * One event: who (a machine or client), up to two numbers that tell it from others, and, made only when somebody
+   * listens, the words for it.
    */
   event(kind: Kind, who: number, a: number, b: number, words: () => string): void {
     if (this.#used + 5 > WORDS) this.#flush();

@@ -1,9 +1,10 @@
 /**
- * Twins (Bano et al., "Twins: BFT Systems Made Robust"): two instances of correct code under one identity equivocate, vote
- * twice and forget, without a line of attack code. Four replicas and the twin of one of them go through rounds; in each
- * the five may talk within two groups only, and each round ends in a change of regency that timeouts force. Then all is healed
- * but the second twin, and everything must be executed. Every choice of groups is tried; what is the same with the twins'
- * names exchanged is dropped. Where leaders may propose early, each round ends with such a proposal undecided.
+ * Twins (Bano et al., "Twins: BFT Systems Made Robust"): two instances of correct code under one identity equivocate,
+ * vote twice and forget, without a line of attack code. Four replicas and the twin of one of them go through rounds; in
+ * each the five may talk within two groups only, and each round ends in a change of regency that timeouts force. Then
+ * all is healed but the second twin, and everything must be executed. Every choice of groups is tried; what is the same
+ * with the twins' names exchanged is dropped. Where leaders may propose early, each round ends with such a proposal
+ * undecided.
  */
 import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
@@ -43,7 +44,10 @@ export interface Scenario {
   readonly level?: number;
 }
 
-/** As the command line names it: the twinned member, then the partition of each round; then "/2" for turns of two instances, and "@0" for level 0. */
+/**
+ * As the command line names it: the twinned member, then the partition of each round; then "/2" for turns of two
+ * instances, and "@0" for level 0.
+ */
 export function scenarioName({ twin, partitions, rotation, level }: Scenario): string {
   const turns = rotation === undefined ? "" : `/${rotation}`;
   return `${twin}:${partitions.join(".")}${turns}${level === undefined ? "" : `@${level}`}`;
@@ -191,7 +195,8 @@ class TwinsRun {
     }
     if (cluster.level < SINCE.earlyProposals || !allowsEarly(cluster.view)) return;
     for (const decides of [true, false]) {
-      // A second request arrives while the first is being ordered, and the leader proposes it before any ACCEPT arrives.
+      // A second request arrives while the first is being ordered, and the leader proposes it before any ACCEPT
+      // arrives.
       this.#ask(groups);
       cluster.tick(TICK_US / 10);
       this.#ask(groups);
@@ -245,7 +250,10 @@ class TwinsRun {
     return refused;
   }
 
-  /** Nothing but STOP and FORWARD gets through until all that is asked for is overdue, and everybody installed the next regency. */
+  /**
+   * Nothing but STOP and FORWARD gets through until all that is asked for is overdue, and everybody installed the next
+   * regency.
+   */
   #force(): void {
     const cluster = this.#cluster;
     const sequence = this.#requests.length + 1;

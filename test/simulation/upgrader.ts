@@ -1,5 +1,6 @@
 /**
- * Raises the level of a simulated world, whatever faults there are: like `kv view upgrade`, again and again until it is in force.
+ * Raises the level of a simulated world, whatever faults there are: like `kv view upgrade`, again and again until it is
+ * in force.
  */
 import { STATEMENT_AHEAD_MS_MAX } from "../../protocol/base/limits.ts";
 import { Administrator } from "./administration.ts";
@@ -41,9 +42,9 @@ export class Upgrader {
   }
 
   /**
-   * The time for the next statement: agreed time, which may be hours ahead after the clocks jumped. Each statement has a later time than the
-   * one before it. Otherwise the replicas would take it for the same one. Agreed time may also begin hours before the right time,
-   * and the replicas refuse a statement that is too far ahead of it.
+   * The time for the next statement: agreed time, which may be hours ahead after the clocks jumped. Each statement has
+   * a later time than the one before it. Otherwise the replicas would take it for the same one. Agreed time may also
+   * begin hours before the right time, and the replicas refuse a statement that is too far ahead of it.
    */
   #nextMs(): number {
     const times = this.#world.machines.map(({ trusted, executor }) => (trusted && executor?.applied.timestampMs) || 0);

@@ -1,7 +1,8 @@
 /**
- * Short programs of a simulated world, several at a time: each connects, makes a few calls and ends. They share a few identities, or each
- * has a new one, so sessions and clients leave the client table while others still wait for answers. They are correct, and all that they
- * are told is judged. Where clients are listed, one of the identities has rights for the visitors' keys alone.
+ * Short programs of a simulated world, several at a time: each connects, makes a few calls and ends. They share a few
+ * identities, or each has a new one, so sessions and clients leave the client table while others still wait for
+ * answers. They are correct, and all that they are told is judged. Where clients are listed, one of the identities has
+ * rights for the visitors' keys alone.
  */
 import type { Kv } from "../../client/kv/kv.ts";
 import { SessionNumbers } from "../../client/requests/session-opening.ts";

@@ -1,4 +1,7 @@
-/** Faults of the wires: partitions of every shape, flapping, clogging. Each ends by itself after a while, or when the world heals. */
+/**
+ * Faults of the wires: partitions of every shape, flapping, clogging. Each ends by itself after a while, or when the
+ * world heals.
+ */
 import type { World } from "./world.ts";
 
 type Path = readonly [from: number, to: number];
@@ -59,8 +62,9 @@ export class WireFaults {
   }
 
   /**
-   * From one of the next ordered requests on, one replica alone hears its client in time. That is often the first request of a session, of
-   * which the client knows least, and often a replica that lies, because liars have a say in the network.
+   * From one of the next ordered requests on, one replica alone hears its client in time. That is often the first
+   * request of a session, of which the client knows least, and often a replica that lies, because liars have a say in
+   * the network.
    */
   narrow(): void {
     const world = this.#world;

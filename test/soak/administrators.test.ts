@@ -1,5 +1,8 @@
 // Tier: system, soak only
-/** Replacing administrators on real processes (protocol section 7): the old key loses all authority, and the new keys gain it. */
+/**
+ * Replacing administrators on real processes (protocol section 7): the old key loses all authority, and the new keys
+ * gain it.
+ */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

@@ -1,5 +1,7 @@
 // Tier: system, soak only
-/** A cluster in crash mode (protocol section 4, "Crash mode"), with real processes: three replicas tolerate one crash. */
+/**
+ * A cluster in crash mode (protocol section 4, "Crash mode"), with real processes: three replicas tolerate one crash.
+ */
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";

@@ -1,5 +1,8 @@
 // Tier: system, soak only
-/** A lock that programs for etcd took through `kv etcd` holds while replicas are killed, the leader first, and another replica lies. */
+/**
+ * A lock that programs for etcd took through `kv etcd` holds while replicas are killed, the leader first, and another
+ * replica lies.
+ */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { EtcdLockFailedError } from "etcd3";

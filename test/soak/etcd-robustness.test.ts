@@ -1,5 +1,8 @@
 // Tier: etcd, soak only
-/** Runs the traffic and validators of etcd's robustness framework against `kv etcd` during faults. Real etcd is the control. */
+/**
+ * Runs the traffic and validators of etcd's robustness framework against `kv etcd` during faults. Real etcd is the
+ * control.
+ */
 import { execFile, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";

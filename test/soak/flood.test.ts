@@ -1,7 +1,7 @@
 // Tier: system, soak only
 /**
- * One client floods a real cluster on many connections, ignoring BUSY (protocol section 8). Every write and read of the other
- * clients succeeds, and every replica's queues stay bounded.
+ * One client floods a real cluster on many connections, ignoring BUSY (protocol section 8). Every write and read of the
+ * other clients succeeds, and every replica's queues stay bounded.
  */
 import { expect, test } from "vitest";
 import { newIdentity } from "../../client/index.ts";

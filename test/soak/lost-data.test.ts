@@ -1,5 +1,7 @@
 // Tier: system, soak only
-/** A replica that lost its data comes back by itself (protocol section 4, "Lost journal"; section 6): real processes. */
+/**
+ * A replica that lost its data comes back by itself (protocol section 4, "Lost journal"; section 6): real processes.
+ */
 import { cpSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -120,7 +122,10 @@ test("a state transfer with a lying donor yields the correct state, and the log 
   await expectRecords(filled, { recovered: 3, down: [0] });
 });
 
-/** Writes until this replica has the second-newest checkpoint of the three, so that one other replica can confirm its state. */
+/**
+ * Writes until this replica has the second-newest checkpoint of the three, so that one other replica can confirm its
+ * state.
+ */
 async function untilAskedFirst(filled: Filled, replica: number): Promise<void> {
   const { cluster } = filled;
   for (let steps = 0; steps < 200; steps++) {

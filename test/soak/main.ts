@@ -1,4 +1,7 @@
-/** `npm run soak [-- STAGE...]`: the checks that are too slow or too random for CI. A failed stage does not stop the later ones. */
+/**
+ * `npm run soak [-- STAGE...]`: the checks that are too slow or too random for CI. A failed stage does not stop the
+ * later ones.
+ */
 import { spawnSync } from "node:child_process";
 import { randomInt } from "node:crypto";
 

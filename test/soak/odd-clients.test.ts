@@ -1,7 +1,7 @@
 // Tier: system, soak only
 /**
- * Clients whose requests only one replica can authenticate (protocol section 4, "Vouching"), with real processes. An honest client's
- * writes continue, after at most one leader change for each replica that holds such a request.
+ * Clients whose requests only one replica can authenticate (protocol section 4, "Vouching"), with real processes. An
+ * honest client's writes continue, after at most one leader change for each replica that holds such a request.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";

@@ -1,4 +1,7 @@
-/** Drives one page in a headless Chromium, over the protocol of its developer tools. The browser ends with the test file's process. */
+/**
+ * Drives one page in a headless Chromium, over the protocol of its developer tools. The browser ends with the test
+ * file's process.
+ */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { WebSocket } from "ws";
@@ -149,7 +152,9 @@ export class Browser {
     await this.#use(selector, { fits: "!each.readOnly", action, what: selector });
   }
 
-  /** Waits for an element that a user could use. Finding and using it are one step, so the page cannot change between. */
+  /**
+   * Waits for an element that a user could use. Finding and using it are one step, so the page cannot change between.
+   */
   async #use(selector: string, { fits, action, what }: { fits: string; action: string; what: string }): Promise<void> {
     const step = `(async () => {
       const element = [...document.querySelectorAll(${JSON.stringify(selector)})].find(

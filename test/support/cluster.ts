@@ -1,4 +1,6 @@
-/** A local cluster for tests. Its processes are killed and its folder is removed when the test ends, however it ends. */
+/**
+ * A local cluster for tests. Its processes are killed and its folder is removed when the test ends, however it ends.
+ */
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -108,7 +110,10 @@ export class TestCluster extends LocalCluster {
     return () => (started ??= TestCluster.start(options, (cleanup) => cleanups.push(cleanup)));
   }
 
-  /** The gate runs today's `kv` in this process, which saves its start, unless the test has set up child processes with `NODE_OPTIONS`. */
+  /**
+   * The gate runs today's `kv` in this process, which saves its start, unless the test has set up child processes with
+   * `NODE_OPTIONS`.
+   */
   override async kv(args: readonly string[], options: KvOptions = {}): Promise<Ended> {
     if (SOAK || options.program || process.env.NODE_OPTIONS !== NODE_OPTIONS) return super.kv(args, options);
     const { kv } = await import("../unit/cli/streams.ts");

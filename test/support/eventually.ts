@@ -8,7 +8,10 @@ export interface Polling {
   readonly what?: string | (() => string);
 }
 
-/** Calls `probe` until no assertion in it fails and it returns neither null nor false. Other errors end the wait at once. */
+/**
+ * Calls `probe` until no assertion in it fails and it returns neither null nor false. Other errors end the wait at
+ * once.
+ */
 export async function eventually<T>(
   probe: () => Promise<T> | T,
   options: Polling = {},

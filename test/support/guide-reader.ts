@@ -13,7 +13,10 @@ import { compiled, type Program, run } from "./programs.ts";
 
 export const ENV = { KV_CLUSTER: "q/cluster.json" };
 
-/** Runs a guide's commands in their order. Only hosts, ports and ids differ, and `--yes` stands for the answer at a terminal. */
+/**
+ * Runs a guide's commands in their order. Only hosts, ports and ids differ, and `--yes` stands for the answer at a
+ * terminal.
+ */
 export class GuideReader {
   /** Whom the prompt "all" means. */
   all: readonly Party[];

@@ -22,8 +22,8 @@ export function frameOf(type: number, flags: number, stream: number, payload: re
 }
 
 /**
- * Makes two Range calls once the server's SETTINGS have arrived, as Go does. The second takes `:authority` from the dynamic table.
- * Resolves with the type of the frame that answers each: DATA or RST_STREAM.
+ * Makes two Range calls once the server's SETTINGS have arrived, as Go does. The second takes `:authority` from the
+ * dynamic table. Resolves with the type of the frame that answers each: DATA or RST_STREAM.
  */
 export function callTwice(socket: Socket, authority: readonly number[]): Promise<number[]> {
   const callOf = (stream: number, field: readonly number[]): Buffer[] => {

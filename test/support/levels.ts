@@ -1,4 +1,7 @@
-/** Tests do not take levels from `SINCE`, so that they notice a changed row. Protocol section 9 lists what each level adds. */
+/**
+ * Tests do not take levels from `SINCE`, so that they notice a changed row. Protocol section 9 lists what each level
+ * adds.
+ */
 export const LEVEL_1 = 1;
 export const LEVEL_2 = 2;
 export const LEVEL_3 = 3;

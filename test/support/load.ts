@@ -1,7 +1,7 @@
 /**
  * Writers and readers that know what must be there: one writer per key, values that only rise, every acknowledged write
- * recorded, every unknown outcome asked about. `verify` then holds the store to it: nothing acknowledged is missing, nothing
- * cancelled is there, and every put was executed exactly once (an entry's version counts its writes).
+ * recorded, every unknown outcome asked about. `verify` then holds the store to it: nothing acknowledged is missing,
+ * nothing cancelled is there, and every put was executed exactly once (an entry's version counts its writes).
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -91,7 +91,9 @@ export class Load {
     if (this.errors.length > 0) throw this.errors[0];
   }
 
-  /** Full speed only while a test waits for progress. Otherwise all loops wait for a common tick, and share one batch. */
+  /**
+   * Full speed only while a test waits for progress. Otherwise all loops wait for a common tick, and share one batch.
+   */
   async pace(): Promise<void> {
     const nowMs = performance.now();
     if (!this.#options.busy && nowMs > this.#busyUntilMs) await sleep(IDLE_TICK_MS - (nowMs % IDLE_TICK_MS));
@@ -162,7 +164,9 @@ export class Load {
     }
   }
 
-  /** One writer per key: what a reader sees is never below what was acknowledged before, nor above what was attempted. */
+  /**
+   * One writer per key: what a reader sees is never below what was acknowledged before, nor above what was attempted.
+   */
   async #read(kv: Kv<string>, first: number): Promise<void> {
     for (let index = first; !this.#stopping; index = (index + 1) % this.#keys.length) {
       const written = this.#keys[index] as Written;

@@ -1,4 +1,6 @@
-/** The kv-server processes of one cluster on this machine, for tests and benchmarks: starts, signals and queries them. */
+/**
+ * The kv-server processes of one cluster on this machine, for tests and benchmarks: starts, signals and queries them.
+ */
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -204,7 +206,10 @@ export class LocalCluster {
     await this.reports(replica, isCurrent, { timeoutMs, everyMs: 20 });
   }
 
-  /** Waits until f+1 of these replicas are in regency `from` or a later one, so that no liar or laggard names the leader. */
+  /**
+   * Waits until f+1 of these replicas are in regency `from` or a later one, so that no liar or laggard names the
+   * leader.
+   */
   leadership({ from = 0, ids = this.ids } = {}): Promise<Pick<StatusDocument, "regency" | "leader">> {
     const probe = async () => {
       const credible = (await this.statuses(ids)).sort((a, b) => b.regency - a.regency)[this.file.f];

@@ -59,7 +59,10 @@ export function dataOf({ cluster }: Filled, replica: number): string {
   return join(cluster.home(replica), "data");
 }
 
-/** Deletes a folder in which a running replica creates files: it gets another name first, so that no new file comes between. */
+/**
+ * Deletes a folder in which a running replica creates files: it gets another name first, so that no new file comes
+ * between.
+ */
 export function deleteInUse(folder: string): void {
   const renamed = `${folder}.deleted`;
   renameSync(folder, renamed);
@@ -84,7 +87,10 @@ export function damage(data: string, store: "journal" | "state"): void {
   writeFileSync(table, content);
 }
 
-/** Until a replica fetches a checkpoint, and has some of it when `begun`; or votes, when that was over between two polls. */
+/**
+ * Until a replica fetches a checkpoint, and has some of it when `begun`; or votes, when that was over between two
+ * polls.
+ */
 export function transfers({ cluster }: Filled, replica: number, begun = false): Promise<StatusDocument> {
   const isSeen = (status: StatusDocument): boolean =>
     status.state === "voting" || (isTransferring(status) && (!begun || (status.recovery?.bytes ?? 0) > 0));
@@ -107,8 +113,8 @@ export function isTransferring({ state, recovery }: StatusDocument): boolean {
 }
 
 /**
- * Every record is there in reads that need the answer of `recovered`: `down`, f others, are killed before. The replicas that
- * are left agree.
+ * Every record is there in reads that need the answer of `recovered`: `down`, f others, are killed before. The replicas
+ * that are left agree.
  */
 export async function expectRecords(
   filled: Filled,

@@ -1,14 +1,14 @@
 /**
- * A Byzantine leader: the real server with real keys and parts that misbehave while it leads, as a process of its own. It is
- * correct until it gets SIGUSR2, so that there is a service to break and a pace to compare with.
+ * A Byzantine leader: the real server with real keys and parts that misbehave while it leads, as a process of its own.
+ * It is correct until it gets SIGUSR2, so that there is a service to break and a pace to compare with.
  *
  *   lying-leader.ts --config FILE --way silent|equivocating|voting-twice|censoring|slow|garbage|marking [--share S] [--victim CLIENT]
  *
  * silent: sends no PROPOSE and no SYNC. equivocating: half of the others get another batch, as valid as the first.
- * voting-twice: the same, and its vote for each. censoring: has never heard of the victim's requests. slow: each PROPOSE
- * and SYNC leaves S times the request timeout late. garbage: batches that decode to nothing, and noise between them.
- * marking: its envelopes say that only the leader answers.
- * In no way does it help to replace itself: it sends no STOP and no STOPDATA.
+ * voting-twice: the same, and its vote for each. censoring: has never heard of the victim's requests. slow: each
+ * PROPOSE and SYNC leaves S times the request timeout late. garbage: batches that decode to nothing, and noise between
+ * them. marking: its envelopes say that only the leader answers. In no way does it help to replace itself: it sends no
+ * STOP and no STOPDATA.
  */
 import { parseArgs } from "node:util";
 import { type Digest, fromHex, latin1 } from "../../protocol/base/bytes.ts";
@@ -72,7 +72,9 @@ function otherBatch(bytes: Uint8Array): Uint8Array {
   });
 }
 
-/** Half of the others get the other batch and, when it votes twice, the leader's vote for that one instead of its own. */
+/**
+ * Half of the others get the other batch and, when it votes twice, the leader's vote for that one instead of its own.
+ */
 class Equivocation implements Misconduct {
   readonly delayMs = 0;
   readonly #config: ServerConfig;

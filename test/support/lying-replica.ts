@@ -1,6 +1,6 @@
 /**
- * A Byzantine replica: the real server with parts that lie, as a process of its own. It holds the replica's real keys, so
- * whatever it says is authentic. What it may lie about is named on the command line:
+ * A Byzantine replica: the real server with parts that lie, as a process of its own. It holds the replica's real keys,
+ * so whatever it says is authentic. What it may lie about is named on the command line:
  *
  *   lying-replica.ts --config FILE --lies results,replies,votes,status,history,garbage
  *
@@ -184,7 +184,10 @@ class LyingLinks extends WrappedLinks {
     }
   }
 
-  /** Signed for another batch, unsigned for the right one, both, for instances far ahead, in a regency far ahead, or none. */
+  /**
+   * Signed for another batch, unsigned for the right one, both, for instances far ahead, in a regency far ahead, or
+   * none.
+   */
   #wrongWrites(message: MessageOf<"WRITE">): readonly Message[] {
     const signed = (fields: Partial<MessageOf<"WRITE">>): MessageOf<"WRITE"> => {
       const write = { ...message, ...fields };

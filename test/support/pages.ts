@@ -20,7 +20,10 @@ export function commandsIn(text: string, start: string): [string, ...string[]] {
   return [first, ...others];
 }
 
-/** The fenced blocks of one language. `page` is a path from the root of the repository. @throws Error if there is none */
+/**
+ * The fenced blocks of one language. `page` is a path from the root of the repository.
+ * @throws Error if there is none
+ */
 export function blocksOf(page: string, language: string): string[] {
   const text = textOf(page);
   const blocks = [...text.matchAll(new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\`$`, "gms"))].map(
@@ -43,7 +46,9 @@ export interface Step {
   readonly output: RegExp;
 }
 
-/** The commands after "$ " in the `console` blocks of a page. A command includes its here-document, which ends with END. */
+/**
+ * The commands after "$ " in the `console` blocks of a page. A command includes its here-document, which ends with END.
+ */
 export function stepsOf(page: string): Step[] {
   const parts = blocksOf(page, "console")
     .join("")

@@ -1,6 +1,6 @@
 /**
- * Parties on one machine. Each has its own folder and loopback address and, where this process may change its user, its own Unix user.
- * Admin ports listen on 127.0.0.1, so nobody reaches them at a party's address.
+ * Parties on one machine. Each has its own folder and loopback address and, where this process may change its user, its
+ * own Unix user. Admin ports listen on 127.0.0.1, so nobody reaches them at a party's address.
  */
 import { spawnSync } from "node:child_process";
 import { chmodSync, chownSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";

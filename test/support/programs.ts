@@ -39,7 +39,10 @@ export class Program {
   readonly #child: ChildProcess;
   readonly #watchers = new Set<() => void>();
 
-  /** A `.ts` program runs through tsx; any other command by its name. `stderr`: a descriptor that takes its words instead. */
+  /**
+   * A `.ts` program runs through tsx; any other command by its name. `stderr`: a descriptor that takes its words
+   * instead.
+   */
   constructor(
     program: URL | string,
     args: readonly string[],
@@ -103,7 +106,10 @@ export class Program {
     return this.exited;
   }
 
-  /** The first line of standard output that `wanted` accepts. @throws Error with its words when the program ends before */
+  /**
+   * The first line of standard output that `wanted` accepts.
+   * @throws Error with its words when the program ends before
+   */
   async line(wanted: (line: string) => boolean, timeoutMs: number): Promise<string> {
     const deadline = performance.now() + timeoutMs;
     for (;;) {

@@ -1,7 +1,7 @@
 /**
  * Clients that write down everything they ask and everything they hear, for a linearizability check
- * (test/simulation/checkers): a few keys that all of them put, read, delete and swap at once, one operation of a client at a
- * time, unique values. An outcome nobody told stays open in the history.
+ * (test/simulation/checkers): a few keys that all of them put, read, delete and swap at once, one operation of a client
+ * at a time, unique values. An outcome nobody told stays open in the history.
  */
 import { type Kv, QuorateError, UnknownOutcomeError } from "../../client/index.ts";
 import { HistoryRecorder, type KvAnswer, type KvOperation } from "../simulation/checkers/history.ts";

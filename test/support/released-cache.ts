@@ -1,6 +1,6 @@
 /**
- * Builds old releases from git history, or unpacks their packages if these are next to the repository. The cache is outside
- * the repository, so that a release cannot load today's dependencies.
+ * Builds old releases from git history, or unpacks their packages if these are next to the repository. The cache is
+ * outside the repository, so that a release cannot load today's dependencies.
  */
 
 import { execFile, spawnSync } from "node:child_process";
@@ -84,7 +84,10 @@ async function install(release: Release, cwd: string): Promise<void> {
   await run("npm", "install", ...NPM_FLAGS);
 }
 
-/** Waits while another process builds the release. The lock only saves work: a release enters the cache by an atomic rename. */
+/**
+ * Waits while another process builds the release. The lock only saves work: a release enters the cache by an atomic
+ * rename.
+ */
 async function waitForOtherBuild(lock: string): Promise<void> {
   for (const deadline = Date.now() + LOCK_WAIT_MS_MAX; Date.now() < deadline; await setTimeout(500)) {
     try {

@@ -1,6 +1,6 @@
 /**
- * `released-client.ts SDK CLUSTER PREFIX`: writes with the SDK at that address until its standard input ends, reads everything back, and
- * prints a `ClientReport`. The types are those of today's SDK, which the released one has to fit.
+ * `released-client.ts SDK CLUSTER PREFIX`: writes with the SDK at that address until its standard input ends, reads
+ * everything back, and prints a `ClientReport`. The types are those of today's SDK, which the released one has to fit.
  */
 
 import type { Kv } from "../../client/index.ts";

@@ -1,7 +1,7 @@
 /**
- * The network between real replicas, in this process: every connection from one replica to another runs through it. Guarantees:
- * a fault concerns exactly the ordered pairs it was asked for; bytes that pass keep their order and are never changed; a
- * connection of which bytes were swallowed does not survive the healing, since its stream has a hole.
+ * The network between real replicas, in this process: every connection from one replica to another runs through it.
+ * Guarantees: a fault concerns exactly the ordered pairs it was asked for; bytes that pass keep their order and are
+ * never changed; a connection of which bytes were swallowed does not survive the healing, since its stream has a hole.
  *
  * One listener stands in front of each replica. Who dials is read from the HELLO, which is not encrypted
  * (server/network/links/handshake.ts); the lower id dials, so of each pair one connection carries both directions.

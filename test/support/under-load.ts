@@ -1,6 +1,6 @@
 /**
- * A real cluster with clients that write, read and record all the time, and the verdict at the end: every replica agrees,
- * nothing acknowledged is lost, each write was executed once, and the recorded history is linearizable.
+ * A real cluster with clients that write, read and record all the time, and the verdict at the end: every replica
+ * agrees, nothing acknowledged is lost, each write was executed once, and the recorded history is linearizable.
  */
 import { FAILOVER, type NewCluster, TestCluster } from "./cluster.ts";
 import { Load } from "./load.ts";

@@ -1,4 +1,7 @@
-/** A client that speaks the wire format itself, for what the SDK would never send: one authenticated connection to one replica. */
+/**
+ * A client that speaks the wire format itself, for what the SDK would never send: one authenticated connection to one
+ * replica.
+ */
 import { WebSocket } from "ws";
 import { Credentials } from "../../client/connections/credentials.ts";
 import { gatewayUrl } from "../../client/transports/gateway-url.ts";

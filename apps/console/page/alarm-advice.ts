@@ -1,4 +1,7 @@
-/** What to do about each alarm. The texts are those of the table in docs/operating/troubleshooting.md; a test compares them. */
+/**
+ * What to do about each alarm. The texts are those of the table in docs/operating/troubleshooting.md; a test compares
+ * them.
+ */
 export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   CERTIFICATE: "install a valid certificate and its key; `detail` says what is wrong",
   CLOCK_WRONG: "correct the clock that is wrong",

@@ -92,8 +92,8 @@ export function sync<T, E extends HTMLElement>(
 }
 
 /**
- * Updates the children of `parent`, reusing existing nodes to preserve focus, selection and open `details`. A reused element keeps its old
- * listeners. Siblings that can move need a `data-id`.
+ * Updates the children of `parent`, reusing existing nodes to preserve focus, selection and open `details`. A reused
+ * element keeps its old listeners. Siblings that can move need a `data-id`.
  */
 export function patch(parent: Element, children: readonly Child[]): void {
   const idOf = (node: Node): string | undefined => (node instanceof HTMLElement ? node.dataset.id : undefined);

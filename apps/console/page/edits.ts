@@ -1,4 +1,7 @@
-/** Predicts what the replicas let this client do with a key (docs/internals/rules.md, "Rules"). The replicas have the final say. */
+/**
+ * Predicts what the replicas let this client do with a key (docs/internals/rules.md, "Rules"). The replicas have the
+ * final say.
+ */
 import type { KeyEntry, Whoami } from "../../../client/browser.ts";
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { isPolicyKey, RuleFinder } from "../../../protocol/governance/rules.ts";

@@ -39,8 +39,8 @@ export class Throughput {
   #before: Totals | null = null;
 
   /**
-   * Uses the median of the replicas' read counters, which is correct even if one replica lies, because reads normally reach all replicas.
-   * `ownReads`, sent by this page, are excluded.
+   * Uses the median of the replicas' read counters, which is correct even if one replica lies, because reads normally
+   * reach all replicas. `ownReads`, sent by this page, are excluded.
    */
   add(answers: readonly StatusAnswer[], ownReads: number, nowMs: number): void {
     const told = answers.flatMap(({ status }) => (status ? [status] : []));
@@ -54,7 +54,8 @@ export class Throughput {
     const allReads = median(told.map((status) => status.requests?.unordered ?? 0));
     const before = this.#before;
     const others = allReads - ownReads;
-    // A stale report makes `others` too small, so keep the count from falling, unless the replicas' counters restarted from 0.
+    // A stale report makes `others` too small, so keep the count from falling, unless the replicas' counters restarted
+    // from 0.
     const reads = before && allReads >= before.allReads ? Math.max(others, before.reads) : others;
     this.#before = { atMs: nowMs, revision, allReads, reads };
     if (!before) return;

@@ -1,10 +1,15 @@
-/** Indents JSON for reading. Only white space changes, so large numbers and repeated names appear as they are stored. */
+/**
+ * Indents JSON for reading. Only white space changes, so large numbers and repeated names appear as they are stored.
+ */
 import { visibleText } from "./value-text.ts";
 
 const TEXT_LENGTH_MAX = 256 * 1024;
 const INDENTS_MAX = 20;
 
-/** Null for text that is not JSON. Indentation stops at `indentsMax`, because its size grows with the square of the depth. */
+/**
+ * Null for text that is not JSON. Indentation stops at `indentsMax`, because its size grows with the square of the
+ * depth.
+ */
 export function indented(text: string, indentsMax: number): string | null {
   if (text === "") return text;
   try {

@@ -1,6 +1,6 @@
 /**
- * The page of `kv ui`. It connects to all replicas with the SDK, which verifies each response with a quorum. The local server supplies
- * governance data and the status reports, which the page passes to the judge.
+ * The page of `kv ui`. It connects to all replicas with the SDK, which verifies each response with a quorum. The local
+ * server supplies governance data and the status reports, which the page passes to the judge.
  */
 
 import { judge } from "../../../client/admin/judge.ts";

@@ -1,6 +1,6 @@
 /**
- * Describes the cluster's health in words: a headline, a line for each replica, and what needs attention. All these texts are here, so that
- * tests need no browser.
+ * Describes the cluster's health in words: a headline, a line for each replica, and what needs attention. All these
+ * texts are here, so that tests need no browser.
  */
 
 import { explain, type Verdict } from "../../../client/admin/judge.ts";

@@ -39,7 +39,10 @@ export interface Journey {
   readonly endUs: number;
 }
 
-/** The diagram's time axis ends at this multiple of the median time, so that a slow or lying replica cannot dwarf the other bars. */
+/**
+ * The diagram's time axis ends at this multiple of the median time, so that a slow or lying replica cannot dwarf the
+ * other bars.
+ */
 const LONGEST = 10;
 
 export function milliseconds(us: number): string {

@@ -1,4 +1,6 @@
-/** Shows who made a change, and when. A writer appears with its id at once, and with its name once a quorum confirms it. */
+/**
+ * Shows who made a change, and when. A writer appears with its id at once, and with its name once a quorum confirms it.
+ */
 import { type Kv, type Stamped, WriterNames } from "../../../client/browser.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
 import { make, time, write } from "./dom.ts";

@@ -100,7 +100,8 @@ export class BallotBox {
   }
 
   /**
-   * Sends ballots to a quorum. If they are other administrators' (`carried`), quota errors are ignored, so that one cannot fail the rest.
+   * Sends ballots to a quorum. If they are other administrators' (`carried`), quota errors are ignored, so that one
+   * cannot fail the rest.
    * @throws QuorateError QUORUM_UNAVAILABLE, NOT_PERMITTED, ABORTED
    */
   async post(ballots: readonly Ballot[], wait: WaitOptions, { carried = false } = {}): Promise<void> {
@@ -274,7 +275,10 @@ export class BallotBox {
     return { text: `returned status ${status}`, kind: status === 503 ? "passing" : "lasting" };
   }
 
-  /** Runs `task` for every member until a quorum succeeds. Retries, because members briefly close their ports in a view change. */
+  /**
+   * Runs `task` for every member until a quorum succeeds. Retries, because members briefly close their ports in a view
+   * change.
+   */
   async #fromEnough(
     outcome: string,
     { timeoutMs, signal }: WaitOptions,

@@ -1,6 +1,6 @@
 /**
- * Sends the steps of an approved proposal (protocol section 11). It keeps nothing between runs, and the cluster executes
- * no step twice. So anyone can run it again after a crash, and several parties can run it at once.
+ * Sends the steps of an approved proposal (protocol section 11). It keeps nothing between runs, and the cluster
+ * executes no step twice. So anyone can run it again after a crash, and several parties can run it at once.
  *
  * Guarantees:
  * 1. Steps are sent in their order, each after the one before it is done, and none once any step is void.

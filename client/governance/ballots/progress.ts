@@ -1,6 +1,6 @@
 /**
- * Computes a proposal's progress (protocol section 11). The cluster keeps no state for proposals, so progress is derived from each step's
- * outcome. All functions are pure.
+ * Computes a proposal's progress (protocol section 11). The cluster keeps no state for proposals, so progress is
+ * derived from each step's outcome. All functions are pure.
  */
 import { hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection } from "../../../protocol/base/errors.ts";

@@ -5,12 +5,13 @@ import type { Finding, Review } from "../review/review.ts";
 /**
  * - `pending`: it has too few approvals.
  * - `approved`: it has enough, and no step is done. Anyone can finish it.
- * - `partly-done`: some steps are done. The others need `finish`, and more approvals if the administrators have changed.
+ * - `partly-done`: some steps are done. The others need `finish`, and more approvals if the administrators have
+ *   changed.
  * - `done`: all steps are executed, or their effect is already in place.
  * - `void`: a step can never be executed. Others may be done, or stay executable until it expires.
  * - `expired`: its validity period has ended. Some steps may be done.
- * - `superseded`: it was approved, and a later change has been made since. The cluster does not remember whether it was executed before that.
- *   This is usual below level 6, which keeps no record.
+ * - `superseded`: it was approved, and a later change has been made since. The cluster does not remember whether it was
+ *   executed before that. This is usual below level 6, which keeps no record.
  */
 export type ProposalState = "pending" | "approved" | "partly-done" | "done" | "void" | "expired" | "superseded";
 
@@ -63,7 +64,10 @@ export interface FinishOptions extends CallOptions {
   /** Milliseconds to wait until a joining replica has the state; 10 minutes by default. */
   readonly waitMs?: number | undefined;
   readonly onProgress?: ((progress: FinishProgress) => void) | undefined;
-  /** @internal Receives the warnings about absent members just before each membership change. Throw to cancel the change. */
+  /**
+   * @internal Receives the warnings about absent members just before each membership change. Throw to cancel the
+   *   change.
+   */
   readonly beforeViewChange?: ((warnings: readonly Finding[]) => Promise<void>) | undefined;
 }
 
@@ -87,7 +91,10 @@ export interface ProposeOptions extends ApproveOptions {
   readonly note?: string | undefined;
   /** Milliseconds until the proposal expires: 7 days by default, and at most 30 days. */
   readonly validMs?: number | undefined;
-  /** Accepts that clients whose SDK does not support level 6 cannot follow a join. Needed only for clusters created by `kv init`. */
+  /**
+   * Accepts that clients whose SDK does not support level 6 cannot follow a join. Needed only for clusters created by
+   * `kv init`.
+   */
   readonly dropOldClients?: boolean | undefined;
 }
 

@@ -96,8 +96,8 @@ export class Survey {
   }
 
   /**
-   * Reads what these steps would replace, and which members are running. Unless `required`, the read is skipped if it is slow, since with
-   * replicas of earlier releases a party can delay it.
+   * Reads what these steps would replace, and which members are running. Unless `required`, the read is skipped if it
+   * is slow, since with replicas of earlier releases a party can delay it.
    */
   async look(steps: readonly Step[], wait: WaitOptions, { required = false } = {}): Promise<void> {
     const timeoutMs = required ? wait.timeoutMs : Math.min(wait.timeoutMs, READ_TIMEOUT_MS);

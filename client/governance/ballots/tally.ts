@@ -38,8 +38,8 @@ export class Tallies {
   }
 
   /**
-   * Returns all proposals, oldest first. To keep floods cheap, step signatures are verified only once a proposal has enough ballots. Until
-   * then, an administrator can fake only its own approval.
+   * Returns all proposals, oldest first. To keep floods cheap, step signatures are verified only once a proposal has
+   * enough ballots. Until then, an administrator can fake only its own approval.
    */
   all(view: View, ballots: readonly Ballot[]): Tally[] {
     const byId = new Map<Digest, Ballot[]>();
@@ -100,7 +100,8 @@ export class Tallies {
   }
 
   /**
-   * Attaches the signatures that `view` needs, or returns null if there are too few. Former administrators' signatures would invalidate the statement.
+   * Attaches the signatures that `view` needs, or returns null if there are too few. Former administrators' signatures
+   * would invalidate the statement.
    */
   signed(view: View, { approvals }: Tally, step: { index: number; statement: Statement }): SignedStatement | null {
     const signatures = approvals

@@ -1,6 +1,7 @@
 /**
- * Reads names, clients and rules (protocol section 11, "Reads that a party cannot obstruct"). What administrators control needs a
- * quorum of equal answers. What a party controls is read separately, and settled if the answers keep differing.
+ * Reads names, clients and rules (protocol section 11, "Reads that a party cannot obstruct"). What administrators
+ * control needs a quorum of equal answers. What a party controls is read separately, and settled if the answers keep
+ * differing.
  */
 
 import { hex, latin1 } from "../../../protocol/base/bytes.ts";
@@ -27,7 +28,9 @@ import { type Access, type AccessState, type ClientRecord, clientListOf } from "
 import { type Asking, equalAnswer, OLDER_RELEASE, type PollOptions } from "./equal-answers.ts";
 import { type SettledClient, settleClients, settleNames } from "./settling.ts";
 
-/** After one member claims an older release, the others have this long to answer before the older reads are tried too. */
+/**
+ * After one member claims an older release, the others have this long to answer before the older reads are tried too.
+ */
 const HEAD_START_MS = 1_500;
 
 type Wait = Pick<PollOptions<never>, "timeoutMs" | "signal" | "onUnsupported">;

@@ -4,7 +4,8 @@
  * Guarantees:
  * 1. Q members of the client's newest view gave the page after the call began, and each was in that view. So it is
  *    true, and includes every statement whose result a client had seen by then.
- * 2. With `settle`, which is for data that one party can change at any rate, the page may instead be made from Q different ones.
+ * 2. With `settle`, which is for data that one party can change at any rate, the page may instead be made from Q
+ *    different ones.
  * 3. Only a member's latest answer counts. Members are asked again only after Q of them answered without agreeing.
  */
 

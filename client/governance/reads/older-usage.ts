@@ -1,6 +1,6 @@
 /**
- * Estimates the answer to `USAGE_READ` from the status of replicas up to release 0.4.0. They report only each party's totals, so the
- * history has a single part, and every change counts as if it had created a key.
+ * Estimates the answer to `USAGE_READ` from the status of replicas up to release 0.4.0. They report only each party's
+ * totals, so the history has a single part, and every change counts as if it had created a key.
  */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { EVERY_PARTY, QUOTA_PREFIX, quotaIn, weightOf } from "../../../protocol/governance/rules.ts";
@@ -53,7 +53,10 @@ export async function estimateUsage(sources: OlderSources, wait: CallOptions): P
   };
 }
 
-/** The status does not say whether a party's quota is its own or the default. The keys do, even to a reader that may not see values. */
+/**
+ * The status does not say whether a party's quota is its own or the default. The keys do, even to a reader that may not
+ * see values.
+ */
 async function readQuotas(
   { reads }: OlderSources,
   inForce: UsagePage["quotas"],

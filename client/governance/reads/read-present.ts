@@ -87,8 +87,8 @@ export interface UsageSources extends OlderSources {
 }
 
 /**
- * `clients` are the ids, in hex, of the clients that the steps rename. Null if the replicas are too old for the read and their status has
- * no usage, as below level 7. @throws QuorateError the errors of `equalAnswer`
+ * `clients` are the ids, in hex, of the clients that the steps rename. Null if the replicas are too old for the read
+ * and their status has no usage, as below level 7. @throws QuorateError the errors of `equalAnswer`
  */
 export async function readUsage(
   sources: UsageSources,

@@ -1,6 +1,7 @@
 /**
- * Reads names, clients, the audit log and the outcomes of administrators' statements (protocol section 11). Each page comes from a quorum of matching
- * answers and has its own timeout. Pages are read sequentially, so a long list is not a snapshot.
+ * Reads names, clients, the audit log and the outcomes of administrators' statements (protocol section 11). Each page
+ * comes from a quorum of matching answers and has its own timeout. Pages are read sequentially, so a long list is not a
+ * snapshot.
  */
 
 import { bytesOf } from "../../../protocol/base/bytes.ts";
@@ -45,7 +46,8 @@ const UNNUMBERED = new Set<Statement["type"]>(["reconfigure", "invite", "list"])
  * - `open`: nothing has used up its number. It may still have expired, or lack signatures.
  * - `executed`, `refused`: it was ordered, with this result.
  * - `overtaken`: it was not executed, and never will be.
- * - `forgotten`: it never will be executed, and whether it was is not known. Below level 6, only the newest statement is remembered.
+ * - `forgotten`: it never will be executed, and whether it was is not known. Below level 6, only the newest statement
+ *   is remembered.
  */
 export type Outcome =
   | { readonly state: "open" | "executed" | "overtaken" | "forgotten" }
@@ -142,7 +144,10 @@ export class GovernanceReads {
     return { level: newest.level, highest: newest.highest, statements: outcomes };
   }
 
-  /** Reads a page of the audit log, including membership changes. It stops at a statement older than `ageMsMax`. @throws QuorateError INVALID_ARGUMENT */
+  /**
+   * Reads a page of the audit log, including membership changes. It stops at a statement older than `ageMsMax`.
+   * @throws QuorateError INVALID_ARGUMENT
+   */
   async log(options: LogOptions = {}, ageMsMax = Infinity): Promise<LogPage> {
     const { limit = LOG_ENTRIES, before = Number.MAX_SAFE_INTEGER } = options;
     if (!Number.isSafeInteger(limit) || limit < 1 || !Number.isSafeInteger(before) || before < 0) {

@@ -1,7 +1,7 @@
 /**
- * Combines different answers about data that a party keeps changing (protocol section 11, "Reads that a party cannot obstruct").
- * What `confirming` answers share is kept. The rest is marked as changing, and never understated.
- * Only statements change rules and quotas, so without agreement on them there is no result, and the members are asked again.
+ * Combines different answers about data that a party keeps changing (protocol section 11, "Reads that a party cannot
+ * obstruct"). What `confirming` answers share is kept. The rest is marked as changing, and never understated. Only
+ * statements change rules and quotas, so without agreement on them there is no result, and the members are asked again.
  */
 
 import { bytesOf, hex } from "../../../protocol/base/bytes.ts";

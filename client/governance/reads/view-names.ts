@@ -18,8 +18,8 @@ import { equalAnswer } from "./equal-answers.ts";
 const NAMES_MS = 2_000;
 
 /**
- * Names by signing key, in hex; null unless a quorum confirms them. Replicas are asked only if `reports` show a quorum that can answer, so
- * a stalled cluster causes no wait. The reports' connections are reused.
+ * Names by signing key, in hex; null unless a quorum confirms them. Replicas are asked only if `reports` show a quorum
+ * that can answer, so a stalled cluster causes no wait. The reports' connections are reused.
  */
 export async function viewNames(
   network: Network,

@@ -1,4 +1,7 @@
-/** Everything that decides who may do what, as a client reads it, and the permissions that follow (protocol/governance/permissions.ts). */
+/**
+ * Everything that decides who may do what, as a client reads it, and the permissions that follow
+ * (protocol/governance/permissions.ts).
+ */
 
 import { bytesOf, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";

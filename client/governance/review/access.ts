@@ -1,4 +1,7 @@
-/** How steps change clients' access, and how a removed party could retain access (protocol section 11, "Removing a party"). */
+/**
+ * How steps change clients' access, and how a removed party could retain access (protocol section 11, "Removing a
+ * party").
+ */
 import { fromHex, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
@@ -56,7 +59,9 @@ export interface Reviewed {
   readonly present: (ClientList & { readonly removals?: readonly Removal[] | undefined }) | null | undefined;
 }
 
-/** A NAME revokes its client if the name's party is removed after the step's date: in the past, or by the same proposal. */
+/**
+ * A NAME revokes its client if the name's party is removed after the step's date: in the past, or by the same proposal.
+ */
 export function revokingNames(crypto: Crypto, { number, steps, before, present }: Reviewed): string[] {
   const own = steps.flatMap((step) => partyRevocationIn(step) ?? []).map((each) => ({ ...each, horizon: Infinity }));
   return steps.flatMap((step, at) => {
@@ -111,7 +116,10 @@ function returningNames(before: NamedView, after: NamedView): string[] {
     .map((party) => `the name ${party} was used before, so this party inherits the keys of its former clients`);
 }
 
-/** Warns if a party would lose its last named administrator key, and so cease to exist, when the submitter skips a NAME step. */
+/**
+ * Warns if a party would lose its last named administrator key, and so cease to exist, when the submitter skips a NAME
+ * step.
+ */
 function unnamedSuccessors(before: NamedView, after: NamedView): string[] {
   const certain = administeringParties(after.view, before.names);
   return administeringParties(before.view, before.names)

@@ -1,6 +1,6 @@
 /**
- * Predicts what a step does to the parties' usage and to the history (docs/internals/rules.md, "Quotas", "Successors" and "Bounds per
- * party"). The usage is that of the moment: it is not signed, and changes until the step is executed.
+ * Predicts what a step does to the parties' usage and to the history (docs/internals/rules.md, "Quotas", "Successors"
+ * and "Bounds per party"). The usage is that of the moment: it is not signed, and changes until the step is executed.
  */
 import { SINCE } from "../../../protocol/base/levels.ts";
 import {

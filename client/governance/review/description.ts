@@ -16,7 +16,10 @@ export interface Description {
   readonly type: StatementType;
   /** A one-line summary. */
   readonly title: string;
-  /** Everything that is signed, with keys in full. Fields with the label `now` are not signed: they show what a write replaces. */
+  /**
+   * Everything that is signed, with keys in full. Fields with the label `now` are not signed: they show what a write
+   * replaces.
+   */
   readonly fields: readonly Field[];
   /** The consequences of the change. */
   readonly notes: readonly string[];
@@ -24,7 +27,9 @@ export interface Description {
   readonly warnings?: readonly string[];
   /** Why the step should not be signed, or null. */
   readonly fault: string | null;
-  /** Only for a grant or a revocation: a client's id with its rights afterwards, or the party whose clients lose theirs. */
+  /**
+   * Only for a grant or a revocation: a client's id with its rights afterwards, or the party whose clients lose theirs.
+   */
   readonly access?:
     | { readonly client: string; readonly rights: RightsWords | null }
     | { readonly party: string; readonly except: string | null };

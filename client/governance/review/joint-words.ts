@@ -1,4 +1,7 @@
-/** Describes an APPLY statement (a joint write), with the guarantees of describe.ts. The unsigned `now` fields show the current values. */
+/**
+ * Describes an APPLY statement (a joint write), with the guarantees of describe.ts. The unsigned `now` fields show the
+ * current values.
+ */
 import { hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import type { JointOperation, JointWrite } from "../../../protocol/governance/joint-write.ts";

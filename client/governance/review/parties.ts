@@ -1,6 +1,6 @@
 /**
- * Counts each party's replicas and administrator keys by their names (protocol section 11). Software cannot detect that two names belong to
- * the same party.
+ * Counts each party's replicas and administrator keys by their names (protocol section 11). Software cannot detect that
+ * two names belong to the same party.
  */
 import { hex, sameBytes } from "../../../protocol/base/bytes.ts";
 
@@ -81,7 +81,9 @@ export function concentrations(before: NamedView, after: NamedView): string[] {
   });
 }
 
-/** With f = 0, a single replica can stall a leader change forever. Warns if a departing replica would get that power. */
+/**
+ * With f = 0, a single replica can stall a leader change forever. Warns if a departing replica would get that power.
+ */
 export function unguardedRemovals(before: View, later: readonly View[]): string[] {
   const last = later.at(-1);
   if (!last || before.f === 0) return [];

@@ -27,7 +27,9 @@ export interface Sizes {
   readonly n: number;
   readonly f: number;
   readonly quorum: number;
-  /** How many replicas may be down at once, the leader included. A leader change needs n-f, which can exceed the quorum. */
+  /**
+   * How many replicas may be down at once, the leader included. A leader change needs n-f, which can exceed the quorum.
+   */
   readonly mayStop: number;
 }
 

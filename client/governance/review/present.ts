@@ -21,7 +21,10 @@ import type { ClusterUsage } from "./consequences.ts";
 import type { PresentHistory } from "./effects/history.ts";
 import type { Contents } from "./effects/owners.ts";
 
-/** `of` knows each range that a step writes or offers, the prefix of each rule that it sets, and the ranges whose owners can change. */
+/**
+ * `of` knows each range that a step writes or offers, the prefix of each rule that it sets, and the ranges whose owners
+ * can change.
+ */
 export interface Present extends Access, Contents {
   readonly rulePrefixes: readonly string[];
   /** Undefined if the steps cannot change it; null if it could not be read. */
@@ -90,7 +93,10 @@ export function rangesAtStake(operations: readonly JointOperation[]): KeyRange[]
   return [...new Map(ranges.map((range) => [idOf(range), range])).values()];
 }
 
-/** The ids of the ranges in which these conditions protect later changes from being overwritten. Includes those of `listUnchecked`. */
+/**
+ * The ids of the ranges in which these conditions protect later changes from being overwritten. Includes those of
+ * `listUnchecked`.
+ */
 export function guardedBy(conditions: readonly Comparison[], present: Present | null | undefined): Set<string> {
   const guards = conditions.filter((condition) => judgeGuard(condition, present) !== "weak");
   return new Set(guards.map(rangeOf).map(idOf));
@@ -117,7 +123,10 @@ export function listOutdated(conditions: readonly Comparison[], present: Present
   });
 }
 
-/** Whether this is the key of a rule, quota or successor that the parties have not written. From level 9 on it counts as absent. */
+/**
+ * Whether this is the key of a rule, quota or successor that the parties have not written. From level 9 on it counts as
+ * absent.
+ */
 export function isInertPolicyKey(range: KeyRange, { writers }: PresentRange): boolean {
   return (
     isOneKey(range) && isPolicyOrSuccessorKey(range.from) && !writers.some(({ id }) => latin1(id) === JOINT_WRITER)

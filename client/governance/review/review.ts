@@ -70,11 +70,13 @@ export interface Review {
   /** A one-line summary, derived from the steps. It is "(non-standard steps)" if `kv` does not write them. */
   readonly title: string;
   /**
-   * What changes, in this order: who controls the cluster, who votes, who may write or read what, and whose data moves. Empty for non-standard
-   * steps. Always set by the SDK.
+   * What changes, in this order: who controls the cluster, who votes, who may write or read what, and whose data moves.
+   * Empty for non-standard steps. Always set by the SDK.
    */
   readonly effects?: readonly Finding[];
-  /** The same, with many effects of one kind merged, so that no proposer can make the list long. Always set by the SDK. */
+  /**
+   * The same, with many effects of one kind merged, so that no proposer can make the list long. Always set by the SDK.
+   */
   readonly mainEffects?: readonly Finding[];
   /** The new keys, which approvers should confirm with their owners. Always set by the SDK. */
   readonly keysToConfirm?: readonly Field[];
@@ -372,7 +374,10 @@ class DryRun implements NamedView {
   }
 }
 
-/** Refuses an expired or future-dated proposal. A future date would block later changes to the same subject, and could undo them. */
+/**
+ * Refuses an expired or future-dated proposal. A future date would block later changes to the same subject, and could
+ * undo them.
+ */
 function timeRefusals({ number, notAfterMs }: Pick<Proposal, "number" | "notAfterMs">, nowMs: number): Finding[] {
   const madeMs = Math.floor(number / 1_000);
   if (madeMs > nowMs + PROPOSAL_AHEAD_MS_MAX) {

@@ -1,4 +1,7 @@
-/** Warns if the keys under a new `owned` rule, or keys with a lease, could change between a review and its execution (docs/internals/rules.md, "Joint writes"). */
+/**
+ * Warns if the keys under a new `owned` rule, or keys with a lease, could change between a review and its execution
+ * (docs/internals/rules.md, "Joint writes").
+ */
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import type { JointOperation, JointWrite } from "../../../protocol/governance/joint-write.ts";

@@ -3,7 +3,8 @@
  *
  * Invariants:
  * 1. The order is fixed: title, effects by rank, keys, warnings, and last whether one party gains control.
- * 2. No input makes it longer than a fixed number of rows. What does not fit is merged or counted, never dropped silently.
+ * 2. No input makes it longer than a fixed number of rows. What does not fit is merged or counted, never dropped
+ *    silently.
  * 3. Each line that omits something is `isAbridged`, and the caller then prints the whole review above the screen.
  */
 import { counted, timeText } from "../../base/text.ts";

@@ -1,4 +1,7 @@
-/** The title of each standard shape, and what holds if only some of its steps run. hidden-effects.test.ts checks the latter. */
+/**
+ * The title of each standard shape, and what holds if only some of its steps run. hidden-effects.test.ts checks the
+ * latter.
+ */
 import type { View } from "../../../protocol/ordering/view.ts";
 import type { Description } from "./description.ts";
 import type { Shape } from "./standard.ts";

@@ -1,6 +1,7 @@
 /**
- * The steps of the changes that have several (protocol section 11). Their order is: invitation, membership change, rights, names, and last
- * the administrators, because that step can void the signatures on the others. Each membership change expects the result of the one before it.
+ * The steps of the changes that have several (protocol section 11). Their order is: invitation, membership change,
+ * rights, names, and last the administrators, because that step can void the signatures on the others. Each membership
+ * change expects the result of the one before it.
  */
 import { bytesOf, type Digest, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
@@ -93,7 +94,10 @@ function named(key: Uint8Array | string, name: string | undefined): Step[] {
   return name === undefined ? [] : [nameStep({ key: hex(key), name })];
 }
 
-/** From level 7 the grant includes the name. A NAME step is still needed, to invalidate earlier NAME statements for this client. */
+/**
+ * From level 7 the grant includes the name. A NAME step is still needed, to invalidate earlier NAME statements for this
+ * client.
+ */
 function namedGrant({ level }: StepContext, grant: Uint8Array, name: string | undefined): Step {
   return { type: "grant", body: name && level >= SINCE.partyAccess ? encodeNamedGrant(grant, name) : grant };
 }

@@ -1,6 +1,6 @@
 /**
- * Recognizes the steps that `kv` writes (protocol section 11, "Standard proposals"). It guesses the change, encodes it again, and compares
- * the bytes. So a wrong guess can only give a false alarm.
+ * Recognizes the steps that `kv` writes (protocol section 11, "Standard proposals"). It guesses the change, encodes it
+ * again, and compares the bytes. So a wrong guess can only give a false alarm.
  */
 
 import { fromHex, hex, latin1, sameBytes } from "../../../protocol/base/bytes.ts";
@@ -40,7 +40,10 @@ const MIXED_WRITE: Finding = {
   text: `this write changes a rule, quota or successor together with other keys; propose each by itself. ${UNEXPLAINED}`,
 };
 
-/** The shape, or the risk NON_STANDARD if no release of `kv` writes these steps in the view that they expect, or their effect cannot be shown. */
+/**
+ * The shape, or the risk NON_STANDARD if no release of `kv` writes these steps in the view that they expect, or their
+ * effect cannot be shown.
+ */
 export function shapeOf(context: Context, steps: readonly Step[]): Shape | Finding {
   const [only] = steps;
   const shape = unlessInvalid((): Shape | Finding | null => {
@@ -60,7 +63,10 @@ function unlessInvalid<T>(run: () => T): T | null {
   }
 }
 
-/** The decoders accept only canonical bytes, and no form that needs another step, such as a GRANT with a name. @throws Malformed */
+/**
+ * The decoders accept only canonical bytes, and no form that needs another step, such as a GRANT with a name.
+ * @throws Malformed
+ */
 function standsAlone({ type, body }: Step): boolean {
   if (type === "apply") return hasKnownConditions(STATEMENTS.apply.decode(body));
   if (type === "invite") return STATEMENTS.invite.decode(body).view === null;
@@ -126,8 +132,8 @@ function shapeOfSeveral(known: Context, steps: readonly Step[]): Shape | Finding
 }
 
 /**
- * The party file, which proves that the keys are the party's own, is not in the proposal. And if a NAME is skipped, the key acts under its
- * present name, which can bring back a party that has left.
+ * The party file, which proves that the keys are the party's own, is not in the proposal. And if a NAME is skipped, the
+ * key acts under its present name, which can bring back a party that has left.
  */
 function foreignKeyIn(named: Parts["named"], joiner: string, { view, names }: NamedView): Finding | null {
   const holderOf = (key: string): string | null =>

@@ -7,19 +7,20 @@ imagePullSecrets: []
 
 # Required: the text of cluster.json (--set-file cluster=FILE). The chart takes the members and their ports from it.
 cluster: ""
-# The id of the one replica to run, with its files in the Secret NAME. Without it and without `join`, the chart runs the whole
-# cluster, with the files of replica N in the Secret NAME-N.
+# The id of the one replica to run, with its files in the Secret NAME. Without it and without `join`, the chart runs the
+# whole cluster, with the files of replica N in the Secret NAME-N.
 replica: null
 # Instead of `replica`, for one that is not in cluster.json: the text of its join.json (--set-file join=FILE).
 join: ""
 
-# Required: a time in UTC like 2030-01-31T12:00:00Z, at most a day ahead. Until then, a replica with an empty volume starts as one that
-# has never voted. Afterwards it starts as one that has lost its disk, so that it cannot vote twice.
+# Required: a time in UTC like 2030-01-31T12:00:00Z, at most a day ahead. Until then, a replica with an empty volume
+# starts as one that has never voted. Afterwards it starts as one that has lost its disk, so that it cannot vote twice.
 firstStartUntil: ""
 # The cluster begins with a snapshot: the first start waits until you have copied it into the volume.
 fromSnapshot: false
 
-# Additional environment variables of the replicas, for example QUORATE_REQUEST_TIMEOUT_MS: 5000 (docs/reference/configuration.md).
+# Additional environment variables of the replicas, for example QUORATE_REQUEST_TIMEOUT_MS: 5000
+# (docs/reference/configuration.md).
 env: {}
 # A Secret of type kubernetes.io/tls, for clients that connect with wss.
 tlsSecret: ""
@@ -34,7 +35,8 @@ storage:
   # Empty means the default class.
   className: ""
 
-# How long a replica may take to open its data, or to verify the snapshot that it begins with. Fetching a state has no limit.
+# How long a replica may take to open its data, or to verify the snapshot that it begins with. Fetching a state has no
+# limit.
 startSecondsMax: 86400
 
 # For one replica: the Service NAME-public, through which other parties and clients reach its two ports.
@@ -79,7 +81,8 @@ backup:
   resources:
     requests: { cpu: 100m, memory: 512Mi }
 
-# Omits runAsUser, runAsGroup and fsGroup, for a platform that assigns a user id and an fsGroup to each pod, such as OpenShift.
+# Omits runAsUser, runAsGroup and fsGroup, for a platform that assigns a user id and an fsGroup to each pod, such as
+# OpenShift.
 platformAssignsIds: false
 podSecurityContext:
   runAsNonRoot: true

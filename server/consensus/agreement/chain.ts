@@ -124,7 +124,10 @@ export class Chain {
     return this.#upgradedAt > this.executedUpTo;
   }
 
-  /** True while execution is too far behind, or an UPGRADE is not executed yet. No proposals or WRITEs are sent meanwhile. */
+  /**
+   * True while execution is too far behind, or an UPGRADE is not executed yet. No proposals or WRITEs are sent
+   * meanwhile.
+   */
   get executionLags(): boolean {
     return this.upgrading || this.#milestones.executionLag > this.#policy.executionLagMax();
   }
@@ -182,7 +185,10 @@ export class Chain {
     return null;
   }
 
-  /** Takes the last decided batch. False unless it hashes to the decided digest, together with the history digest before it. */
+  /**
+   * Takes the last decided batch. False unless it hashes to the decided digest, together with the history digest before
+   * it.
+   */
   supplyLast(bytes: Uint8Array, previous: Digest): boolean {
     const { instance, digest } = this.lastDecided;
     const below: Position = { instance: instance - 1, digest: previous, timestampMs: 0 };
@@ -226,7 +232,10 @@ export class Chain {
     this.#port.onDecided(decided, candidate, below);
   }
 
-  /** Decides the batches in order. The one that `certificate` covers is journaled as an accept record, which supersedes any lost records. */
+  /**
+   * Decides the batches in order. The one that `certificate` covers is journaled as an accept record, which supersedes
+   * any lost records.
+   */
   learn(batches: readonly LearnedBatch[], certificate: Certificate | null = null): void {
     this.#learn(batches, certificate);
     this.#context.tell((part) => part.onBatches?.());
@@ -279,7 +288,10 @@ export class Chain {
     this.#port.progress();
   }
 
-  /** Call when a record is on disk. If it holds the decided batch, the batch may be executed and the next instance voted on. */
+  /**
+   * Call when a record is on disk. If it holds the decided batch, the batch may be executed and the next instance voted
+   * on.
+   */
   journaled(running: RunningInstance): void {
     const { instance, digest } = this.#milestones.lastDecided;
     const { lastRecord } = running;

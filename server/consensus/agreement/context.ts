@@ -1,6 +1,7 @@
 /**
- * What the parts of agreement share: the view, this replica's identity, and the way to the network, the journal and the verifier. An
- * asynchronous effect has a *ticket*; the input that answers it carries the same ticket, and runs the continuation.
+ * What the parts of agreement share: the view, this replica's identity, and the way to the network, the journal and the
+ * verifier. An asynchronous effect has a *ticket*; the input that answers it carries the same ticket, and runs the
+ * continuation.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
@@ -23,7 +24,10 @@ export interface AgreementOptions {
   readonly signer: Signer;
   readonly firstInstance: number;
   readonly levelNewest: number;
-  /** The level in force. It may affect what this replica proposes, votes for and reports, but not whether a certificate or decision counts. */
+  /**
+   * The level in force. It may affect what this replica proposes, votes for and reports, but not whether a certificate
+   * or decision counts.
+   */
   readonly level: () => number;
   /** The UPGRADE that a new cluster needs next, if any (server/replica/founding.ts). */
   readonly foundingUpgrade: () => Request | null;
@@ -88,8 +92,8 @@ export abstract class AgreementContext {
   }
 
   /**
-   * Delays journal writes until `releaseJournal`. Vote recovery compares the journal's end with the votes that peers report, and a write
-   * followed by a crash would invalidate that comparison.
+   * Delays journal writes until `releaseJournal`. Vote recovery compares the journal's end with the votes that peers
+   * report, and a write followed by a crash would invalidate that comparison.
    */
   holdJournal(): void {
     this.#held ??= [];

@@ -26,7 +26,10 @@ export type CoreRecord =
   | ({ readonly type: "instance" } & JournaledInstance)
   /** Written before anything is sent in this regency. */
   | { readonly type: "regency"; readonly view: number; readonly regency: number }
-  /** Written before the STOP is sent. A replica that lost its journal asks its peers for this regency (vote-recovery.ts). */
+  /**
+   * Written before the STOP is sent. A replica that lost its journal asks its peers for this regency
+   * (vote-recovery.ts).
+   */
   | { readonly type: "wanted"; readonly view: number; readonly regency: number }
   /** Erases the clean-stop record. */
   | { readonly type: "started" }

@@ -5,7 +5,8 @@
  * Invariants
  * 1. A member is reported only after both signatures were verified here.
  * 2. No signature is verified for a correct member, whose WRITEs of one round are equal byte for byte.
- * 3. A faulty member causes at most `CHECKS_PER_WINDOW` verifications in a window, and one report in `REPORTED_PAUSE_US`.
+ * 3. A faulty member causes at most `CHECKS_PER_WINDOW` verifications in a window, and one report in
+ *    `REPORTED_PAUSE_US`.
  */
 
 import { sameBytes } from "../../../protocol/base/bytes.ts";

@@ -31,9 +31,15 @@ export interface AgreementListener {
   onRegency?(failed: ReplicaId): void;
   /** Vote recovery has lifted a restriction on sending. */
   onAllowed?(): void;
-  /** Called when a replica that lost its journal can recover only in this regency or a higher one, and so must request it. */
+  /**
+   * Called when a replica that lost its journal can recover only in this regency or a higher one, and so must request
+   * it.
+   */
   onFloor?(regency: number): void;
-  /** Recovery from a lost journal is complete. The journal now says that `wanted` was requested, which covers every lost STOP. */
+  /**
+   * Recovery from a lost journal is complete. The journal now says that `wanted` was requested, which covers every lost
+   * STOP.
+   */
   onRecovered?(wanted: number): void;
   /** The last instance of the view is decided, and its view link complete. */
   onViewLink?(): void;

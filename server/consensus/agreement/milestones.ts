@@ -32,7 +32,10 @@ export class Milestones {
     return this.#newestAccepted;
   }
 
-  /** The journal keeps a certificate for this instance or a later one. That of an undecided batch can still be overwritten. */
+  /**
+   * The journal keeps a certificate for this instance or a later one. That of an undecided batch can still be
+   * overwritten.
+   */
   get certifiedUpTo(): number {
     return this.#certifiedUpTo;
   }

@@ -1,7 +1,7 @@
 /**
  * The normal case of Mod-SMaRt: PROPOSE, WRITE, ACCEPT, one instance at a time (protocol section 4). `progress` shows
- * the order of the steps. permission.ts decides what may be sent, proposer.ts is the leader's side, voting.ts takes a round
- * from proposal to ACCEPT, and chain.ts keeps the decisions.
+ * the order of the steps. permission.ts decides what may be sent, proposer.ts is the leader's side, voting.ts takes a
+ * round from proposal to ACCEPT, and chain.ts keeps the decisions.
  *
  * Invariants
  * 1. No vote is sent in instance i+1 before the journal has i with the decided digest, and before i is executed if it
@@ -43,7 +43,9 @@ import type { VoteRecovery } from "./vote-recovery.ts";
 import type { VoteBox } from "./votes.ts";
 import { Voting } from "./voting.ts";
 
-/** A proposal undecided after this time may be blocked on a member that still needs an ACCEPT for the previous instance. */
+/**
+ * A proposal undecided after this time may be blocked on a member that still needs an ACCEPT for the previous instance.
+ */
 const STUCK_US = 10_000;
 
 export class Ordering implements AgreementListener {
@@ -221,7 +223,8 @@ export class Ordering implements AgreementListener {
     assert(message.view === this.#context.view.id, "only messages of this view are counted");
     // Later instances belong to the next view, whose members decide them.
     if (this.#viewEnd.ended && message.instance >= this.#running.instance) return null;
-    // Signed ACCEPTs of later regencies are buffered below. Otherwise one member could use them to evict the others' ACCEPTs.
+    // Signed ACCEPTs of later regencies are buffered below. Otherwise one member could use them to evict the others'
+    // ACCEPTs.
     if (message.type === "SIGNED_ACCEPT" && this.#viewEnd.ended && message.regency <= this.#regency.number) {
       this.#viewEnd.receive(from, message);
       return null;
@@ -263,8 +266,8 @@ export class Ordering implements AgreementListener {
   }
 
   /**
-   * Counts a member's claim to have decided the running instance as its ACCEPT (section 4.4). A faulty member could just as well have
-   * sent the ACCEPT.
+   * Counts a member's claim to have decided the running instance as its ACCEPT (section 4.4). A faulty member could
+   * just as well have sent the ACCEPT.
    */
   onStatus(from: ReplicaId, { decided, digest }: MessageOf<"STATUS">): void {
     const { instance, round } = this.#running;
@@ -304,7 +307,8 @@ export class Ordering implements AgreementListener {
     // Only the first proposal counts, so that a leader cannot get votes for two batches in one round.
     if (this.#running.round.proposal || this.#running.round.refused) return null;
     const rejection = this.#consider(message, message.batch, message.envelopes);
-    // If the leader's previous batch was not the one decided, a pipelined PROPOSE may have an old timestamp. That is not its fault.
+    // If the leader's previous batch was not the one decided, a pipelined PROPOSE may have an old timestamp. That is
+    // not its fault.
     const proposed = this.chain.previous?.round.proposal?.candidate.digest === this.chain.lastDecided.digest;
     return rejection?.code === "PROPOSE_TIMESTAMP" && !proposed ? null : rejection;
   }

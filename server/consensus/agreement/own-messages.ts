@@ -5,7 +5,8 @@
  * Invariants
  * 1. The *clean-stop record*, written to the journal at a clean stop, has every PROPOSE and WRITE of these rounds,
  *    and the early PROPOSE.
- * 2. An ACCEPT is sent and counted after a restart only by a member, and only if its record is on disk and from the installed regency.
+ * 2. An ACCEPT is sent and counted after a restart only by a member, and only if its record is on disk and from the
+ *    installed regency.
  * 3. An early PROPOSE becomes the proposal of its instance, so the leader makes no second one.
  * 4. Nothing is repeated while the journal is known to be lost or restored.
  */
@@ -94,8 +95,8 @@ export class OwnMessages {
   }
 
   /**
-   * Call after a decision, to make the pipelined proposal the current one. If another batch was decided, a quorum has left the regency, so
-   * this is harmless.
+   * Call after a decision, to make the pipelined proposal the current one. If another batch was decided, a quorum has
+   * left the regency, so this is harmless.
    */
   resumeEarly(): void {
     if (this.#early) this.#takeUp(this.#early.message, this.#early.requests);
@@ -128,7 +129,10 @@ export class OwnMessages {
 
   // ---- clean stop and restart
 
-  /** The messages to save at a clean shutdown. Null if some may have been forgotten in a crash, so that the next start abstains too. */
+  /**
+   * The messages to save at a clean shutdown. Null if some may have been forgotten in a crash, so that the next start
+   * abstains too.
+   */
   atStop(voted: readonly RunningInstance[]): readonly OrderingMessage[] | null {
     const { running } = this.#chain;
     if (this.#permission.hides(running)) return null;

@@ -1,6 +1,6 @@
 /**
- * Decides what this replica may send (protocol section 4.5, and section 4, "Restart rules"). Every PROPOSE, vote, STOPDATA
- * and SYNC is checked here first.
+ * Decides what this replica may send (protocol section 4.5, and section 4, "Restart rules"). Every PROPOSE, vote,
+ * STOPDATA and SYNC is checked here first.
  *
  * Invariants
  * 1. No vote is sent in instance i+1 before the journal has i with the decided digest, and before i is executed if it
@@ -9,13 +9,13 @@
  *    the first instance after its journal. It may have sent another message there and forgotten it.
  * 3. It may send ACCEPTs there, because an ACCEPT is on disk before it is sent. In cft mode there is no WRITE, so only
  *    a leader abstains, and the cluster need not decide more instances before the replica votes again.
- * 4. A replica whose journal is lost sends none of these messages until it has recovered (vote-recovery.ts). It still journals accept
- *    records, because it needs one to recover.
+ * 4. A replica whose journal is lost sends none of these messages until it has recovered (vote-recovery.ts). It still
+ *    journals accept records, because it needs one to recover.
  * 5. Nothing is sent in a regency before it is in the journal, or after a higher one is installed.
- * 6. An early PROPOSE is one instance ahead of all votes, so no other member's answer shows it. After a crash, a leader therefore
- *    proposes nothing in the instance after those in which it abstains either.
- * 7. No SYNC is sent in the regency in which this process started, however the last one ended, nor in the one in which it recovered its
- *    journal. A SYNC can be for any instance, so abstaining does not cover it.
+ * 6. An early PROPOSE is one instance ahead of all votes, so no other member's answer shows it. After a crash, a leader
+ *    therefore proposes nothing in the instance after those in which it abstains either.
+ * 7. No SYNC is sent in the regency in which this process started, however the last one ended, nor in the one in which
+ *    it recovered its journal. A SYNC can be for any instance, so abstaining does not cover it.
  */
 
 import { assert } from "../../../protocol/base/errors.ts";
@@ -39,7 +39,10 @@ export class Permission {
   readonly #startRegency: number;
   /** True after a crash: the messages sent up to `#until` are unknown. */
   readonly #forgetful: boolean;
-  /** True once the clean-stop record is erased. Until then, a restart after a crash would trust it and miss new messages. */
+  /**
+   * True once the clean-stop record is erased. Until then, a restart after a crash would trust it and miss new
+   * messages.
+   */
   #started: boolean;
 
   constructor(
@@ -84,8 +87,9 @@ export class Permission {
   }
 
   /**
-   * Whether the leader may pipeline a proposal for the next instance, given `mayPropose`. Its accept record must be on disk, so that it
-   * abstains there after a restart. The next view and level must be known. Releases below level 6 lack invariant 6, so it needs that level.
+   * Whether the leader may pipeline a proposal for the next instance, given `mayPropose`. Its accept record must be on
+   * disk, so that it abstains there after a restart. The next view and level must be known. Releases below level 6 lack
+   * invariant 6, so it needs that level.
    */
   mayProposeEarly({ round: { proposal, ownAccept } }: RunningInstance): boolean {
     // The batch of a SYNC has no PROPOSE message, and no early proposal follows it.
@@ -138,7 +142,8 @@ export class Permission {
   }
 
   /**
-   * True if this replica cannot act in this instance, so that the others would wait in vain. With a lost journal, this applies only once it has caught up.
+   * True if this replica cannot act in this instance, so that the others would wait in vain. With a lost journal, this
+   * applies only once it has caught up.
    */
   obstructs(running: RunningInstance): boolean {
     // The regency still needs a SYNC, which this replica must not send (invariant 7).
@@ -158,7 +163,10 @@ export class Permission {
     return Math.max(over || mode === "cft" ? 0 : this.#until, this.#voteRecovery.abstainingUntil);
   }
 
-  /** True if this replica may have sent a message in this round and forgotten it, so that it must not record a clean shutdown. */
+  /**
+   * True if this replica may have sent a message in this round and forgotten it, so that it must not record a clean
+   * shutdown.
+   */
   hides(running: RunningInstance): boolean {
     return this.#forgetful && (this.#abstains(running) || this.#mayHaveProposedEarly(running));
   }

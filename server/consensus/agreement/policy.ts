@@ -1,6 +1,7 @@
 /**
- * Everything that agreement asks of the rest of the core. It trusts only `RequestSource`. Any other answer can delay a decision, or choose
- * among authentic requests, but cannot make correct replicas disagree (docs/internals/protocol/safety.md).
+ * Everything that agreement asks of the rest of the core. It trusts only `RequestSource`. Any other answer can delay a
+ * decision, or choose among authentic requests, but cannot make correct replicas disagree
+ * (docs/internals/protocol/safety.md).
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Batch } from "../../../protocol/ordering/batch.ts";

@@ -89,7 +89,10 @@ export function viewAfter(crypto: Crypto, view: View, batch: Batch): View | null
   return "view" in next ? next.view : null;
 }
 
-/** Why the proposal is invalid, or null; all correct replicas agree. Do not call while `Chain.upgrading`: the level is unknown then. */
+/**
+ * Why the proposal is invalid, or null; all correct replicas agree. Do not call while `Chain.upgrading`: the level is
+ * unknown then.
+ */
 export function proposalFault(
   context: AgreementContext,
   position: Position,
@@ -114,8 +117,8 @@ export function proposalFault(
 }
 
 /**
- * Whether early proposals are allowed. In cft mode a second PROPOSE could break agreement; a rotating leader does not own the next
- * instance.
+ * Whether early proposals are allowed. In cft mode a second PROPOSE could break agreement; a rotating leader does not
+ * own the next instance.
  */
 export function allowsEarly(view: View): boolean {
   return view.mode === "bft" && view.rotation === 0;
@@ -133,9 +136,9 @@ export function trustedProposal(
 }
 
 /**
- * Finds the requests that this replica cannot authenticate. They delay its vote, but do not invalidate the proposal. `then` runs after
- * signatures were verified, if there are any. In cft mode the leader's check is trusted, and `proposalFault` has verified
- * an UPGRADE.
+ * Finds the requests that this replica cannot authenticate. They delay its vote, but do not invalidate the proposal.
+ * `then` runs after signatures were verified, if there are any. In cft mode the leader's check is trusted, and
+ * `proposalFault` has verified an UPGRADE.
  */
 export function examine(
   context: AgreementContext,

@@ -1,4 +1,7 @@
-/** The leader's side of the normal case (protocol section 4): proposes a batch when policy wants one and permission.ts allows it. */
+/**
+ * The leader's side of the normal case (protocol section 4): proposes a batch when policy wants one and permission.ts
+ * allows it.
+ */
 
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { assert, isRejection } from "../../../protocol/base/errors.ts";
@@ -79,7 +82,9 @@ export class Proposer {
     );
   }
 
-  /** Proposes the next instance while `running` is undecided. Followers buffer the message until they decide `running`. */
+  /**
+   * Proposes the next instance while `running` is undecided. Followers buffer the message until they decide `running`.
+   */
   #proposeEarly(running: Batch): void {
     if (!this.#policy.isEarlyBatchDue()) return;
     const { view } = this.#context;

@@ -24,7 +24,9 @@ export function certificateOf(
   return { view, regency, instance, digest, votes: signed };
 }
 
-/** With a certificate, even a peer's, this is an *accept record*. Without one, it states only that the batch is decided. */
+/**
+ * With a certificate, even a peer's, this is an *accept record*. Without one, it states only that the batch is decided.
+ */
 export function instanceRecord(
   { view, regency }: ViewAndRegency,
   { digest, batchDigest, bytes, batch: { instance } }: Candidate,

@@ -14,8 +14,8 @@ import type { Start } from "./restart.ts";
 const REGENCY_MAX = 0xffff_ffff;
 
 /**
- * The highest regency that a correct replica may be the first to request while `installed` is the highest installed one. A MOVE skips at most
- * n-1 regencies. With n, the leader of both regencies is the same.
+ * The highest regency that a correct replica may be the first to request while `installed` is the highest installed
+ * one. A MOVE skips at most n-1 regencies. With n, the leader of both regencies is the same.
  */
 export function reachFrom(view: View, installed: number): number {
   return Math.min(installed + view.n, REGENCY_MAX);
@@ -44,7 +44,9 @@ export class Regency {
     return this.#durable === this.#number;
   }
 
-  /** The highest regency on disk. Only this one is reported to peers: they may install it, so it must survive a crash. */
+  /**
+   * The highest regency on disk. Only this one is reported to peers: they may install it, so it must survive a crash.
+   */
   get durable(): number {
     return this.#durable;
   }
@@ -53,7 +55,10 @@ export class Regency {
     return this.#syncInstance !== null;
   }
 
-  /** The instance at which this regency's SYNC applies, or that of a certificate or decision that implies it. 0 in regency 0. */
+  /**
+   * The instance at which this regency's SYNC applies, or that of a certificate or decision that implies it. 0 in
+   * regency 0.
+   */
   get syncInstance(): number | null {
     return this.#syncInstance;
   }

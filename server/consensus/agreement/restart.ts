@@ -1,5 +1,6 @@
 /**
- * Derives from the journal at startup how far the replica has progressed and what it must not send (protocol section 4, "Restart rules").
+ * Derives from the journal at startup how far the replica has progressed and what it must not send (protocol section 4,
+ * "Restart rules").
  */
 import { assert, isRejection } from "../../../protocol/base/errors.ts";
 import type { Position } from "../../../protocol/base/position.ts";
@@ -8,8 +9,8 @@ import type { JournaledInstance } from "./effects.ts";
 import { isNewer } from "./selection.ts";
 
 /**
- * The journal was lost, and the replica has not recovered yet. The numbers are the bounds that the others gave at some start. Each start asks
- * again, and uses `until` only to tell whether the loss reaches into a later view.
+ * The journal was lost, and the replica has not recovered yet. The numbers are the bounds that the others gave at some
+ * start. Each start asks again, and uses `until` only to tell whether the loss reaches into a later view.
  */
 export interface Forgotten {
   /** The last instance in which a vote may be forgotten. Null until peers have reported it. */
@@ -85,8 +86,9 @@ export function regenciesIn(
 }
 
 /**
- * The start state for a view that this process has just reached. `returning` is set if the journal already had the end of the previous view
- * at startup: the replica may have voted in the new view, so it starts as after a crash. The caller adds an unfinished recovery.
+ * The start state for a view that this process has just reached. `returning` is set if the journal already had the end
+ * of the previous view at startup: the replica may have voted in the new view, so it starts as after a crash. The
+ * caller adds an unfinished recovery.
  */
 export function startInView(at: {
   lastDecided: Position;
@@ -115,7 +117,10 @@ export function startInView(at: {
 
 export const UNBOUNDED: Forgotten = { until: null, regency: 0 };
 
-/** Resets a lost journal's `until` if it may have come from the members of an earlier view, who could not see beyond `firstInstance`. */
+/**
+ * Resets a lost journal's `until` if it may have come from the members of an earlier view, who could not see beyond
+ * `firstInstance`.
+ */
 export function forgottenFrom(firstInstance: number, forgotten: Forgotten | null): Forgotten | null {
   const earlier = firstInstance > 1 && forgotten?.until != null && forgotten.until <= firstInstance;
   return earlier ? UNBOUNDED : forgotten;

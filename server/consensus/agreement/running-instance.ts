@@ -30,7 +30,9 @@ export interface BatchProposal {
   verifying: boolean;
 }
 
-/** A write certificate in progress. The ACCEPT is sent once it is verified and journaled. In cft mode it has no votes. */
+/**
+ * A write certificate in progress. The ACCEPT is sent once it is verified and journaled. In cft mode it has no votes.
+ */
 export interface Certification {
   readonly instance: number;
   readonly digest: Digest;
@@ -43,8 +45,9 @@ export interface Certification {
 export type Accept = MessageOf<"ACCEPT"> | MessageOf<"SIGNED_ACCEPT">;
 
 /**
- * How far this replica is in a round. It can skip phases: there is no WRITE in cft mode, and the WRITEs of others can overtake the proposal.
- * It moves back only from "certifying", if a signature is invalid. The others can decide the instance in any phase.
+ * How far this replica is in a round. It can skip phases: there is no WRITE in cft mode, and the WRITEs of others can
+ * overtake the proposal. It moves back only from "certifying", if a signature is invalid. The others can decide the
+ * instance in any phase.
  */
 export type RoundPhase = "waiting" | "proposed" | "written" | "certifying" | "accepted";
 

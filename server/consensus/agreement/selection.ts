@@ -3,7 +3,8 @@
  * every replica can check the synchronizer's choice.
  *
  * Why it is safe:
- * - Q members have an accept record of a decided batch. Any n-f STOPDATAs include more than f of them, and therefore a correct one.
+ * - Q members have an accept record of a decided batch. Any n-f STOPDATAs include more than f of them, and therefore a
+ *   correct one.
  * - In one round at most one batch has a write certificate, because correct replicas send one WRITE there.
  * - A record for instance I proves that all instances below I are decided.
  * - In cft mode a leader proposes once in a round, and Q + (n-f) > n.
@@ -37,7 +38,10 @@ export function synchronizerOf(view: View, regency: number): ReplicaId {
   return (view.members[regency % view.n] as { id: ReplicaId }).id;
 }
 
-/** The signature checks for a STOPDATA. Null if it is from a non-member, or its record is not from an earlier regency of this view. */
+/**
+ * The signature checks for a STOPDATA. Null if it is from a non-member, or its record is not from an earlier regency of
+ * this view.
+ */
 export function stopDataChecks(view: View, regency: number, data: StopData): SignatureCheck[] | null {
   const member = memberOf(view, data.replica);
   if (!member) return null;

@@ -1,6 +1,7 @@
 /**
- * Asserts what agreement needs of a correct replica's own broadcasts, at the one point that they all pass (docs/internals/protocol/safety.md).
- * It shares no state with the code that decides to send them, so a bug there halts the replica instead of making it equivocate.
+ * Asserts what agreement needs of a correct replica's own broadcasts, at the one point that they all pass
+ * (docs/internals/protocol/safety.md). It shares no state with the code that decides to send them, so a bug there halts
+ * the replica instead of making it equivocate.
  *
  * Invariants, for the life of this process
  * 1. No PROPOSE, WRITE, ACCEPT or SYNC is sent in a regency below that of an earlier one.

@@ -2,7 +2,8 @@
  * Answers other replicas' requests for batches, log, offers and their own votes (protocol sections 4 and 6).
  * Former and future members get answers too; membership/audience.ts limits them.
  *
- * Invariant: no peer gets the same answer more often than a correct replica would ask for it, because answers are large.
+ * Invariant: no peer gets the same answer more often than a correct replica would ask for it, because answers are
+ * large.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";

@@ -23,7 +23,9 @@ import type { HistorySource, Policy } from "./policy.ts";
 import type { Regency } from "./regency.ts";
 import { checkable, keepersOf, selected, synchronizerOf } from "./selection.ts";
 
-/** Minimum interval between SYNCs sent to one member, and between SYNCs for higher regencies accepted from one member. */
+/**
+ * Minimum interval between SYNCs sent to one member, and between SYNCs for higher regencies accepted from one member.
+ */
 export const SYNC_INTERVAL_US = 200_000;
 
 /** `selection` is null if no STOPDATA has an accept record. */
@@ -123,7 +125,8 @@ export class StopDataCollector {
       this.#repeatSync(from, this.#ownSync);
       return null;
     }
-    // The SYNC was lost in a restart, and one follower cannot change the leader. A decision in this regency serves it instead.
+    // The SYNC was lost in a restart, and one follower cannot change the leader. A decision in this regency serves it
+    // instead.
     if (view.mode === "cft" && this.#regency.isSynced) this.#context.tell((part) => part.onDecisionWanted?.());
     const gathered = this.#gathered;
     // Each member counts once, so its repetitions need no further signature checks.
@@ -221,7 +224,9 @@ export class StopDataCollector {
     return null;
   }
 
-  /** If the selected batch does not arrive in time, ignores the STOPDATAs that name it, provided that n-f others remain. */
+  /**
+   * If the selected batch does not arrive in time, ignores the STOPDATAs that name it, provided that n-f others remain.
+   */
   giveUpSelection(selectionUs: number): void {
     const { view, nowUs } = this.#context;
     const gathered = this.#gathered;

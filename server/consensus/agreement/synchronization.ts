@@ -1,11 +1,12 @@
 /**
- * The leader change: STOP, the regency on disk, signed STOPDATA, SYNC (protocol section 5). The SYNC shows which batch to continue with;
- * every replica verifies it and repeats the selection.
+ * The leader change: STOP, the regency on disk, signed STOPDATA, SYNC (protocol section 5). The SYNC shows which batch
+ * to continue with; every replica verifies it and repeats the selection.
  *
  * Invariants
  * 0. A STOP is sent only once its regency is in the journal. So Q members remember an installed regency even after a
- *    crash, and can tell a replica that lost its journal (vote-recovery.ts). A STOP is within `reachFrom` the installed regency, unless
- *    it joins W members or the journal already covers it. That bounds the STOPs which a replica can lose with its journal.
+ *    crash, and can tell a replica that lost its journal (vote-recovery.ts). A STOP is within `reachFrom` the installed
+ *    regency, unless it joins W members or the journal already covers it. That bounds the STOPs which a replica can
+ *    lose with its journal.
  * 1. A regency is installed after Q STOPs, W signed STATUS that report it, or a SYNC with n-f valid STOPDATAs.
  * 2. The regency is on disk before a STOPDATA, SYNC or vote is sent in it.
  * 3. Only one SYNC of a regency is acted on, and only with n-f valid STOPDATAs and the batch that they select.
@@ -79,7 +80,9 @@ export class Synchronization implements AgreementListener {
     return this.#regency.isSynced || this.#verified?.regency === this.#regency.number;
   }
 
-  /** True while the synchronizer has sent neither its SYNC nor a STOP for this regency, which a quorum has journaled. */
+  /**
+   * True while the synchronizer has sent neither its SYNC nor a STOP for this regency, which a quorum has journaled.
+   */
   get synchronizerLags(): boolean {
     return !this.delivered && this.#stops.wantedBy(this.#synchronizer) < this.#regency.number;
   }
@@ -163,12 +166,13 @@ export class Synchronization implements AgreementListener {
       if (news) this.#checkCause();
       return;
     }
-    // If the leader itself sends a STOP, join at once. A repeated STOP counts too while no proposal is running, because a rotating leader
-    // may have sent the first before its turn.
+    // If the leader itself sends a STOP, join at once. A repeated STOP counts too while no proposal is running, because
+    // a rotating leader may have sent the first before its turn.
     const idle = this.#ordering.proposedSinceUs === null;
     if ((news || idle) && this.#ordering.acts(from)) this.leaveRegency();
-    // The sender may still need a STOP that this replica sent before a restart. A lower STOP is joined only to help a member reach its
-    // regency floor. A faulty member can claim to need that, and so replace the leader up to n times after a recovery (decision 015).
+    // The sender may still need a STOP that this replica sent before a restart. A lower STOP is joined only to help a
+    // member reach its regency floor. A faulty member can claim to need that, and so replace the leader up to n times
+    // after a recovery (decision 015).
     if (regency >= this.#askedFor || this.#history.abstains(from)) this.#want(Math.min(regency, this.#askedFor));
     if (news) this.#countStops();
   }
@@ -433,8 +437,8 @@ interface Stop {
 }
 
 /**
- * Tracks the regency that each member has requested (protocol section 5). A STOP counts for all lower regencies too, so only the newest
- * of each member is kept. It *names* the clients whose unproven requests kept its sender from voting.
+ * Tracks the regency that each member has requested (protocol section 5). A STOP counts for all lower regencies too, so
+ * only the newest of each member is kept. It *names* the clients whose unproven requests kept its sender from voting.
  */
 export class Stops {
   readonly #newest = new Map<ReplicaId, Stop>();

@@ -1,14 +1,18 @@
 /**
- * Finds out at startup whether this replica has forgotten votes, and when that no longer matters (protocol section 4, "Lost journal";
- * safety.md has the argument). It is *forgotten* if its journal is gone, or older than a vote that another member shows.
+ * Finds out at startup whether this replica has forgotten votes, and when that no longer matters (protocol section 4,
+ * "Lost journal"; safety.md has the argument). It is *forgotten* if its journal is gone, or older than a vote that
+ * another member shows.
  *
  * Invariants
- * 1. Until it is `active`, it sends no PROPOSE, vote, STOPDATA or SYNC, and answers no read. While it is forgotten, it answers no other
- *    member's query either.
- * 2. The journal does not grow before enough members have answered, or its end would hide forgotten votes after another crash.
+ * 1. Until it is `active`, it sends no PROPOSE, vote, STOPDATA or SYNC, and answers no read. While it is forgotten, it
+ *    answers no other member's query either.
+ * 2. The journal does not grow before enough members have answered, or its end would hide forgotten votes after another
+ *    crash.
  * 3. Recovery uses only answers given to this core, at least `view.rememberers` of them.
- * 4. Recovery ends when journal and state are beyond everything that was lost: its votes and replies, its regency and its STOPs.
- * 5. A joiner has recovered once the answers prove that its view had not ended before the loss, because it has then never voted.
+ * 4. Recovery ends when journal and state are beyond everything that was lost: its votes and replies, its regency and
+ *    its STOPs.
+ * 5. A joiner has recovered once the answers prove that its view had not ended before the loss, because it has then
+ *    never voted.
  */
 
 import { EMPTY } from "../../../protocol/base/bytes.ts";
@@ -49,7 +53,9 @@ export class VoteRecovery implements AgreementListener {
   #horizon: { readonly instance: number; readonly regency: number };
   readonly #testimonies = new Map<ReplicaId, Testimony>();
   readonly #verifying = new Set<ReplicaId>();
-  /** Each member's newest WRITE (cft: ACCEPT). Unverified, because it is only returned to its sender, which verifies it. */
+  /**
+   * Each member's newest WRITE (cft: ACCEPT). Unverified, because it is only returned to its sender, which verifies it.
+   */
   readonly #votes = new Map<ReplicaId, WrittenVote>();
   #forgotten: Forgotten | null;
   /** During recovery, once enough members have answered: the last instance in which a vote may be forgotten. */
@@ -101,7 +107,10 @@ export class VoteRecovery implements AgreementListener {
     return this.#recoveredIn;
   }
 
-  /** During recovery, the instance that must be decided next for it to end; otherwise 0. The leader orders empty batches up to it. */
+  /**
+   * During recovery, the instance that must be decided next for it to end; otherwise 0. The leader orders empty batches
+   * up to it.
+   */
   get abstainingUntil(): number {
     return this.#bound ? Math.max(this.#bound.until, this.#milestones.executedUpTo) + 1 : 0;
   }
@@ -150,7 +159,10 @@ export class VoteRecovery implements AgreementListener {
     if (!this.#heard) this.viewOver();
   }
 
-  /** Call when nothing more will be sent in this view, so earlier votes no longer matter. The next view may have newer writes. */
+  /**
+   * Call when nothing more will be sent in this view, so earlier votes no longer matter. The next view may have newer
+   * writes.
+   */
   viewOver(): void {
     this.#over = true;
     this.#context.viewOver();
@@ -268,7 +280,10 @@ export class VoteRecovery implements AgreementListener {
     this.#context.tell((part) => part.onAllowed?.());
   }
 
-  /** A vote in i+1 follows Q accept records for i, one of which the answers show. The view link proves the end of the previous view. */
+  /**
+   * A vote in i+1 follows Q accept records for i, one of which the answers show. The view link proves the end of the
+   * previous view.
+   */
   get #until(): number {
     const own = this.#milestones.newestAccepted?.instance ?? 0;
     const shown = [...this.#testimonies.values()].map(({ certified }) => certified);
@@ -276,8 +291,9 @@ export class VoteRecovery implements AgreementListener {
   }
 
   /**
-   * No higher regency was installed before the loss; null with too few answers. Any `rememberers` answers include a correct member of the
-   * quorum that requested a regency, so the lowest suffice, and a faulty member cannot raise the floor once all have answered.
+   * No higher regency was installed before the loss; null with too few answers. Any `rememberers` answers include a
+   * correct member of the quorum that requested a regency, so the lowest suffice, and a faulty member cannot raise the
+   * floor once all have answered.
    */
   get #floor(): number | null {
     const wanted = [...this.#testimonies.values()].map(({ wanted }) => wanted).sort((a, b) => a - b);

@@ -53,7 +53,10 @@ export class VoteBox {
     return this.#tallies.find((tally) => tally.digest === digest);
   }
 
-  /** The digest with at least `threshold` votes. If there are several, the smallest, so that arrival order does not matter. */
+  /**
+   * The digest with at least `threshold` votes. If there are several, the smallest, so that arrival order does not
+   * matter.
+   */
   reached(threshold: number): Digest | null {
     if (this.#votes.size < threshold) return null;
     let found: Digest | null = null;

@@ -1,14 +1,14 @@
 /**
- * The steps of a voting round: WRITE, write certificate, synced journal record, ACCEPT (protocol sections 4.2 and 4.3). In cft mode the
- * record follows the proposal directly (section 4, "Crash mode").
+ * The steps of a voting round: WRITE, write certificate, synced journal record, ACCEPT (protocol sections 4.2 and 4.3).
+ * In cft mode the record follows the proposal directly (section 4, "Crash mode").
  *
  * Invariants
  * 1. At most one WRITE and one ACCEPT is sent per (view, instance, regency). A replica that abstains sends no WRITE. It
  *    may send an ACCEPT, because an earlier one would be in its journal.
  * 2. The ACCEPT is sent and counted only once the certificate is verified and the record is on disk.
  * 3. An accept record replaces a record on disk only if its certificate is verified and its regency still installed.
- * 4. Regardless of other members' votes, no vote is cast for an UPGRADE that the administrators did not sign, or whose level this release
- *    does not know (section 9).
+ * 4. Regardless of other members' votes, no vote is cast for an UPGRADE that the administrators did not sign, or whose
+ *    level this release does not know (section 9).
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
@@ -141,8 +141,8 @@ export class Voting {
   }
 
   /**
-   * Whether the journal record may be replaced. Rechecked after verification, because a later regency may have been journaled meanwhile,
-   * or another batch decided.
+   * Whether the journal record may be replaced. Rechecked after verification, because a later regency may have been
+   * journaled meanwhile, or another batch decided.
    */
   #mayReplace(replaced: LastRecord, running: RunningInstance, round: VotingRound, digest: Digest): boolean {
     const isUndecided = running === this.#chain.running && running.lastRecord === replaced;

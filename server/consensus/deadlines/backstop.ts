@@ -1,11 +1,12 @@
 /**
- * The backstop (protocol section 5, "The backstop"): the time at which a confirmed request that is still pending makes this replica
- * suspect the acting leader, whatever else has happened. It alone ensures that every request is answered.
+ * The backstop (protocol section 5, "The backstop"): the time at which a confirmed request that is still pending makes
+ * this replica suspect the acting leader, whatever else has happened. It alone ensures that every request is answered.
  *
  * Invariants
- * 1. A request gives each leader one budget of time, for all its regencies and turns together. No proposal, decision or debt renews it.
- * 2. Only the number of accounts, this replica's own disk, the distance to a correct member, and the overruns of f other leaders extend it.
- *    If the acting leader is faulty, one of those is correct.
+ * 1. A request gives each leader one budget of time, for all its regencies and turns together. No proposal, decision or
+ *    debt renews it.
+ * 2. Only the number of accounts, this replica's own disk, the distance to a correct member, and the overruns of f
+ *    other leaders extend it. If the acting leader is faulty, one of those is correct.
  * 3. A replica that lags first decides what was provable at the expiry, and no more.
  */
 
@@ -26,8 +27,8 @@ export interface Place {
   /** The accounts with an urgent request, its own included. */
   readonly accounts: number;
   /**
-   * Itself and the pending requests that its account has sent to this replica; for a large request only the large ones. Forwarded ones do not
-   * count, because a leader could have kept them from calls that were given up long ago.
+   * Itself and the pending requests that its account has sent to this replica; for a large request only the large ones.
+   * Forwarded ones do not count, because a leader could have kept them from calls that were given up long ago.
    */
   readonly rank: number;
   /** Like `rank`, but with the forwarded ones. Only the inclusion rule uses it. */
@@ -58,8 +59,8 @@ interface Timer {
 }
 
 /**
- * The running batch may be the largest, and each account may be ahead with `rank` requests of the same size. Large ones get only every
- * second batch, and the leader may first have to fetch them from two members.
+ * The running batch may be the largest, and each account may be ahead with `rank` requests of the same size. Large ones
+ * get only every second batch, and the leader may first have to fetch them from two members.
  */
 export function backstopUs({ requestTimeoutUs, usPerByte }: BackstopSettings, place: Place, allowanceUs = 0): number {
   const { small, bytes, accounts, rank } = place;

@@ -1,6 +1,6 @@
 /**
- * The decision deadline (protocol section 5, "Reasons and timers"): while anything waits, the next decision is due within 2 T, plus the
- * time for the running batch, the distance and this replica's disk.
+ * The decision deadline (protocol section 5, "Reasons and timers"): while anything waits, the next decision is due
+ * within 2 T, plus the time for the running batch, the distance and this replica's disk.
  *
  * Invariants
  * 1. Only the time since the leader began to lead counts, so no leader is blamed for an earlier one.
@@ -30,7 +30,10 @@ export interface Allowance {
   readonly transfer: Period | null;
   readonly diskUs: number;
   readonly distanceUs: number;
-  /** Until this time the leader may be fetching the waiting requests, or this replica may not know that they are ordered. */
+  /**
+   * Until this time the leader may be fetching the waiting requests, or this replica may not know that they are
+   * ordered.
+   */
   readonly requestsFromUs: number;
 }
 

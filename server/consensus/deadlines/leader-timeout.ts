@@ -1,7 +1,7 @@
 /**
- * T, the timeout for leaders, with exponential backoff (protocol section 5, "Reasons and timers"). It doubles after a regency
- * without a decision, and halves with each decision. A longer T helps a slow leader but not a dead one, so a silent
- * member gets the base value.
+ * T, the timeout for leaders, with exponential backoff (protocol section 5, "Reasons and timers"). It doubles after a
+ * regency without a decision, and halves with each decision. A longer T helps a slow leader but not a dead one, so a
+ * silent member gets the base value.
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { DOUBLINGS_MAX, TIMES_T } from "./timing.ts";

@@ -1,4 +1,7 @@
-/** Why a replica suspects the acting leader (protocol section 5, "Reasons and timers"). Logs and metrics show these codes. */
+/**
+ * Why a replica suspects the acting leader (protocol section 5, "Reasons and timers"). Logs and metrics show these
+ * codes.
+ */
 
 export type Reason =
   | "BACKSTOP_OVERDUE"

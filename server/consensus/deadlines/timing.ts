@@ -19,7 +19,10 @@ export const TIMES_T = {
 
   /** The part of a request's backstop that does not depend on bytes. */
   backstop: BACKSTOP,
-  /** The least that a backstop allows for each large request ahead, which may need a batch of its own and a small one after it. */
+  /**
+   * The least that a backstop allows for each large request ahead, which may need a batch of its own and a small one
+   * after it.
+   */
   largeSlot: 3,
   /** The leader serves an urgent request although its account has debts. */
   debtsWaived: BACKSTOP + 3,
@@ -64,7 +67,10 @@ export const TIMES_T = {
   slowLeader: SLOW_LEADER,
   /** The most that counts against a leader's speed from before a request was confirmed. */
   doubt: SLOW_LEADER / 2,
-  /** Under rotating leaders: always allowed per instance; allowed while no other leader was measured; the budget for delays. */
+  /**
+   * Under rotating leaders: always allowed per instance; allowed while no other leader was measured; the budget for
+   * delays.
+   */
   instanceMin: 1 / 50,
   instanceUncompared: 1 / 10,
   delayBudget: 1 / 2,
@@ -93,12 +99,15 @@ export const SMALL_BYTES = 1_400;
 export const SMALL_ENTRY_BYTES = 2_048;
 /** T grows to at most 32 times its initial value. */
 export const DOUBLINGS_MAX = 5;
-/** An overrun or a slow leader change counts for this many times its length, so that a faulty leader cannot profit from it for ever. */
+/**
+ * An overrun or a slow leader change counts for this many times its length, so that a faulty leader cannot profit from
+ * it for ever.
+ */
 export const SLOWNESS_KEPT_TIMES = 16;
 
 /**
- * The batches that may pass a request for each round-robin slot that it must wait. For a small one: the running batch, an early proposal,
- * and one between two priority batches. A large one also waits for those (queue/batch-choice.ts).
+ * The batches that may pass a request for each round-robin slot that it must wait. For a small one: the running batch,
+ * an early proposal, and one between two priority batches. A large one also waits for those (queue/batch-choice.ts).
  */
 export const PASSING_BATCHES = { small: 3, large: 8 } as const;
 

@@ -1,6 +1,6 @@
 /**
- * Sends forwarded requests (protocol section 5, "Forwarding by digest"). A large one is announced by its digest, and its
- * body goes only to members that ask for it. Members on earlier releases get the whole request.
+ * Sends forwarded requests (protocol section 5, "Forwarding by digest"). A large one is announced by its digest, and
+ * its body goes only to members that ask for it. Members on earlier releases get the whole request.
  *
  * Invariants
  * 1. An ANNOUNCE means the same as a FORWARD: the sender has the request, and it is overdue.

@@ -1,6 +1,6 @@
 /**
- * Cautious mode (protocol section 4, "Cautious mode"). After *partly authenticated* requests, which only some
- * replicas can verify, have caused a disruption, a leader proposes only requests that 2f other members have (HAVE or FORWARD).
+ * Cautious mode (protocol section 4, "Cautious mode"). After *partly authenticated* requests, which only some replicas
+ * can verify, have caused a disruption, a leader proposes only requests that 2f other members have (HAVE or FORWARD).
  * Refusing single clients would not help, because identities are free.
  *
  * Invariants
@@ -45,8 +45,8 @@ export class Caution implements Listener {
   }
 
   /**
-   * Call when requests that only some replicas can authenticate have caused a leader change, or have crowded honest clients out
-   * of the queue.
+   * Call when requests that only some replicas can authenticate have caused a leader change, or have crowded honest
+   * clients out of the queue.
    */
   begin(): void {
     const { nowUs, view } = this.#context;

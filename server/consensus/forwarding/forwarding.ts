@@ -1,12 +1,14 @@
 /**
- * Forwards overdue requests to all members (protocol sections 4.2 and 5, "Deadlines"). Every replica thus receives a request that its client
- * sent to only some, and knows which members have it.
+ * Forwards overdue requests to all members (protocol sections 4.2 and 5, "Deadlines"). Every replica thus receives a
+ * request that its client sent to only some, and knows which members have it.
  * Invariants
  * 1. A forwarded request is accepted if it is authenticated here, or if W members forward it.
  * 2. The memory and the signature checks that one member can consume are bounded.
- * 3. f members cannot get a request ordered twice: one that may leave no trace in the state needs the FORWARDs of W members.
+ * 3. f members cannot get a request ordered twice: one that may leave no trace in the state needs the FORWARDs of W
+ *    members.
  * 4. A leader is blamed only for a request that W correct members still forward. It has then accepted that request, and
- *    treats it as urgent (client-queue.ts). An old FORWARD proves nothing: the leader may have evicted it, or restarted.
+ *    treats it as urgent (client-queue.ts). An old FORWARD proves nothing: the leader may have evicted it, or
+ *    restarted.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -179,8 +181,8 @@ export class Forwarding implements Listener {
       return null;
     }
     if (this.#isSettled(request)) {
-      // The request is already executed. Confirm it anyway, so that members that missed the decision can collect enough confirmations to
-      // suspect the leader. A FORWARD would be answered with another, so those are limited.
+      // The request is already executed. Confirm it anyway, so that members that missed the decision can collect enough
+      // confirmations to suspect the leader. A FORWARD would be answered with another, so those are limited.
       for (const other of this.missing.forget(digest)) if (other !== from) this.announcer.echo(other, [digest]);
       if (this.announcer.takesDigests(from)) this.announcer.echo(from, [digest]);
       else {
@@ -212,7 +214,10 @@ export class Forwarding implements Listener {
     return null;
   }
 
-  /** A client may send each replica a different request with one sequence number. The twin's FORWARDs still count at other members. */
+  /**
+   * A client may send each replica a different request with one sequence number. The twin's FORWARDs still count at
+   * other members.
+   */
   #forgetTwinOf({ key, digest }: Request): void {
     const twin = this.#queue.find(key);
     if (!twin || twin.request.digest === digest) return;
@@ -221,8 +226,9 @@ export class Forwarding implements Listener {
   }
 
   /**
-   * Some requests, such as RESOLVE, leave no trace in the state, so two followers could forward one to each other forever, or confirm it by
-   * FORWARDs that the leader has used up. Only the leader accepts such a repeat, because the client may have resent it.
+   * Some requests, such as RESOLVE, leave no trace in the state, so two followers could forward one to each other
+   * forever, or confirm it by FORWARDs that the leader has used up. Only the leader accepts such a repeat, because the
+   * client may have resent it.
    */
   #ignoresRepeat(digest: Digest): boolean {
     return this.#queue.isSpent(digest) && this.#ordering.chain.leader !== this.#context.self;
@@ -243,7 +249,9 @@ export class Forwarding implements Listener {
     return expired || this.#isOverdueUpgrade(request) || this.#context.settled(request);
   }
 
-  /** Late FORWARDs can confirm a resent copy of a decided request here alone. The state may never show it as settled. */
+  /**
+   * Late FORWARDs can confirm a resent copy of a decided request here alone. The state may never show it as settled.
+   */
   #isLeftOver({ request, holders, arrivedUs }: PendingRequest): boolean {
     const { nowUs, requestTimeoutUs, view } = this.#context;
     const beforeUs = nowUs - 2 * TIMES_T.forwardExpiry * requestTimeoutUs;

@@ -125,7 +125,8 @@ export class MissingRequests {
     if (nowUs - askedUs < requestTimeoutUs * TIMES_T.fetchAnswer) return [];
     // It will probably come with the log. But if the leader keeps this replica behind, the others need its FORWARD.
     if (this.#catchUp.behind && nowUs - heardUs < requestTimeoutUs * TIMES_T.fetchBehind) return [];
-    // The request will probably arrive in a PROPOSE, unless the leader is in cautious mode and is waiting for more members to have it.
+    // The request will probably arrive in a PROPOSE, unless the leader is in cautious mode and is waiting for more
+    // members to have it.
     const isNeeded = this.#vouching.listens(leader);
     if (!isNeeded && arrivals.delivers(leader, "PROPOSE", heardUs)) return [];
     const left = [...announcers].filter((member) => !asked.has(member) && member !== leader);

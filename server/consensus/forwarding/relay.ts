@@ -1,9 +1,10 @@
 /**
- * Relays requests from clients that cannot reach the leader (protocol section 5, "Relay"). A request that the leader seems
- * to have missed is forwarded to all members long before T. For a while, further requests of its session go to the leader as they arrive.
+ * Relays requests from clients that cannot reach the leader (protocol section 5, "Relay"). A request that the leader
+ * seems to have missed is forwarded to all members long before T. For a while, further requests of its session go to
+ * the leader as they arrive.
  *
- * Invariant: a false alarm, such as after a leader pause, causes a bounded number of messages. Requests that the leader does not
- * order cannot push this replica's recent FORWARDs out of its memory (holders.ts).
+ * Invariant: a false alarm, such as after a leader pause, causes a bounded number of messages. Requests that the leader
+ * does not order cannot push this replica's recent FORWARDs out of its memory (holders.ts).
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -106,7 +107,9 @@ export class Relay implements Listener {
     return sentUs > 0 && sentUs < this.#context.repeats.connectedUs(this.#ordering.chain.leader);
   }
 
-  /** Returns false if nothing was sent. Skips relaying under overload, because the leader probably refused the request. */
+  /**
+   * Returns false if nothing was sent. Skips relaying under overload, because the leader probably refused the request.
+   */
   #toLeader(entry: PendingRequest): boolean {
     const { leader } = this.#ordering.chain;
     if ((entry.relayedUs !== null && !this.#isLost(entry)) || this.#queue.crowded) return false;

@@ -62,7 +62,10 @@ export class Vouching implements Listener {
     this.#context.broadcast({ type: "ASK", ...this.#ordering.place });
   }
 
-  /** Always answers, even with an empty list, to show liveness. The first answer also lists all pending requests, if the budget allows. */
+  /**
+   * Always answers, even with an empty list, to show liveness. The first answer also lists all pending requests, if the
+   * budget allows.
+   */
   onAsk(from: ReplicaId): void {
     const { nowUs, repeats } = this.#context;
     const { digest: about, batch } = this.#ordering.proposal?.candidate ?? {};
@@ -93,7 +96,10 @@ export class Vouching implements Listener {
     }
   }
 
-  /** Where clients must sign, an unauthenticated request without a signature proves the leader faulty, whoever vouches for it. */
+  /**
+   * Where clients must sign, an unauthenticated request without a signature proves the leader faulty, whoever vouches
+   * for it.
+   */
   onProposal({ candidate, envelopes, unproven }: BatchProposal): void {
     if (this.#context.view.faultModel !== "malicious") return;
     if (candidate.batch.requests.some(({ digest }, at) => unproven.has(digest) && !isSigned(envelopes[at] ?? EMPTY)))

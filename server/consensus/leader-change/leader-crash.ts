@@ -1,6 +1,6 @@
 /**
- * Suspects a leader at once if it has no link and its client port refuses connections (protocol section 5, "A crashed leader"). The
- * driver does the probing (replica/crash-probe.ts).
+ * Suspects a leader at once if it has no link and its client port refuses connections (protocol section 5, "A crashed
+ * leader"). The driver does the probing (replica/crash-probe.ts).
  *
  * Invariants
  * 1. Only a member that must act now is probed, so no old refusal is held against a member that has started again.

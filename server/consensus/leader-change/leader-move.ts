@@ -1,10 +1,10 @@
 /**
- * Turns an executed MOVE into a STOP for the next regency of the chosen member (protocol section 5, "Moving the leader").
- * The rest is an ordinary leader change, so nothing here can affect agreement.
+ * Turns an executed MOVE into a STOP for the next regency of the chosen member (protocol section 5, "Moving the
+ * leader"). The rest is an ordinary leader change, so nothing here can affect agreement.
  *
  * Invariants
- * 1. A replica acts on a MOVE only in the regency in which it got the batch in a PROPOSE. So all replicas that act ask for the same
- *    regency, and a MOVE from the journal, from a peer's log or from a SYNC has no effect.
+ * 1. A replica acts on a MOVE only in the regency in which it got the batch in a PROPOSE. So all replicas that act ask
+ *    for the same regency, and a MOVE from the journal, from a peer's log or from a SYNC has no effect.
  * 2. The chosen member gets one regency and no special treatment: it is monitored and replaced like any leader.
  * 3. A replica asks only for a member that it knows to be alive and nearly up to date.
  */
@@ -16,7 +16,10 @@ import { ALIVE_HEARTBEATS } from "../ordering/elapsed-time.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 
-/** Maximum lag in instances. A distant member's STATUS can be hundreds behind when the others are close together and busy. */
+/**
+ * Maximum lag in instances. A distant member's STATUS can be hundreds behind when the others are close together and
+ * busy.
+ */
 const LAG_MAX = 1_000;
 
 export interface MoveParts {

@@ -1,6 +1,7 @@
 /**
- * Requests a leader change when the acting leader fails, or when this replica is the acting leader and is shutting down (protocol section
- * 5, "Deadlines" and "Rotating leaders"). It collects the observations, and suspicion.ts evaluates them.
+ * Requests a leader change when the acting leader fails, or when this replica is the acting leader and is shutting down
+ * (protocol section 5, "Deadlines" and "Rotating leaders"). It collects the observations, and suspicion.ts evaluates
+ * them.
  */
 
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -98,7 +99,8 @@ export class LeaderWatch implements Listener {
       behind: catchUp.behind,
       // The others have decided this instance, so the delay is this replica's own.
       proposedSinceUs: catchUp.lags ? null : ordering.proposedSinceUs,
-      // Do not blame the leader for unauthenticated requests while too few members answer ASKs. The first release never answers.
+      // Do not blame the leader for unauthenticated requests while too few members answer ASKs. The first release never
+      // answers.
       unprovenSinceUs: unproven && vouching.enoughAnswer ? ordering.proposedSinceUs : null,
       wantedSinceUs: wakeTime.lateSinceUs(),
       abstaining: ordering.permission.abstainingUntil > 0,
@@ -144,7 +146,10 @@ export class LeaderWatch implements Listener {
     return { requestSinceUs, requestsFromUs, passedOver: missed && !catchUp.lags, backstopExpired };
   }
 
-  /** The time allowed for transferring a batch. After a leader change, this includes the synchronizer's fetch of the SYNC's batch. */
+  /**
+   * The time allowed for transferring a batch. After a leader change, this includes the synchronizer's fetch of the
+   * SYNC's batch.
+   */
   get #transfer(): Period | null {
     const { ordering, regency } = this.#parts;
     const { running, previous } = ordering.chain;
@@ -198,7 +203,10 @@ export class LeaderWatch implements Listener {
     if (this.#draining) this.#resign();
   }
 
-  /** `failed` was the acting leader in the previous regency. It is not blamed if this leader change has just triggered cautious mode. */
+  /**
+   * `failed` was the acting leader in the previous regency. It is not blamed if this leader change has just triggered
+   * cautious mode.
+   */
   onRegency(failed: ReplicaId): void {
     const { catchUp, caution, regency, ordering } = this.#parts;
     const { nowUs, requestTimeoutUs, slowChange } = this.#context;

@@ -1,12 +1,14 @@
 /**
- * Turns a suspicion into a STOP (protocol section 5, "Pre-vote"). In cft mode every member joins a single STOP, so a follower with a bad
- * link could replace a leader that works for all others. There a follower first sends SUSPECT, and waits for others to agree.
+ * Turns a suspicion into a STOP (protocol section 5, "Pre-vote"). In cft mode every member joins a single STOP, so a
+ * follower with a bad link could replace a leader that works for all others. There a follower first sends SUSPECT, and
+ * waits for others to agree.
  *
  * Invariants
  * 1. A pre-vote only delays a STOP. It is not journaled and promises nothing, so agreement does not depend on it.
  * 2. A follower's suspicion becomes a STOP once n-Q+1 members share it. Fewer cannot keep the leader from a quorum.
  * 3. A SUSPECT counts only in its regency, and expires. So suspicions at different times do not add up.
- * 4. A member that no longer hears the leader shares any suspicion, so a dead leader is replaced even if only one member waits for it.
+ * 4. A member that no longer hears the leader shares any suspicion, so a dead leader is replaced even if only one
+ *    member waits for it.
  */
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";

@@ -1,6 +1,7 @@
 /**
- * Agreed time is the timestamp of the newest decided batch (protocol section 4, "Agreed time"). It never moves backward. If
- * wrong clocks were ahead and are corrected, it is slewed: it runs at half speed until the clocks have caught up.
+ * Agreed time is the timestamp of the newest decided batch (protocol section 4, "Agreed time"). It never moves
+ * backward. If wrong clocks were ahead and are corrected, it is slewed: it runs at half speed until the clocks have
+ * caught up.
  *
  * Invariants
  * 1. No replica votes for a timestamp beyond its limit, 5 s after its clock. While agreed time is ahead, the limit
@@ -16,8 +17,8 @@ import type { CoreContext } from "../state/context.ts";
 
 const AHEAD_SPEED = 1 / 2;
 /**
- * The allowed speeds of agreed time, relative to real time, while it is ahead of the clocks. They leave a margin around `AHEAD_SPEED`,
- * because batches arrive unevenly.
+ * The allowed speeds of agreed time, relative to real time, while it is ahead of the clocks. They leave a margin around
+ * `AHEAD_SPEED`, because batches arrive unevenly.
  */
 const ALLOWED_SPEED = 3 / 4;
 const LEAST_SPEED = 1 / 4;
@@ -38,7 +39,9 @@ export class AgreedTime {
   #owedMs = 0;
   #decidedUs = 0;
 
-  /** After a restart the age of the last batch is unknown, so a timestamp up to `STEP_MS_MAX` later is allowed at once. */
+  /**
+   * After a restart the age of the last batch is unknown, so a timestamp up to `STEP_MS_MAX` later is allowed at once.
+   */
   constructor(context: Times, lastMs: number) {
     this.#context = context;
     this.#lastMs = lastMs;
@@ -64,7 +67,10 @@ export class AgreedTime {
     return Math.max(this.#context.wallMs, Math.floor(this.#movedMs));
   }
 
-  /** The time until `wantedMs` can be proposed. While agreed time is ahead of the clock, at most the time until its next step. */
+  /**
+   * The time until `wantedMs` can be proposed. While agreed time is ahead of the clock, at most the time until its next
+   * step.
+   */
   msUntil(wantedMs: number): number {
     this.#moveOn();
     const leftMs = wantedMs - this.#context.wallMs;
@@ -80,8 +86,8 @@ export class AgreedTime {
   }
 
   /**
-   * Whether to vote for this timestamp now; one that is too far ahead may be allowed later. The lower bound uses the instance's start time,
-   * because a paused leader's batch arrives late.
+   * Whether to vote for this timestamp now; one that is too far ahead may be allowed later. The lower bound uses the
+   * instance's start time, because a paused leader's batch arrives late.
    */
   allows(timestampMs: number, at: { readonly sinceWallMs: number; readonly leader: ReplicaId }): boolean {
     this.#moveOn();

@@ -1,4 +1,7 @@
-/** Fetches a batch that agreement lacks from one member after the other, but not while it seems to be in transit (protocol section 4.4). */
+/**
+ * Fetches a batch that agreement lacks from one member after the other, but not while it seems to be in transit
+ * (protocol section 4.4).
+ */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Rejection } from "../../../protocol/base/errors.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
@@ -50,7 +53,8 @@ export class BatchFetcher implements Listener {
       this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
       return;
     }
-    // Ask idle members first, because the leader's answer would queue behind its proposals, also while packet loss pauses them.
+    // Ask idle members first, because the leader's answer would queue behind its proposals, also while packet loss
+    // pauses them.
     const paused = running.round.arrival === null ? null : acting;
     const isBusy = (id: ReplicaId): number => Number(id === paused || arrivals.delivers(id, "PROPOSE", nowUs));
     const idleFirst = sources.toSorted((a, b) => isBusy(a) - isBusy(b));
@@ -119,14 +123,17 @@ export class BatchFetcher implements Listener {
   }
 
   /**
-   * True if the running instance's batch seems to be in transit, so that catching up would fetch a second copy. The bytes
-   * are unchecked, so the catch-up deadline overrides this (recovery/lag.ts).
+   * True if the running instance's batch seems to be in transit, so that catching up would fetch a second copy. The
+   * bytes are unchecked, so the catch-up deadline overrides this (recovery/lag.ts).
    */
   awaitsBatch(): boolean {
     return this.#awaitsProposal() || (this.#ofRunning !== null && this.#isArriving(this.#ofRunning));
   }
 
-  /** Everybody waits for the acting leader, so its source gets only the time in which a whole site sends the largest request. */
+  /**
+   * Everybody waits for the acting leader, so its source gets only the time in which a whole site sends the largest
+   * request.
+   */
   #isArriving({ source, atUs }: BatchFetch): boolean {
     const { arrivals, nowUs, self, view } = this.#context;
     if (this.#chain.acting === self && nowUs - atUs >= arrivals.transferUsMax / (view.n - 1)) return false;

@@ -1,7 +1,8 @@
 /**
- * Decides when the leader proposes, and what (protocol section 4.1). An idle leader proposes immediately. Under load it waits for most
- * clients of the last two batches to send again: up to two instance durations, or four if that fills batches and leaders do not rotate
- * (leader-record.ts). On high-latency links it waits only if the clients form a closed loop (closed-loop.ts).
+ * Decides when the leader proposes, and what (protocol section 4.1). An idle leader proposes immediately. Under load it
+ * waits for most clients of the last two batches to send again: up to two instance durations, or four if that fills
+ * batches and leaders do not rotate (leader-record.ts). On high-latency links it waits only if the clients form a
+ * closed loop (closed-loop.ts).
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -31,7 +32,9 @@ const RETURNS_KEPT = 7;
 const BATCH_WINDOWS = 3;
 /** On distant or slow links, a batch may fill this many send windows regardless of per-client shares. */
 const SHARED_WINDOWS = 2;
-/** Above this disk sync time there are no early proposals, because requests that miss one would wait for two instances. */
+/**
+ * Above this disk sync time there are no early proposals, because requests that miss one would wait for two instances.
+ */
 const SLOW_SYNC_US = 500_000;
 /** The links count as the bottleneck if ordering a batch this large takes `LINK_BOUND_TIMES` its execution time. */
 const BULK_BYTES_MIN = 64 * 1024;
@@ -53,8 +56,8 @@ export class Batching {
   readonly #queue: RequestQueue;
   readonly #capacity: Capacity;
   /**
-   * Limits on the closed loops worth waiting for. One that exceeds the send window is bandwidth-bound, so waiting would leave the
-   * links idle.
+   * Limits on the closed loops worth waiting for. One that exceeds the send window is bandwidth-bound, so waiting would
+   * leave the links idle.
    */
   readonly #loopLimits: { readonly batchRequestsMax: number; batchBytesMax: number };
   readonly #priority: Priority;
@@ -127,7 +130,9 @@ export class Batching {
     return this.#lastBulkWasSlow && this.#queue.pendingBytes >= BULK_BYTES_MIN;
   }
 
-  /** Whether to pipeline proposals. Not for a closed loop of clients, which pipelining would split into three groups. */
+  /**
+   * Whether to pipeline proposals. Not for a closed loop of clients, which pipelining would split into three groups.
+   */
   get wantsEarly(): boolean {
     const helps = this.distance.far && this.#closedLoop?.suspected === false;
     return helps && !this.#capacity.congested() && this.#capacity.syncUs() < SLOW_SYNC_US;
@@ -149,8 +154,8 @@ export class Batching {
   }
 
   /**
-   * On high-latency links, a client over its work budget waits for other clients' requests, because a batch of its own would delay them.
-   * Below level 7, followers would count that wait against the leader.
+   * On high-latency links, a client over its work budget waits for other clients' requests, because a batch of its own
+   * would delay them. Below level 7, followers would count that wait against the leader.
    */
   #debtorWaitUs(level: number): number {
     if (!this.distance.far || level < SINCE.metering) return 0;
@@ -226,8 +231,9 @@ export class Batching {
 const FILL_PERCENT = 80;
 
 /**
- * The sessions and clients of the last two batches, whose next requests the leader expects (protocol section 4.1). Both are counted,
- * because otherwise one client with many sessions could fill the batch before the other clients have sent again.
+ * The sessions and clients of the last two batches, whose next requests the leader expects (protocol section 4.1). Both
+ * are counted, because otherwise one client with many sessions could fill the batch before the other clients have sent
+ * again.
  */
 class Returning {
   readonly #queue: RequestQueue;

@@ -1,10 +1,11 @@
 /**
- * Detects a *closed loop*: a fixed number of callers, each sending its next command when it gets a reply (protocol section 4, "Distance").
- * Split over two batches, each group waits for the other's instance, so the leader waits to put all in one batch. With random arrivals, or
- * more callers than a batch holds, waiting would only waste time.
- * The *population* is the number of commands that are ordered or pending at a decision. In a closed loop it repeatedly reaches a maximum;
- * with random arrivals it has none.
- * Invariant: whatever clients send, the wait ends one instance after the decision, or half an instance after the first request.
+ * Detects a *closed loop*: a fixed number of callers, each sending its next command when it gets a reply (protocol
+ * section 4, "Distance"). Split over two batches, each group waits for the other's instance, so the leader waits to put
+ * all in one batch. With random arrivals, or more callers than a batch holds, waiting would only waste time. The
+ * *population* is the number of commands that are ordered or pending at a decision. In a closed loop it repeatedly
+ * reaches a maximum; with random arrivals it has none.
+ * Invariant: whatever clients send, the wait ends one instance after the decision, or half an instance after the first
+ * request.
  */
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
@@ -13,13 +14,18 @@ import type { ConsensusOptions } from "../state/contract.ts";
 /** A closed loop is assumed once the population has reached the same maximum this many times. */
 const REACHED_MIN = 5;
 const REACHED_SUSPECTED = 3;
-/** After this many decisions in a row with fewer callers than the maximum, the missing callers are assumed to have left. */
+/**
+ * After this many decisions in a row with fewer callers than the maximum, the missing callers are assumed to have left.
+ */
 const MISSED_MAX = 3;
 /** The callers of a large batch are expected to send again within this fraction of an instance. */
 const SPREAD_SHARE = 1 / 2;
 /** This many instances after a decision, the leader counts as idle. */
 const IDLE_INSTANCES = 2;
-/** The leader stops waiting for a while after this many consecutive waits in which at most half of the missing callers returned. */
+/**
+ * The leader stops waiting for a while after this many consecutive waits in which at most half of the missing callers
+ * returned.
+ */
 const IN_VAIN_MAX = 2;
 const PAUSE_INSTANCES = 32;
 /** Approximate per-request overhead in a PROPOSE. */
@@ -47,7 +53,10 @@ export class ClosedLoop {
     this.#limits = limits;
   }
 
-  /** True if the callers may form a closed loop that fits into one batch. They can be counted only while proposals are not pipelined. */
+  /**
+   * True if the callers may form a closed loop that fits into one batch. They can be counted only while proposals are
+   * not pipelined.
+   */
   get suspected(): boolean {
     return this.#population > 1 && this.#reached >= REACHED_SUSPECTED && this.#fits;
   }

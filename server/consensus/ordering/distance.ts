@@ -1,9 +1,12 @@
 /**
- * Measurements by which a leader chooses between saving CPU time and saving message delays (protocol section 4, "Distance"; decision 093).
+ * Measurements by which a leader chooses between saving CPU time and saving message delays (protocol section 4,
+ * "Distance"; decision 093).
  *
  * Invariants
- * 1. Only the leader's own measurements count. No f members can make an instance or the median round trip slower than the correct ones make it.
- * 2. Faking a quick instance, a short round trip or a high load only selects the CPU-saving mode, which adds a bounded delay.
+ * 1. Only the leader's own measurements count. No f members can make an instance or the median round trip slower than
+ *    the correct ones make it.
+ * 2. Faking a quick instance, a short round trip or a high load only selects the CPU-saving mode, which adds a bounded
+ *    delay.
  */
 import type { Request } from "../../../protocol/ordering/request.ts";
 
@@ -14,7 +17,10 @@ const BUSY_REQUESTS = 1_000;
 /** This many bytes count as one more request. */
 const REQUEST_BYTES = 16 * 1024;
 const LOAD_KEPT_US = 1_000_000;
-/** Hysteresis: `far` and `busy` turn off below this fraction of their thresholds, because each change is sent to all clients. */
+/**
+ * Hysteresis: `far` and `busy` turn off below this fraction of their thresholds, because each change is sent to all
+ * clients.
+ */
 const ENDS_BELOW = 3 / 4;
 
 export class Distance {
@@ -36,8 +42,9 @@ export class Distance {
   }
 
   /**
-   * True if replies should go directly to clients: collecting them costs a message delay, and CPU time is not scarce. Slow instances alone do
-   * not show that: an overloaded machine has them too, and direct replies would double its load.
+   * True if replies should go directly to clients: collecting them costs a message delay, and CPU time is not scarce.
+   * Slow instances alone do not show that: an overloaded machine has them too, and direct replies would double its
+   * load.
    */
   wantsDirect(roundTripUs: () => number): boolean {
     return this.#far && !this.#busy && roundTripUs() >= this.#farUs / 2;

@@ -1,11 +1,13 @@
 /**
- * From level 6 on, a batch reports the time elapsed since the previous batch, and leases expire by the sum of these times (protocol section
- * 4, "Elapsed time"). Each replica compares the sum with its monotonic clock, so timestamps and wall clocks have no effect on it.
+ * From level 6 on, a batch reports the time elapsed since the previous batch, and leases expire by the sum of these
+ * times (protocol section 4, "Elapsed time"). Each replica compares the sum with its monotonic clock, so timestamps and
+ * wall clocks have no effect on it.
  *
  * Invariants
- *  1. Not early: in any period, a replica approves at most the length of this period plus its largest credit and spare (9 s if T is 1 s).
- *  2. Not late: a leader whose batches leave more than `LAG_MS_MAX` unreported is overdue. The next leader reports the missing time, so
- *     delays do not add up.
+ *  1. Not early: in any period, a replica approves at most the length of this period plus its largest credit and spare
+ *     (9 s if T is 1 s).
+ *  2. Not late: a leader whose batches leave more than `LAG_MS_MAX` unreported is overdue. The next leader reports the
+ *     missing time, so delays do not add up.
  *  3. A correct leader reports at most `UNSTATED_MS_MAX` for a stall.
  *  4. A batch that reports 0 is always approved, so some leader always gets votes.
  */
@@ -17,15 +19,15 @@ import type { CoreContext } from "../state/context.ts";
 
 const LAG_MS_MAX = 2_000;
 /**
- * A replica's *credit* is the elapsed time that it would approve. A correct leader leaves this much unused, because the voters'
- * credits differ slightly.
+ * A replica's *credit* is the elapsed time that it would approve. A correct leader leaves this much unused, because the
+ * voters' credits differ slightly.
  */
 const RESERVE_MS = 1_000;
 /** How much elapsed time a replica approves right after startup, when it does not know how much the others would. */
 const FIRST_CREDIT_MS = 2_000;
 /**
- * Extra elapsed time that a replica may approve, released in steps of `DOSE_MS` per second. Without it, a replica would briefly withhold
- * its votes after catching up on old batches.
+ * Extra elapsed time that a replica may approve, released in steps of `DOSE_MS` per second. Without it, a replica would
+ * briefly withhold its votes after catching up on old batches.
  */
 const SPARE_MS_MAX = 1_000;
 const DOSE_MS = 125;
@@ -60,7 +62,10 @@ export class ElapsedTime {
     return this.#counts ? this.#overdueSinceUs : null;
   }
 
-  /** The elapsed time to put in a new batch, or undefined if none is needed. `undecidedMs` is the time in the preceding undecided batch. */
+  /**
+   * The elapsed time to put in a new batch, or undefined if none is needed. `undecidedMs` is the time in the preceding
+   * undecided batch.
+   */
   next(undecidedMs = 0): number | undefined {
     if (!this.#counts) return undefined;
     this.#moveOn();
@@ -84,7 +89,10 @@ export class ElapsedTime {
     if (!quorumAlive) this.#stoodStill = true;
   }
 
-  /** A batch cannot report its own transfer time (`excusedMs`, allowance.ts), so followers count at most 1 s of that as unreported. */
+  /**
+   * A batch cannot report its own transfer time (`excusedMs`, allowance.ts), so followers count at most 1 s of that as
+   * unreported.
+   */
   decided(elapsedMs: number, { own, excusedMs = 0 }: { readonly own: boolean; readonly excusedMs?: number }): void {
     this.#moveOn();
     const slowMs = Math.max(0, excusedMs - UNSTATED_MS_MAX);
@@ -101,7 +109,10 @@ export class ElapsedTime {
     this.#overdueSinceUs = overUs > 0 ? Math.min(this.#overdueSinceUs ?? sinceUs, sinceUs) : null;
   }
 
-  /** Elapsed time is tracked only while batches are frequent. In an idle cluster, a paused leader would seem to report too little. */
+  /**
+   * Elapsed time is tracked only while batches are frequent. In an idle cluster, a paused leader would seem to report
+   * too little.
+   */
   get #counts(): boolean {
     const { level, wakeMs, executedMs } = this.#context;
     return level() >= SINCE.elapsedTime && (wakeMs() ?? Number.POSITIVE_INFINITY) <= executedMs() + UNSTATED_MS_MAX;

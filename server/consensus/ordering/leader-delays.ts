@@ -1,4 +1,7 @@
-/** Measures how long requests waited for the leader, and which part of that time is not its fault. suspicion/ judges the figures. */
+/**
+ * Measures how long requests waited for the leader, and which part of that time is not its fault. suspicion/ judges the
+ * figures.
+ */
 
 import type { Batch } from "../../../protocol/ordering/batch.ts";
 import { leaderOf } from "../../../protocol/ordering/view.ts";

@@ -1,4 +1,7 @@
-/** Answers the questions of agreement (agreement/policy.ts) from the queue, batching, the clocks and the timeouts, and keeps those up to date. */
+/**
+ * Answers the questions of agreement (agreement/policy.ts) from the queue, batching, the clocks and the timeouts, and
+ * keeps those up to date.
+ */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { type Batch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
@@ -134,8 +137,8 @@ export class OrderingPolicy implements Policy, Listener {
   }
 
   /**
-   * Whether this leader must keep advancing agreed time when agreed time is ahead of the clocks. Only the first release is exempt; it sends
-   * no CLOCK messages and runs only at level 0.
+   * Whether this leader must keep advancing agreed time when agreed time is ahead of the clocks. Only the first release
+   * is exempt; it sends no CLOCK messages and runs only at level 0.
    */
   #movesTime(leader: ReplicaId): boolean {
     const { self, clocks, level } = this.#context;

@@ -1,7 +1,7 @@
 /**
- * Sends a large batch to a quorum first, when no other request waits (protocol section 4, "Limited bandwidth"). The other
- * members get most of it after the decision, when the leader's uplink would be idle. This helps only if the links share
- * that uplink and the quorum is correct, so each attempt must beat the time measured without it.
+ * Sends a large batch to a quorum first, when no other request waits (protocol section 4, "Limited bandwidth"). The
+ * other members get most of it after the decision, when the leader's uplink would be idle. This helps only if the links
+ * share that uplink and the quorum is correct, so each attempt must beat the time measured without it.
  *
  * Invariants
  * 1. Every member gets at least the minimum rate, so none suspects the leader or fetches the batch.

@@ -1,6 +1,6 @@
 /**
- * Orders an empty batch when the service needs one at an agreed time (`Service.wakeMs`), e.g. to expire a lease, and detects a leader that
- * is late with it (protocol section 4, "Batches requested by the service").
+ * Orders an empty batch when the service needs one at an agreed time (`Service.wakeMs`), e.g. to expire a lease, and
+ * detects a leader that is late with it (protocol section 4, "Batches requested by the service").
  *
  * Invariants
  * 1. If the service names no time, there is no message, tick or suspicion.
@@ -11,8 +11,8 @@
  * 4. A correct leader never counts as late, whatever the clocks show (`AgreedTime.waitMsMax`).
  * 5. A leader is blamed only for time in which Q members, this one included, show that they are alive and have decided
  *    nothing further. So a replica that was paused or missed a batch blames no leader.
- * 6. A cluster with a charter wants its first batch as soon as Q members are alive, because instance 0 has no checkpoint
- *    for a joining replica or a snapshot. A leader that proposed earlier would find its timestamp too old.
+ * 6. A cluster with a charter wants its first batch as soon as Q members are alive, because instance 0 has no
+ *    checkpoint for a joining replica or a snapshot. A leader that proposed earlier would find its timestamp too old.
  */
 
 import type { Ordering } from "../agreement/ordering.ts";

@@ -65,22 +65,32 @@ export class Admission {
   #requests = 0;
   #fastest = 0;
   #decidedAtUs = 0;
-  /** True if requests were waiting after the last decision. Otherwise the time until the next one includes idle time. */
+  /**
+   * True if requests were waiting after the last decision. Otherwise the time until the next one includes idle time.
+   */
   #backlog = false;
 
-  /** Throughput in cost per microsecond. A ratio of sums, because decisions come in bursts that would inflate a mean of ratios. */
+  /**
+   * Throughput in cost per microsecond. A ratio of sums, because decisions come in bursts that would inflate a mean of
+   * ratios.
+   */
   get #pace(): number {
     return this.#us === 0 ? 0 : this.#cost / this.#us;
   }
 
-  /** The total cost that may be pending. A few requests always fit, or the leader would run dry after each batch of large ones. */
+  /**
+   * The total cost that may be pending. A few requests always fit, or the leader would run dry after each batch of
+   * large ones.
+   */
   get capacity(): number {
     if (this.#us === 0) return QUEUE_COST_START;
     const us = Math.min(QUEUE_US_MAX, Math.max(QUEUE_US_MIN, 2 * this.#shortestUs));
     return Math.max(QUEUE_COST_MIN, this.#averageRequests(QUEUE_REQUESTS_MIN), us * this.#pace);
   }
 
-  /** The cost that is divided among the clients. It may exceed `capacity`, because batches serve clients round-robin. */
+  /**
+   * The cost that is divided among the clients. It may exceed `capacity`, because batches serve clients round-robin.
+   */
   get #shared(): number {
     return this.#us === 0 ? QUEUE_COST_START : Math.max(this.capacity, this.#averageRequests(QUEUE_SHARED_REQUESTS));
   }
@@ -90,7 +100,10 @@ export class Admission {
     return Math.min(QUEUE_US_MAX * this.#pace, (count * this.#cost) / this.#requests);
   }
 
-  /** The cost that one client may add to a batch when the others need less. Bounded, because all wait for the whole batch. */
+  /**
+   * The cost that one client may add to a batch when the others need less. Bounded, because all wait for the whole
+   * batch.
+   */
   extra(clients: number): number {
     const longerBy = Math.max(LONGER_BY_MIN, 1 / clients);
     // Use the shortest duration: with the mean, a client that slows instances would raise its own allowance.
@@ -147,8 +160,8 @@ export class Admission {
 }
 
 /**
- * A request's pseudorandom number in [0, 1) for load shedding, equal at all replicas. It hashes (FNV-1a) the session and sequence number
- * (`Glance.nameHash`) and the time interval (`round`), so a retry gets a new number.
+ * A request's pseudorandom number in [0, 1) for load shedding, equal at all replicas. It hashes (FNV-1a) the session
+ * and sequence number (`Glance.nameHash`) and the time interval (`round`), so a retry gets a new number.
  */
 export function lotOf(nameHash: number, round: number): number {
   let hash = Math.imul(nameHash ^ (round & 0xffff), 0x0100_0193);

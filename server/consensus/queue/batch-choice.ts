@@ -1,12 +1,16 @@
 /**
- * Chooses the kind of the next batch (protocol section 8, "Urgent requests"). Usually it is a *fair* one, from all clients by cost.
- * Requests that have been urgent for a while get *priority* batches, in which the accounts are served round-robin, one request each.
+ * Chooses the kind of the next batch (protocol section 8, "Urgent requests"). Usually it is a *fair* one, from all
+ * clients by cost. Requests that have been urgent for a while get *priority* batches, in which the accounts are served
+ * round-robin, one request each.
  *
  * Invariants. They make a correct leader meet the backstop and the inclusion rule (suspicion/inclusion.ts).
  * 1. While such small requests wait, every second batch is a priority batch of small requests.
- * 2. While such large requests wait, they get every second one of the other batches, apart from requests that stand alone.
- * 3. After a priority batch of large requests, or a request above the batch limit, the requests within the limit go first.
- * 4. In a round of large requests, the earliest backstop goes first. Debts delay an urgent request only for part of its backstop.
+ * 2. While such large requests wait, they get every second one of the other batches, apart from requests that stand
+ *    alone.
+ * 3. After a priority batch of large requests, or a request above the batch limit, the requests within the limit go
+ *    first.
+ * 4. In a round of large requests, the earliest backstop goes first. Debts delay an urgent request only for part of its
+ *    backstop.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Admission } from "./admission.ts";
@@ -31,7 +35,9 @@ export class BatchChoice {
     this.#shares = shares;
   }
 
-  /** A new leader begins with the urgent requests, whose backstops may have ended the last regency, and with small ones. */
+  /**
+   * A new leader begins with the urgent requests, whose backstops may have ended the last regency, and with small ones.
+   */
   restart(): void {
     this.#alone = null;
     this.#smallWasServed = this.#largeWasServed = false;
@@ -58,7 +64,8 @@ export class BatchChoice {
     this.#alone = null;
     if (alone?.state === "waiting") return [alone];
     const costMaxEach = this.#shares.costMaxEach(this.#clients, this.#admission, limits.sharedBytes);
-    // Clients over their work budget get a lower limit, because the median would not limit them if they are the majority.
+    // Clients over their work budget get a lower limit, because the median would not limit them if they are the
+    // majority.
     const costMaxOfDebtor = costMaxEach && Math.min(costMaxEach, this.#admission.extra(clients));
     const share = (queue: ClientQueue): number | null => (queue.debtor ? costMaxOfDebtor : costMaxEach);
     const small = this.#smallFirst ? this.#fair(limits, share, limits.bytesMax) : [];
@@ -71,7 +78,8 @@ export class BatchChoice {
       return large;
     }
     const taken = this.#fair(limits, share);
-    // If all requests exceed their client's share, take just one request, to keep the batch short for the other clients.
+    // If all requests exceed their client's share, take just one request, to keep the batch short for the other
+    // clients.
     return taken.length > 0 ? taken : this.#fair({ ...limits, requestsMax: 1 }, () => null);
   }
 

@@ -89,7 +89,9 @@ export class Shares {
     return this.#last.size > (this.#last.has(client) ? 1 : 0);
   }
 
-  /** The per-client cost limit: the median demand of current and recent clients, or null (no limit) for a single client. */
+  /**
+   * The per-client cost limit: the median demand of current and recent clients, or null (no limit) for a single client.
+   */
   costMaxEach(clients: ReadonlyMap<Digest, ClientQueue>, admission: Admission, sharedBytes = 0): number | null {
     const wants = new Map<Digest, number>();
     for (const costs of [this.#before, this.#last]) {

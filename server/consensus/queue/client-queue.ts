@@ -41,7 +41,9 @@ export interface PendingRequest extends Charged {
 
 export class ClientQueue {
   readonly account: Digest;
-  /** Number of requests from the account's main client, excluding the clients that it added, and what members forwarded. */
+  /**
+   * Number of requests from the account's main client, excluding the clients that it added, and what members forwarded.
+   */
   ownCount = 0;
   count = 0;
   #largeCount = 0;

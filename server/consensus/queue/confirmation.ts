@@ -1,6 +1,6 @@
 /**
- * Which pending requests a leader can be blamed for, and since when (protocol section 5, "Deadlines"). A request is *confirmed*
- * once 2f+1 members, this replica included, have forwarded it.
+ * Which pending requests a leader can be blamed for, and since when (protocol section 5, "Deadlines"). A request is
+ * *confirmed* once 2f+1 members, this replica included, have forwarded it.
  */
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { Backstopped } from "../deadlines/backstop.ts";
@@ -37,8 +37,8 @@ export interface Judging {
 }
 
 /**
- * When a request's wait starts to count against the leader's speed. The leader may not have had a valid copy, so time before the request
- * was forwarded counts only up to `doubtUs`, and only if it was relayed (relay.ts).
+ * When a request's wait starts to count against the leader's speed. The leader may not have had a valid copy, so time
+ * before the request was forwarded counts only up to `doubtUs`, and only if it was relayed (relay.ts).
  */
 export function blamedSinceUs(entry: PendingRequest, { nowUs, doubtUs, fetchUs }: Judging): number {
   const { arrivedUs, announcedUs, relayedUs, witnessedUs } = entry;

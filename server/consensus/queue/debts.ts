@@ -1,7 +1,7 @@
 /**
  * The cost of work and large results is known only after execution, so clients pay afterwards (protocol section 8,
- * "Work and results"). A client with *debts* is left out of batches for as long as the same work would take for every client, and at least
- * `DEBT_TIMES_MIN` times as long as its own work took.
+ * "Work and results"). A client with *debts* is left out of batches for as long as the same work would take for every
+ * client, and at least `DEBT_TIMES_MIN` times as long as its own work took.
  *
  * Invariants
  * 1. A single client waits only for its `pausesMs`, and none waits longer than `DEBT_MS_MAX`.
@@ -97,7 +97,8 @@ export class Debts {
 
   #delay(client: Digest, ms: number, { timestampMs, nowUs }: { timestampMs: number; nowUs: number }): void {
     const before = this.#debtors.get(client);
-    // Batch timestamps and the local clock can run at different speeds, so use the shorter remainder of the earlier wait.
+    // Batch timestamps and the local clock can run at different speeds, so use the shorter remainder of the earlier
+    // wait.
     const left = before ? Math.min(before.paidMs - timestampMs, (before.paidUs - nowUs) / 1_000) : 0;
     const waitMs = Math.min(DEBT_MS_MAX, Math.max(0, left) + ms);
     // A wait of zero is recorded too, so that no leader is blamed for earlier delays (confirmation.ts).

@@ -1,6 +1,6 @@
 /**
- * Estimates whether a fair leader would have ordered a request by now (protocol section 8, "Fair time"). The estimate only
- * saves FORWARDs during a backlog. No deadline depends on it.
+ * Estimates whether a fair leader would have ordered a request by now (protocol section 8, "Fair time"). The estimate
+ * only saves FORWARDs during a backlog. No deadline depends on it.
  */
 import type { ClientQueue, PendingRequest } from "./client-queue.ts";
 
@@ -30,7 +30,10 @@ export class FairTime {
     return this.#served >= fairTime;
   }
 
-  /** Since when the leader seems to be leaving the request out: not during its client's debts, nor while it serves earlier ones. */
+  /**
+   * Since when the leader seems to be leaving the request out: not during its client's debts, nor while it serves
+   * earlier ones.
+   */
   missedSinceUs(entry: PendingRequest): number {
     return Math.max(entry.arrivedUs, entry.queue.paidUs, this.hadSlot(entry) ? 0 : this.#servedAtUs);
   }

@@ -44,7 +44,10 @@ export class Holders {
   }
 }
 
-/** Keeps the newest `max` entries, and at most 1/64 more. It evicts in batches, because V8 walks over all deleted entries to find the oldest. */
+/**
+ * Keeps the newest `max` entries, and at most 1/64 more. It evicts in batches, because V8 walks over all deleted
+ * entries to find the oldest.
+ */
 export function keepNewest(known: Set<Digest> | Map<Digest, unknown>, max: number): void {
   if (known.size > max + max / 64) evictOldest(known, max);
 }

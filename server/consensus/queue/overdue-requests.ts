@@ -13,7 +13,10 @@ import type { FairTime } from "./fair-time.ts";
 import { keepNewest } from "./holders.ts";
 import { isForwarded } from "./quotas.ts";
 
-/** A request that no other member has after this long, while others were served, probably has valid MACs for only some replicas. */
+/**
+ * A request that no other member has after this long, while others were served, probably has valid MACs for only some
+ * replicas.
+ */
 const UNSEEN_AFTER_US = 1_000_000;
 
 export interface ForwardingTimes {
@@ -46,8 +49,9 @@ export class OverdueRequests {
   }
 
   /**
-   * The requests whose FORWARD is due. Under overload, drops those that are not assured, and that no member has forwarded and no client has
-   * resent, because the leader has refused them too. It keeps each account's oldest, and the leader keeps those that it can propose.
+   * The requests whose FORWARD is due. Under overload, drops those that are not assured, and that no member has
+   * forwarded and no client has resent, because the leader has refused them too. It keeps each account's oldest, and
+   * the leader keeps those that it can propose.
    */
   list(nowUs: number, times: ForwardingTimes, leads: boolean): PendingRequest[] {
     const { forwardAfterUs, forwardAgainUs, unseenAfterUs, crowdedUs } = times;
@@ -66,7 +70,8 @@ export class OverdueRequests {
     for (const entry of arrivals()) {
       const { arrivedUs, announcedUs, forwardedUs, state, queue } = entry;
       if (arrivedUs > Math.max(beforeUs, nowUs - unseenAfterUs)) break;
-      // Of those that the leader must fetch, only an account's oldest is forwarded, so that it cannot fill the leader's link.
+      // Of those that the leader must fetch, only an account's oldest is forwarded, so that it cannot fill the leader's
+      // link.
       const isFetched = entry.request.bytes.length > PUSHED_BYTES_MAX;
       const hasSlot = !isFetched || !withFetched.has(queue);
       // A request that only a member brought, perhaps after keeping it back, must not delay one that the client sent.
@@ -90,7 +95,9 @@ export class OverdueRequests {
     return [...due];
   }
 
-  /** True if some clients are served and some refused, and most pending requests are old ones that no other member has. */
+  /**
+   * True if some clients are served and some refused, and most pending requests are old ones that no other member has.
+   */
   mostlyUnseen(nowUs: number, pending: number): boolean {
     if (!this.crowded) return false;
     const { arrivals, fairTime } = this.#parts;
@@ -106,8 +113,8 @@ export class OverdueRequests {
 }
 
 /**
- * Tracks UPGRADEs that must no longer be proposed (protocol section 9.4). An unsupported UPGRADE blocks all decisions and stops agreed
- * time, so its expiry is also checked on the local clock.
+ * Tracks UPGRADEs that must no longer be proposed (protocol section 9.4). An unsupported UPGRADE blocks all decisions
+ * and stops agreed time, so its expiry is also checked on the local clock.
  */
 export class OverdueUpgrades {
   readonly #seenUs = new Map<Digest, number>();

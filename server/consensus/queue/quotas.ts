@@ -21,7 +21,10 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 
 /** The quota that a request counts against. `reserved` (RESOLVE) and `statement` must never be crowded out. */
 export type ClientSource = "client" | "reserved" | "statement";
-/** A forwarded request is charged to its member (`replica`), or to `urgent` if that is full and W members have forwarded it. */
+/**
+ * A forwarded request is charged to its member (`replica`), or to `urgent` if that is full and W members have forwarded
+ * it.
+ */
 export type Source = ClientSource | "replica" | "urgent";
 
 export function sourceOf(kind: RequestKind): ClientSource {

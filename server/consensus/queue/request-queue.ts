@@ -4,13 +4,14 @@
  *
  * Invariants
  * 1. `waiting` counts exactly the entries that a batch can take, now or once their client's debts are paid.
- * 2. An entry is removed when its instance is executed, but not by another request with its key, which a leader may have forged.
- *    Between decision and execution no copy is accepted, not even a first one: no decision would remove it.
+ * 2. An entry is removed when its instance is executed, but not by another request with its key, which a leader may
+ *    have forged. Between decision and execution no copy is accepted, not even a first one: no decision would remove
+ *    it.
  * 3. There is at most one entry per (client, session, sequence): the first one, or one that W members have forwarded.
  * 4. A client with few pending requests does not wait longer because other clients have many.
  * 5. An urgent request (client-queue.ts) never waits behind a backlog that other members may not see.
- * 6. For fairness, a client is an account (section 8, "Accounts"). After each executed batch, every entry is in the queue
- *    of its current account, or of its last if it has lost its parent, so replicas agree on whose debts delay it.
+ * 6. For fairness, a client is an account (section 8, "Accounts"). After each executed batch, every entry is in the
+ *    queue of its current account, or of its last if it has lost its parent, so replicas agree on whose debts delay it.
  * 7. A confirmed request stays until it is decided, settled or barred, or its client has equivocated.
  */
 
@@ -87,8 +88,8 @@ export class RequestQueue {
   }
 
   /**
-   * The earliest time at which a waiting request can be proposed, given throttling; null if none is waiting. After a batch with other
-   * clients, a throttled client also waits until `debtorsFromUs`.
+   * The earliest time at which a waiting request can be proposed, given throttling; null if none is waiting. After a
+   * batch with other clients, a throttled client also waits until `debtorsFromUs`.
    */
   readyUs(nowUs: number, debtorsFromUs = 0, debtsWaivedUs = Number.POSITIVE_INFINITY): number | null {
     if (this.#states.waiting === 0) return null;
@@ -290,7 +291,10 @@ export class RequestQueue {
     if (entry.state === "waiting") this.#states.moveTo(entry, "barred");
   }
 
-  /** Call when W other members have forwarded the request. They need this replica to join them, even if it alone demands signatures. */
+  /**
+   * Call when W other members have forwarded the request. They need this replica to join them, even if it alone demands
+   * signatures.
+   */
   vouch(entry: OwnedRequest): void {
     entry.vouched = true;
     if (entry.state !== "barred") return;
@@ -371,8 +375,8 @@ export class RequestQueue {
   }
 
   /**
-   * Moves the entry to its current account's queue. Dropping it would lose the record of who forwarded it. A revoked client's entry stays
-   * with its former parent, who could otherwise turn its added clients into accounts.
+   * Moves the entry to its current account's queue. Dropping it would lose the record of who forwarded it. A revoked
+   * client's entry stays with its former parent, who could otherwise turn its added clients into accounts.
    */
   #regroup(entry: OwnedRequest): void {
     const { queue, request } = entry;
@@ -411,7 +415,10 @@ export class RequestQueue {
     if (this.#byKey.size <= batch.requests.length) this.#renewTables();
   }
 
-  /** V8 links each outgrown hash table to the next, so one in the old generation would promote all later requests (decision 055). */
+  /**
+   * V8 links each outgrown hash table to the next, so one in the old generation would promote all later requests
+   * (decision 055).
+   */
   #renewTables(): void {
     this.#byKey = new Map(this.#byKey);
     this.#byDigest = new Map(this.#byDigest);
@@ -487,14 +494,17 @@ export class RequestQueue {
     }
   }
 
-  /** True if clients are refused because the queue is full of requests that no other member has: a reason for cautious mode. */
+  /**
+   * True if clients are refused because the queue is full of requests that no other member has: a reason for cautious
+   * mode.
+   */
   keptOutByUnseen(nowUs: number): boolean {
     return !this.cautious && this.#overdue.mostlyUnseen(nowUs, this.pending) && !this.#isPlainOverload(nowUs);
   }
 
   /**
-   * True for ordinary overload, in which a follower also holds requests that the leader has shed. Cautious mode would not help: most
-   * pending requests are from clients being served, and the queue still has room.
+   * True for ordinary overload, in which a follower also holds requests that the leader has shed. Cautious mode would
+   * not help: most pending requests are from clients being served, and the queue still has room.
    */
   #isPlainOverload(nowUs: number): boolean {
     let served = 0;
@@ -507,7 +517,10 @@ export class RequestQueue {
     if (entry) this.#drop(entry);
   }
 
-  /** Drops old requests that no leader could order, because too few members have them. A correct client sends them again. */
+  /**
+   * Drops old requests that no leader could order, because too few members have them. A correct client sends them
+   * again.
+   */
   dropHopeless(beforeUs: number, witnesses: number, leads = false): void {
     const willPropose = leads && this.#fairTime.decidedSince(beforeUs);
     for (const entry of this.#arrivals) {
@@ -542,8 +555,8 @@ export class RequestQueue {
   }
 
   /**
-   * When this batch's requests began to wait for the leader; null if none is pending here. Excludes throttling (batching.ts), and time in
-   * which the leader may have lacked a request (`blamedSinceUs`).
+   * When this batch's requests began to wait for the leader; null if none is pending here. Excludes throttling
+   * (batching.ts), and time in which the leader may have lacked a request (`blamedSinceUs`).
    */
   waitingSinceUs(requests: readonly Request[], judging: Judging, idleSinceUs = 0): number | null {
     let earliest: number | null = null;

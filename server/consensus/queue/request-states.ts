@@ -2,7 +2,8 @@
  * The states of a pending request, and the counts that depend on them. Only the queue uses this class. An entry is:
  * - `waiting`: a batch can take it.
  * - `unseen`: this replica is cautious, and too few other members have the request (unseen.ts).
- * - `barred`: its client must sign, this copy has no signature, and fewer than W members have forwarded it. A signed copy replaces it.
+ * - `barred`: its client must sign, this copy has no signature, and fewer than W members have forwarded it. A signed
+ *   copy replaces it.
  * - `proposed`: taken into a batch. It waits again if the regency changes before the decision.
  * - `decided`: in a decided batch, or dropped.
  */

@@ -30,7 +30,10 @@ export interface Wanted {
   readonly bytesMax?: number | undefined;
 }
 
-/** Maximum pending requests of a throttled client, from itself and from members, because its debts are waived for old ones. */
+/**
+ * Maximum pending requests of a throttled client, from itself and from members, because its debts are waived for old
+ * ones.
+ */
 const DEBTOR_PENDING_MAX = 64;
 
 /** Among this many accounts, an assured request is admitted even if memory is short. */
@@ -83,8 +86,8 @@ export class Room {
   }
 
   /**
-   * The quota to charge a forwarded request to, or null if it does not fit. An urgent request has a further quota: a correct member has
-   * admitted it, and it will be confirmed.
+   * The quota to charge a forwarded request to, or null if it does not fit. An urgent request has a further quota: a
+   * correct member has admitted it, and it will be confirmed.
    */
   forForwarded(account: Digest, request: Request, forwarder: Forwarder, urgent: boolean): Source | null {
     const { clients, quotas } = this.#parts;

@@ -1,8 +1,8 @@
 /**
  * *Unseen* requests: those that too few other members have, in cautious mode (protocol section 4, "Cautious mode").
  *
- * Invariant: they never crowd out other requests. They have their own limits, beyond which the account with the most loses its
- * oldest, and do not count for a client's share.
+ * Invariant: they never crowd out other requests. They have their own limits, beyond which the account with the most
+ * loses its oldest, and do not count for a client's share.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";

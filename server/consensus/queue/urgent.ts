@@ -1,7 +1,8 @@
 /**
  * The accounts that have urgent requests (protocol section 5, "The backstop").
  *
- * Invariant: keys without rights do not raise `competing`. Only a statement can come from one, and all statements count as one account.
+ * Invariant: keys without rights do not raise `competing`. Only a statement can come from one, and all statements count
+ * as one account.
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import type { ClientQueue, PendingRequest } from "./client-queue.ts";

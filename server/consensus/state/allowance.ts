@@ -1,5 +1,6 @@
 /**
- * Computes the time that slow links and disks justify, for which no leader is blamed (protocol section 5, "Slow links and disks").
+ * Computes the time that slow links and disks justify, for which no leader is blamed (protocol section 5, "Slow links
+ * and disks").
  * Invariant: it depends only on what this replica has measured, never on a peer's claim.
  */
 import { standsAlone } from "../../../protocol/ordering/administration.ts";
@@ -17,14 +18,19 @@ const SYNCS = 3;
 /** Round trips allowed per instance: its own messages, and two consecutive retransmission timeouts of TCP. */
 const ROUND_TRIPS = 6;
 /**
- * Clients may share the downlink. And 2% loss at a round trip of 400 ms slows TCP to a fifth of the default minimum rate on average, and
- * to a third of that for some seconds.
+ * Clients may share the downlink. And 2% loss at a round trip of 400 ms slows TCP to a fifth of the default minimum
+ * rate on average, and to a third of that for some seconds.
  */
 const CONGESTED_TIMES = 16;
-/** A member that is also fetching the log gets a proposal at half the rate, because the two lanes of a link alternate. */
+/**
+ * A member that is also fetching the log gets a proposal at half the rate, because the two lanes of a link alternate.
+ */
 const SLOWEST_MEMBER_TIMES = 2;
 
-/** The last leader change shows the disks of a quorum. Faulty members can prolong it for f replicas, so the backstop passes 0. */
+/**
+ * The last leader change shows the disks of a quorum. Faulty members can prolong it for f replicas, so the backstop
+ * passes 0.
+ */
 export function diskAllowanceUs(
   { writes, nowUs, slowChange }: CoreContext,
   quorumUs = slowChange?.tookUs ?? 0,
@@ -50,8 +56,9 @@ export function roundTripUs({ view, self, links }: CoreContext): number {
 }
 
 /**
- * The period in which the instance's batch may still be in transit, here or to other replicas; null until its first piece arrives. It is
- * the batch's time at the minimum rate, extended while pieces keep arriving. On the leader itself, it is extended up to the cap.
+ * The period in which the instance's batch may still be in transit, here or to other replicas; null until its first
+ * piece arrives. It is the batch's time at the minimum rate, extended while pieces keep arriving. On the leader itself,
+ * it is extended up to the cap.
  */
 export function transferOf(context: CoreContext, { round, instance }: RunningInstance): Period | null {
   const { view, self, nowUs, arrivals } = context;
@@ -74,7 +81,10 @@ function proposedBytes({ bytes }: Candidate, envelopes: readonly Uint8Array[]): 
   return envelopes.reduce((sum, { length }) => sum + length, bytes.length);
 }
 
-/** The time of an instance decided now that its batch could not report as elapsed (ordering/elapsed-time.ts). A full batch gets an extra T. */
+/**
+ * The time of an instance decided now that its batch could not report as elapsed (ordering/elapsed-time.ts). A full
+ * batch gets an extra T.
+ */
 export function excusedUs(context: CoreContext, running: RunningInstance, decided: Candidate): number {
   const { round, sinceUs } = running;
   const { nowUs, requestTimeoutUs, options, arrivals } = context;

@@ -1,6 +1,6 @@
 /**
- * Tracks the large messages that are arriving from members, so that nothing in flight is requested again (protocol section 5,
- * "Slow links and disks").
+ * Tracks the large messages that are arriving from members, so that nothing in flight is requested again (protocol
+ * section 5, "Slow links and disks").
  *
  * Invariant: no wait exceeds the transfer time of the largest request at the minimum rate.
  */

@@ -1,8 +1,10 @@
 /**
  * What the parts of the core share, beyond what agreement needs:
  * - the options, the wall clock, and the effects of the running step;
- * - the list of parts that receive events (`tell`), and measurements that several of them use (`arrivals`, `writes`, `repeats`, `clocks`);
- * - synchronous queries of the driver, which are not inputs: `authenticate`, `settled`, `wakeMs`, `executedMs`, `viewAt` and `links`;
+ * - the list of parts that receive events (`tell`), and measurements that several of them use (`arrivals`, `writes`,
+ *   `repeats`, `clocks`);
+ * - synchronous queries of the driver, which are not inputs: `authenticate`, `settled`, `wakeMs`, `executedMs`,
+ *   `viewAt` and `links`;
  * - `debug`, which only writes to the log.
  */
 

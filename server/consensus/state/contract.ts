@@ -123,7 +123,9 @@ export interface ConsensusOptions {
   readonly batchBytesMax: number;
   /** The longest wait for more requests (batching.ts). */
   readonly batchWaitUs: number;
-  /** If all instances take at least this long, the leader minimizes message delays instead of CPU time (distance.ts). */
+  /**
+   * If all instances take at least this long, the leader minimizes message delays instead of CPU time (distance.ts).
+   */
   readonly farUs: number;
   /** A proposal whose timestamp is further than this from the local clock is held. */
   readonly clockDriftMs: number;

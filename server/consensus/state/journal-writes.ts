@@ -6,7 +6,10 @@ const SYNC_US_MAX = 10_000_000;
 export const SLOWNESS_US_MAX = 60_000_000;
 /** A slow sync is remembered for this many times its duration. */
 export const KEPT_TIMES = 4;
-/** A disk that seems slower than this is probed once it has been idle for `PROBE_IDLE_US`, because a hung leader causes no sync. */
+/**
+ * A disk that seems slower than this is probed once it has been idle for `PROBE_IDLE_US`, because a hung leader causes
+ * no sync.
+ */
 const PROBED_US_MIN = 1_000_000;
 const PROBE_IDLE_US = 8_000_000;
 /**

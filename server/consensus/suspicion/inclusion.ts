@@ -1,6 +1,7 @@
 /**
- * The early reason against censorship (protocol section 5, "Inclusion"): only a bounded number of batches may pass a confirmed request. It
- * counts batches, not seconds, so a correct leader meets it under any load (queue/batch-choice.ts).
+ * The early reason against censorship (protocol section 5, "Inclusion"): only a bounded number of batches may pass a
+ * confirmed request. It counts batches, not seconds, so a correct leader meets it under any load
+ * (queue/batch-choice.ts).
  *
  * Invariants
  * 1. The bound follows from this replica's own queue. Nothing in a batch raises it.

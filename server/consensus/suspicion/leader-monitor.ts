@@ -1,6 +1,7 @@
 /**
- * Detects a leader that orders everything, but late (protocol section 5, "Slow leader"). It measures how long requests wait for a proposal,
- * which is independent of load. A leader is slow if its median delay exceeds both T/4 and four times the median of recent leaders.
+ * Detects a leader that orders everything, but late (protocol section 5, "Slow leader"). It measures how long requests
+ * wait for a proposal, which is independent of load. A leader is slow if its median delay exceeds both T/4 and four
+ * times the median of recent leaders.
  */
 import { TIMES_T } from "../deadlines/timing.ts";
 import { lowerMedian } from "../state/median.ts";

@@ -1,12 +1,13 @@
 /**
- * How fast and reliable each member has been as a leader, with rotating leaders (protocol section 5, "Rotating leaders"). These local observations only decide when a STOP is sent, so they cannot break agreement.
+ * How fast and reliable each member has been as a leader, with rotating leaders (protocol section 5, "Rotating
+ * leaders"). These local observations only decide when a STOP is sent, so they cannot break agreement.
  *
  * Invariants
  * 1. A leader is compared with the *other* leaders, so neither it nor f faulty members can stretch the allowed times.
  * 2. Delays add up, and fast instances reduce the sum. However a leader spreads its delays, it is replaced once the sum
  *    exceeds its budget.
- * 3. A member that has not been measured counts as fast. So a leader whose batches are slow is replaced until f others have
- *    shown that theirs are too, and cannot keep its turn by being the only one with large batches.
+ * 3. A member that has not been measured counts as fast. So a leader whose batches are slow is replaced until f others
+ *    have shown that theirs are too, and cannot keep its turn by being the only one with large batches.
  * 4. At most f members are on probation: those that failed last. So some correct members get the full timeouts.
  */
 
@@ -27,8 +28,8 @@ const INSTANCE_ROUND_TRIPS = 1.5;
 const US_PER_REQUEST = 100;
 const US_PER_BYTE = 0.06;
 /**
- * Batches are compared only within a size class, whose sizes differ by at most this factor. A small batch's time per byte is mostly latency,
- * and a traffic shaper lets it pass at full speed.
+ * Batches are compared only within a size class, whose sizes differ by at most this factor. A small batch's time per
+ * byte is mostly latency, and a traffic shaper lets it pass at full speed.
  */
 const CLASS_RATIO = 4;
 /** Links that were slow once excuse a leader for this long. Links that stay slow cost f leader changes in this time. */
@@ -50,7 +51,10 @@ class LinkPaces {
     if (pace) pace.usPerByte = pace.usPerByte.slice(-1);
   }
 
-  /** By the f-th slowest other leader. A faulty leader has at most f-1 accomplices, so a correct member is at least that slow. */
+  /**
+   * By the f-th slowest other leader. A faulty leader has at most f-1 accomplices, so a correct member is at least that
+   * slow.
+   */
   allowedUsPerByte(leader: ReplicaId, { f, nowUs }: { readonly f: number; readonly nowUs: number }): number {
     // There is no f-th slowest leader, and no member is assumed to be faulty, so any transfer time is excused.
     if (f === 0) return Number.MAX_VALUE;
@@ -81,7 +85,10 @@ export class LeaderRecord {
   readonly #failed = new Map<ReplicaId, number>();
   #leaderChanged = false;
   #decidedUs = 0;
-  /** Until then, a correct leader may still be waiting for a large batch or request, and would miss the deadlines of probation. */
+  /**
+   * Until then, a correct leader may still be waiting for a large batch or request, and would miss the deadlines of
+   * probation.
+   */
   #congestedUntilUs = 0;
 
   constructor(options: { readonly f: number; readonly rotation: number; readonly requestTimeoutMs: number }) {
@@ -118,7 +125,8 @@ export class LeaderRecord {
     // large values could keep its turn at the minimum bandwidth.
     const linksUs = Math.max(bytes * US_PER_BYTE, Math.min(transferUs, comparedUs));
     const allowedUs = this.#allowedUs(leader, roundTripUs) + requests * US_PER_REQUEST + linksUs + diskUs;
-    // The leader's own client can shorten `tookUs`, by a request that the leader might have to fetch, or that was not pending here.
+    // The leader's own client can shorten `tookUs`, by a request that the leader might have to fetch, or that was not
+    // pending here.
     const judgedUs = transferUs > allowedUs ? Math.max(countedUs ?? 0, transferUs) : countedUs;
     if (judgedUs !== null)
       this.#lateUs.set(leader, Math.max(0, (this.#lateUs.get(leader) ?? 0) + judgedUs - allowedUs));
@@ -151,7 +159,10 @@ export class LeaderRecord {
     return (this.#lateUs.get(leader) ?? 0) > budgetUs;
   }
 
-  /** Judges a batch that is still in transit, if its leader failed recently. It could otherwise send one slow batch in each turn. */
+  /**
+   * Judges a batch that is still in transit, if its leader failed recently. It could otherwise send one slow batch in
+   * each turn.
+   */
   sendsTooLong(leader: ReplicaId, sendingUs: number): boolean {
     if (!this.#failed.has(leader)) return false;
     const comparedUs = [...this.#paces].map(

@@ -1,6 +1,7 @@
 /**
- * Decides when to stop waiting for a leader: at a missed deadline (protocol section 5, "Deadlines"), or for an early reason
- * ("Early reasons" and "Rotating leaders"). The guarantees rest on the deadlines alone, so those are judged first.
+ * Decides when to stop waiting for a leader: at a missed deadline (protocol section 5, "Deadlines"), or for an early
+ * reason ("Early reasons" and "Rotating leaders"). The guarantees rest on the deadlines alone, so those are judged
+ * first.
  */
 
 import type { DebugLog } from "../../../protocol/base/debug-log.ts";

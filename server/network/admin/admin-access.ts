@@ -6,8 +6,8 @@
  * 1. If `admin.access` is "local", only callers on this machine read anything else without encryption. Others need an
  *    encrypted request, signed with a key that the cluster knows, or for status and metrics the token of
  *    `admin.tokenFile`.
- * 2. A client asks for a snapshot without encryption only if the replica seems unable to encrypt, and marks the request accordingly. The
- *    replica refuses such a request as a downgrade attack.
+ * 2. A client asks for a snapshot without encryption only if the replica seems unable to encrypt, and marks the request
+ *    accordingly. The replica refuses such a request as a downgrade attack.
  */
 
 import { timingSafeEqual } from "node:crypto";

@@ -73,7 +73,9 @@ export interface AdminOptions extends Answering {
   readonly listen: ListenAddress;
   /** Named in the error if the port is taken; "adminPort" by default. */
   readonly setting?: string;
-  /** Maximum open connections; defaults to the `socketBudget`. `onFull` reports each connection refused at this limit. */
+  /**
+   * Maximum open connections; defaults to the `socketBudget`. `onFull` reports each connection refused at this limit.
+   */
   readonly socketsMax?: number;
   readonly onFull?: () => void;
 }

@@ -1,6 +1,6 @@
 /**
- * A histogram for hot paths. Unlike prom-client's, it does not compare labels, so recording a value takes nanoseconds. The registry exposes
- * it like any other metric.
+ * A histogram for hot paths. Unlike prom-client's, it does not compare labels, so recording a value takes nanoseconds.
+ * The registry exposes it like any other metric.
  */
 import type { Histogram, Registry } from "prom-client";
 

@@ -1,6 +1,6 @@
 /**
- * The standard Node.js process metrics. prom-client samples event loop lag every 10 ms, which keeps an idle replica awake, so this file
- * publishes the same gauges from a slower timer.
+ * The standard Node.js process metrics. prom-client samples event loop lag every 10 ms, which keeps an idle replica
+ * awake, so this file publishes the same gauges from a slower timer.
  */
 import { type Histogram, monitorEventLoopDelay } from "node:perf_hooks";
 import { collectDefaultMetrics, Gauge, type Registry } from "prom-client";

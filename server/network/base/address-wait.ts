@@ -1,4 +1,6 @@
-/** Waits for an address or host name that does not exist yet, e.g. at boot before the network is up, and logs the wait. */
+/**
+ * Waits for an address or host name that does not exist yet, e.g. at boot before the network is up, and logs the wait.
+ */
 import { setTimeout as pause } from "node:timers/promises";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import type { FaultLogger } from "./fault-log.ts";

@@ -1,7 +1,7 @@
 /**
  * The contracts of the network: links between replicas, and the gateway for clients. The real and the simulated
- * implementations pass the same suites. A *peer* is the replica at the other end of a link. Bytes passed to an event handler
- * are valid only during the call.
+ * implementations pass the same suites. A *peer* is the replica at the other end of a link. Bytes passed to an event
+ * handler are valid only during the call.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { CollectorHint } from "../../../protocol/gateway/capabilities.ts";
@@ -42,7 +42,9 @@ export type LinkFeature = MessageType | "PIECES";
 export interface Traffic {
   readonly sentBytes: number;
   readonly receivedBytes: number;
-  /** The bytes that the link has been observed to carry in a round trip plus about 100 ms. Null without flow control. */
+  /**
+   * The bytes that the link has been observed to carry in a round trip plus about 100 ms. Null without flow control.
+   */
   readonly windowBytes: number | null;
 }
 
@@ -67,14 +69,17 @@ export interface BareLinks {
   /** Closes the link to an admitted replica, and allows no new one. */
   dismiss(replica: ReplicaId): void;
   connected(): readonly ReplicaId[];
-  /** Whether both ends of the link support this feature; unsupported ones must not be used. False while there is no link. */
+  /**
+   * Whether both ends of the link support this feature; unsupported ones must not be used. False while there is no
+   * link.
+   */
   knows(peer: ReplicaId, feature: LinkFeature): boolean;
   /** Closes plain links, and refuses new ones. Only early releases cannot encrypt. */
   requireEncryption(): void;
   queuedBytes(peer: ReplicaId): number;
   /**
-   * Connects to the peer's client port, at `address` or else at its host, and hangs up. Abandons an unfinished probe of this peer, as
-   * `close` does.
+   * Connects to the peer's client port, at `address` or else at its host, and hangs up. Abandons an unfinished probe of
+   * this peer, as `close` does.
    */
   probe(peer: ReplicaId, address: string | null, then: (result: ProbeResult) => void): void;
   close(): Promise<void>;
@@ -96,7 +101,9 @@ export interface TimedLinks extends Links {
 export interface ClientConnection {
   readonly id: number;
   readonly client: Digest;
-  /** The account that is charged (protocol section 8, "Accounts"). Fixed at AUTH, so that charges can be released later. */
+  /**
+   * The account that is charged (protocol section 8, "Accounts"). Fixed at AUTH, so that charges can be released later.
+   */
   readonly account: Digest;
   readonly session: number;
   readonly encrypted: boolean;
@@ -117,7 +124,10 @@ export interface ClientConnection {
    * slowly.
    */
   send(frame: Uint8Array): boolean;
-  /** Corks the connection while `send` runs, so that its frames are sent in one write. Null if the library does not support that. */
+  /**
+   * Corks the connection while `send` runs, so that its frames are sent in one write. Null if the library does not
+   * support that.
+   */
   readonly together: ((send: () => void) => void) | null;
   /** Reports that a request of this size was shed. Must be called even if the client gets no BUSY. */
   turnedAway(bytes: number): void;

@@ -66,7 +66,8 @@ export class FaultLog {
     }
     const { source, from, code, remote } = fault;
     const client = fault.client === undefined ? {} : { client: hex(fault.client) };
-    // HELD faults (withheld votes) are only informational, because a restarted replica also withholds its vote from valid proposals.
+    // HELD faults (withheld votes) are only informational, because a restarted replica also withholds its vote from
+    // valid proposals.
     this.#options.logger[code.startsWith("HELD") ? "info" : "warn"](
       { source, from, code, remote, ...client, suppressed: kind.suppressed },
       `refused: ${name}`,

@@ -1,6 +1,6 @@
 /**
- * The connections of a port that are not authenticated yet (protocol section 8). The source with the most connections loses one first,
- * so a host that dials in a loop cannot evict the handshakes of others.
+ * The connections of a port that are not authenticated yet (protocol section 8). The source with the most connections
+ * loses one first, so a host that dials in a loop cannot evict the handshakes of others.
  */
 
 const IPV6_GROUPS = 8;
@@ -45,7 +45,10 @@ interface Source {
   count: number;
 }
 
-/** Groups by IPv4 address or IPv6 /64, because one host can use a whole /64. uWebSockets writes mapped IPv4 addresses in hex. */
+/**
+ * Groups by IPv4 address or IPv6 /64, because one host can use a whole /64. uWebSockets writes mapped IPv4 addresses in
+ * hex.
+ */
 function sourceOf(address: string): string {
   if (!address.includes(":")) return address;
   const [head = [], tail = []] = address.split("::").map((part) => part.split(":"));

@@ -1,4 +1,7 @@
-/** Fetches view links from a member's client port, as a client does. They carry their own proof, so this needs no key and no port of our own. */
+/**
+ * Fetches view links from a member's client port, as a client does. They carry their own proof, so this needs no key
+ * and no port of our own.
+ */
 import { WebSocket } from "ws";
 import { isRejection } from "../../../protocol/base/errors.ts";
 import { FRAME_BYTES_MAX } from "../../../protocol/base/limits.ts";

@@ -13,8 +13,9 @@ export type Authenticate = (
 ) => { client: Digest; administers?: boolean } | { refused: keyof typeof CLOSE_CODES; reason?: string };
 
 /**
- * Verifies the AUTH's MAC for this replica and nonce. An administrator must also sign, because the MAC does not prove possession of the
- * signing key, and must always use the same X25519 key, because each new key would get its own connection quota.
+ * Verifies the AUTH's MAC for this replica and nonce. An administrator must also sign, because the MAC does not prove
+ * possession of the signing key, and must always use the same X25519 key, because each new key would get its own
+ * connection quota.
  */
 export function authenticator(options: {
   crypto: Crypto;

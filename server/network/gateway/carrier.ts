@@ -12,7 +12,10 @@ export interface Carrier {
   readonly queuedBytes: number;
   /** The frame must not change afterwards. False, without sending, if the queue limit would be exceeded. */
   send(frame: Uint8Array): boolean;
-  /** Corks the socket while `send` runs, so that its frames are sent in one write. Null if the library does not support that. */
+  /**
+   * Corks the socket while `send` runs, so that its frames are sent in one write. Null if the library does not support
+   * that.
+   */
   readonly together: ((send: () => void) => void) | null;
   /** Sends a close frame, or cuts the connection if too much is unread (linger-budget.ts). */
   end(code: number, reason: string): void;

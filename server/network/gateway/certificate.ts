@@ -1,6 +1,7 @@
 /**
- * The operator's certificate for `wss:`. Its files are read every `RELOAD_MS`, so a renewal needs no restart. While they are invalid, the old
- * certificate stays in use and an alarm is raised. Without any usable certificate, `ws:` is still served.
+ * The operator's certificate for `wss:`. Its files are read every `RELOAD_MS`, so a renewal needs no restart. While
+ * they are invalid, the old certificate stays in use and an alarm is raised. Without any usable certificate, `ws:` is
+ * still served.
  */
 
 import { createPrivateKey, X509Certificate } from "node:crypto";

@@ -63,7 +63,8 @@ export class ClientSession implements ClientConnection, Receiver {
   authenticated = false;
   administers = false;
   /**
-   * True if a client banned for flooding reconnected. Its handshake is left to time out, because a refusal would trigger an immediate retry.
+   * True if a client banned for flooding reconnected. Its handshake is left to time out, because a refusal would
+   * trigger an immediate retry.
    */
   held = false;
   closed = false;

@@ -1,7 +1,7 @@
 /**
- * The gateway's rules for a client connection, independent of the transport (protocol sections 2, 3 and 8): HELLO with a fresh
- * nonce, AUTH with a MAC over it, WELCOME, then requests. It also bounds the handshake time, the number of connections and
- * their unread bytes.
+ * The gateway's rules for a client connection, independent of the transport (protocol sections 2, 3 and 8): HELLO with
+ * a fresh nonce, AUTH with a MAC over it, WELCOME, then requests. It also bounds the handshake time, the number of
+ * connections and their unread bytes.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -92,9 +92,15 @@ export interface ClientSessionsOptions {
 }
 
 const STILL_HERE = encodeNotice(0);
-/** A client that pings gets a notice after this many seconds without a frame, because its ping may be stuck behind a large request. */
+/**
+ * A client that pings gets a notice after this many seconds without a frame, because its ping may be stuck behind a
+ * large request.
+ */
 const QUIET_CHECKS_MAX = 3;
-/** Rate limit for a connection's control queries: one per interval, with bursts of `ANSWERS_AT_ONCE_MAX`. Excess ones are dropped. */
+/**
+ * Rate limit for a connection's control queries: one per interval, with bursts of `ANSWERS_AT_ONCE_MAX`. Excess ones
+ * are dropped.
+ */
 const ANSWER_MS_MIN = 250;
 const ANSWERS_AT_ONCE_MAX = 8;
 
@@ -219,7 +225,9 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
     }
   }
 
-  /** Answers control queries even before AUTH, because a client with an old view may not know the current members' keys. */
+  /**
+   * Answers control queries even before AUTH, because a client with an old view may not know the current members' keys.
+   */
   answer(session: ClientSession, question: Question): void {
     const nowMs = this.#time.nowMs();
     const paidMs = Math.max(session.answersPaidMs, nowMs) + ANSWER_MS_MIN;
@@ -289,7 +297,8 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
   }
 
   /**
-   * If the gateway is full, the account with the most connections loses one. A main client is never locked out by clients that it added.
+   * If the gateway is full, the account with the most connections loses one. A main client is never locked out by
+   * clients that it added.
    */
   #mayStay(client: Digest, account: Digest, session: number): boolean {
     const { connectionsMax, connectionsPerClientMax, strangersMax } = this.limits;

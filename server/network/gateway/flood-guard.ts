@@ -8,7 +8,8 @@
  *    in fewer than `STRIKES` consecutive windows.
  * 2. A client that pauses after BUSY is never cut off, however much it has to send.
  * 3. Memory is bounded by the clients of the last `PRESENT_MS`, and by `OFFENDERS_MAX`.
- * 4. A client here is an account. A flood of its added clients alone spares the parent, which must be able to revoke them.
+ * 4. A client here is an account. A flood of its added clients alone spares the parent, which must be able to revoke
+ *    them.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { evictOldest } from "../../../protocol/base/eviction.ts";

@@ -17,12 +17,17 @@ const GOODBYE_MS = 100;
 const IDLE_CHECKS = 6;
 /** Larger frames are not joined, because the copy would cost more than it saves. */
 const JOINED_BYTES_MAX = 16 * 1024;
-/** The first byte of a final, binary frame, and the largest length that fits into the second (RFC 6455, section 5.2). */
+/**
+ * The first byte of a final, binary frame, and the largest length that fits into the second (RFC 6455, section 5.2).
+ */
 const FINAL_BINARY = 0x82;
 const SHORT_BYTES_MAX = 125;
 const HEADER_BYTES_MAX = 4;
 
-/** Joins frames with their WebSocket headers. `ws` would write each header separately, which adds a tenth to the cost of a read. */
+/**
+ * Joins frames with their WebSocket headers. `ws` would write each header separately, which adds a tenth to the cost of
+ * a read.
+ */
 function joined(frames: readonly Uint8Array[]): Uint8Array {
   let bytes = 0;
   for (const { length } of frames) bytes += length + (length > SHORT_BYTES_MAX ? HEADER_BYTES_MAX : 2);
@@ -172,7 +177,10 @@ export async function openWsGateway(
   };
 }
 
-/** Pings a client after half of `idleMs` of silence, and disconnects it after `idleMs`. Partial frames count as activity. */
+/**
+ * Pings a client after half of `idleMs` of silence, and disconnects it after `idleMs`. Partial frames count as
+ * activity.
+ */
 function dropIdle(carriers: ReadonlySet<WsCarrier>): void {
   for (const carrier of carriers) {
     const { bytesRead } = carrier.stream;

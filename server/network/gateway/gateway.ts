@@ -37,7 +37,10 @@ export interface GatewayOptions {
   /** "auto" by default. */
   readonly implementation?: Implementation;
   readonly limits?: Partial<GatewayLimits>;
-  /** Makes the port accept `wss:` as well as `ws:`, always using the ws library. Returns the current certificate, or null. */
+  /**
+   * Makes the port accept `wss:` as well as `ws:`, always using the ws library. Returns the current certificate, or
+   * null.
+   */
   readonly tls?: (() => Pem | null) | undefined;
   /** Maximum open connections; defaults to the `socketBudget`. */
   readonly socketsMax?: number;

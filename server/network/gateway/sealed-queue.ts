@@ -17,7 +17,9 @@ import {
 } from "../../../protocol/gateway/client-frames.ts";
 import type { ClientConnection } from "../base/contract.ts";
 
-/** These costs are about three times what the event loop spends on the most expensive answers: the metrics, or a chunk. */
+/**
+ * These costs are about three times what the event loop spends on the most expensive answers: the metrics, or a chunk.
+ */
 export const REQUEST_MS = 20;
 export const BYTES_PER_MS = 100_000;
 export const BURST_MS = 500;

@@ -10,8 +10,8 @@ import type { Pem } from "./certificate.ts";
 const TLS_HANDSHAKE = 22;
 
 /**
- * Call before `server` listens. Closes TLS connections while `pemOf` returns null, and any connection that sends nothing within
- * `firstByteMs`. The returned function closes the connections that have sent nothing yet.
+ * Call before `server` listens. Closes TLS connections while `pemOf` returns null, and any connection that sends
+ * nothing within `firstByteMs`. The returned function closes the connections that have sent nothing yet.
  */
 export function acceptTls(
   server: Server,

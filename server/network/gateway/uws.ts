@@ -16,7 +16,10 @@ export interface UwsSocket<Data> {
    */
   send(message: Uint8Array, isBinary: boolean, compress: boolean): number;
   getBufferedAmount(): number;
-  /** If the single write cannot send everything, up to 16 KiB stay buffered. Only the result of the next `send` shows this. */
+  /**
+   * If the single write cannot send everything, up to 16 KiB stay buffered. Only the result of the next `send` shows
+   * this.
+   */
   cork(send: () => void): void;
   /** Sends a close frame after the buffered data. Calls the close handler immediately. */
   end(code: number, reason: string): void;
@@ -80,7 +83,8 @@ function packedBinary(): string {
 
 /** Prefers the packed binary to the installed package. @throws Error when neither runs here */
 export async function loadUws(): Promise<Uws> {
-  // The library reads this when it is loaded. Its default of 4 KiB is too small for the cookies that browsers send; ws accepts 16 KiB.
+  // The library reads this when it is loaded. Its default of 4 KiB is too small for the cookies that browsers send; ws
+  // accepts 16 KiB.
   process.env.UWS_HTTP_MAX_HEADERS_SIZE ??= String(16 * 1024);
   const packed = packedBinary();
   return createRequire(packed)(existsSync(packed) ? packed : "uWebSockets.js") as Uws;

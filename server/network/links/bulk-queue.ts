@@ -1,5 +1,6 @@
 /**
- * Holds the large messages for one connection until the peer has acknowledged them (protocol section 2, "Flow control").
+ * Holds the large messages for one connection until the peer has acknowledged them (protocol section 2, "Flow
+ * control").
  *
  * Invariants
  * 1. No message is queued while an equal one is queued or in flight.

@@ -1,7 +1,7 @@
 /**
- * Frames of a replica link (protocol section 2): `length u32 | sealed frame` (protocol/crypto/frame-cipher.ts). The payload has one or more
- * messages, each `length u32 | bytes`: those that were queued in one pass of the event loop. Every length is checked before memory is
- * allocated for it. A bad frame gives a fault code and never throws.
+ * Frames of a replica link (protocol section 2): `length u32 | sealed frame` (protocol/crypto/frame-cipher.ts). The
+ * payload has one or more messages, each `length u32 | bytes`: those that were queued in one pass of the event loop.
+ * Every length is checked before memory is allocated for it. A bad frame gives a fault code and never throws.
  */
 
 import { readU32, Writer, writeU32 } from "../../../protocol/base/layout.ts";
@@ -69,7 +69,9 @@ export class FrameSplitter {
     return this.#body === null ? 0 : this.#bodyBytes;
   }
 
-  /** Passes complete bodies to `take`; they may share the chunk's memory. After a fault, the connection must be closed. */
+  /**
+   * Passes complete bodies to `take`; they may share the chunk's memory. After a fault, the connection must be closed.
+   */
   push(chunk: Uint8Array, take: (body: Uint8Array) => LinkFaultCode | null): LinkFaultCode | null {
     let at = 0;
     while (at < chunk.length) {
@@ -112,8 +114,9 @@ export class FrameSplitter {
 }
 
 /**
- * Packs the messages into as few frames as the limits allow, and returns the parts to write, in order. Each message has at most
- * `MESSAGE_BYTES_MAX` bytes. On a plain link a large message is itself one of the parts, so it must not change until it is written.
+ * Packs the messages into as few frames as the limits allow, and returns the parts to write, in order. Each message has
+ * at most `MESSAGE_BYTES_MAX` bytes. On a plain link a large message is itself one of the parts, so it must not change
+ * until it is written.
  */
 export function packMessages(cipher: FrameCipher, messages: readonly Uint8Array[]): Uint8Array[] {
   const parts: Uint8Array[] = [];
@@ -160,8 +163,8 @@ function appendFrame(
 }
 
 /**
- * Opens the body of a frame, which it may overwrite, and passes its messages to `deliver` without a copy. `deliver` returns false if the
- * link was closed, and the remaining messages are dropped.
+ * Opens the body of a frame, which it may overwrite, and passes its messages to `deliver` without a copy. `deliver`
+ * returns false if the link was closed, and the remaining messages are dropped.
  */
 export function unpackMessages(
   cipher: FrameCipher,

@@ -24,8 +24,8 @@ export const LANES: Readonly<Record<BulkType, Lane>> = {
 };
 const TYPES = new Map((Object.keys(LANES) as BulkType[]).map((type) => [MESSAGE_NUMBERS[type], type]));
 /**
- * Minimum size for flow control, by lane; smaller messages are sent immediately. Lane 1's is lower because its messages can come
- * by the hundred. FORWARDs come by the thousand, and have no minimum.
+ * Minimum size for flow control, by lane; smaller messages are sent immediately. Lane 1's is lower because its messages
+ * can come by the hundred. FORWARDs come by the thousand, and have no minimum.
  */
 const BULK_BYTES_MIN = [PACED_BATCH_BYTES_MIN, 1024] as const;
 

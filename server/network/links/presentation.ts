@@ -1,6 +1,7 @@
 /**
- * *Presents* the chain of views to a replica that may not know any current member, because all were replaced while it was away (protocol
- * section 7, decision 032). Anyone may do so, because view links carry their own proof. It takes one short connection to the peer port:
+ * *Presents* the chain of views to a replica that may not know any current member, because all were replaced while it
+ * was away (protocol section 7, decision 032). Anyone may do so, because view links carry their own proof. It takes one
+ * short connection to the peer port:
  *
  *   -> PRESENT {magic, version, cluster, newest view}   <- KNOWN {newest view}   -> LINKS from there on
  */
@@ -25,7 +26,8 @@ export interface ChainPort {
   /** The encoded view links from this view on. */
   from(viewId: number): readonly Uint8Array[];
   /**
-   * A replica's addresses in earlier views. A replica that lost its data knows only its cluster file, so it may listen at an old address.
+   * A replica's addresses in earlier views. A replica that lost its data knows only its cluster file, so it may listen
+   * at an old address.
    */
   formerly(replica: ReplicaId): readonly PeerAddress[];
   /** Extends the chain; false if a link does not continue it. Each link costs a quorum of signature checks. */

@@ -3,21 +3,27 @@
  * busy, with about 100 ms of data in front of a vote. TCP alone would put megabytes there, and Node.js cannot limit a
  * socket's send buffer. A peer that acknowledges early or late affects only its own link.
  *
- * A saturated link with delay is also paced. It runs dry while the replicas vote, so TCP would send each proposal as one burst. The first
- * link's burst then fills the router's queue, and the other links lose packets until their congestion windows are tiny.
+ * A saturated link with delay is also paced. It runs dry while the replicas vote, so TCP would send each proposal as
+ * one burst. The first link's burst then fills the router's queue, and the other links lose packets until their
+ * congestion windows are tiny.
  */
 const KIB = 1024;
 const QUEUE_US = 100_000;
 /** Round trips of data in the window. Above 1, so that it grows about as fast as TCP's on high-latency links. */
 const ROUND_TRIPS = 1.5;
-/** A longer round trip is due to a queue or a lost packet, unless no piece was ever faster. It would inflate the window and the batches. */
+/**
+ * A longer round trip is due to a queue or a lost packet, unless no piece was ever faster. It would inflate the window
+ * and the batches.
+ */
 const ROUND_TRIP_US_MAX = 800_000;
 /** Also the initial window: on a link that clients have saturated, votes would wait for seconds behind a larger one. */
 const BYTES_MIN = 16 * KIB;
 const BYTES_MAX = 32 * KIB * KIB;
 /** The additive increase, with which links that share an uplink converge to equal shares. */
 const INCREASE_BYTES = 4 * KIB;
-/** Bounds on the window's change per acknowledgement, because traffic shaping or a process pause can distort a sample. */
+/**
+ * Bounds on the window's change per acknowledgement, because traffic shaping or a process pause can distort a sample.
+ */
 const GROWTH_MAX = 4;
 const DECREASE_MAX = 3 / 4;
 const PIECES_PER_WINDOW = 4;
@@ -25,7 +31,10 @@ export const PIECE_BYTES_MIN = 8 * KIB;
 export const PIECE_BYTES_MAX = 128 * KIB;
 /** With a window this large, messages are sent whole, because reassembly would take longer than the transfer. */
 const FAST_BYTES = 2 * KIB * KIB;
-/** After this time, the round trip is remeasured when the link is idle. After twice this time, the link is drained to measure it. */
+/**
+ * After this time, the round trip is remeasured when the link is idle. After twice this time, the link is drained to
+ * measure it.
+ */
 const ROUND_TRIP_KEPT_US = 5_000_000;
 /** A link with at least this round trip is paced for `SATURATED_US` after a piece has waited in a queue. */
 const PACED_ROUND_TRIP_US_MIN = 20_000;

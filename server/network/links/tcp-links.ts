@@ -43,7 +43,10 @@ const LIMITS: LinkLimits = {
   unauthenticatedMax: 64,
 };
 
-/** A refused connection raises the backoff only this many times: the peer is probably starting, and a refused dial is cheap. */
+/**
+ * A refused connection raises the backoff only this many times: the peer is probably starting, and a refused dial is
+ * cheap.
+ */
 const REFUSED_ATTEMPTS_MAX = 4;
 const SILENCE_CHECKS = 4;
 /** A member is reported as unreachable after this many checks without a link. */
@@ -59,7 +62,10 @@ export interface TcpLinksOptions {
   readonly members: readonly Member[];
   readonly listen: ListenAddress;
   readonly events: LinkEvents;
-  /** The view chain, which is sent to unconnected members and extended by view links from any sender. If omitted, neither happens. */
+  /**
+   * The view chain, which is sent to unconnected members and extended by view links from any sender. If omitted,
+   * neither happens.
+   */
   readonly chain?: ChainPort;
   readonly limits?: Partial<LinkLimits>;
   /** Lets a test imitate another release. */
@@ -348,7 +354,10 @@ class TcpLinks implements BareLinks {
     else this.#events.onAbsent(id);
   }
 
-  /** Sends the view chain to an unconnected member, which may be refusing connections because it does not know the current members. */
+  /**
+   * Sends the view chain to an unconnected member, which may be refusing connections because it does not know the
+   * current members.
+   */
   #present(slot: Slot): void {
     const { chain, cluster } = this.#options;
     if (!chain || chain.newest() === 0 || slot.presenting) return;

@@ -15,7 +15,10 @@ import type { ClientConnection } from "../../network/base/contract.ts";
 import type { Verifier } from "../../ports/verifier.ts";
 import type { ClientKeys } from "../client-keyring.ts";
 
-/** "unproven": the client's keys are unknown, or this replica's MAC is wrong. "forged": a valid MAC, but an invalid signature. */
+/**
+ * "unproven": the client's keys are unknown, or this replica's MAC is wrong. "forged": a valid MAC, but an invalid
+ * signature.
+ */
 export type Proof = "authentic" | "unproven" | "forged";
 
 /** A well-formed request and its authentication result. */

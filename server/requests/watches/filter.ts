@@ -1,4 +1,7 @@
-/** A watch's filter on changes (docs/internals/store.md, "Watches"). Equal filters have the same name, so they can share reports. */
+/**
+ * A watch's filter on changes (docs/internals/store.md, "Watches"). Equal filters have the same name, so they can share
+ * reports.
+ */
 
 import { countBefore } from "../../../protocol/base/binary-search.ts";
 import { type Digest, latin1 } from "../../../protocol/base/bytes.ts";

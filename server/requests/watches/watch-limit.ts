@@ -1,6 +1,7 @@
 /**
- * Limits the watched ranges at a replica (docs/internals/store.md, "Watches"). A client with more ranges than one connection can have must
- * leave as many free as it holds, and at least `RESERVE`. So it takes more than 16 other clients to refuse one that has fewer.
+ * Limits the watched ranges at a replica (docs/internals/store.md, "Watches"). A client with more ranges than one
+ * connection can have must leave as many free as it holds, and at least `RESERVE`. So it takes more than 16 other
+ * clients to refuse one that has fewer.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { WATCH_RANGES_MAX, WATCH_RANGES_TOTAL_MAX } from "../../../protocol/base/limits.ts";

@@ -60,7 +60,10 @@ const UNREAD_BYTES_MAX = 256 * 1024;
 /** Work per pass of the event loop. An examined watch or change counts 1, a report `ANSWER_WORK` plus 1 per KiB. */
 const PASS_WORK = 2_000;
 const ANSWER_WORK = 4;
-/** Maximum new revisions to compare with the index. Beyond that, e.g. after a period without reads, each watch reads the history. */
+/**
+ * Maximum new revisions to compare with the index. Beyond that, e.g. after a period without reads, each watch reads the
+ * history.
+ */
 const MATCHED_REVISIONS_MAX = 20_000;
 /** Maximum number of watches that start at a future revision. Beyond it, each account may still have one. */
 const AHEAD_MAX = 256;

@@ -9,7 +9,8 @@
  * Invariants:
  * 1. A subject's minimum number never decreases: the floor only rises, and covers every entry dropped from the record.
  * 2. An executed statement raises this minimum to its own number. So it takes effect at most once, and never after a
- *    statement on the same subject with a higher number. Only statements without any effect are exempt (`usesUpNumber`).
+ *    statement on the same subject with a higher number. Only statements without any effect are exempt
+ *    (`usesUpNumber`).
  * 3. The statements in the record, and the one that set the floor, get the same answer again. So a client can ask for a
  *    lost reply.
  *
@@ -77,7 +78,10 @@ export class Administration {
     return this.#floor?.number ?? null;
   }
 
-  /** Checks whether a statement number is still unused for its subject. `digest` is called only if the number is already used. */
+  /**
+   * Checks whether a statement number is still unused for its subject. `digest` is called only if the number is already
+   * used.
+   */
   verdictOn({ number, subject, digest }: { number: number; subject: string; digest: () => Digest }): Verdict {
     const { record } = this.#options;
     const floor = this.#floor;
@@ -100,7 +104,8 @@ export class Administration {
 
   execute(request: Request, place: BatchPlace): Uint8Array {
     const signed = this.statementIn(request);
-    // An UPGRADE is invalid, even at level 0, unless its batch is marked as an upgrade: replicas check that mark before executing the batch.
+    // An UPGRADE is invalid, even at level 0, unless its batch is marked as an upgrade: replicas check that mark before
+    // executing the batch.
     if (signed === null || (signed.type === "upgrade" && !place.upgrades)) {
       return answer(administrationRefused("INVALID_ARGUMENT", "the bytes are no statement"));
     }
@@ -144,8 +149,8 @@ export class Administration {
   }
 
   /**
-   * The stored result of a repeated statement, or `overtaken` if that result was dropped; null if the statement must be ordered. From level
-   * 7 on, a statement that has expired by `nowMs` is answered too.
+   * The stored result of a repeated statement, or `overtaken` if that result was dropped; null if the statement must be
+   * ordered. From level 7 on, a statement that has expired by `nowMs` is answered too.
    */
   lookup(request: Request, nowMs = 0): Uint8Array | null {
     const signed = this.statementIn(request);
@@ -195,8 +200,8 @@ export class Administration {
 }
 
 /**
- * A refused statement uses up its number too, so a REVOKE cancels a GRANT in flight. From level 6 on, a premature UPGRADE and an ordered
- * invitation are exempt.
+ * A refused statement uses up its number too, so a REVOKE cancels a GRANT in flight. From level 6 on, a premature
+ * UPGRADE and an ordered invitation are exempt.
  */
 function usesUpNumber({ type }: Statement, result: AdministrationResult, level: number): boolean {
   if (type === "list") return false;

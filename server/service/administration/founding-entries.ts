@@ -1,6 +1,6 @@
 /**
- * Builds an initial state with a preset level, grants, names and settings (protocol section 11). The entries are those that the equivalent
- * statements write, except that no statement numbers or change record entries are stored.
+ * Builds an initial state with a preset level, grants, names and settings (protocol section 11). The entries are those
+ * that the equivalent statements write, except that no statement numbers or change record entries are stored.
  */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
@@ -31,7 +31,9 @@ export interface FirstState {
   readonly clientsMustEncrypt?: boolean | undefined;
 }
 
-/** Returns the entries in key order. The caller has validated the names, and that the level supports names and settings. */
+/**
+ * Returns the entries in key order. The caller has validated the names, and that the level supports names and settings.
+ */
 export function foundingEntries(crypto: Crypto, first: FirstState): (readonly [key: string, value: Uint8Array])[] {
   const { level, grants = [], names = [] } = first;
   const entries = new Map<string, Uint8Array>();

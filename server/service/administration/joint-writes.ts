@@ -1,4 +1,7 @@
-/** Executes an APPLY as a command of the service, with all rights and the joint writer (docs/internals/rules.md, "Joint writes"). */
+/**
+ * Executes an APPLY as a command of the service, with all rights and the joint writer (docs/internals/rules.md, "Joint
+ * writes").
+ */
 
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { decoded, type ErrorCode, isRejection } from "../../../protocol/base/errors.ts";
@@ -25,8 +28,8 @@ import type { Service } from "../contract.ts";
 export const NO_JOINT_WRITES = administrationRefused("REFUSED", "only the key-value service takes joint writes");
 
 /**
- * Whether the comparison says that a rule, quota or successor is absent, and only a client has written its key. Clients can do that until
- * there is a policy, and must not void the first one by it.
+ * Whether the comparison says that a rule, quota or successor is absent, and only a client has written its key. Clients
+ * can do that until there is a policy, and must not void the first one by it.
  */
 function expectsNoPolicy({ history }: Service, { from, to, target, relation, number }: Comparison): boolean {
   const range = { from: latin1(from), to: to && latin1(to) };

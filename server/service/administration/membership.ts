@@ -1,6 +1,6 @@
 /**
- * The view in force (protocol section 7). A RECONFIGURE is alone in its batch, and the new view applies after it. The new view depends only
- * on the old view and that batch.
+ * The view in force (protocol section 7). A RECONFIGURE is alone in its batch, and the new view applies after it. The
+ * new view depends only on the old view and that batch.
  *
  * After the first change, the entry `mview` has the view (`bytes`), the digest of the statement that made it (32
  * bytes), and the result of that statement (`bytes`).

@@ -1,4 +1,7 @@
-/** Executes a MOVE (protocol section 5, "Moving the leader"). Success means that it is valid, not that the leader changed. */
+/**
+ * Executes a MOVE (protocol section 5, "Moving the leader"). Success means that it is valid, not that the leader
+ * changed.
+ */
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { type AdministrationResult, administrationRefused } from "../../../protocol/ordering/administration.ts";
 import { decodeMove, moveFault } from "../../../protocol/ordering/move.ts";

@@ -1,5 +1,6 @@
 /**
- * The change record: executed and refused statements (protocol section 11). Entries stay on disk; only results and the subjects' numbers are in memory.
+ * The change record: executed and refused statements (protocol section 11). Entries stay on disk; only results and the
+ * subjects' numbers are in memory.
  *
  * Invariants:
  * 1. The entries have consecutive *positions*, from `first` to below `next`. The newest entry is never cut.
@@ -33,7 +34,8 @@ const HELD_BYTES_EACH = 240;
 const EXECUTED = new Uint8Array(encodeAdministrationResult({ type: "executed" }));
 
 /**
- * The subject under which all refused party REVOKEs are recorded; it applies to every party. Level 6 already records them here, as malformed.
+ * The subject under which all refused party REVOKEs are recorded; it applies to every party. Level 6 already records
+ * them here, as malformed.
  */
 const REFUSED_REVOCATIONS = "revoke";
 
@@ -114,8 +116,8 @@ export class StatementRecord {
   }
 
   /**
-   * Appends an entry. Returns the statements evicted to make room, whose numbers the caller must keep blocked. For a party's removal, the
-   * number is its `horizon`.
+   * Appends an entry. Returns the statements evicted to make room, whose numbers the caller must keep blocked. For a
+   * party's removal, the number is its `horizon`.
    */
   append(entry: RecordEntry): Judged[] {
     const { state, limits } = this.#options;

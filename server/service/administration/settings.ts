@@ -1,6 +1,6 @@
 /**
- * The replicated settings, which administrators change with a statement of the same name (protocol section 2). A change applies from the
- * next request on. A setting's entry holds the body of the last such statement, if any.
+ * The replicated settings, which administrators change with a statement of the same name (protocol section 2). A change
+ * applies from the next request on. A setting's entry holds the body of the last such statement, if any.
  */
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
@@ -15,7 +15,10 @@ export interface Definition<T> extends StatementDefinition<T> {
   readonly entry: string;
   /** The error text for an undecodable body. Replicas agree on it, so it must not change. */
   readonly malformed: string;
-  /** Why a statement may not set this value, or null. A stored value is not checked, because an earlier level may have allowed it. */
+  /**
+   * Why a statement may not set this value, or null. A stored value is not checked, because an earlier level may have
+   * allowed it.
+   */
   readonly fault?: (value: T, level: number) => string | null;
 }
 
@@ -41,7 +44,10 @@ export const SETTINGS = {
   },
 } as const;
 
-/** Why the retention is invalid, or null. It has a minimum, because watches could otherwise fall behind compaction and fail. */
+/**
+ * Why the retention is invalid, or null. It has a minimum, because watches could otherwise fall behind compaction and
+ * fail.
+ */
 function retentionFault(retention: Retention, level: number): string | null {
   const { seconds, changes, bytes } = HISTORY_LIMITS;
   const isTooLow = retention.seconds < seconds.min || retention.changes < changes.min || retention.bytes < bytes.min;

@@ -1,6 +1,6 @@
 /**
- * The records of the client table and their stored form (protocol sections 3 and 6; the rules are in client-table.ts). Each client,
- * session and sequence has its own entry, so only changed records are written.
+ * The records of the client table and their stored form (protocol sections 3 and 6; the rules are in client-table.ts).
+ * Each client, session and sequence has its own entry, so only changed records are written.
  *
  *   c client                    -> watermark u53, lastMs u53 and, from level 1 on, sinceMs u53 and u8 regular (absent: 0)
  *   c client session            -> base (a sequence bound), lastInstance u53
@@ -17,7 +17,9 @@ import { CLIENT_SPACE, numberName, SEQUENCE_SPACE } from "../state.ts";
 /** `result` is null if the request was executed but its result is no longer kept. */
 export interface Answer {
   readonly status: ReplyStatus;
-  /** The instance that first executed or judged the request. `ClientTable.lookup` may return the last executed instance. */
+  /**
+   * The instance that first executed or judged the request. `ClientTable.lookup` may return the last executed instance.
+   */
   readonly instance: number;
   readonly resultDigest: Digest;
   readonly result: Uint8Array | null;
@@ -56,7 +58,9 @@ export interface Executed extends Tracked, Answer {
   newer: Executed | null;
 }
 
-/** The `lastInstance` of a session that its client has ended. No instance is lower, so such a session is evicted first. */
+/**
+ * The `lastInstance` of a session that its client has ended. No instance is lower, so such a session is evicted first.
+ */
 export const ENDED = 0;
 
 export interface Session extends Tracked {
@@ -64,7 +68,10 @@ export interface Session extends Tracked {
   readonly number: number;
   /** Client id and session number, as keys contain them. */
   readonly name: string;
-  /** The client has acknowledged all sequence numbers below this: the highest `ackedBelow` of its ordered requests, at least 1. */
+  /**
+   * The client has acknowledged all sequence numbers below this: the highest `ackedBelow` of its ordered requests, at
+   * least 1.
+   */
   base: number;
   /** The last instance that opened the session or executed or cancelled one of its sequences, or `ENDED`. */
   lastInstance: number;
@@ -183,8 +190,8 @@ const SEQUENCE_BOUND_MAX = 2 ** 53;
 const U32_VALUES = 2 ** 32;
 
 /**
- * A *sequence bound* is encoded like a u53, but may be `SEQUENCE_BOUND_MAX`. No level is needed for this: older releases compute the same
- * value and halt when they write it, so results cannot diverge.
+ * A *sequence bound* is encoded like a u53, but may be `SEQUENCE_BOUND_MAX`. No level is needed for this: older
+ * releases compute the same value and halt when they write it, so results cannot diverge.
  */
 export function writeSequenceBound(out: Writer, bound: number): Writer {
   return bound === SEQUENCE_BOUND_MAX ? out.u32(bound / U32_VALUES).u32(0) : out.u53(bound);

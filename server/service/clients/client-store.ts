@@ -1,7 +1,7 @@
 /**
  * The records of the client table (protocol sections 3 and 6), all in memory. A changed record is encoded only when a
- * group is taken, so it is written once however often it changed, and not at all if it was removed meanwhile. client-table.ts
- * defines *base*, *watermark* and *floor*.
+ * group is taken, so it is written once however often it changed, and not at all if it was removed meanwhile.
+ * client-table.ts defines *base*, *watermark* and *floor*.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, Malformed } from "../../../protocol/base/errors.ts";
@@ -38,8 +38,8 @@ const FLOOR_KEY = `${META_SPACE}floor`;
 /** These limits must be the same on every replica. */
 export interface ClientStoreLimits extends FormerClientLimits {
   /**
-   * A *light* client has at most this many records and bytes of cached replies; any other is *heavy*. Only heavy clients are evicted when
-   * the total exceeds its limit.
+   * A *light* client has at most this many records and bytes of cached replies; any other is *heavy*. Only heavy
+   * clients are evicted when the total exceeds its limit.
    */
   readonly lightRecordsMax: number;
   readonly lightRepliesBytesMax: number;
@@ -171,7 +171,10 @@ export class ClientStore {
     if (ranking.first) this.retire(ranking.first, nowMs, true);
   }
 
-  /** Moves a client from the table to the list of evicted clients. With `goesOn`, it may later resume its newest session. */
+  /**
+   * Moves a client from the table to the list of evicted clients. With `goesOn`, it may later resume its newest
+   * session.
+   */
   retire(client: Client, nowMs: number, goesOn: boolean): void {
     const { id, lastMs, sinceMs, regular } = client;
     const watermark = Math.max(client.watermark, ...client.sessions.keys());
@@ -189,7 +192,8 @@ export class ClientStore {
   }
 
   /**
-   * Takes a returning client off the list of evicted clients, and returns its resumed or new session for `open`. Null if it is not listed.
+   * Takes a returning client off the list of evicted clients, and returns its resumed or new session for `open`. Null
+   * if it is not listed.
    */
   returning(id: Digest, number: number): Session | null {
     const former = this.#former.take(id);
@@ -308,7 +312,8 @@ export class ClientStore {
   }
 
   /**
-   * Whether a deleted entry (of a removed session, or a sequence below the base) has reappeared on disk. Call this before loading the entry.
+   * Whether a deleted entry (of a removed session, or a sequence below the base) has reappeared on disk. Call this
+   * before loading the entry.
    */
   isStray(key: string): boolean {
     if (key.startsWith(SEQUENCE_SPACE)) {

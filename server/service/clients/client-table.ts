@@ -1,21 +1,22 @@
 /**
- * The replicated client table, which ensures exactly-once execution (protocol section 3). It *judges* each ordered request: the request is
- * either executed or answered from the table. It depends only on the decided batches.
+ * The replicated client table, which ensures exactly-once execution (protocol section 3). It *judges* each ordered
+ * request: the request is either executed or answered from the table. It depends only on the decided batches.
  *
  * Invariants:
- * 1. An executed or cancelled request is remembered until its session is removed or the session's *base* passes it. The base is the lowest
- *    sequence number whose reply the client still needs.
- * 2. A removed session never reopens. A new session's number must exceed the client's *watermark*, which covers its removed sessions, and
- *    the *floor*, which covers the sessions of all forgotten clients.
+ * 1. An executed or cancelled request is remembered until its session is removed or the session's *base* passes it. The
+ *    base is the lowest sequence number whose reply the client still needs.
+ * 2. A removed session never reopens. A new session's number must exceed the client's *watermark*, which covers its
+ *    removed sessions, and the *floor*, which covers the sessions of all forgotten clients.
  * 3. `ClientTableLimits` bounds the records and bytes of each client.
- * 4. From level 1 on, a full table evicts the least recently used client instead of refusing a new one (former-clients.ts).
- * 5. From level 6 on, a client can *end* a session, and ended sessions are evicted first. Ending does not remove the session, because that
- *    would raise the watermark above live sessions that have not written yet.
+ * 4. From level 1 on, a full table evicts the least recently used client instead of refusing a new one
+ *    (former-clients.ts).
+ * 5. From level 6 on, a client can *end* a session, and ended sessions are evicted first. Ending does not remove the
+ *    session, because that would raise the watermark above live sessions that have not written yet.
  *
  * Details that the protocol leaves open:
- * - In a known session, `ackedBelow` raises the base before the request is judged, even if it is then refused. Otherwise a client with a
- *   full window would get WINDOW_FULL forever. This is safe, because only the client can send `ackedBelow`. The base lags behind the
- *   client's own by at most one window.
+ * - In a known session, `ackedBelow` raises the base before the request is judged, even if it is then refused.
+ *   Otherwise a client with a full window would get WINDOW_FULL forever. This is safe, because only the client can send
+ *   `ackedBelow`. The base lags behind the client's own by at most one window.
  * - A new session stays open even if its first request gets WINDOW_FULL or DEADLINE.
  * - Any request in a known session, even a duplicate, counts as a *use* of the client.
  */
@@ -80,10 +81,15 @@ export interface ClientTableLimits extends ClientStoreLimits {
   readonly cachedReplyBytesMax: number;
   /** Reply cache size per client, at level 0. */
   readonly cachedRepliesBytesMax: number;
-  /** Limits per client, from level 1 on: the bytes of cached results, and the *records* (sessions and executed requests). */
+  /**
+   * Limits per client, from level 1 on: the bytes of cached results, and the *records* (sessions and executed
+   * requests).
+   */
   readonly clientRepliesBytesMax: number;
   readonly clientRecordsMax: number;
-  /** Limits for all clients together. Each is raised by `maxClients` times the corresponding limit for a light client. */
+  /**
+   * Limits for all clients together. Each is raised by `maxClients` times the corresponding limit for a light client.
+   */
   readonly repliesBytesMax: number;
   readonly recordsMax: number;
 }
@@ -196,7 +202,10 @@ export class ClientTable {
     }
   }
 
-  /** The clients with more than an equal share of a total limit, least recently used first. The others together are within the limits. */
+  /**
+   * The clients with more than an equal share of a total limit, least recently used first. The others together are
+   * within the limits.
+   */
   #aboveShare(most: number): Client[] {
     const [records, bytes] = [this.#recordsMax(most) / this.size, this.#repliesBytesMax(most) / this.size];
     return [...this.#store.clients.values()]
@@ -209,7 +218,8 @@ export class ClientTable {
   }
 
   /**
-   * Whether the table exceeds its total limits. These leave room for `most` light clients, so only heavy clients are evicted to meet them.
+   * Whether the table exceeds its total limits. These leave room for `most` light clients, so only heavy clients are
+   * evicted to meet them.
    */
   #hasTooMuch(most: number): boolean {
     return this.#hasTooManyRecords(most) || this.#store.cachedBytes > this.#repliesBytesMax(most);
@@ -271,12 +281,14 @@ export class ClientTable {
   }
 
   /**
-   * Executes a RESOLVE, which asks for the outcome of an earlier request (the target), and cancels it permanently if it was not executed.
-   * It is idempotent, and uses no session or sequence number of its own. Its `ackedBelow` counts if its session is known.
+   * Executes a RESOLVE, which asks for the outcome of an earlier request (the target), and cancels it permanently if it
+   * was not executed. It is idempotent, and uses no session or sequence number of its own. Its `ackedBelow` counts if
+   * its session is known.
    * - An executed or cancelled target is reported as such. An acknowledged one (below the base) is `unknown`.
-   * - Any other target less than two windows above the base is cancelled. The base may lag by one window, so this covers every request of a
-   *   correct client. A higher target is `unknown`, to bound memory.
-   * - An unseen session is opened by the usual rules, so that a late target stays cancelled. A removed or expired session gives `unknown`.
+   * - Any other target less than two windows above the base is cancelled. The base may lag by one window, so this
+   *   covers every request of a correct client. A higher target is `unknown`, to bound memory.
+   * - An unseen session is opened by the usual rules, so that a late target stays cancelled. A removed or expired
+   *   session gives `unknown`.
    * - The target `SESSION_END` ends the RESOLVE's session, if it is known. The answer is `unknown`.
    * - A cached result above `resultBytesMax` gives `executed`.
    */
@@ -308,8 +320,8 @@ export class ClientTable {
   }
 
   /**
-   * The answer to a request that can no longer be executed, or null if it must be ordered. The answer is final, though its cached result
-   * may be dropped. Read-only.
+   * The answer to a request that can no longer be executed, or null if it must be ordered. The answer is final, though
+   * its cached result may be dropped. Read-only.
    */
   lookup(request: Request, instance: number): Answer | null {
     const client = this.#store.clients.get(request.client);
@@ -403,8 +415,8 @@ export class ClientTable {
   }
 
   /**
-   * The highest session number that may be opened now. An evicted client must be remembered until agreed time reaches its newest session
-   * number, so the limit is stricter while the table or the list of former clients is full.
+   * The highest session number that may be opened now. An evicted client must be remembered until agreed time reaches
+   * its newest session number, so the limit is stricter while the table or the list of former clients is full.
    */
   #newestAllowed(timestampMs: number, watermark: number): number {
     const { sessionAheadMsMax, sessionAheadFullMsMax } = this.#limits;

@@ -1,11 +1,15 @@
 /**
- * *Former clients*, which were evicted from the client table, from level 1 on (protocol section 3, "Client eviction"). A long-standing
- * client can become *regular*: regular clients have their own list, so short-lived clients cannot push them out.
+ * *Former clients*, which were evicted from the client table, from level 1 on (protocol section 3, "Client eviction").
+ * A long-standing client can become *regular*: regular clients have their own list, so short-lived clients cannot push
+ * them out.
  *
  * Invariants:
- * 1. A remembered client can open none of its old sessions, except that it may resume the newest at sequence number `next`.
- * 2. Before a client is forgotten, `forget` raises the floor of the client table to its newest session, so these stay closed.
- * 3. No client is forgotten while its newest session is ahead of agreed time. So the floor is never ahead of agreed time.
+ * 1. A remembered client can open none of its old sessions, except that it may resume the newest at sequence number
+ *    `next`.
+ * 2. Before a client is forgotten, `forget` raises the floor of the client table to its newest session, so these stay
+ *    closed.
+ * 3. No client is forgotten while its newest session is ahead of agreed time. So the floor is never ahead of agreed
+ *    time.
  *
  *   c client -> watermark u53, lastMs u53, sinceMs u53, next (a sequence bound; 0: it cannot continue its session), u8 regular
  */
@@ -41,7 +45,9 @@ export interface Former {
 
 type Remembered = { -readonly [Field in keyof Former]: Former[Field] };
 
-/** The size of an evicted client's record. Active clients use the same key format, so the length tells the two apart. */
+/**
+ * The size of an evicted client's record. Active clients use the same key format, so the length tells the two apart.
+ */
 export const FORMER_BYTES = 33;
 
 export class FormerClients {

@@ -1,6 +1,6 @@
 /**
- * Keeps each party's sessions and cached replies within its bounds (docs/internals/rules.md, "Bounds per party"). Nothing is refused.
- * The party's client that holds the most gives way, so a public key displaces only itself.
+ * Keeps each party's sessions and cached replies within its bounds (docs/internals/rules.md, "Bounds per party").
+ * Nothing is refused. The party's client that holds the most gives way, so a public key displaces only itself.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { type SessionBounds, sessionBounds } from "../../../protocol/governance/party-bounds.ts";

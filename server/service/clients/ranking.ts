@@ -1,4 +1,6 @@
-/** A set of per-client items, sorted by a number (the rank) and then by id, so the order is the same on every replica. */
+/**
+ * A set of per-client items, sorted by a number (the rank) and then by id, so the order is the same on every replica.
+ */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { newTree } from "../sorted-tree.ts";
 import { numberName } from "../state.ts";

@@ -1,10 +1,11 @@
 /**
- * The replicated rights of clients (protocol section 2, "Rights"). They depend only on the executed statements and on agreed time.
+ * The replicated rights of clients (protocol section 2, "Rights"). They depend only on the executed statements and on
+ * agreed time.
  *
  * Invariants:
  * 1. In an open cluster every client has all rights, and nothing is granted.
- * 2. In any other cluster a client has the rights recorded in this table. A client without a record has all rights if the
- *    cluster file names it (a *founding client*), and otherwise none.
+ * 2. In any other cluster a client has the rights recorded in this table. A client without a record has all rights if
+ *    the cluster file names it (a *founding client*), and otherwise none.
  * 3. An expired record gives no rights, not even to a founding client.
  * 4. There are at most `maxClients` clients with rights, counting records and founding clients together.
  * 5. A client that its party has revoked keeps its record, and never gets rights again.
@@ -119,7 +120,10 @@ export class Grants {
     return this.#records.get(client)?.keys ?? this.#formerKeys.get(client) ?? null;
   }
 
-  /** Whether the client may supply its own public keys. True for a revoked founding client, for which `keysOf` may return null. */
+  /**
+   * Whether the client may supply its own public keys. True for a revoked founding client, for which `keysOf` may
+   * return null.
+   */
   knows(client: Digest): boolean {
     return this.#founding === "open" || this.#founding.has(client) || this.keysOf(client) !== null;
   }
@@ -185,7 +189,10 @@ export class Grants {
     return { result: EXECUTED, client };
   }
 
-  /** One page of clients, by id. `number` is the highest statement number used. Added clients show their effective rights. */
+  /**
+   * One page of clients, by id. `number` is the highest statement number used. Added clients show their effective
+   * rights.
+   */
   list(
     body: Uint8Array,
     now: { nowMs: number; number: number },

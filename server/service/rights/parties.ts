@@ -1,6 +1,6 @@
 /**
- * The parties, their clients, and the rights that follow from grants, names and shared prefixes (docs/internals/rules.md,
- * "Parties" and "A party's own clients"). Stateless.
+ * The parties, their clients, and the rights that follow from grants, names and shared prefixes
+ * (docs/internals/rules.md, "Parties" and "A party's own clients"). Stateless.
  *
  * Invariants
  * 1. A party gives a name only to a key that has consented, and that has no name, rights, keys or leases.
@@ -248,7 +248,8 @@ export class Parties implements PartyClients {
   }
 
   /**
-   * Why the party may not add another client, or null. Parties may use only half of `maxClients`, so that administrators can still grant rights.
+   * Why the party may not add another client, or null. Parties may use only half of `maxClients`, so that
+   * administrators can still grant rights.
    */
   #lackOfRoom(party: string, id: Digest): Refused | null {
     const most = Math.min(ADDED_CLIENTS_MAX, Math.floor(this.#options.maxClients() / (2 * this.parties.length)));

@@ -1,5 +1,6 @@
 /**
- * The interfaces between the executor, which knows the parties, and the key-value service, which knows the rules (docs/internals/rules.md).
+ * The interfaces between the executor, which knows the parties, and the key-value service, which knows the rules
+ * (docs/internals/rules.md).
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";

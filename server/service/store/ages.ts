@@ -1,6 +1,6 @@
 /**
- * The ages of revisions, in periods of 10 seconds of agreed time. The first change in a period stores the preceding revision, which is the
- * last one committed before the period.
+ * The ages of revisions, in periods of 10 seconds of agreed time. The first change in a period stores the preceding
+ * revision, which is the last one committed before the period.
  *
  *   t, u53 number of the period -> u53 revision
  */
@@ -59,8 +59,8 @@ export class Ages {
   }
 
   /**
-   * The earliest time for which `before` returns at least this revision: the end of the revision's period or, if that period was removed,
-   * the start of the oldest remaining one.
+   * The earliest time for which `before` returns at least this revision: the end of the revision's period or, if that
+   * period was removed, the start of the oldest remaining one.
    */
   passedMs(revision: number): number {
     const age = this.#ages[countBefore(this.#ages, (one) => one.revision < revision) - 1];
@@ -68,8 +68,9 @@ export class Ages {
   }
 
   /**
-   * Removes the entries up to revision `removed`. The newest entry stays, because the next change in its period would recreate it. Below
-   * level 9 a period goes with its first change, so its other changes then seem as young as the next period.
+   * Removes the entries up to revision `removed`. The newest entry stays, because the next change in its period would
+   * recreate it. Below level 9 a period goes with its first change, so its other changes then seem as young as the next
+   * period.
    */
   forget(removed: number, level: number): void {
     const ahead = level < SINCE.exactAges ? 0 : 1;

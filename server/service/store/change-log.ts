@@ -29,7 +29,10 @@ const SLOT = 2;
 /** The distances back to the key's previous change and to the target of the jump; 0 for none. */
 const PREVIOUS = 3;
 const JUMP = 4;
-/** Bit fields, lowest first: jump rank (7 bits), deletion flag (1 bit), entry length. A jump of rank r skips 2^r - 1 changes of the key. */
+/**
+ * Bit fields, lowest first: jump rank (7 bits), deletion flag (1 bit), entry length. A jump of rank r skips 2^r - 1
+ * changes of the key.
+ */
 const KIND = 5;
 const WRITER = 6;
 const FIELDS = 7;
@@ -163,8 +166,8 @@ export class ChangeLog {
   }
 
   /**
-   * Skew-binary jump pointers. If the jump of `previous` and the following jump have equal rank, the new jump spans both. Otherwise it
-   * points to `previous`, with rank 1. A key's jump lengths are 1, 1, 3, 1, 1, 3, 7, and so on.
+   * Skew-binary jump pointers. If the jump of `previous` and the following jump have equal rank, the new jump spans
+   * both. Otherwise it points to `previous`, with rank 1. A key's jump lengths are 1, 1, 3, 1, 1, 3, 7, and so on.
    */
   #jumpFrom(previous: number): { readonly target: number; readonly rank: number } {
     const rank = this.#changes.get(previous, KIND) & RANK;

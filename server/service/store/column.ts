@@ -1,6 +1,6 @@
 /**
- * A sparse, growing table of numbers outside the JavaScript heap. The fields of a row (a *place*) are adjacent, for locality.
- * Fields start as 0, and a page is allocated at its first nonzero value.
+ * A sparse, growing table of numbers outside the JavaScript heap. The fields of a row (a *place*) are adjacent, for
+ * locality. Fields start as 0, and a page is allocated at its first nonzero value.
  */
 
 type Page = Float64Array | Uint32Array | Uint16Array;
@@ -44,7 +44,9 @@ export class Column {
     this.page(place)[offsetOf(place) * this.#fields + field] = value;
   }
 
-  /** The page of a row, allocated if necessary. Code that runs for every write reads and sets several fields through it. */
+  /**
+   * The page of a row, allocated if necessary. Code that runs for every write reads and sets several fields through it.
+   */
   page(place: number): Page {
     const at = pageOf(place) - this.#first;
     return this.#pages[at] ?? this.#addPage(at);
@@ -86,7 +88,9 @@ export class Column {
     }
   }
 
-  /** Splits a range of rows at page boundaries. `begin` and `end` are field offsets in the page, and `at` in the range. */
+  /**
+   * Splits a range of rows at page boundaries. `begin` and `end` are field offsets in the page, and `at` in the range.
+   */
   *#pieces(from: number, to: number): Generator<{ page: number; begin: number; end: number; at: number }> {
     const fields = this.#fields;
     for (let place = from; place < to; ) {

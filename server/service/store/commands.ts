@@ -120,7 +120,9 @@ const PARTY_COMMAND: Execution<StoreCommandOf<"whoami" | "addClient" | "revokeCl
     context.replyFull ? REPLY_FULL : parties.execute(command, context, meter.inBatch(context.client)),
 };
 
-/** Valid only as the sole command of an unordered request, which the library handles itself (server/requests/watches/). */
+/**
+ * Valid only as the sole command of an unordered request, which the library handles itself (server/requests/watches/).
+ */
 const WATCHING = smallQuery(() => NO_COMMAND);
 
 /** The heap has keys but no values, so a new value for a known key needs only disk space. */
@@ -160,7 +162,8 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   deleteRange: { access: writesRange, ...KEY_COMMAND },
   txn: { access: accessOfTransaction, ...KEY_QUERY },
 
-  // Lease access depends on the owner, so it is checked during execution. Queries have no sender, so lease commands are always ordered.
+  // Lease access depends on the owner, so it is checked during execution. Queries have no sender, so lease commands are
+  // always ordered.
   grantLease: {
     access: noKeys,
     execute: ({ leases }, command, { client }) => leases.grant(command, client),

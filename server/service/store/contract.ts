@@ -68,16 +68,16 @@ export interface StoredChange {
 }
 
 /**
- * Receives the changes of selected keys, in order: stored changes as they are loaded, then new ones as they are made. The last change of
- * each key is thus its current state. A listener must not call the store.
+ * Receives the changes of selected keys, in order: stored changes as they are loaded, then new ones as they are made.
+ * The last change of each key is thus its current state. A listener must not call the store.
  */
 export interface ChangeListener {
   wants(key: string): boolean;
   /** `change` and its value are valid only during the call. Neither value nor stamp costs a read. */
   changed(change: StoredChange): void;
   /**
-   * Called if startup uses a saved index and so skips stored changes. The listener must then read its keys itself after startup. Without
-   * this method, startup loads all entries.
+   * Called if startup uses a saved index and so skips stored changes. The listener must then read its keys itself after
+   * startup. Without this method, startup loads all entries.
    */
   missed?(): void;
 }
@@ -93,7 +93,9 @@ export interface IndexUpdate {
   commit(): readonly IndexChange[];
 }
 
-/** A local copy of the store's index, which lets startup skip most entries (docs/internals/store.md, "The saved index"). */
+/**
+ * A local copy of the store's index, which lets startup skip most entries (docs/internals/store.md, "The saved index").
+ */
 export interface ServiceIndex {
   /** Receives all stored parts in name order, before any entry is loaded. @throws Malformed */
   restore(name: string, part: Uint8Array): void;
@@ -137,8 +139,8 @@ export interface StoreHistory {
   /** Only for reports to operators. A service may leave it out. */
   readonly kept?: KeptHistory | undefined;
   /**
-   * The agreed time of a revision; for `compacted`, any time before the next revision. Null for a future revision, or one that was
-   * superseded before level 6.
+   * The agreed time of a revision; for `compacted`, any time before the next revision. Null for a future revision, or
+   * one that was superseded before level 6.
    */
   timeOf?(revision: number): number | null;
   /** @internal The writer and the size of a key's newest version. */
@@ -149,11 +151,13 @@ export interface StoreHistory {
   survey?(holderOf: (client: string) => string): UsageSurvey;
   /** The changes above the revision `after`, oldest first. `after` must not be below `compacted`. */
   changes(after: number): Iterable<StoredChange>;
-  /** The kept changes of a key below the revision `below`, newest first. Yields only the last change of each revision. */
+  /**
+   * The kept changes of a key below the revision `below`, newest first. Yields only the last change of each revision.
+   */
   changesOf(key: string, below: number): Iterable<StoredChange>;
   /**
-   * Like `scan`, but also yields examined keys that did not exist at `at`, with a null version, so that the caller can bound its work.
-   * There are none at the newest revision.
+   * Like `scan`, but also yields examined keys that did not exist at `at`, with a null version, so that the caller can
+   * bound its work. There are none at the newest revision.
    */
   scanAll(range: Scan, at?: number): Iterable<readonly [key: string, version: Version | null]>;
   /** @internal Counts among the first `keysMax` keys of a forward `scanAll`, without building their versions. */

@@ -1,6 +1,7 @@
 /**
  * The rule of levels 2 and 3 against changing a key twice in a transaction (later levels: single-writes.ts). A key must
- * not be put twice, nor put and deleted. The two branches may change the same keys, and deletions may overlap. The rule does not depend on the state.
+ * not be put twice, nor put and deleted. The two branches may change the same keys, and deletions may overlap. The rule
+ * does not depend on the state.
  */
 
 import { rangeOfKey } from "../../../protocol/store/key-ranges.ts";
@@ -31,8 +32,8 @@ export function requireDistinctKeys({ success, failure }: Transaction): void {
 function writesOf(steps: readonly Step[]): Write[] {
   const all = steps.flatMap((step, index) => writesOfStep(step).map((write) => ({ write, step: index })));
   all.sort((a, b) => order(a.write, b.write));
-  // Sweep over the sorted writes. Each put is compared only with the deletion that reaches `furthest` or, if that is in the same step, with
-  // the furthest of the other steps (`second`).
+  // Sweep over the sorted writes. Each put is compared only with the deletion that reaches `furthest` or, if that is in
+  // the same step, with the furthest of the other steps (`second`).
   let furthest = NO_DELETION;
   let second = NO_DELETION;
   let before: (typeof all)[number] | null = null;

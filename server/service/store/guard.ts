@@ -1,6 +1,6 @@
 /**
- * Enforces rules and quotas (docs/internals/rules.md). `check` sees the changes of every command before they are committed,
- * so no form of command can bypass it. Only the expiry of a lease is exempt, and it asks `outlivesLease`.
+ * Enforces rules and quotas (docs/internals/rules.md). `check` sees the changes of every command before they are
+ * committed, so no form of command can bypass it. Only the expiry of a lease is exempt, and it asks `outlivesLease`.
  *
  * Invariants
  * 1. Changes are judged against the state before the command, and one forbidden change refuses the whole command.
@@ -233,7 +233,10 @@ export class Guard implements LeaseAccess {
     return refuse("INVALID_ARGUMENT", `the value of an offer must be the name of a party; kv rule list shows them`);
   }
 
-  /** The party to which the key is offered. Any later change of the key voids the offer, and so does the removal of its party. */
+  /**
+   * The party to which the key is offered. Any later change of the key voids the offer, and so does the removal of its
+   * party.
+   */
   #addresseeOf(key: string, owner: string | null): string | null {
     const offer = OFFER_PREFIX + key;
     const writer = this.#store.authorOf(offer)?.writer;
@@ -242,7 +245,10 @@ export class Guard implements LeaseAccess {
     return isCurrent ? this.#valueOfOffer(offer) : null;
   }
 
-  /** Reads the value of a transfer offer. Ignores oversized values, which a key written before the rules existed may have. */
+  /**
+   * Reads the value of a transfer offer. Ignores oversized values, which a key written before the rules existed may
+   * have.
+   */
   #valueOfOffer(offer: string): string | null {
     const version = (this.#store.authorOf(offer)?.valueBytes ?? 0) > NAME_LENGTH_MAX ? null : this.#store.find(offer);
     return version && latin1(version.value());

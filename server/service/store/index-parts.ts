@@ -1,4 +1,6 @@
-/** The parts of a saved index (docs/internals/formats.md, "The saved index"). saved-index.ts decides which parts exist. */
+/**
+ * The parts of a saved index (docs/internals/formats.md, "The saved index"). saved-index.ts decides which parts exist.
+ */
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import type { Column } from "./column.ts";

@@ -31,7 +31,10 @@ export type KeyCommand = StoreCommandOf<
 /** A command that has passed all checks that do not depend on the state. */
 type ValidCommand = Exclude<KeyCommand, { type: "txn" }> | Transaction;
 
-/** A transaction with no reads and at most this many operations has a small result, so it runs even if `replyFull` is set. */
+/**
+ * A transaction with no reads and at most this many operations has a small result, so it runs even if `replyFull` is
+ * set.
+ */
 const SMALL_OPERATIONS_MAX = 4;
 
 export interface LeaseRights {
@@ -144,7 +147,8 @@ function mayWrite(valid: ValidCommand): boolean {
 }
 
 /**
- * Whether a transaction's results fit into the reply. At earlier levels they always do, because they are smaller and `replyFull` reserves room.
+ * Whether a transaction's results fit into the reply. At earlier levels they always do, because they are smaller and
+ * `replyFull` reserves room.
  */
 function fits(
   { results }: StoreResultOf<"txn">,

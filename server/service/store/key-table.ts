@@ -1,8 +1,7 @@
 /**
- * The store's keys in byte order. Each has a *slot*: its row in the columns of version metadata. Recently used keys are also in a Map,
- * which is four times faster than the tree.
- * A deleted key keeps its slot, with `version` 0, while older versions are readable. Deleted keys are in a separate tree, so they do not
- * slow down reads at the newest revision.
+ * The store's keys in byte order. Each has a *slot*: its row in the columns of version metadata. Recently used keys are
+ * also in a Map, which is four times faster than the tree. A deleted key keeps its slot, with `version` 0, while older
+ * versions are readable. Deleted keys are in a separate tree, so they do not slow down reads at the newest revision.
  */
 import { assert, Malformed } from "../../../protocol/base/errors.ts";
 import { buildTree, deleteAll, entriesIn, merged, newTree, sortedKeys, visitRange } from "../sorted-tree.ts";

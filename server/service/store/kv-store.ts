@@ -261,8 +261,8 @@ export class KvStore implements Store, StoreHistory {
   }
 
   /**
-   * Schedules removal of the history before `revision`, once that is `REMOVED_AGE_MS_MIN` old, unless a higher revision is already
-   * scheduled. Returns the oldest revision that will remain readable.
+   * Schedules removal of the history before `revision`, once that is `REMOVED_AGE_MS_MIN` old, unless a higher revision
+   * is already scheduled. Returns the oldest revision that will remain readable.
    */
   compact(revision: number): number {
     assert(revision <= this.#revision, "only what has happened can be forgotten");
@@ -274,7 +274,10 @@ export class KvStore implements Store, StoreHistory {
     return revision;
   }
 
-  /** Raises the revision to at least `revision`, and discards earlier history at once. Returns the oldest revision that can be read. */
+  /**
+   * Raises the revision to at least `revision`, and discards earlier history at once. Returns the oldest revision that
+   * can be read.
+   */
   raiseRevision(revision: number): number {
     this.#found();
     this.#dirty = true;
@@ -285,8 +288,8 @@ export class KvStore implements Store, StoreHistory {
   }
 
   /**
-   * See `Service.wakeMs`. Old changes are removed only at the end of a batch, so an idle store must request one, for example when writes
-   * are refused for lack of memory.
+   * See `Service.wakeMs`. Old changes are removed only at the end of a batch, so an idle store must request one, for
+   * example when writes are refused for lack of memory.
    */
   get wakeMs(): number | null {
     const log = this.#log;
@@ -309,7 +312,10 @@ export class KvStore implements Store, StoreHistory {
     return this.#keys.leases.size;
   }
 
-  /** The entries of leases and of the compaction mark. `set` requires a new name and `delete` an existing one, or the summary's count will be wrong. */
+  /**
+   * The entries of leases and of the compaction mark. `set` requires a new name and `delete` an existing one, or the
+   * summary's count will be wrong.
+   */
   readonly named: NamedEntries = {
     get: (name) => this.#entries.get(name),
     set: (name, value) => {
@@ -383,7 +389,10 @@ export class KvStore implements Store, StoreHistory {
     this.#keys.settle();
   }
 
-  /** Must be called before each batch. @throws QuorateError STORAGE_DAMAGED if the summary, the last entry, was not loaded */
+  /**
+   * Must be called before each batch.
+   * @throws QuorateError STORAGE_DAMAGED if the summary, the last entry, was not loaded
+   */
   requireWhole(): void {
     if (this.#versions.founded === null || this.#summary !== null) return;
     throw new QuorateError("STORAGE_DAMAGED", "the stored state lacks the summary of the store", { store: "state" });
@@ -431,7 +440,10 @@ export class KvStore implements Store, StoreHistory {
     this.#markLast();
   }
 
-  /** Replays on a restored index the removals made since it was saved. Their entries are already gone. @throws Malformed */
+  /**
+   * Replays on a restored index the removals made since it was saved. Their entries are already gone.
+   * @throws Malformed
+   */
   #removeSinceSaved(removed: number): void {
     const { revision } = this.saved;
     if (revision === null) return;
@@ -532,7 +544,10 @@ export class KvStore implements Store, StoreHistory {
     this.listener.changed(changeIn(this.#keys.key(slot), revision, readChange(entry, revision)));
   }
 
-  /** Removes whole revisions, the oldest first, and stops after about `stepsMax` changes unless the history still grows above its size limit. */
+  /**
+   * Removes whole revisions, the oldest first, and stops after about `stepsMax` changes unless the history still grows
+   * above its size limit.
+   */
   #removeOld(timestampMs: number, stepsMax: number): void {
     const madeBefore = (ageMs: number): number => this.#ages.before(timestampMs - ageMs, this.#revision);
     const grown = madeBefore(REMOVED_AGE_MS_MIN);

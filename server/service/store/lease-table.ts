@@ -4,7 +4,8 @@
  * Invariants
  * 1. The entries depend only on the executed batches, not on how these were divided into groups.
  * 2. Leases are sorted by end, then by id. Nothing depends on the order of a Map.
- * 3. A lease with the end `OVER` cannot be renewed, and waits for the deletion of its last keys. It sorts before all others.
+ * 3. A lease with the end `OVER` cannot be renewed, and waits for the deletion of its last keys. It sorts before all
+ *    others.
  * 4. No entry is overwritten: a change deletes the old entry and writes one with a new name.
  * 5. An owner has at most one shared lease for each end. A lease whose end moves is no longer shared.
  *
@@ -30,7 +31,10 @@ const SHARED = 1;
 /** The approximate size of a lease in memory. */
 const LEASE_BYTES = 180;
 
-/** The maximum interval between batches while leases exist. Keeps the lease clock accurate when batches carry no elapsed time. */
+/**
+ * The maximum interval between batches while leases exist. Keeps the lease clock accurate when batches carry no elapsed
+ * time.
+ */
 export const LEASE_STEP_MS_MAX = UNSTATED_MS_MAX;
 
 export type BatchTime = Pick<OrderedBatch, "instance" | "timestampMs" | "elapsedMs" | "cluster">;
@@ -296,7 +300,8 @@ export class LeaseTable {
 }
 
 /**
- * The clock for lease expiry. Each batch advances it by its elapsed time. An outage, a suspend or a clock jump advances it by only one second.
+ * The clock for lease expiry. Each batch advances it by its elapsed time. An outage, a suspend or a clock jump advances
+ * it by only one second.
  *
  * Invariants
  * 1. The clock never goes back.

@@ -11,10 +11,10 @@
  * 5. Lease expiry deletes at most `ENDED_MAX` keys in one batch; a lease without keys counts as one. If more have
  *    expired, the service asks for the next batch at once.
  *    A key that outlives its lease is written again without it, and counts as one more for each KiB.
- * 6. From level 6 on, an id that replicas chose is never granted again, and an id that a client chose is visible only to that
- *    client. So the id of an ended lease never refers to another client's lease.
- * 7. A shared lease ends at a multiple of its TTL's step on the lease clock, and is visible only to its owner. So a client has at most
- *    65 of them for one step, whatever other clients and other clocks do.
+ * 6. From level 6 on, an id that replicas chose is never granted again, and an id that a client chose is visible only
+ *    to that client. So the id of an ended lease never refers to another client's lease.
+ * 7. A shared lease ends at a multiple of its TTL's step on the lease clock, and is visible only to its owner. So a
+ *    client has at most 65 of them for one step, whatever other clients and other clocks do.
  */
 import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";

@@ -85,7 +85,9 @@ export class LoadedKeys {
   }
 }
 
-/** A radix sort of distinct keys. It packs a digit and the slot into one number, because numbers are sorted natively. */
+/**
+ * A radix sort of distinct keys. It packs a digit and the slot into one number, because numbers are sorted natively.
+ */
 function sort(slots: Uint32Array, names: readonly string[], packed: Float64Array): void {
   const runs = [{ from: 0, to: slots.length, depth: 0 }];
   for (let run = runs.pop(); run; run = runs.pop()) {

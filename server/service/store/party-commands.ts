@@ -1,4 +1,6 @@
-/** Executes `whoami`, `rules`, `succession`, `inheritance`, `addClient` and `revokeClient` (docs/internals/rules.md). */
+/**
+ * Executes `whoami`, `rules`, `succession`, `inheritance`, `addClient` and `revokeClient` (docs/internals/rules.md).
+ */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { type StoredRule, weightOf } from "../../../protocol/governance/rules.ts";
 import { NO_COMMAND } from "../../../protocol/store/commands.ts";

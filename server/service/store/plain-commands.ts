@@ -1,6 +1,6 @@
 /**
- * Executes put, cas, delete, get and range outside transactions, directly on the store. Of the batch work limits (work.ts), only bytes read
- * applies, to ranges from level 7 on.
+ * Executes put, cas, delete, get and range outside transactions, directly on the store. Of the batch work limits
+ * (work.ts), only bytes read applies, to ranges from level 7 on.
  */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
@@ -20,7 +20,9 @@ export class PlainCommands {
   readonly #answers: ValueCache;
   readonly #level: () => number;
 
-  /** `answers` caches the encoded answers to `get`. Its owner must delete a key's answer whenever the key is written. */
+  /**
+   * `answers` caches the encoded answers to `get`. Its owner must delete a key's answer whenever the key is written.
+   */
   constructor(store: Store, answers: ValueCache, level: () => number) {
     this.#store = store;
     this.#answers = answers;

@@ -1,8 +1,9 @@
 /**
- * The *policy*: the rules, quotas and successors in force (docs/internals/rules.md, "Rules"). They are the keys under their
- * prefixes whose newest version comes from a joint write.
+ * The *policy*: the rules, quotas and successors in force (docs/internals/rules.md, "Rules"). They are the keys under
+ * their prefixes whose newest version comes from a joint write.
  *
- * Invariant: every rule and quota is valid, and no rule is nested in another. Below level 9, no key under a rule had a lease when the rule began.
+ * Invariant: every rule and quota is valid, and no rule is nested in another. Below level 9, no key under a rule had a
+ * lease when the rule began.
  */
 
 import { latin1 } from "../../../protocol/base/bytes.ts";

@@ -19,7 +19,10 @@ import type { Found, Overlay } from "./overlay.ts";
 import { Refusal, refuse } from "./refusal.ts";
 import type { Work } from "./work.ts";
 
-/** In a keys-only read, this fraction of an older version's value counts towards `RANGE_BYTES_MAX`, because the value is loaded anyway. */
+/**
+ * In a keys-only read, this fraction of an older version's value counts towards `RANGE_BYTES_MAX`, because the value is
+ * loaded anyway.
+ */
 const OPENED_SHARE = 1 / 16;
 
 export type StampedRead = StoreCommandOf<"getAt" | "rangeAt" | "childrenAt" | "versions">;
@@ -87,7 +90,10 @@ export class Reads {
     return version.lease;
   }
 
-  /** Reads one page. The client continues after the last entry, so keys are examined without a limit to avoid returning an empty page. */
+  /**
+   * Reads one page. The client continues after the last entry, so keys are examined without a limit to avoid returning
+   * an empty page.
+   */
   range(command: StoreCommandOf<"range">): ResultOf<"page"> {
     const { limit, keysOnly } = command;
     const { entries, next } = this.#page(scanOf(command), {
@@ -187,7 +193,10 @@ export class Reads {
     return this.#stamps ? STAMP_BYTES : 0;
   }
 
-  /** Counts the bytes loaded by a keys-only read. If stamps are requested, even the newest version's entry must be loaded. */
+  /**
+   * Counts the bytes loaded by a keys-only read. If stamps are requested, even the newest version's entry must be
+   * loaded.
+   */
   #open(version: Version): number {
     return this.#stamps ? this.#work.read(version).length : this.#work.open(version);
   }

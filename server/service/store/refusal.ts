@@ -1,5 +1,6 @@
 /**
- * Checks and refusals shared by the commands. A thrown `Refusal` becomes the result of the whole command (`answered`), which has no effect.
+ * Checks and refusals shared by the commands. A thrown `Refusal` becomes the result of the whole command (`answered`),
+ * which has no effect.
  */
 
 import type { ErrorCode } from "../../../protocol/base/errors.ts";

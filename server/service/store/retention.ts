@@ -5,12 +5,13 @@ import type { Retention } from "../../../protocol/ordering/settings.ts";
 import type { ChangeLog } from "./change-log.ts";
 
 /**
- * Younger changes (in agreed time) are removed only if the history exceeds its limits. This gives paginated reads and watches time to see them.
+ * Younger changes (in agreed time) are removed only if the history exceeds its limits. This gives paginated reads and
+ * watches time to see them.
  */
 export const REMOVED_AGE_MS_MIN = 30_000;
 /**
- * From level 4 on, this many recent changes are kept even if the limit is lower. One batch can delete about 77,000 keys,
- * and watches must get these deletions.
+ * From level 4 on, this many recent changes are kept even if the limit is lower. One batch can delete about 77,000
+ * keys, and watches must get these deletions.
  */
 const YOUNG_CHANGES_MIN = 100_000;
 

@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. The *head* names the parts of the index after one instance. Every other part is deleted by the next update.
- * 2. Parts of a stored head are never overwritten: their names include the instance, and an unusable head is deleted first.
+ * 2. Parts of a stored head are never overwritten: their names include the instance, and an unusable head is deleted
+ *    first.
  * 3. An update reuses existing log parts, so its cost depends on the number of keys, not on the history.
  */
 import { Malformed } from "../../../protocol/base/errors.ts";

@@ -36,8 +36,8 @@ function writesOf(steps: readonly Step[]): Writes {
     }
   };
   const topLevel = steps.filter((step) => step.type !== "transaction").map(listWrites);
-  // The loop order implements the rule: top-level deletions conflict with all puts, but nested deletions only with top-level puts and those
-  // of later nested transactions.
+  // The loop order implements the rule: top-level deletions conflict with all puts, but nested deletions only with
+  // top-level puts and those of later nested transactions.
   for (const writes of topLevel) for (const range of writes.deletions) deletions.add(range);
   for (const step of steps) {
     if (step.type !== "transaction") continue;

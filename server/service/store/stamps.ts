@@ -3,7 +3,8 @@
  *
  *   msince -> u53 revision, u53 time
  *
- * Invariant: after each batch from level 6 on, the newest revision has a stamped change in the log, or `msince` names it.
+ * Invariant: after each batch from level 6 on, the newest revision has a stamped change in the log, or `msince` names
+ * it.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";

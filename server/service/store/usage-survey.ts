@@ -1,4 +1,7 @@
-/** Sums the usage of groups of clients, and finds where in the history their changes are. No result of execution depends on it. */
+/**
+ * Sums the usage of groups of clients, and finds where in the history their changes are. No result of execution depends
+ * on it.
+ */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import type { HistoryUse } from "../../../protocol/governance/party-bounds.ts";
@@ -9,7 +12,10 @@ import type { Ages } from "./ages.ts";
 import type { KeyIndex } from "./key-index.ts";
 import { boundedUse, Sums } from "./usage.ts";
 
-/** So that the read cannot block the event loop. Later changes count as the newest, so the loss of history is never understated. */
+/**
+ * So that the read cannot block the event loop. Later changes count as the newest, so the loss of history is never
+ * understated.
+ */
 const EXAMINED_MAX = 2 ** 20;
 
 interface Group {

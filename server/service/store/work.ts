@@ -3,7 +3,8 @@
  * measured, so all replicas refuse the same commands.
  *
  * Invariants
- * 1. A client may use at most as much of a limit as it leaves, so it cannot exhaust one. Several could, so it may also use its reserve.
+ * 1. A client may use at most as much of a limit as it leaves, so it cannot exhaust one. Several could, so it may also
+ *    use its reserve.
  * 2. A command gets BUSY only if it can succeed in a later batch, and otherwise TXN_TOO_LARGE.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -26,7 +27,8 @@ import { refuse } from "./refusal.ts";
 const DELETION_KEYS = 12;
 const DELETION_KEYS_BELOW = 20;
 /**
- * The cost of a lease renewal, in examined keys. Allows a client 12,500 renewals per batch, about the most work that it can be charged for.
+ * The cost of a lease renewal, in examined keys. Allows a client 12,500 renewals per batch, about the most work that it
+ * can be charged for.
  */
 const RENEWAL_KEYS = 40;
 /** The cost of a lease that a listing skips, in examined keys. Lets a client skip `LEASES_MAX` leases in a batch. */
@@ -86,7 +88,9 @@ export class WorkMeter {
     this.#command = null;
   }
 
-  /** A counter that shares the batch's limits. A joint write gets separate limits, so that no client can make it fail. */
+  /**
+   * A counter that shares the batch's limits. A joint write gets separate limits, so that no client can make it fail.
+   */
   inBatch(client: Digest): Work {
     if (client === JOINT_WRITER) return this.alone();
     const account = this.#accountOf(client);
@@ -110,7 +114,10 @@ export class WorkMeter {
 
 /** Counts the work of one command. Methods that count keys or read values throw a `Refusal` at a limit. */
 export class Work {
-  /** The batch's remaining budget. The next two fields are the amounts used by the client in this batch, and by this command. */
+  /**
+   * The batch's remaining budget. The next two fields are the amounts used by the client in this batch, and by this
+   * command.
+   */
   readonly #left: Amounts;
   readonly #used: Amounts;
   readonly #own = none();

@@ -1,4 +1,7 @@
-/** The writes of one command, made in an overlay. Their number and size are bounded, because a watch receives a revision in one frame. */
+/**
+ * The writes of one command, made in an overlay. Their number and size are bounded, because a watch receives a revision
+ * in one frame.
+ */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import {

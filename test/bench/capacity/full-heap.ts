@@ -1,7 +1,7 @@
 /**
- * The heap of all replicas fills up: four kv-server processes take new keys until they refuse them, are killed together, and start
- * again. Then one of them loses its disk, large values arrive in a burst, and deletes make room. Shows how many keys fit, what a
- * replica takes, how long starts take, and that every key is still there.
+ * The heap of all replicas fills up: four kv-server processes take new keys until they refuse them, are killed
+ * together, and start again. Then one of them loses its disk, large values arrive in a burst, and deletes make room.
+ * Shows how many keys fit, what a replica takes, how long starts take, and that every key is still there.
  *
  *   npm run bench -- full-heap --heap-mib 512
  *   npm run bench -- full-heap --heap-mib 512 --key-bytes 1000

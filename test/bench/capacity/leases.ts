@@ -1,8 +1,9 @@
 /**
- * Measures many leases (docs/internals/store.md, "Leases"): the memory and CPU time that they need, and how exactly they end. Each lease has one key,
- * and a watch tells when this key is deleted. The leases are renewed one group after the other during `spread` seconds, as many clients
- * would do it; with 0 all of them end together. The second time all replicas are frozen for `frozen` seconds before the leases end. This may
- * cost each lease at most 1 s of its time. The third time, the SDK of one client renews all leases, and then this client stops.
+ * Measures many leases (docs/internals/store.md, "Leases"): the memory and CPU time that they need, and how exactly
+ * they end. Each lease has one key, and a watch tells when this key is deleted. The leases are renewed one group after
+ * the other during `spread` seconds, as many clients would do it; with 0 all of them end together. The second time all
+ * replicas are frozen for `frozen` seconds before the leases end. This may cost each lease at most 1 s of its time. The
+ * third time, the SDK of one client renews all leases, and then this client stops.
  *
  *   npm run bench -- leases --leases 100000 --seconds 60 --spread 20 --frozen 20
  */

@@ -1,6 +1,7 @@
 /**
- * Whether memory, descriptors and disk stay flat while the data does. Four replicas, `kv etcd`, a mirror, an auditor and an SDK program get
- * about ten mixed operations a second, with one minute of history. It compares the middle of the run with its end.
+ * Whether memory, descriptors and disk stay flat while the data does. Four replicas, `kv etcd`, a mirror, an auditor
+ * and an SDK program get about ten mixed operations a second, with one minute of history. It compares the middle of the
+ * run with its end.
  *
  *   npm run bench -- long-run --minutes 60
  */

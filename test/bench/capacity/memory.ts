@@ -1,6 +1,6 @@
 /**
- * The anonymous resident memory of the largest replica, with 10,000 small keys: after puts and gets on 100 connections, after puts of
- * 1,000 clients on 50, and when it is idle again.
+ * The anonymous resident memory of the largest replica, with 10,000 small keys: after puts and gets on 100 connections,
+ * after puts of 1,000 clients on 50, and when it is idle again.
  *
  *   npm run bench -- memory --seconds 60 --idle 40
  */

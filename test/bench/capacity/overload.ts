@@ -1,7 +1,7 @@
 /**
- * Overload (protocol section 8), on four kv-server processes: finds the load that saturates them, then offers twice as much,
- * and shows goodput, latency of what is let in, and memory; then ten clients alone and beside one that floods, with small
- * requests and with large ones. Says PASS or FAIL for each promise.
+ * Overload (protocol section 8), on four kv-server processes: finds the load that saturates them, then offers twice as
+ * much, and shows goodput, latency of what is let in, and memory; then ten clients alone and beside one that floods,
+ * with small requests and with large ones. Says PASS or FAIL for each promise.
  *
  *   npm run bench -- overload --seconds 60 --rounds 5
  *   npm run bench -- overload --rounds 0                     only twice the peak load, for 60 s
@@ -131,8 +131,8 @@ async function saturating(
 }
 
 /**
- * Twice what saturates, between two halves of saturation that together take as long: what happens once in a while happens in both,
- * and a machine that changes its pace in the meantime has it on either side.
+ * Twice what saturates, between two halves of saturation that together take as long: what happens once in a while
+ * happens in both, and a machine that changes its pace in the meantime has it on either side.
  */
 async function overloaded(
   cluster: BenchCluster,
@@ -277,7 +277,9 @@ class MemoryWatch {
   }
 }
 
-/** Ten clients of the SDK, alone and beside a flood, several times each; which comes first changes from round to round. */
+/**
+ * Ten clients of the SDK, alone and beside a flood, several times each; which comes first changes from round to round.
+ */
 async function fairness(
   cluster: BenchCluster,
   { seconds, valueBytes, loops, rounds, say }: OverloadOptions,

@@ -1,5 +1,6 @@
 /**
- * What a cache and a listing cost in a large store: ten folders of `--keys` keys each, on four replicas. Figures are medians over the rounds.
+ * What a cache and a listing cost in a large store: ten folders of `--keys` keys each, on four replicas. Figures are
+ * medians over the rounds.
  *
  *   npm run bench -- readers --keys 100000 --rounds 5
  */

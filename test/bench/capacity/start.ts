@@ -1,6 +1,7 @@
 /**
- * Measures how long the start of a replica takes, and how much memory it needs, with one version of each key and with more of them, in
- * alternation. A start ends when the replica has executed a put. Each cluster has only one replica, because the others would do the same.
+ * Measures how long the start of a replica takes, and how much memory it needs, with one version of each key and with
+ * more of them, in alternation. A start ends when the replica has executed a put. Each cluster has only one replica,
+ * because the others would do the same.
  *
  *   npm run bench -- start --keys 1000000 --versions 10 --value-bytes 100 --rounds 3
  */
@@ -99,7 +100,9 @@ async function writeAll(kv: Kv<Uint8Array>, records: Records, round: number): Pr
   await Promise.all(Array.from({ length: AT_ONCE }, write));
 }
 
-/** The memory of the process itself, without the tables of LevelDB, which the system may drop from memory at any time. */
+/**
+ * The memory of the process itself, without the tables of LevelDB, which the system may drop from memory at any time.
+ */
 function ownMib(cluster: BenchCluster): number {
   const status = readFileSync(`/proc/${cluster.pid(REPLICA)}/status`, "utf8");
   return Math.round(Number(/^RssAnon:\s+(\d+) kB$/m.exec(status)?.[1]) / 1_024);

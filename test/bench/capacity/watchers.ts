@@ -1,7 +1,8 @@
 /**
- * Measures watches (docs/internals/store.md, "Watches") in two ways. First many watchers of many prefixes, beside a steady rate of puts: every change
- * must arrive once at every watcher, and the time is counted from the moment when the put was sent. Then one watcher of all keys, beside as
- * many puts as the cluster can execute: these puts are compared with puts without the watcher, in alternation.
+ * Measures watches (docs/internals/store.md, "Watches") in two ways. First many watchers of many prefixes, beside a
+ * steady rate of puts: every change must arrive once at every watcher, and the time is counted from the moment when the
+ * put was sent. Then one watcher of all keys, beside as many puts as the cluster can execute: these puts are compared
+ * with puts without the watcher, in alternation.
  *
  *   npm run bench -- watchers --watchers 1000 --prefixes 100 --connections 10 --puts 2000 --seconds 10 --rounds 3
  */

@@ -1,13 +1,15 @@
 /**
- * Large writes and recovery when each member's link is limited by a proxy. "Of the link" is the share of what the leader's uplink can carry
- * to the other members. During the writes, another client makes a small put five times a second.
+ * Large writes and recovery when each member's link is limited by a proxy. "Of the link" is the share of what the
+ * leader's uplink can carry to the other members. During the writes, another client makes a small put five times a
+ * second.
  *
  *   npm run bench -- bandwidth --etcd FILE          all cases; without --etcd only Quorate, whose recovery alone is measured
  *   npm run bench -- bandwidth --cases one-20,recovery-20 --seconds 10
  *   npm run bench -- bandwidth --cases many-20 --mbit 8 --rtt 50 --mode cft
  *
- * Cases, each with its Mbit/s, which --mbit replaces: one-50, one-20 (one writer of 1.4 MB), many-100, many-20 (50 writers of 100 KB),
- * seven-100 (seven replicas, four writers of 1.4 MB), recovery-5, recovery-20, recovery-100 (a replica has lost its disk).
+ * Cases, each with its Mbit/s, which --mbit replaces: one-50, one-20 (one writer of 1.4 MB), many-100, many-20 (50
+ * writers of 100 KB), seven-100 (seven replicas, four writers of 1.4 MB), recovery-5, recovery-20, recovery-100 (a
+ * replica has lost its disk).
  */
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";

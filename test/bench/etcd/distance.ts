@@ -1,14 +1,15 @@
 /**
- * The median latency over distance, in round trips, of both modes and of etcd. Every connection passes through a delaying proxy. The leader
- * stands at the first site, and etcd's clients use only its leader. The systems alternate, and each figure is the median over the rounds.
+ * The median latency over distance, in round trips, of both modes and of etcd. Every connection passes through a
+ * delaying proxy. The leader stands at the first site, and etcd's clients use only its leader. The systems alternate,
+ * and each figure is the median over the rounds.
  *
  *   npm run bench -- distance --etcd FILE                  round trips of 50 ms between all hosts
  *   npm run bench -- distance --sites test/bench/sites.txt
  *   npm run bench -- distance --rtt 200 --modes bft --loads one,random --rounds 1
  *
- * Loads: one, ten, thousand (clients that put), random (200 puts a second at random times), read (one client), large (four clients that
- * put 100 KB). Without --etcd, only Quorate is measured. With a table, a round trip is the median time between its sites. The targets hold for 50 ms
- * between all hosts, without loss.
+ * Loads: one, ten, thousand (clients that put), random (200 puts a second at random times), read (one client), large
+ * (four clients that put 100 KB). Without --etcd, only Quorate is measured. With a table, a round trip is the median
+ * time between its sites. The targets hold for 50 ms between all hosts, without loss.
  */
 import { tableText } from "../../../cli/terminal/text.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";

@@ -1,7 +1,7 @@
 /**
- * Compares programs for etcd on `kv etcd` and on etcd itself: the same load from the same Node.js program over gRPC. Guarantees: both
- * clusters run all the time, and only one of them has load; the order changes from round to round; each figure is the median over the
- * rounds.
+ * Compares programs for etcd on `kv etcd` and on etcd itself: the same load from the same Node.js program over gRPC.
+ * Guarantees: both clusters run all the time, and only one of them has load; the order changes from round to round;
+ * each figure is the median over the rounds.
  *
  *   npm run bench -- etcd-api --etcd FILE
  *   npm run bench -- etcd-api --etcd FILE --only '200 clients, puts$'

@@ -59,8 +59,8 @@ export interface EtcdMeasured extends EtcdFigures {
 }
 
 /**
- * Finds etcd by these options, or on PATH, and the benchmark tool beside it. @throws Error that says how to get etcd, or names a
- * program that is not what the option says
+ * Finds etcd by these options, or on PATH, and the benchmark tool beside it. @throws Error that says how to get etcd,
+ * or names a program that is not what the option says
  */
 export function findEtcd(named: { readonly etcd?: string; readonly benchmark?: string }): EtcdPrograms {
   const folders = (process.env.PATH ?? "").split(delimiter).filter(Boolean);
@@ -185,7 +185,8 @@ export class EtcdCluster {
   }
 
   /**
-   * The tool stops after a number of operations, not after a time. So the warm-up also finds out how many operations fill the measured time.
+   * The tool stops after a number of operations, not after a time. So the warm-up also finds out how many operations
+   * fill the measured time.
    */
   async #measuredByTool(tool: string, load: EtcdLoad): Promise<EtcdMeasured> {
     const first = await this.#run(tool, load, 0);

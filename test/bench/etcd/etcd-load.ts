@@ -1,7 +1,8 @@
 /**
- * The load of `kv bench` for etcd, where etcd's own benchmark tool is missing: the same closed loop, in the same language, over etcd's
- * gRPC interface. It needs more CPU time than etcd's tool. Like etcd's client, each set of connections has one to every member and uses them round-robin. Guarantees: an operation counts
- * only with the status 0.
+ * The load of `kv bench` for etcd, where etcd's own benchmark tool is missing: the same closed loop, in the same
+ * language, over etcd's gRPC interface. It needs more CPU time than etcd's tool. Like etcd's client, each set of
+ * connections has one to every member and uses them round-robin. Guarantees: an operation counts only with the
+ * status 0.
  */
 import { once } from "node:events";
 import { type ClientHttp2Session, connect } from "node:http2";

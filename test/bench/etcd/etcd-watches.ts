@@ -1,10 +1,11 @@
 /**
- * A process with watches of all keys over etcd's gRPC interface, each with a call of its own. It only counts their events. So the load in
- * another process does not delay them.
+ * A process with watches of all keys over etcd's gRPC interface, each with a call of its own. It only counts their
+ * events. So the load in another process does not delay them.
  *
  *   etcd-watches.ts COUNT URL...
  *
- * It prints the number of events that all watches together have got: first when all watches have begun, then after each line of its input.
+ * It prints the number of events that all watches together have got: first when all watches have begun, then after each
+ * line of its input.
  */
 import { createInterface } from "node:readline";
 import { Client, type ClientDuplexStream, credentials } from "@grpc/grpc-js";

@@ -1,7 +1,8 @@
 /**
- * Compares both modes of Quorate with etcd: three clusters on this machine, two of which stand still while the third has the load.
- * Guarantees: the order of the systems changes from round to round; each figure is the median over the rounds; every kind of client and
- * size of value has clusters of its own, which are new.
+ * Compares both modes of Quorate with etcd: three clusters on this machine, two of which stand still while the third
+ * has the load.
+ * Guarantees: the order of the systems changes from round to round; each figure is the median over the rounds; every
+ * kind of client and size of value has clusters of its own, which are new.
  *
  *   npm run bench -- peers --etcd FILE
  *   npm run bench -- peers --etcd FILE --clients 1,100 --value-bytes 100 --operations put

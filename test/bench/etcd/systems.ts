@@ -33,7 +33,10 @@ export interface Compared extends Figures {
   readonly system: string;
 }
 
-/** Returns the choices that a list with commas names, or all of them if there is no list. @throws Error when a name is unknown */
+/**
+ * Returns the choices that a list with commas names, or all of them if there is no list.
+ * @throws Error when a name is unknown
+ */
 export function selected<T>(choices: readonly T[], nameOf: (one: T) => string | number, list?: string): readonly T[] {
   if (list === undefined) return choices;
   return list.split(",").map((name) => {

@@ -3,8 +3,8 @@
  *
  *   npm run bench -- check-history FILE [STEPS]
  *
- * FILE holds lines of JSON (`test/simulation/checkers/history.ts`), STEPS bounds the search. Exit status: 0 linearizable,
- * 1 not linearizable (and why), 2 not a history, 3 undecided within the steps.
+ * FILE holds lines of JSON (`test/simulation/checkers/history.ts`), STEPS bounds the search. Exit status: 0
+ * linearizable, 1 not linearizable (and why), 2 not a history, 3 undecided within the steps.
  */
 import { readFileSync } from "node:fs";
 import { decodeHistory } from "../../simulation/checkers/history.ts";

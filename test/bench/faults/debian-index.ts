@@ -1,6 +1,6 @@
 /**
- * Debian's package index as records: about 60,000 of about 1 KB. Guarantees: every stanza of `apt-cache dumpavail` becomes one
- * record, its value the stanza's bytes as they are; keys are unique.
+ * Debian's package index as records: about 60,000 of about 1 KB. Guarantees: every stanza of `apt-cache dumpavail`
+ * becomes one record, its value the stanza's bytes as they are; keys are unique.
  */
 import { execFileSync, spawn } from "node:child_process";
 import type { KeyValue } from "../../../cli/input/jsonl.ts";
@@ -42,7 +42,10 @@ async function* dumpavail(): AsyncGenerator<string> {
   await ended;
 }
 
-/** The whole index; runs `apt-get update` when there is none yet. @throws Error where there is no apt, or no index after that */
+/**
+ * The whole index; runs `apt-get update` when there is none yet.
+ * @throws Error where there is no apt, or no index after that
+ */
 export async function debianRecords(): Promise<KeyValue[]> {
   for (const update of [false, true]) {
     if (update) execFileSync("apt-get", ["update"], { stdio: ["ignore", "inherit", "inherit"] });

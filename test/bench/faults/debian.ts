@@ -1,6 +1,6 @@
 /**
- * Real input through a real cluster: records imported with `kv import` into four kv-server processes, one that does not lead
- * killed with SIGKILL half-way, everything exported with `kv export` and compared record by record.
+ * Real input through a real cluster: records imported with `kv import` into four kv-server processes, one that does not
+ * lead killed with SIGKILL half-way, everything exported with `kv export` and compared record by record.
  * `npm run bench -- debian` does it with Debian's package index; a system test with generated records.
  */
 import { type ChildProcess, spawn } from "node:child_process";
@@ -33,7 +33,9 @@ export interface ImportDemoResult {
   readonly exported: number;
 }
 
-/** @throws Error naming the first difference, or what failed; every process has ended and the folder is gone in any case */
+/**
+ * @throws Error naming the first difference, or what failed; every process has ended and the folder is gone in any case
+ */
 export async function runImportDemo(demo: ImportDemo): Promise<ImportDemoResult> {
   const { records, programs = programsIn("dist"), say = () => {} } = demo;
   if (!existsSync(programs.kv)) throw new Error("the compiled programs are missing; run: npm run build");

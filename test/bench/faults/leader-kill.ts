@@ -1,8 +1,8 @@
 /**
- * The leader fails under load: kv-server processes, `kv bench` on them, and one leader after another ended with SIGKILL and
- * started again, or frozen with SIGSTOP and thawed. Shows the benchmark's timeline before, during and after, and how long
- * no write was acknowledged, in request timeouts T. Then holds the cluster to its promises: every acknowledged write is
- * there, and what recording clients saw is linearizable.
+ * The leader fails under load: kv-server processes, `kv bench` on them, and one leader after another ended with SIGKILL
+ * and started again, or frozen with SIGSTOP and thawed. Shows the benchmark's timeline before, during and after, and
+ * how long no write was acknowledged, in request timeouts T. Then holds the cluster to its promises: every acknowledged
+ * write is there, and what recording clients saw is linearizable.
  *
  *   npm run bench -- leader-kill --rounds 2 --clients 100 --request-timeout 1000 --mode cft
  */
@@ -62,7 +62,10 @@ export interface LeaderKillResult {
   readonly recorded: number;
 }
 
-/** @throws Error when a write is lost, the history is not linearizable, or service does not come back; nothing is left behind */
+/**
+ * @throws Error when a write is lost, the history is not linearizable, or service does not come back; nothing is left
+ *   behind
+ */
 export async function runLeaderKill(options: LeaderKillOptions): Promise<LeaderKillResult> {
   const { requestTimeoutMs, clients, connections, mode = "bft", ways = WAYS, say = () => {} } = options;
   const replicas = REPLICAS[mode];

@@ -1,11 +1,13 @@
 /**
- * Recovering among liars: clusters of real processes with as many lying donors as they must stand, each lying in its own way to
- * whoever fetches the state. One honest replica loses its data directory and must come back with the right state: the history of
- * the others, and every record in a read that needs its answer. Its log must name the liars and nobody else.
+ * Recovering among liars: clusters of real processes with as many lying donors as they must stand, each lying in its
+ * own way to whoever fetches the state. One honest replica loses its data directory and must come back with the right
+ * state: the history of the others, and every record in a read that needs its answer. Its log must name the liars and
+ * nobody else.
  *
- * A lie is found out only where it is used, and whoever answers first may be used first: how soon a replica has its links back
- * and its offer sent is chance. So the replicas that answer at first are as few as a choice of a donor needs, the liars among
- * them; which one is chosen follows from their newest checkpoints then. The others are frozen meanwhile.
+ * A lie is found out only where it is used, and whoever answers first may be used first: how soon a replica has its
+ * links back and its offer sent is chance. So the replicas that answer at first are as few as a choice of a donor
+ * needs, the liars among them; which one is chosen follows from their newest checkpoints then. The others are frozen
+ * meanwhile.
  *
  *   npm run bench -- lying-donors --records 3000
  */
@@ -39,9 +41,10 @@ interface Case {
 }
 
 /**
- * The victim is replica n-1. Replicas n-2-f to n-2 answer at first, each with a newer checkpoint than the one before. Only that of
- * replica n-2-f has newer roots of f others: it is fetched first. If that was a lie none has them, and the newest is next, that of
- * replica n-2. Who lies about roots is no donor, and has one to compare before as many honest ones have as are needed.
+ * The victim is replica n-1. Replicas n-2-f to n-2 answer at first, each with a newer checkpoint than the one before.
+ * Only that of replica n-2-f has newer roots of f others: it is fetched first. If that was a lie none has them, and the
+ * newest is next, that of replica n-2. Who lies about roots is no donor, and has one to compare before as many honest
+ * ones have as are needed.
  */
 const CASES: readonly Case[] = [
   { replicas: 4, victim: 3, liars: [{ id: 1, way: "state" }] },
@@ -142,8 +145,8 @@ function judgeBlame(
 }
 
 /**
- * Freezes all replicas but the victim and the W right before it, until the victim has chosen as many donors as there are liars:
- * from fewer than W offers it chooses none, so that these are the offers it chooses from.
+ * Freezes all replicas but the victim and the W right before it, until the victim has chosen as many donors as there
+ * are liars: from fewer than W offers it chooses none, so that these are the offers it chooses from.
  */
 async function liarsAnswerFirst(
   cluster: BenchCluster,

@@ -1,7 +1,7 @@
 /**
- * The power fails everywhere at once, again and again: four kv-server processes under load, all of them ended with SIGKILL at the
- * same moment and started again with nobody's help. Each time writes must be accepted again soon; in the end every acknowledged
- * write must be there, and what recording clients saw must be linearizable.
+ * The power fails everywhere at once, again and again: four kv-server processes under load, all of them ended with
+ * SIGKILL at the same moment and started again with nobody's help. Each time writes must be accepted again soon; in the
+ * end every acknowledged write must be there, and what recording clients saw must be linearizable.
  *
  *   npm run bench -- power-cuts --rounds 50
  */

@@ -1,6 +1,7 @@
 /**
- * A replica that was only away for a while: four kv-server processes under steady load, one of them frozen with SIGSTOP for a
- * minute and thawed. It has all it needs on disk and its peers still have the log above it, so it must catch up by log alone.
+ * A replica that was only away for a while: four kv-server processes under steady load, one of them frozen with SIGSTOP
+ * for a minute and thawed. It has all it needs on disk and its peers still have the log above it, so it must catch up
+ * by log alone.
  *
  *   npm run bench -- stopped --seconds 60 --puts 200
  */

@@ -1,4 +1,7 @@
-/** A local cluster for benchmarks: any release, started by its launcher, optionally behind a delaying proxy. `close` removes its folder. */
+/**
+ * A local cluster for benchmarks: any release, started by its launcher, optionally behind a delaying proxy. `close`
+ * removes its folder.
+ */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
@@ -140,7 +143,10 @@ export class BenchCluster extends LocalCluster {
   }
 }
 
-/** Reads the options `--mode` and `--replicas`. By default the cluster tolerates one fault. @throws Error when an option is wrong */
+/**
+ * Reads the options `--mode` and `--replicas`. By default the cluster tolerates one fault.
+ * @throws Error when an option is wrong
+ */
 export function sizeFrom(options: { readonly mode?: string; readonly replicas?: string }): {
   mode: Mode;
   replicas: number;

@@ -1,7 +1,8 @@
 /**
- * Distance on loopback: a server listens at `BACK_HOST`, and a proxy at the address that it announces. The proxy is a process of its own, so
- * that a busy benchmark adds no delay. It ends with this process. It delays and paces bytes only: TCP's handshake and windows see no distance,
- * and packet loss is the simulator's model of it (test/simulation/tcp-loss.ts).
+ * Distance on loopback: a server listens at `BACK_HOST`, and a proxy at the address that it announces. The proxy is a
+ * process of its own, so that a busy benchmark adds no delay. It ends with this process. It delays and paces bytes
+ * only: TCP's handshake and windows see no distance, and packet loss is the simulator's model of it
+ * (test/simulation/tcp-loss.ts).
  */
 import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";

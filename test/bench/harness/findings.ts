@@ -42,7 +42,8 @@ export class Findings {
 }
 
 /**
- * Numbers from the command line, by the names of their defaults, and `--json`. `texts` names options that hold a text, such as a path.
+ * Numbers from the command line, by the names of their defaults, and `--json`. `texts` names options that hold a text,
+ * such as a path.
  * @throws Error naming what is no number
  */
 export function numbersFrom<T extends Readonly<Record<string, number>>, Text extends string = never>(

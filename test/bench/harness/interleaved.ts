@@ -1,8 +1,8 @@
 /**
  * Measures several cases one after the other, in several rounds, and compares each case with the first one. Guarantees:
  * - The order of the cases changes from round to round.
- * - Each figure is the median over the rounds. A ratio is the median of the ratios of the single rounds, because the speed of a machine
- *   changes from round to round.
+ * - Each figure is the median over the rounds. A ratio is the median of the ratios of the single rounds, because the
+ *   speed of a machine changes from round to round.
  */
 import { median } from "../../../cli/bench/report.ts";
 import { tableText } from "../../../cli/terminal/text.ts";

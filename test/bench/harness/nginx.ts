@@ -1,4 +1,7 @@
-/** nginx on loopback as the cache of a mirror, with the configuration of docs/operating/mirrors.md. It ends with this process. */
+/**
+ * nginx on loopback as the cache of a mirror, with the configuration of docs/operating/mirrors.md. It ends with this
+ * process.
+ */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";

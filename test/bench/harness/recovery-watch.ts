@@ -16,7 +16,10 @@ interface Phase {
 export interface Recovery {
   /** From the start of the process until it votes. */
   readonly totalMs: number;
-  /** What it was doing, each from when on, in milliseconds since the start of the process, and its largest memory meanwhile. */
+  /**
+   * What it was doing, each from when on, in milliseconds since the start of the process, and its largest memory
+   * meanwhile.
+   */
   readonly phases: readonly Phase[];
 }
 
@@ -52,8 +55,8 @@ export function phasesText(phases: Recovery["phases"]): string {
 }
 
 /**
- * Memory of its own (RssAnon) by replica; empty where there is no /proc. Resident besides are LevelDB's tables, mapped from
- * files: page cache, which the kernel takes back when anybody needs it.
+ * Memory of its own (RssAnon) by replica; empty where there is no /proc. Resident besides are LevelDB's tables, mapped
+ * from files: page cache, which the kernel takes back when anybody needs it.
  */
 export function memoryOf(cluster: BenchCluster): Map<number, number> {
   const memory = new Map<number, number>();

@@ -1,13 +1,15 @@
 /**
- * Where the hosts of a benchmark stand, and the round-trip times between these sites. A table has a line for each site: its name, and the
- * milliseconds to each site in the order of the lines. The time of a site to itself holds between its hosts.
+ * Where the hosts of a benchmark stand, and the round-trip times between these sites. A table has a line for each site:
+ * its name, and the milliseconds to each site in the order of the lines. The time of a site to itself holds between its
+ * hosts.
  *
  *   # site    paris  oslo  tokyo
  *   paris     1      30    220
  *   oslo      30     1     250
  *   tokyo     220    250   1
  *
- * Replica 0 and the clients stand at the first site, replica 1 at the second, and so on; after the last site comes the first again.
+ * Replica 0 and the clients stand at the first site, replica 1 at the second, and so on; after the last site comes the
+ * first again.
  */
 import { readFileSync } from "node:fs";
 import { median } from "../../../cli/bench/report.ts";
@@ -104,7 +106,10 @@ function roundTripIn(text: string | undefined, what: string): number {
   return ms;
 }
 
-/** Takes `--rtt MS`, `--sites FILE`, `--mbit N` and `--loss PERCENT` out of a command line. @throws Error when one is wrong */
+/**
+ * Takes `--rtt MS`, `--sites FILE`, `--mbit N` and `--loss PERCENT` out of a command line.
+ * @throws Error when one is wrong
+ */
 export function sitesIn(args: readonly string[]): { sites: Sites | null; rest: string[] } {
   const words = args.flatMap((word) => /^(--rtt|--sites|--mbit|--loss)=(.*)$/.exec(word)?.slice(1) ?? word);
   const [mbit = null, loss = null] = ["--mbit", "--loss"].map((flag) =>

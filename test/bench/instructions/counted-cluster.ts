@@ -17,7 +17,10 @@ const FREE_TIMES = 6;
 /** The order of the ring. */
 const PLACES = [...ROLES, "third", "fourth"] as const;
 
-/** Not `--predictable`: it compiles synchronously, which leaves many functions unoptimized that a real replica optimizes. */
+/**
+ * Not `--predictable`: it compiles synchronously, which leaves many functions unoptimized that a real replica
+ * optimizes.
+ */
 const V8_OPTIONS = [
   "--single-threaded-gc",
   "--v8-pool-size=1",
@@ -26,7 +29,10 @@ const V8_OPTIONS = [
   "--no-incremental-marking",
   "--no-flush-bytecode",
 ];
-/** Compilations, full collections and compactions are so rare and large that one more in a count would hide every other change. */
+/**
+ * Compilations, full collections and compactions are so rare and large that one more in a count would hide every other
+ * change.
+ */
 const NOT_COUNTED = [
   "v8::internal::Compiler::CompileOptimized*",
   "v8::platform::DefaultJobWorker::Run*",
@@ -35,7 +41,10 @@ const NOT_COUNTED = [
   "v8::internal::Heap::MarkCompact()",
   "leveldb::DBImpl::BackgroundCompaction()",
 ];
-/** Overrides the launcher's option. A full collection discards optimized code, which adds a tenth to whichever counts come next. */
+/**
+ * Overrides the launcher's option. A full collection discards optimized code, which adds a tenth to whichever counts
+ * come next.
+ */
 const AVOID_FULL_COLLECTIONS =
   'for word; do shift; case $word in --initial-old-space-size=*) word=--initial-old-space-size=512;; esac; set -- "$@" "$word"; done';
 const CALLGRIND = [

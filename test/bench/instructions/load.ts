@@ -1,4 +1,6 @@
-/** The client process of a count: runs every workload with a built SDK, and prints each role's CPU time per operation. */
+/**
+ * The client process of a count: runs every workload with a built SDK, and prints each role's CPU time per operation.
+ */
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Kv } from "../../../client/index.ts";

@@ -1,6 +1,7 @@
 /**
- * Counts the instructions per operation of client, leader and follower, and fails if one is 2% above its recorded count. It needs Linux, cc
- * and valgrind, and takes about ten minutes. Other work on the machine does not change the counts.
+ * Counts the instructions per operation of client, leader and follower, and fails if one is 2% above its recorded
+ * count. It needs Linux, cc and valgrind, and takes about ten minutes. Other work on the machine does not change the
+ * counts.
  *
  *   npm run bench -- instructions
  *   npm run bench -- instructions --record        writes the counts to recorded.json
@@ -8,8 +9,8 @@
  *   npm run bench -- instructions --cpu           adds the CPU time of the same workloads on a free-running cluster
  *   npm run bench -- instructions --profiles DIR  keeps callgrind's files, for callgrind_annotate; this adds up to 1%
  *
- * Counts depend on Node.js, the processor's kind and the gateway. Where these differ from the record, the commit that last changed the
- * record is counted too.
+ * Counts depend on Node.js, the processor's kind and the gateway. Where these differ from the record, the commit that
+ * last changed the record is counted too.
  */
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";

@@ -1,4 +1,7 @@
-/** The counted workloads. One cluster runs them in this order, because a start under valgrind takes longer than a workload. */
+/**
+ * The counted workloads. One cluster runs them in this order, because a start under valgrind takes longer than a
+ * workload.
+ */
 export interface Workload {
   readonly name: string;
   readonly operation: "put" | "get";
@@ -7,7 +10,9 @@ export interface Workload {
   /** Operations of each client before the count, and during it. */
   readonly warmup: number;
   readonly counted: number;
-  /** The time of one time slice in lockstep. It gives about the real throughput, and so periodic work its real share. */
+  /**
+   * The time of one time slice in lockstep. It gives about the real throughput, and so periodic work its real share.
+   */
   readonly stepUs: number;
 }
 

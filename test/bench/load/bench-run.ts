@@ -1,6 +1,6 @@
 /**
- * A running `kv bench --timeline` as a child process: its intervals as they come, and marks of whoever watches it. Guarantees: a
- * mark stands in the interval in which it was made, to within what a line needs from process to process.
+ * A running `kv bench --timeline` as a child process: its intervals as they come, and marks of whoever watches it.
+ * Guarantees: a mark stands in the interval in which it was made, to within what a line needs from process to process.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";

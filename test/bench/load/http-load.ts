@@ -1,4 +1,7 @@
-/** Readers that ask an HTTP server again and again, each on its own connection. They only count answers, so they need little CPU time. */
+/**
+ * Readers that ask an HTTP server again and again, each on its own connection. They only count answers, so they need
+ * little CPU time.
+ */
 import { connect } from "node:net";
 
 /** Resolves with the number of answers. @throws Error for any status but 200, and for a lost connection */

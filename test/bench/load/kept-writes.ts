@@ -1,6 +1,7 @@
 /**
- * Writers that never write a key twice, so that every acknowledged write can be looked for afterwards, one by one. Guarantees: a
- * key counts as acknowledged only when its put was answered; what failed or was never answered may be there or not.
+ * Writers that never write a key twice, so that every acknowledged write can be looked for afterwards, one by one.
+ * Guarantees: a key counts as acknowledged only when its put was answered; what failed or was never answered may be
+ * there or not.
  */
 import { type Kv, QuorateError } from "../../../client/index.ts";
 

@@ -1,4 +1,7 @@
-/** Frames of one session made ahead, in the order of their sequences: many in a piece of memory, which costs the collector nothing. */
+/**
+ * Frames of one session made ahead, in the order of their sequences: many in a piece of memory, which costs the
+ * collector nothing.
+ */
 const SLAB_BYTES = 4 * 1024 * 1024;
 
 export class MadeFrames {

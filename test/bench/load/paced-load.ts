@@ -1,6 +1,6 @@
 /**
- * A steady load: puts begin at a fixed rate whatever becomes of those before, as those of many independent clients do. Latency
- * counts from when a put was due, so that a stall is seen by everything that was due during it.
+ * A steady load: puts begin at a fixed rate whatever becomes of those before, as those of many independent clients do.
+ * Latency counts from when a put was due, so that a stall is seen by everything that was due during it.
  */
 import { type Kv, QuorateError } from "../../../client/index.ts";
 import type { Records } from "./records.ts";

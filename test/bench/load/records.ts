@@ -1,6 +1,6 @@
 /**
- * Records for an evaluation: as many as wanted, of one size, the same in every run, and not compressible. `fill` writes all of
- * them, bundled and many at a time.
+ * Records for an evaluation: as many as wanted, of one size, the same in every run, and not compressible. `fill` writes
+ * all of them, bundled and many at a time.
  */
 import { type Kv, QuorateError } from "../../../client/index.ts";
 

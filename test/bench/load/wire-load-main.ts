@@ -1,4 +1,7 @@
-/** A load generator in a process of its own: takes one task after the other, says when it begins, and then what it measured. */
+/**
+ * A load generator in a process of its own: takes one task after the other, says when it begins, and then what it
+ * measured.
+ */
 
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { type ClusterFile, clusterOf } from "../../../protocol/membership/cluster.ts";

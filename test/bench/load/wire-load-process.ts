@@ -1,4 +1,6 @@
-/** A load generator in a process of its own (wire-load-main.ts), which ends when its measurement does, or with this one. */
+/**
+ * A load generator in a process of its own (wire-load-main.ts), which ends when its measurement does, or with this one.
+ */
 import { fork } from "node:child_process";
 import type { WireResult } from "./wire-load.ts";
 import type { WireAnswer, WireTask } from "./wire-load-main.ts";

@@ -1,7 +1,8 @@
 /**
- * A load of single puts on the wire. Open: each is due at its time, whatever became of those before, and its latency counts from
- * then, so that a stall is seen by everything that was due during it (no coordinated omission). Closed: so many are under way;
- * one that W replicas call BUSY is tried again after a pause, as the SDK does. A put is answered when Q replicas say OK.
+ * A load of single puts on the wire. Open: each is due at its time, whatever became of those before, and its latency
+ * counts from then, so that a stall is seen by everything that was due during it (no coordinated omission). Closed: so
+ * many are under way; one that W replicas call BUSY is tried again after a pause, as the SDK does. A put is answered
+ * when Q replicas say OK.
  */
 
 import { newIdentity } from "../../../protocol/crypto/identity.ts";
@@ -11,7 +12,10 @@ import { MadeFrames } from "./made-frames.ts";
 import { BUSY, OK, type WireEvents, WireSession } from "./wire-session.ts";
 
 const TICK_MS = 2;
-/** A generator that cannot keep up issues what is due later, at this much work per tick; latency counts from when it was due. */
+/**
+ * A generator that cannot keep up issues what is due later, at this much work per tick; latency counts from when it was
+ * due.
+ */
 const ISSUING_MS_MAX = 20;
 /** Sequences of one session that may be unfinished; older ones are given up. */
 const WINDOW = 1_000;

@@ -1,8 +1,8 @@
 /**
- * One session of a load generator, on the wire (protocol sections 2 and 3): a connection to every replica over node:net,
- * requests encoded and authenticated once, frames of one pass of the event loop written at once, and of replies only sequence and status read. So
- * the generator costs a fraction of what it loads. It measures; it does not verify: MACs of replies are not checked. Cut off, it
- * connects again.
+ * One session of a load generator, on the wire (protocol sections 2 and 3): a connection to every replica over
+ * node:net, requests encoded and authenticated once, frames of one pass of the event loop written at once, and of
+ * replies only sequence and status read. So the generator costs a fraction of what it loads. It measures; it does not
+ * verify: MACs of replies are not checked. Cut off, it connects again.
  */
 import { randomBytes } from "node:crypto";
 import { connect, type Socket } from "node:net";

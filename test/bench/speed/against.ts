@@ -1,20 +1,21 @@
 /**
- * Compares this tree with the best release for each workload, so that small losses cannot add up unnoticed. In each round, every release
- * gets the same closed loop, one after the other (interleaved.ts). Each is measured with its own clients and a new cluster: the operating system
- * distributes the processes of a cluster among the processors, and one cluster can stay 20% faster than another one of the same release.
+ * Compares this tree with the best release for each workload, so that small losses cannot add up unnoticed. In each
+ * round, every release gets the same closed loop, one after the other (interleaved.ts). Each is measured with its own
+ * clients and a new cluster: the operating system distributes the processes of a cluster among the processors, and one
+ * cluster can stay 20% faster than another one of the same release.
  *
  *   npm run bench -- against --etcd FILE --warmup 30 --rounds 5
  *   npm run bench -- against --workloads own-puts,own-gets --releases ec15e44a
  *   npm run bench -- against COMMIT --workloads large --mode cft --keys 1000
  *   npm run bench -- against COMMIT --clients 200 --connections 4 --value-bytes 1000
  *
- * Workloads: own-puts and own-gets (100 clients on their own connections), large (puts of 64 KiB), shared (1,000 clients on 50 connections),
- * lone (one client), distant (ten clients at 50 ms), uplink (puts of 100 kB at 10 Mbit/s and 80 ms). --clients, --connections and
- * --value-bytes describe one of your own. A commit, or the folder of a built checkout, replaces the releases. --etcd adds etcd to the table,
- * and --releases none leaves only that.
+ * Workloads: own-puts and own-gets (100 clients on their own connections), large (puts of 64 KiB), shared (1,000
+ * clients on 50 connections), lone (one client), distant (ten clients at 50 ms), uplink (puts of 100 kB at 10 Mbit/s
+ * and 80 ms). --clients, --connections and --value-bytes describe one of your own. A commit, or the folder of a built
+ * checkout, replaces the releases. --etcd adds etcd to the table, and --releases none leaves only that.
  *
- * Each put chooses one of the keys at random, and the store is empty at first. So with 10,000 keys nearly all measured puts overwrite a key,
- * and with 1,000,000 keys most of them create one.
+ * Each put chooses one of the keys at random, and the store is empty at first. So with 10,000 keys nearly all measured
+ * puts overwrite a key, and with 1,000,000 keys most of them create one.
  */
 import { KEYS_DEFAULT } from "../../../cli/bench/workload.ts";
 import { cacheRelease, RELEASES, releasedPrograms } from "../../support/released-cache.ts";

@@ -1,8 +1,9 @@
 /**
- * What worker threads do for the intake: recorded requests, signed ones of 1 KiB, MACed ones of 1 KiB and of 64 KiB, into the real
- * intake and its stage in one process, without network and consensus around it, with workers 0, 1 and 2 in alternation. What counts is CPU
- * of the main thread per request, because that thread orders; how long a check of two consensus signatures takes meanwhile; and that
- * the process needs no more CPU than before. (Requests per second depend on what else runs: the thread pool has four threads.)
+ * What worker threads do for the intake: recorded requests, signed ones of 1 KiB, MACed ones of 1 KiB and of 64 KiB,
+ * into the real intake and its stage in one process, without network and consensus around it, with workers 0, 1 and 2
+ * in alternation. What counts is CPU of the main thread per request, because that thread orders; how long a check of
+ * two consensus signatures takes meanwhile; and that the process needs no more CPU than before. (Requests per second
+ * depend on what else runs: the thread pool has four threads.)
  *
  *   npm run bench -- intake --signed 6000 --maced 40000 --large 2000 --rounds 5
  */

@@ -1,7 +1,8 @@
 /**
- * Three near sites and a far one, where the leader stands at first. Runs the command that `kv status` suggests, and compares the median
- * time of a lone put with the best that the distances allow with any leader. Also shows how long ten busy clients wait during a move.
- * The clients stand at one near site after another, and each figure is the median over the rounds.
+ * Three near sites and a far one, where the leader stands at first. Runs the command that `kv status` suggests, and
+ * compares the median time of a lone put with the best that the distances allow with any leader. Also shows how long
+ * ten busy clients wait during a move. The clients stand at one near site after another, and each figure is the median
+ * over the rounds.
  *
  *   npm run bench -- leader-move
  *   npm run bench -- leader-move --clients-at 2 --rounds 1

@@ -1,6 +1,7 @@
 /**
- * Compares the speed of puts at level 2, where the store keeps a history, with level 1. Two clusters of the same release get the same load,
- * in alternation, so that other work on the machine slows both. The order changes from round to round, and the ratio is the median over the rounds.
+ * Compares the speed of puts at level 2, where the store keeps a history, with level 1. Two clusters of the same
+ * release get the same load, in alternation, so that other work on the machine slows both. The order changes from round
+ * to round, and the ratio is the median over the rounds.
  *
  *   npm run bench -- levels --seconds 5 --rounds 5
  */

@@ -1,5 +1,6 @@
 /**
- * The latency of one client's puts on four new replicas, in the first seconds and after a warm-up, compared with skeleton.ts.
+ * The latency of one client's puts on four new replicas, in the first seconds and after a warm-up, compared with
+ * skeleton.ts.
  *
  *   npm run bench -- lone-put --seconds 8 --warmup 30 --rounds 3
  */

@@ -1,6 +1,6 @@
 /**
- * A replica that is slow with the answers that it collects for clients, or lies in them (protocol section 3, "Collected replies").
- * In everything else it is the real server. It is correct until it gets SIGUSR2.
+ * A replica that is slow with the answers that it collects for clients, or lies in them (protocol section 3, "Collected
+ * replies"). In everything else it is the real server. It is correct until it gets SIGUSR2.
  *
  *   lying-collector.ts --config FILE --way slow|lying [--delay-ms MS]
  */

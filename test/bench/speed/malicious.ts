@@ -1,8 +1,8 @@
 /**
- * What the malicious fault model costs and what it is good for. Costs: the same load on a plain cluster, on one whose requests are
- * signed, and on one whose leaders take turns as well, one after the other in each round, so that all see the same machine. Good
- * for: one member of four delays each of its proposals by a share of T, in the plain model as the leader, in the malicious one
- * in its turns; throughput with it beside throughput before.
+ * What the malicious fault model costs and what it is good for. Costs: the same load on a plain cluster, on one whose
+ * requests are signed, and on one whose leaders take turns as well, one after the other in each round, so that all see
+ * the same machine. Good for: one member of four delays each of its proposals by a share of T, in the plain model as
+ * the leader, in the malicious one in its turns; throughput with it beside throughput before.
  *
  *   npm run bench -- malicious --rounds 3 --seconds 5 --clients 100 --rotation 1000 --slow 0.24,0.9
  */

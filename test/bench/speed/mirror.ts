@@ -1,7 +1,8 @@
 /**
- * Proven reads of one mirror (protocol section 12), directly and behind nginx, beside the cluster's own reads; the replicas' CPU time
- * with no, few and many readers; and the delay from a write to the mirror. Servers and readers share this machine, so the CPU time
- * for a read says more than the rate. nginx comes from PATH, or else from Debian's package, which is unpacked into a temporary folder.
+ * Proven reads of one mirror (protocol section 12), directly and behind nginx, beside the cluster's own reads; the
+ * replicas' CPU time with no, few and many readers; and the delay from a write to the mirror. Servers and readers share
+ * this machine, so the CPU time for a read says more than the rate. nginx comes from PATH, or else from Debian's
+ * package, which is unpacked into a temporary folder.
  *
  *   npm run bench -- mirror --keys 10000 --value-bytes 100 --seconds 5 --every 5 --many 200
  */

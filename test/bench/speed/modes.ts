@@ -1,7 +1,8 @@
 /**
- * What crash mode saves: two clusters on this machine that stand the same f faults, one in bft mode (3f+1 replicas), one in cft mode
- * (2f+1), under the same closed loop of ordered no-operations, in alternation, so that whatever else the machine does hits both. Guarantees:
- * the order of the two modes changes from round to round; each figure, the ratio included, is the median over the rounds.
+ * What crash mode saves: two clusters on this machine that stand the same f faults, one in bft mode (3f+1 replicas),
+ * one in cft mode (2f+1), under the same closed loop of ordered no-operations, in alternation, so that whatever else
+ * the machine does hits both. Guarantees: the order of the two modes changes from round to round; each figure, the
+ * ratio included, is the median over the rounds.
  *
  *   npm run bench -- modes --seconds 5 --rounds 3 --faults-to 2 --sizes 0/0,1024/1024
  */

@@ -1,7 +1,7 @@
 /**
- * What an unordered read saves (protocol section 3): the same gets of the same keys, unordered and ordered, in alternation, on four
- * kv-server processes. Guarantees: the order of the two changes from round to round; figures are medians over the rounds, the
- * ratio that of the rounds.
+ * What an unordered read saves (protocol section 3): the same gets of the same keys, unordered and ordered, in
+ * alternation, on four kv-server processes. Guarantees: the order of the two changes from round to round; figures are
+ * medians over the rounds, the ratio that of the rounds.
  *
  *   npm run bench -- reads --seconds 8 --rounds 3
  */

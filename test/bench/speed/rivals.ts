@@ -1,4 +1,7 @@
-/** The programs that today's programs are compared with: those of another commit, of a built checkout, or of the released package. */
+/**
+ * The programs that today's programs are compared with: those of another commit, of a built checkout, or of the
+ * released package.
+ */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -23,8 +26,9 @@ export function takePlace(): string | undefined {
 }
 
 /**
- * Calls `compare` with the rival and with today's programs. `place` is a commit or the folder of a built checkout. Without it, the rival is
- * the released package. Everything that was made for the comparison is removed afterwards, and so is what `compare` writes into `folder`.
+ * Calls `compare` with the rival and with today's programs. `place` is a commit or the folder of a built checkout.
+ * Without it, the rival is the released package. Everything that was made for the comparison is removed afterwards, and
+ * so is what `compare` writes into `folder`.
  */
 export function withRival<T>(place: string | undefined, compare: Compare<T>): Promise<T> {
   return withRivals(
@@ -72,8 +76,8 @@ async function firstRelease(): Promise<Release> {
 }
 
 /**
- * Returns the program and the options with which `kv bench` of a release writes to this many keys. For the first release, the program is a
- * copy in `folder` that differs only in this number.
+ * Returns the program and the options with which `kv bench` of a release writes to this many keys. For the first
+ * release, the program is a copy in `folder` that differs only in this number.
  */
 export function benchWithKeys(kv: URL, keys: number, folder: string): { readonly kv: URL; readonly args: string[] } {
   const text = readFileSync(kv, "utf8");

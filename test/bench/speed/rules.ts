@@ -1,6 +1,7 @@
 /**
- * Measures what rules and quotas cost. One client with a grant makes the same closed loop of puts on three new clusters in each round: one of
- * this release without rules, and one each of another commit and of this release on which its prefix is `owned` and its party has a quota.
+ * Measures what rules and quotas cost. One client with a grant makes the same closed loop of puts on three new clusters
+ * in each round: one of this release without rules, and one each of another commit and of this release on which its
+ * prefix is `owned` and its party has a quota.
  *
  *   npm run bench -- rules COMMIT --seconds 5 --rounds 7
  *

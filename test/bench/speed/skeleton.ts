@@ -1,6 +1,7 @@
 /**
- * `skeleton FIRST_PORT SECONDS`: the baseline of lone-put.ts. Four processes on consecutive ports have the messages, signatures,
- * encryption and synced append of a put, but no protocol rules. Prints the median latency in milliseconds as JSON.
+ * `skeleton FIRST_PORT SECONDS`: the baseline of lone-put.ts. Four processes on consecutive ports have the messages,
+ * signatures, encryption and synced append of a put, but no protocol rules. Prints the median latency in milliseconds
+ * as JSON.
  */
 import { fork } from "node:child_process";
 import { createCipheriv, createDecipheriv, createHash } from "node:crypto";

@@ -1,13 +1,14 @@
 /**
- * Measures what the tree of a mirrored prefix costs a replica: puts, memory, and the time of a start. The cluster has one replica, because
- * the others would do the same. Three cases alternate: another commit; today's replica, which mirrors another prefix; and today's
- * replica, which mirrors the prefix of all keys. Each trial starts from a copy of the same data, and then overwrites random keys.
+ * Measures what the tree of a mirrored prefix costs a replica: puts, memory, and the time of a start. The cluster has
+ * one replica, because the others would do the same. Three cases alternate: another commit; today's replica, which
+ * mirrors another prefix; and today's replica, which mirrors the prefix of all keys. Each trial starts from a copy of
+ * the same data, and then overwrites random keys.
  *
  *   npm run bench -- trees COMMIT
  *   npm run bench -- trees --keys 100000 --rounds 5 --seconds 10
  *
- * Instead of a commit, the folder of a built checkout can be named. It must know level 6. Without either, the first case is today's
- * replica without the setting `mirrored`.
+ * Instead of a commit, the folder of a built checkout can be named. It must know level 6. Without either, the first
+ * case is today's replica without the setting `mirrored`.
  */
 import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -71,7 +72,9 @@ async function withClient(cluster: BenchCluster, use: (kv: Kv<Uint8Array>) => Pr
   await use(kv).finally(() => kv.close());
 }
 
-/** Writes every key of `kv bench` once, in a scattered order, and leaves a copy of the data beside the stopped replica. */
+/**
+ * Writes every key of `kv bench` once, in a scattered order, and leaves a copy of the data beside the stopped replica.
+ */
 async function fill(cluster: BenchCluster, { keys, "value-bytes": valueBytes }: Options): Promise<void> {
   const order = Uint32Array.from({ length: keys }, (_, index) => index);
   for (let at = keys - 1; at > 0; at--) {

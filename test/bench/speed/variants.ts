@@ -1,5 +1,6 @@
 /**
- * Shows what one difference does to the speed of puts. The variants get a closed loop of puts in alternation (interleaved.ts), each time on a new cluster.
+ * Shows what one difference does to the speed of puts. The variants get a closed loop of puts in alternation
+ * (interleaved.ts), each time on a new cluster.
  *
  *   npm run bench -- replicas      7 replicas beside 4 (in crash mode 5 beside 3)
  *   npm run bench -- connections   1,000 clients beside 100, each with its own connections

@@ -1,9 +1,11 @@
 /**
- * `npm run bench -- workers` compares a replica with `workers: 1` and one with `workers: 0`, for several kinds of puts. The cluster has one
- * replica, so that cores are left for its threads even on a small machine. The most important figure is the CPU time of the event loop per
- * put: if a machine has free cores, this time limits the throughput. It is read from /proc, so the command needs Linux.
+ * `npm run bench -- workers` compares a replica with `workers: 1` and one with `workers: 0`, for several kinds of puts.
+ * The cluster has one replica, so that cores are left for its threads even on a small machine. The most important
+ * figure is the CPU time of the event loop per put: if a machine has free cores, this time limits the throughput. It is
+ * read from /proc, so the command needs Linux.
  *
- * Options: --seconds, --warmup, --rounds, and --replicas for a larger cluster, in which the leader's event loop is measured.
+ * Options: --seconds, --warmup, --rounds, and --replicas for a larger cluster, in which the leader's event loop is
+ * measured.
  */
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -38,7 +40,9 @@ const FIGURES: readonly Figure<WithLoop>[] = [
   { name: "event loop us/op", digits: 1, of: (one) => one.loopUsPerPut },
 ];
 
-/** Returns the CPU time of the leader's main thread for one put after the warm-up. Each put raises the revision by one. */
+/**
+ * Returns the CPU time of the leader's main thread for one put after the warm-up. Each put raises the revision by one.
+ */
 async function loopUsPerPut(cluster: BenchCluster, { warmup, seconds }: Load): Promise<number> {
   const pid = cluster.pid(LEADER);
   const sample = async (): Promise<{ puts: number; cpuUs: number }> => {

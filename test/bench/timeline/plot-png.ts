@@ -1,4 +1,7 @@
-/** A plot as a PNG image, with the font that `plot.ts` names first and none of the machine: it looks the same everywhere. */
+/**
+ * A plot as a PNG image, with the font that `plot.ts` names first and none of the machine: it looks the same
+ * everywhere.
+ */
 import { fileURLToPath } from "node:url";
 import { Resvg } from "@resvg/resvg-js";
 import { FONT_FAMILY } from "./plot.ts";

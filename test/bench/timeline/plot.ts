@@ -1,6 +1,7 @@
 /**
- * A plot of one line over time as an SVG document, with events and levels: white ground, thin grid, labels that stay clear of each
- * other and of the line. Pure: the same plot gives the same bytes. Lengths are pixels, places on the axes are in their units.
+ * A plot of one line over time as an SVG document, with events and levels: white ground, thin grid, labels that stay
+ * clear of each other and of the line. Pure: the same plot gives the same bytes. Lengths are pixels, places on the axes
+ * are in their units.
  */
 
 export interface Axis {

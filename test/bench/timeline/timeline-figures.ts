@@ -1,7 +1,7 @@
 /**
- * The figures of a load during which events befall the cluster: operations per second in buckets of time, the level of each
- * quiet stretch between two events, and how long nothing was answered around an event. Pure. Times are milliseconds since the
- * load began. The text form (CSV) holds all that the plot shows.
+ * The figures of a load during which events befall the cluster: operations per second in buckets of time, the level of
+ * each quiet stretch between two events, and how long nothing was answered around an event. Pure. Times are
+ * milliseconds since the load began. The text form (CSV) holds all that the plot shows.
  */
 
 /** Something that was done to the cluster, from its first step until the cluster was as intended. */
@@ -76,7 +76,10 @@ export function medianOf(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : (upper + (sorted[middle - 1] ?? Number.NaN)) / 2;
 }
 
-/** The longest time without an answer between two moments, its beginning and end cut off there. Answers in the order of time. */
+/**
+ * The longest time without an answer between two moments, its beginning and end cut off there. Answers in the order of
+ * time.
+ */
 export function longestGapMs(
   answeredMs: readonly number[],
   { fromMs, toMs }: { fromMs: number; toMs: number },

@@ -1,9 +1,9 @@
 /**
- * A closed loop with a pace: a client has one operation under way, and begins the next one at its next due moment after the answer,
- * together with all clients that are due in the same tick, as operations of one program are. Moments that pass while it waits are
- * gone, so that no burst follows an outage. A quarter of the operations put a key that is never put again, the others put (two of
- * three) and read a few keys that all clients share. Guarantees: every operation is in the recorded history; a write counts as
- * acknowledged only when it was answered.
+ * A closed loop with a pace: a client has one operation under way, and begins the next one at its next due moment after
+ * the answer, together with all clients that are due in the same tick, as operations of one program are. Moments that
+ * pass while it waits are gone, so that no burst follows an outage. A quarter of the operations put a key that is never
+ * put again, the others put (two of three) and read a few keys that all clients share. Guarantees: every operation is
+ * in the recorded history; a write counts as acknowledged only when it was answered.
  */
 import { type Kv, QuorateError, UnknownOutcomeError } from "../../../client/index.ts";
 import { HistoryRecorder, type KvAnswer, type KvOperation } from "../../simulation/checkers/history.ts";
@@ -78,7 +78,9 @@ export class TimelineLoad {
     return [...this.#kept].filter(([key, value]) => found.get(key) !== value).map(([key]) => key);
   }
 
-  /** Reads every shared key once more and checks all that was recorded; null when it is linearizable. Call after `stop`. */
+  /**
+   * Reads every shared key once more and checks all that was recorded; null when it is linearizable. Call after `stop`.
+   */
   async violation(): Promise<string | null> {
     for (let index = 0; index < SHARED_KEYS; index++) {
       await this.#perform(this.#first, { client: "last", key: this.#sharedKey(index), op: GET });

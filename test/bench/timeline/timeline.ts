@@ -1,8 +1,8 @@
 /**
- * One cluster through everything that may befall it, on one plot: four kv-server processes under a steady load, to which a fifth
- * replica is added; a follower is killed and started again; the leader is killed and started again; a replica is removed. Holds the
- * cluster to its promises: nothing acknowledged is lost, all that was recorded is linearizable, and between two events it serves as
- * much as before the first.
+ * One cluster through everything that may befall it, on one plot: four kv-server processes under a steady load, to
+ * which a fifth replica is added; a follower is killed and started again; the leader is killed and started again; a
+ * replica is removed. Holds the cluster to its promises: nothing acknowledged is lost, all that was recorded is
+ * linearizable, and between two events it serves as much as before the first.
  *
  *   npm run bench -- timeline --quiet-seconds 12 --clients 200 --load-share 0.4 --out docs/images
  */

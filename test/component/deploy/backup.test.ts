@@ -1,5 +1,7 @@
 // Tier: component
-/** deploy/backup.sh keeps the newest good backups even if kv fails. A stub replaces kv; test/deploy uses the real one. */
+/**
+ * deploy/backup.sh keeps the newest good backups even if kv fails. A stub replaces kv; test/deploy uses the real one.
+ */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

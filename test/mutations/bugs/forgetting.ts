@@ -1,4 +1,7 @@
-/** Bugs of replicas that have forgotten something. Those with a seed also have a directed test, which the search must not need. */
+/**
+ * Bugs of replicas that have forgotten something. Those with a seed also have a directed test, which the search must
+ * not need.
+ */
 import type { Mutation } from "../mutation.ts";
 
 const RECOVERY = "server/consensus/agreement/vote-recovery.ts";

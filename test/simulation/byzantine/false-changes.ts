@@ -1,6 +1,6 @@
 /**
- * A Byzantine replica's lies to watches: it omits and invents changes, alters values and stamps, and swaps two keys. Its state
- * stays right, and its answers are authentic, because correct code makes them from this history.
+ * A Byzantine replica's lies to watches: it omits and invents changes, alters values and stamps, and swaps two keys.
+ * Its state stays right, and its answers are authentic, because correct code makes them from this history.
  */
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import type { StoredChange, StoreHistory, Version } from "../../../server/service/store/contract.ts";

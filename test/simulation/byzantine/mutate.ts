@@ -1,7 +1,7 @@
 /**
- * Small-scope mutation: one field of a message, whatever it is, changed as little as can be. Numbers move by one or to an
- * end of their range, byte strings and digests lose or flip a bit, lists lose, repeat or swap an element, what may be null
- * becomes null. Every result can still be encoded: it is a lie, not garbage.
+ * Small-scope mutation: one field of a message, whatever it is, changed as little as can be. Numbers move by one or to
+ * an end of their range, byte strings and digests lose or flip a bit, lists lose, repeat or swap an element, what may
+ * be null becomes null. Every result can still be encoded: it is a lie, not garbage.
  */
 import { type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";

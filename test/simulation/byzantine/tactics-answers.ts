@@ -1,4 +1,7 @@
-/** Lies of a replica to its clients. It has the keys of the connection and of its own replies, so these lies are authentic. */
+/**
+ * Lies of a replica to its clients. It has the keys of the connection and of its own replies, so these lies are
+ * authentic.
+ */
 
 import { bytesOf, type Digest, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";

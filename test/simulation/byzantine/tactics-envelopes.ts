@@ -1,4 +1,6 @@
-/** Lies in what replicas pass on for clients, and what no digest of a batch covers: envelopes, and the MACs of replies. */
+/**
+ * Lies in what replicas pass on for clients, and what no digest of a batch covers: envelopes, and the MACs of replies.
+ */
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import {

@@ -1,7 +1,7 @@
 /**
  * Lies to whoever fetches a state, or asks what it may have forgotten: false claims in OFFER, false roots under a good
- * signature, whole images that differ in one entry and are consistent in themselves, chunks that are not what their manifest
- * says, no answer at all, and log that begins at another history.
+ * signature, whole images that differ in one entry and are consistent in themselves, chunks that are not what their
+ * manifest says, no answer at all, and log that begins at another history.
  */
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";

@@ -1,6 +1,6 @@
 /**
- * No correct replica can be named by evidence (protocol section 12), even by somebody who has every signature that was ever
- * made:
+ * No correct replica can be named by evidence (protocol section 12), even by somebody who has every signature that was
+ * ever made:
  * 1. The key of a correct replica never signs two WRITEs for one round. A disk that went back unnoticed excuses it.
  * 2. The evidence that a correct replica finds passes the checker of its file, and names a replica that is not correct.
  * 3. No two notes make a correct replica a culprit or a dissenter.

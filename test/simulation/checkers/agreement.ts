@@ -1,7 +1,7 @@
 /**
- * Agreement: all correct replicas decide the same batch in an instance and execute what was decided (protocol
- * section 4), also across restarts. Where the start of the history is known, each digest is computed anew from the batch,
- * so that equal digests mean equal batches and an unbroken chain.
+ * Agreement: all correct replicas decide the same batch in an instance and execute what was decided (protocol section
+ * 4), also across restarts. Where the start of the history is known, each digest is computed anew from the batch, so
+ * that equal digests mean equal batches and an unbroken chain.
  */
 
 import { type Digest, hex } from "../../../protocol/base/bytes.ts";

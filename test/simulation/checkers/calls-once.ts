@@ -1,7 +1,7 @@
 /**
  * One call takes effect at most once, and never if its caller was told that it was not executed (protocol section 3).
- * `exactly-once.ts` cannot see this: a write that the SDK sends again in a new session is another request. Calls with the same command of
- * the same client cannot be told apart in the log, so they are counted.
+ * `exactly-once.ts` cannot see this: a write that the SDK sends again in a new session is another request. Calls with
+ * the same command of the same client cannot be told apart in the log, so they are counted.
  */
 import { hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { decodeStoreResult } from "../../../protocol/store/store-commands.ts";

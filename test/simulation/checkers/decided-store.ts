@@ -1,6 +1,6 @@
 /**
- * The keys at every revision, with their stamps, as the decided log made them. Of the product's store it takes only which
- * key got which value: writers, times, versions and the past are kept here, and nothing is ever compacted.
+ * The keys at every revision, with their stamps, as the decided log made them. Of the product's store it takes only
+ * which key got which value: writers, times, versions and the past are kept here, and nothing is ever compacted.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { NotedPut, NoteEntry } from "../../../protocol/proofs/note.ts";

@@ -1,8 +1,8 @@
 /**
- * Durability of acknowledged writes (protocol sections 3 and 4). When a client's write is acknowledged, the decided
- * log holds that very write at that very revision, and Q-f correct replicas have executed it; from then on so many hold it.
- * A replica that comes back holds, in journal or state, at least what it had executed: execution waits for the journal. One
- * that lost its disk holds nothing until it has fetched or executed it again.
+ * Durability of acknowledged writes (protocol sections 3 and 4). When a client's write is acknowledged, the decided log
+ * holds that very write at that very revision, and Q-f correct replicas have executed it; from then on so many hold it.
+ * A replica that comes back holds, in journal or state, at least what it had executed: execution waits for the journal.
+ * One that lost its disk holds nothing until it has fetched or executed it again.
  */
 import { type Digest, hex, sameBytes } from "../../../protocol/base/bytes.ts";
 import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";

@@ -1,6 +1,6 @@
 /**
- * What checkers are told beyond `SimulationObserver`: what clients experienced, when replicas came back, and how virtual
- * time passes. Every method is optional; a checker listens to what its rule needs.
+ * What checkers are told beyond `SimulationObserver`: what clients experienced, when replicas came back, and how
+ * virtual time passes. Every method is optional; a checker listens to what its rule needs.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Equivocation } from "../../../protocol/ordering/messages.ts";
@@ -20,7 +20,9 @@ export interface Acknowledged {
   readonly client: Digest;
   readonly command: Uint8Array;
   readonly result: Uint8Array;
-  /** When the call was made and when it returned, on one clock for all clients; without them its order is not checked. */
+  /**
+   * When the call was made and when it returned, on one clock for all clients; without them its order is not checked.
+   */
   readonly callUs?: number;
   readonly returnUs?: number;
 }
@@ -100,8 +102,8 @@ export interface Stepped {
 
 export interface RunObserver extends SimulationObserver {
   /**
-   * A correct replica runs again, after a crash, a clean stop or a transfer. `newestInstance`: the newest instance that its
-   * journal or state holds; `executedInstance`: where its state stands.
+   * A correct replica runs again, after a crash, a clean stop or a transfer. `newestInstance`: the newest instance that
+   * its journal or state holds; `executedInstance`: where its state stands.
    */
   restarted?(event: {
     readonly replica: ReplicaId;

@@ -1,6 +1,6 @@
 /**
- * What clients of the key-value store did and saw, with times of one monotonic clock: recorded in a simulation or from real
- * processes, saved as lines of JSON, checked by `kv-model.ts`. Keys and values are opaque text.
+ * What clients of the key-value store did and saw, with times of one monotonic clock: recorded in a simulation or from
+ * real processes, saved as lines of JSON, checked by `kv-model.ts`. Keys and values are opaque text.
  */
 import { z } from "zod";
 import { HistoryError } from "./linearizability.ts";

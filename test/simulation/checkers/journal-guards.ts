@@ -1,8 +1,9 @@
 /**
- * The guards that tie a correct replica's messages to its journal and to its restarts (docs/internals/protocol/model.md has the rules by
- * these names). They see only inputs and effects, and share no code with `Permission`.
+ * The guards that tie a correct replica's messages to its journal and to its restarts (docs/internals/protocol/model.md
+ * has the rules by these names). They see only inputs and effects, and share no code with `Permission`.
  *
- * A write that was unfinished at a restart may be on disk, so it counts from then on. A lost disk erases nothing here: recovery-guards.ts judges it.
+ * A write that was unfinished at a restart may be on disk, so it counts from then on. A lost disk erases nothing here:
+ * recovery-guards.ts judges it.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";

@@ -1,7 +1,8 @@
 /**
- * The key-value store as a sequential specification, key by key (protocol/store/commands.ts, server/service/kv-service.ts): values,
- * conditions, and the revisions that its answers name. Revisions come from one counter of the whole store, so within a key
- * they only rise. What ties keys together (ranges, one revision used twice) is `multi-key.ts`'s business.
+ * The key-value store as a sequential specification, key by key (protocol/store/commands.ts,
+ * server/service/kv-service.ts): values, conditions, and the revisions that its answers name. Revisions come from one
+ * counter of the whole store, so within a key they only rise. What ties keys together (ranges, one revision used twice)
+ * is `multi-key.ts`'s business.
  *
  * A write of unknown outcome leaves an entry whose revision nobody has seen. It stays open until the first answer that
  * names it; from then on it is that.

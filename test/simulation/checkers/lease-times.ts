@@ -1,6 +1,6 @@
 /**
- * From level 6 on, leases end on time, by the true time of the world and whatever faults last (docs/internals/store.md, "Leases"). A
- * lease is late only by the time in which the cluster could certainly decide.
+ * From level 6 on, leases end on time, by the true time of the world and whatever faults last (docs/internals/store.md,
+ * "Leases"). A lease is late only by the time in which the cluster could certainly decide.
  */
 import { hex } from "../../../protocol/base/bytes.ts";
 import { Violation } from "../contract.ts";

@@ -1,6 +1,7 @@
 /**
- * Leases (docs/internals/store.md, "Leases"), by a clock and a table of their own beside the log: a lease lives as long as it was granted or kept for, on a
- * clock that goes on by the elapsed time of each batch. Its keys exist as long, and no command is needed to delete them.
+ * Leases (docs/internals/store.md, "Leases"), by a clock and a table of their own beside the log: a lease lives as long
+ * as it was granted or kept for, on a clock that goes on by the elapsed time of each batch. Its keys exist as long, and
+ * no command is needed to delete them.
  */
 import { type Digest, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { decodeStoreCommand, decodeStoreResult } from "../../../protocol/store/store-commands.ts";

@@ -1,8 +1,8 @@
 /**
  * Is this history linearizable? Validates it, splits it where the model allows (P-compositionality), and searches the
- * partitions round-robin with growing budgets of steps (`search.ts`), so that a short counterexample in one is found before a
- * long proof in another is finished. Intervals are closed: an operation may take effect at the very time of its call or
- * return.
+ * partitions round-robin with growing budgets of steps (`search.ts`), so that a short counterexample in one is found
+ * before a long proof in another is finished. Intervals are closed: an operation may take effect at the very time of
+ * its call or return.
  *
  * Three verdicts. `unknown` means that the budget ran out: it says nothing, and must never pass as `ok`.
  */
@@ -151,9 +151,9 @@ function searchAll<S, I, O>(model: Model<S, I, O>, parts: Parts<I, O>, stepsMax:
 }
 
 /**
- * Fewer and less precise operations, still illegal. Only reductions that keep a legal history legal: cutting the end off,
- * dropping what only reads, saying less about an output, forgetting an outcome. Dropping a write would not: whatever read
- * it would be left without a cause.
+ * Fewer and less precise operations, still illegal. Only reductions that keep a legal history legal: cutting the end
+ * off, dropping what only reads, saying less about an output, forgetting an outcome. Dropping a write would not:
+ * whatever read it would be left without a cause.
  */
 function minimised<S, I, O>(model: Model<S, I, O>, part: readonly Operation<I, O>[]): readonly Operation<I, O>[] {
   let left = MINIMISE_STEPS_MAX;

@@ -1,6 +1,6 @@
 /**
- * Liveness: once at most f replicas are faulty and the network delivers, every call of a correct client finishes within a
- * span of virtual time. Nothing is demanded before `healed`.
+ * Liveness: once at most f replicas are faulty and the network delivers, every call of a correct client finishes within
+ * a span of virtual time. Nothing is demanded before `healed`.
  */
 import { Stall } from "../contract.ts";
 import type { Pending, RunObserver } from "./events.ts";

@@ -1,14 +1,14 @@
 /**
  * Linearizability of everything at once, ranges and bundles included, in linear time: the decided log is the order
  * (protocol section 3). Two rules:
- * - **replay**: the log, replayed by the production executor, gives each acknowledged result: of a write at its revision, of
- *   a read in the state that its answer names. Each mutation is acknowledged to one call only.
- * - **real-time**: the calls can be placed in the order of the log such that none comes before one that had returned when it
- *   was called.
+ * - **replay**: the log, replayed by the production executor, gives each acknowledged result: of a write at its
+ *   revision, of a read in the state that its answer names. Each mutation is acknowledged to one call only.
+ * - **real-time**: the calls can be placed in the order of the log such that none comes before one that had returned
+ *   when it was called.
  *
- * A call's place is a *point*: the mutation to revision R is at 2R, reading the state of revision R at 2R+1. A write's point
- * is known. A read's lies in an interval, as an answer may hold in several states; placed in the order of their calls, each
- * as early as it can be, calls constrain later ones the least.
+ * A call's place is a *point*: the mutation to revision R is at 2R, reading the state of revision R at 2R+1. A write's
+ * point is known. A read's lies in an interval, as an answer may hold in several states; placed in the order of their
+ * calls, each as early as it can be, calls constrain later ones the least.
  *
  * Trusts the log. `agreement.ts` says that correct replicas share it, `linearizability.ts` judges without it.
  */
@@ -121,11 +121,15 @@ class LogIndex {
     }
   }
 
-  /** A state at one revision may still change otherwise: its level rises, or old revisions are forgotten. Each of them counts. */
+  /**
+   * A state at one revision may still change otherwise: its level rises, or old revisions are forgotten. Each of them
+   * counts.
+   */
   before(service: RevisedService): void {
     const { revision } = service;
     if (revision !== this.#last) this.#requireRead(this.#last);
-    // Several leases may end in one batch, each at a revision of its own. Reads that ask for such a revision can be repeated later.
+    // Several leases may end in one batch, each at a revision of its own. Reads that ask for such a revision can be
+    // repeated later.
     for (let between = this.#last + 1; between < revision; between++) this.#repeatReads(service, between);
     this.#last = revision;
     this.#repeatReads(service, revision);

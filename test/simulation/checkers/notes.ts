@@ -1,7 +1,8 @@
 /**
- * Every note that the key of a correct replica signs is true in the decided log (protocol section 12), whether or not it
- * is sent:
- * 1. It names this cluster, and a view of which the signer is a member, and which had not ended at its revision and time.
+ * Every note that the key of a correct replica signs is true in the decided log (protocol section 12), whether or not
+ * it is sent:
+ * 1. It names this cluster, and a view of which the signer is a member, and which had not ended at its revision and
+ *    time.
  * 2. Its revision has every change that was made before its time, and none that was made after it.
  * 3. It lists exactly the keys or changes of its ranges, with their stamps. A head has the root of these keys.
  */

@@ -1,6 +1,6 @@
 /**
- * The guards for a replica that has lost its journal (docs/internals/protocol/model.md has the rules by these names). They compare with what
- * the replica really said and executed before, which it no longer knows.
+ * The guards for a replica that has lost its journal (docs/internals/protocol/model.md has the rules by these names).
+ * They compare with what the replica really said and executed before, which it no longer knows.
  */
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";

@@ -53,7 +53,10 @@ class RepeatedBytes {
 
 export interface Sent {
   readonly payload: Uint8Array;
-  /** Positions in the stream: the end of this message, and of what has left the sender's queue. Null if flow control holds it. */
+  /**
+   * Positions in the stream: the end of this message, and of what has left the sender's queue. Null if flow control
+   * holds it.
+   */
   readonly stream: { readonly written: number; readonly left: number } | null;
 }
 
@@ -84,7 +87,10 @@ export class LinkRepetitions {
   }
 }
 
-/** Checks the first rule for an SDK. A reply may show a refusal or a loss, so each request may be sent once more after one. */
+/**
+ * Checks the first rule for an SDK. A reply may show a refusal or a loss, so each request may be sent once more after
+ * one.
+ */
 export function withRepetitionsChecked(transport: Transport, scheduler: Scheduler, n: number): Transport {
   let replies = 0;
   return {

@@ -1,7 +1,8 @@
 /**
  * The decided log, executed once more by the production executor (server/service) as the cluster decides it, and what
- * came out: which request was executed where, each mutation of the store by its revision, each reply. Checkers of effects
- * listen here. A spy between executor and service sees every command that really runs, whatever the client table says.
+ * came out: which request was executed where, each mutation of the store by its revision, each reply. Checkers of
+ * effects listen here. A spy between executor and service sees every command that really runs, whatever the client
+ * table says.
  */
 
 import { type Digest, EMPTY, latin1 } from "../../../protocol/base/bytes.ts";

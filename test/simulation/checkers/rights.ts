@@ -1,6 +1,6 @@
 /**
- * Rights: no command ran whose client had no right to its keys when it was ordered (protocol section 2, "Rights"). Judged
- * by a model of its own: statements in the order of the log, keys by the start of their bytes.
+ * Rights: no command ran whose client had no right to its keys when it was ordered (protocol section 2, "Rights").
+ * Judged by a model of its own: statements in the order of the log, keys by the start of their bytes.
  */
 
 import { type Digest, hex, latin1 } from "../../../protocol/base/bytes.ts";

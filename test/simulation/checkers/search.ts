@@ -1,11 +1,11 @@
 /**
- * The search of Wing, Gong and Lowe for one partition of a history: calls and returns in a doubly linked list; an operation
- * that the model accepts is lifted out with its return; at a return that is still there the search goes back. Iterative,
- * resumable, with a memo of (operations placed, state): looked up by hash, compared in full, as a bare hash could hide a
- * violation.
+ * The search of Wing, Gong and Lowe for one partition of a history: calls and returns in a doubly linked list; an
+ * operation that the model accepts is lifted out with its return; at a return that is still there the search goes back.
+ * Iterative, resumable, with a memo of (operations placed, state): looked up by hash, compared in full, as a bare hash
+ * could hide a violation.
  *
- * An operation of unknown outcome has no return in the list: it may be placed anywhere after its call, or never. Placing
- * it where it changes nothing is the same as not placing it, and not tried.
+ * An operation of unknown outcome has no return in the list: it may be placed anywhere after its call, or never.
+ * Placing it where it changes nothing is the same as not placing it, and not tried.
  */
 import type { Model, Operation } from "./linearizability.ts";
 

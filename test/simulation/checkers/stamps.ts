@@ -1,4 +1,7 @@
-/** From level 6 on, each change bears the time of its batch and the client of its command (protocol section 12, "Stamps"). */
+/**
+ * From level 6 on, each change bears the time of its batch and the client of its command (protocol section 12,
+ * "Stamps").
+ */
 import { type Digest, hex } from "../../../protocol/base/bytes.ts";
 import type { Stamp } from "../../../protocol/store/stamp.ts";
 import { LEVEL_6 } from "../../support/levels.ts";

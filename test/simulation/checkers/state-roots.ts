@@ -1,4 +1,7 @@
-/** Equal state roots at equal instances: execution is deterministic, whatever restarts lie before it (protocol section 6). */
+/**
+ * Equal state roots at equal instances: execution is deterministic, whatever restarts lie before it (protocol section
+ * 6).
+ */
 import { type Digest, hex } from "../../../protocol/base/bytes.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { Violation } from "../contract.ts";

@@ -1,7 +1,7 @@
 /**
- * Transactions (docs/internals/store.md, "Transactions"), judged by what they mean, beside the code that executes them: the comparisons choose the
- * operations, all of them judged on the state before the transaction. Exactly what these operations write is changed, at one revision. A
- * transaction that is refused changes nothing.
+ * Transactions (docs/internals/store.md, "Transactions"), judged by what they mean, beside the code that executes them:
+ * the comparisons choose the operations, all of them judged on the state before the transaction. Exactly what these
+ * operations write is changed, at one revision. A transaction that is refused changes nothing.
  */
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
@@ -22,8 +22,8 @@ interface Range {
 }
 
 /**
- * Keys, and what is to be written there, one after the other: null for a deletion. "kept": whatever is there already. From level 4 on, a
- * transaction may put a key and then delete it.
+ * Keys, and what is to be written there, one after the other: null for a deletion. "kept": whatever is there already.
+ * From level 4 on, a transaction may put a key and then delete it.
  */
 type Writes = Map<string, (string | null | "kept")[]>;
 

@@ -1,4 +1,7 @@
-/** Validity: whatever is decided was issued by the client it names; nobody else can make a request up (protocol section 2). */
+/**
+ * Validity: whatever is decided was issued by the client it names; nobody else can make a request up (protocol section
+ * 2).
+ */
 import { type Digest, hex } from "../../../protocol/base/bytes.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";

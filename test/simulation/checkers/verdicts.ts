@@ -1,7 +1,8 @@
 /**
  * No correct replica is accused (protocol section 12, "Verdicts"):
  * 1. No correct replica observes a lie of a correct one, because its own log and alert trust it alone.
- * 2. The judge accuses no correct replica, although each faulty one reports every lie of everybody, and a false history.
+ * 2. The judge accuses no correct replica, although each faulty one reports every lie of everybody, and a false
+ *    history.
  * 3. No correct SDK counts a wrong answer of a correct replica.
  * accusations.ts judges contradictions, which a disk that went back unnoticed excuses.
  */

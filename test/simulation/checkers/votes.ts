@@ -4,14 +4,15 @@
  * 2. one batch per (view, regency, instance) by PROPOSE or SYNC, and one SYNC per (view, regency);
  * 3. after STOPDATA for a regency no vote and no proposal of a lower one that had not left before;
  * 4. STOPDATA names an accept record at least as new as the newest ACCEPT of a lower regency that ever left;
- * 5. a SYNC has n-f STOPDATAs and the instance of their newest record, and its regency has no PROPOSE up to there and no vote below;
+ * 5. a SYNC has n-f STOPDATAs and the instance of their newest record, and its regency has no PROPOSE up to there and
+ *    no vote below;
  * 6. a STOP is at most n above a regency that a correct replica has installed;
- * 7. every message passes the model's guards (journal-guards.ts, recovery-guards.ts). So a forbidden message fails a run even if no
- *    disagreement follows.
+ * 7. every message passes the model's guards (journal-guards.ts, recovery-guards.ts). So a forbidden message fails a
+ *    run even if no disagreement follows.
  *
- * What was sent once may be sent again: the network could have delayed it as well. Envelopes of a proposal lie outside its
- * digest and may differ, and so may the STOPDATAs that prove a SYNC. A lost disk changes nothing: whoever forgot what it
- * said is silent until that cannot matter.
+ * What was sent once may be sent again: the network could have delayed it as well. Envelopes of a proposal lie outside
+ * its digest and may differ, and so may the STOPDATAs that prove a SYNC. A lost disk changes nothing: whoever forgot
+ * what it said is silent until that cannot matter.
  */
 import { type Digest, hex } from "../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";

@@ -1,6 +1,7 @@
 /**
- * Watches (docs/internals/store.md, "Watches"): what a client was told is what the log did to the watched keys, each change once and in order, without a
- * gap. Trusts the log. That reads see what a watch told before is judged by `multi-key.ts`.
+ * Watches (docs/internals/store.md, "Watches"): what a client was told is what the log did to the watched keys, each
+ * change once and in order, without a gap. Trusts the log. That reads see what a watch told before is judged by
+ * `multi-key.ts`.
  */
 import { hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { Violation } from "../contract.ts";

@@ -1,4 +1,7 @@
-/** Calls as the SDK makes them, in the terms of `history.ts`: what touches one key becomes a record, all else is left out. */
+/**
+ * Calls as the SDK makes them, in the terms of `history.ts`: what touches one key becomes a record, all else is left
+ * out.
+ */
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import type { Command, Result } from "../../../protocol/store/commands.ts";
 import { Violation } from "../contract.ts";

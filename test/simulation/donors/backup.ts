@@ -1,6 +1,6 @@
 /**
- * Runs `kv snapshot save` against simulated replicas. Its files are real, so virtual time passes only while it waits for
- * a timer or a member; that keeps a seed's schedule independent of the disk.
+ * Runs `kv snapshot save` against simulated replicas. Its files are real, so virtual time passes only while it waits
+ * for a timer or a member; that keeps a seed's schedule independent of the disk.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { AdminClient } from "../../../cli/snapshot/admin-client.ts";
@@ -18,7 +18,9 @@ export interface SimulatedSave extends Pick<SaveOptions, "path" | "orderBatch"> 
   /** What the save gets instead of a member's answer; null if the request fails. */
   readonly rewrite?: (member: number, message: Message) => Message | null;
   readonly delayUs?: (member: number, message: Message) => number;
-  /** While the cluster moves, the members take the requested checkpoint at different instances, as older releases do. */
+  /**
+   * While the cluster moves, the members take the requested checkpoint at different instances, as older releases do.
+   */
   readonly staggered?: boolean;
   /** The save fails after more troubles, each of which may have cost a download. */
   readonly troublesMax: number;

@@ -1,4 +1,6 @@
-/** What the faulty members of a run tell a recovering replica and a backup. They collude, and hear every correct root. */
+/**
+ * What the faulty members of a run tell a recovering replica and a backup. They collude, and hear every correct root.
+ */
 import { type Digest, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import { decodeBatch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import { rootStatement } from "../../../protocol/ordering/image.ts";

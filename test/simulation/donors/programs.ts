@@ -33,7 +33,10 @@ export const slotService = snapshotted(() => {
   };
 });
 
-/** Returns a function that makes one random call. Entries are overwritten and deleted often, so that the log can hide a lie. */
+/**
+ * Returns a function that makes one random call. Entries are overwritten and deleted often, so that the log can hide a
+ * lie.
+ */
 export function storeProgram(random: Random, connect: () => Promise<Kv<string>>): () => Promise<unknown> {
   const leases: Lease[] = [];
   const calls: ((kv: Kv<string>, key: string) => Promise<unknown>)[] = [

@@ -243,7 +243,10 @@ export class DonorsRun {
       throw new Violation("blame", "verifying a snapshot accuses a correct member");
   }
 
-  /** The liars' checkpoint, the true log, and roots as correct members sign them. It must be refused, or end in the true state. */
+  /**
+   * The liars' checkpoint, the true log, and roots as correct members sign them. It must be refused, or end in the true
+   * state.
+   */
   async #verifyForgedFile(file: string): Promise<void> {
     const [first] = this.#liars.forged;
     if (!first || !this.#keptLog) return;

@@ -1,6 +1,7 @@
 /**
- * Runs a cluster without one member through several leader changes, and records what the others broadcast. Each regency has its own quorum
- * and losses, so that batches compete for an instance. The member is absent from the start, or is the first leader and stops with an open proposal.
+ * Runs a cluster without one member through several leader changes, and records what the others broadcast. Each regency
+ * has its own quorum and losses, so that batches compete for an instance. The member is absent from the start, or is
+ * the first leader and stops with an open proposal.
  */
 import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";

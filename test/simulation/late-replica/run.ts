@@ -1,6 +1,6 @@
 /**
- * Gives the broadcasts of one recording to a slow replica in many orders, with losses, restarts, held proposals and, in mode bft, a liar. Whole
- * clusters rarely reach these states, because their members are too close to each other.
+ * Gives the broadcasts of one recording to a slow replica in many orders, with losses, restarts, held proposals and, in
+ * mode bft, a liar. Whole clusters rarely reach these states, because their members are too close to each other.
  */
 import type { Mode } from "../../../protocol/ordering/view.ts";
 import { OrderingPolicy } from "../../../server/consensus/ordering/ordering-policy.ts";
@@ -88,7 +88,10 @@ function replay(recording: Recording, replica: SlowReplica, random: Random): voi
   }
 }
 
-/** The messages of one kind and round share a fate: they are lost or shifted, as a whole or in part. The last STATUS of each member comes at any time. */
+/**
+ * The messages of one kind and round share a fate: they are lost or shifted, as a whole or in part. The last STATUS of
+ * each member comes at any time.
+ */
 function drawOrder(
   sent: readonly Sent[],
   { random, liar, members }: { random: Random; liar: number | null; members: number },

@@ -1,8 +1,9 @@
 /**
- * A real core whose disk, verifications, executions and fetches finish only when the search says so. Nothing that it sends arrives, except its
- * requests for batches and the log.
+ * A real core whose disk, verifications, executions and fetches finish only when the search says so. Nothing that it
+ * sends arrives, except its requests for batches and the log.
  *
- * It checks that the core decides what the others decided, never replaces a decided batch, and never contradicts its own votes.
+ * It checks that the core decides what the others decided, never replaces a decided batch, and never contradicts its
+ * own votes.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
@@ -48,7 +49,10 @@ export class SlowReplica {
     return this.core.lastDecided > this.#decidedBeforeStep;
   }
 
-  /** A real replica does not start beyond the end of its view, so an uncertified last batch that ends it counts as undecided. */
+  /**
+   * A real replica does not start beyond the end of its view, so an uncertified last batch that ends it counts as
+   * undecided.
+   */
   #boot(): SimulatedReplica {
     const { cluster, late } = this.#recording;
     const { instances } = this.#disk;

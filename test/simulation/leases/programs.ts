@@ -1,7 +1,8 @@
 /**
- * Programs that are careless with the ids of leases, as programs for etcd may be. Each remembers the ids that it was granted, and uses them
- * also after their end. Each also asks for ids that it has seen at the others, or guesses the next ones. Where clients are listed, the first
- * has all rights and the second only few. checkers/lease-owners.ts judges what they achieve.
+ * Programs that are careless with the ids of leases, as programs for etcd may be. Each remembers the ids that it was
+ * granted, and uses them also after their end. Each also asks for ids that it has seen at the others, or guesses the
+ * next ones. Where clients are listed, the first has all rights and the second only few. checkers/lease-owners.ts
+ * judges what they achieve.
  */
 import type { Kv } from "../../../client/kv/kv.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";

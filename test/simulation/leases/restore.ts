@@ -30,7 +30,8 @@ export async function entriesOf(snapshot: StateSnapshot): Promise<Entries> {
 }
 
 /**
- * Founds a cluster from these entries of `old`. `ids` are those that replicas have chosen so far, in any cluster; the new ones are added.
+ * Founds a cluster from these entries of `old`. `ids` are those that replicas have chosen so far, in any cluster; the
+ * new ones are added.
  * @throws Violation if one of them is granted or renewed in the new cluster
  */
 export async function restore(old: World, entries: Entries, ids: string[]): Promise<void> {

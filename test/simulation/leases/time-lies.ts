@@ -1,6 +1,6 @@
 /**
- * A liar that does everything right, except that it plays with time when it leads. Its own core makes the batches, so it also votes for
- * them, and nobody has another reason to suspect it.
+ * A liar that does everything right, except that it plays with time when it leads. Its own core makes the batches, so
+ * it also votes for them, and nobody has another reason to suspect it.
  */
 import { UNSTATED_MS_MAX } from "../../../protocol/ordering/batch.ts";
 import type { Core } from "../../../server/replica/core.ts";

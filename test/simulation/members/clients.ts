@@ -1,6 +1,6 @@
 /**
- * The clients of the search for stranded clusters. Like real ones, they reach a replica only at an address at which it listens, and know only the
- * views whose links they have fetched or been given.
+ * The clients of the search for stranded clusters. Like real ones, they reach a replica only at an address at which it
+ * listens, and know only the views whose links they have fetched or been given.
  */
 import type { Transport } from "../../../client/base/ports.ts";
 import type { ViewStore } from "../../../client/connections/view-follower.ts";
@@ -22,7 +22,10 @@ export class Clients {
   /** The operator's `cluster.json.views`. */
   #saved: Uint8Array | null = null;
   #writer: Kv<string> | null = null;
-  /** The revision of the steady writer's last acknowledged put. Values say less, because a put that timed out may run after a later one. */
+  /**
+   * The revision of the steady writer's last acknowledged put. Values say less, because a put that timed out may run
+   * after a later one.
+   */
   acknowledged = 0;
 
   constructor(world: FaultFreeWorld) {
@@ -30,7 +33,10 @@ export class Clients {
     world.effectWatchers.push((machine) => void this.#addressesOf(machine));
   }
 
-  /** A command of the operator. With `at`, it looks for the only member there, as `kv` does for a change that names this address. */
+  /**
+   * A command of the operator. With `at`, it looks for the only member there, as `kv` does for a change that names this
+   * address.
+   */
   connect(timeoutMs: number, at?: Address): Promise<Kv<string>> {
     const views: ViewStore = {
       load: () => this.#saved,
@@ -41,7 +47,10 @@ export class Clients {
     return this.#world.connect("operator", OPERATOR, this.#transport(OPERATOR, at), { views, timeoutMs });
   }
 
-  /** Writes for ever. If no member that it knows is left at its address, it restarts with the operator's views, as members.md says. */
+  /**
+   * Writes for ever. If no member that it knows is left at its address, it restarts with the operator's views, as
+   * members.md says.
+   */
   async writeSteadily(pauseUs: number): Promise<never> {
     const world = this.#world;
     const views = { load: () => this.#saved, save: () => undefined };

@@ -1,6 +1,7 @@
 /**
- * One run of the search for stranded clusters (protocol section 7, "No accepted change strands the cluster"). An operator makes random
- * changes as `kv` does, without `--force`. A client writes all the time. After each change, the members that `kv` named are started, and the cluster must serve.
+ * One run of the search for stranded clusters (protocol section 7, "No accepted change strands the cluster"). An
+ * operator makes random changes as `kv` does, without `--force`. A client writes all the time. After each change, the
+ * members that `kv` named are started, and the cluster must serve.
  */
 import { absenceWarnings } from "../../../client/governance/absence.ts";
 import { STOPS_CLUSTER, STRANDS_CLUSTER } from "../../../client/governance/review/finding.ts";
@@ -174,7 +175,10 @@ export class MembersRun {
     }
   }
 
-  /** Adds the READY, if the change needs one. A joiner may also be emptied after it, as while a `--sign-only` file circulates. */
+  /**
+   * Adds the READY, if the change needs one. A joiner may also be emptied after it, as while a `--sign-only` file
+   * circulates.
+   */
   async #complete(change: Change): Promise<Change> {
     if (!("ready" in change)) return change;
     const [random, trouble, administrator] = [this.#random, this.#trouble, this.#administrator];

@@ -1,6 +1,6 @@
 /**
- * The faults of the search for stranded clusters. At most f members are down for long, or lack data that only others can supply. Any number
- * restart, lag, or lose a state that their own log can rebuild.
+ * The faults of the search for stranded clusters. At most f members are down for long, or lack data that only others
+ * can supply. Any number restart, lag, or lose a state that their own log can rebuild.
  */
 import { memberOf } from "../../../protocol/ordering/view.ts";
 import type { Machine } from "../machine.ts";

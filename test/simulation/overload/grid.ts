@@ -1,4 +1,7 @@
-/** The cells of the overload grid: hard conditions without a faulty replica (docs/internals/testing.md, "Run the overload grid"). */
+/**
+ * The cells of the overload grid: hard conditions without a faulty replica (docs/internals/testing.md, "Run the
+ * overload grid").
+ */
 import { ROTATION_DEFAULT } from "../../../protocol/ordering/view.ts";
 
 /** The time of a sync, on all replicas or on the last f+1. */
@@ -24,7 +27,9 @@ export const LINKS = {
   delay20s: { delayS: 20, mbit: null, lossRate: 0 },
 } as const;
 
-/** A burst comes at 3 or 30 times the 200 puts a second that sites of the minimum bandwidth order; see `countClients`. */
+/**
+ * A burst comes at 3 or 30 times the 200 puts a second that sites of the minimum bandwidth order; see `countClients`.
+ */
 export const LOADS = {
   steady: { type: "loop", clients: 0, valueBytes: 0 },
   burst3: { type: "burst", clients: 12, puts: 50, seconds: 1, valueBytes: 700 },
@@ -85,7 +90,10 @@ export function pairsOf(cell: Cell): string[] {
   return values.flatMap((first, at) => values.slice(at + 1).map((second) => `${first} ${second}`));
 }
 
-/** Covers every pair of values. Slow disks hide what links do, so fast ones get every load on the three thin kinds of link. */
+/**
+ * Covers every pair of values. Slow disks hide what links do, so fast ones get every load on the three thin kinds of
+ * link.
+ */
 export function listCells(): Cell[] {
   const uses = new Map<string, number>();
   const countUses = (cell: Cell): number =>

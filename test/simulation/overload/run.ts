@@ -24,7 +24,9 @@ export interface Task {
 /** The load lasts for `LOAD_S_MIN` and the time of this many instances. */
 const INSTANCES = 10;
 const LOAD_S_MIN = 60;
-/** In every cell, one patient client spreads this many small puts over that time. No loop is faster than half of that. */
+/**
+ * In every cell, one patient client spreads this many small puts over that time. No loop is faster than half of that.
+ */
 const STEADY_PUTS = 60;
 const PAUSE_US = 30 * SECOND_US;
 const RESTART_US = 5 * SECOND_US;
@@ -103,7 +105,10 @@ export class CellRun {
     );
   }
 
-  /** Bursts have the SDK's default timeout. Retrying callers give up after a twelfth of the run, which is 5 s in a fast cell. */
+  /**
+   * Bursts have the SDK's default timeout. Retrying callers give up after a twelfth of the run, which is 5 s in a fast
+   * cell.
+   */
   #startLoad(kv: Kv<string>, burstUs: number): void {
     const { scheduler } = this.world;
     const load = LOADS[this.#cell.load];

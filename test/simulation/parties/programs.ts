@@ -1,6 +1,6 @@
 /**
- * Three parties that compete for a few keys, with the production SDK, and administrators who keep changing the rules, the
- * quotas and the name of one client. checkers/rules.ts judges what they achieve.
+ * Three parties that compete for a few keys, with the production SDK, and administrators who keep changing the rules,
+ * the quotas and the name of one client. checkers/rules.ts judges what they achieve.
  */
 import type { Kv } from "../../../client/kv/kv.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";

@@ -1,4 +1,7 @@
-/** Builds a backlog (backlog.ts) at the other members, and keeps its requests out of the liar's queue until they are due. */
+/**
+ * Builds a backlog (backlog.ts) at the other members, and keeps its requests out of the liar's queue until they are
+ * due.
+ */
 import { copyOf, type Digest } from "../../../protocol/base/bytes.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import { EVERYBODY, type Request } from "../../../protocol/ordering/request.ts";

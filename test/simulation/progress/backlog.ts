@@ -1,4 +1,7 @@
-/** Requests that a faulty member puts ahead of a correct client's call at the other members, as data. backlog-maker.ts sends them. */
+/**
+ * Requests that a faulty member puts ahead of a correct client's call at the other members, as data. backlog-maker.ts
+ * sends them.
+ */
 import type { Random } from "../random.ts";
 import { OWN_ACCOUNTS } from "./accounts.ts";
 import { allPeers, drawPeers, type Peers, type Setting } from "./peers.ts";
@@ -7,7 +10,9 @@ export interface Backlog {
   /** It is built once: when the fault begins, or when a correct client's large request reaches the liar. */
   readonly trigger: "start" | "call";
   readonly peers: Peers;
-  /** Before the fault begins, it keeps the large requests of correct clients instead of ordering them. They go first. */
+  /**
+   * Before the fault begins, it keeps the large requests of correct clients instead of ordering them. They go first.
+   */
   readonly hoards: boolean;
   /** How many of its accounts add a small request, and then a large one. */
   readonly smallRequests: number;

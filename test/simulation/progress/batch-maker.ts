@@ -1,4 +1,7 @@
-/** Decides what a faulty leader proposes: it keeps requests of correct clients out of its queue, and adds forged ones to its batches. */
+/**
+ * Decides what a faulty leader proposes: it keeps requests of correct clients out of its queue, and adds forged ones to
+ * its batches.
+ */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX } from "../../../protocol/base/limits.ts";
 import { standsAlone } from "../../../protocol/ordering/administration.ts";

@@ -1,4 +1,7 @@
-/** How long the search lets each kind of call take, with default settings and ten listed accounts. It guards against regressions, and promises nothing. */
+/**
+ * How long the search lets each kind of call take, with default settings and ten listed accounts. It guards against
+ * regressions, and promises nothing.
+ */
 
 import { TIMES_T } from "../../../server/consensus/deadlines/timing.ts";
 import { RELEASE_CONSENSUS } from "../release.ts";

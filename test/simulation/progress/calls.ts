@@ -95,7 +95,10 @@ export class Calls {
     return this.#prepared;
   }
 
-  /** Uses another session and tiny values, because the SDK packs concurrent calls into one request, which must stay small. */
+  /**
+   * Uses another session and tiny values, because the SDK packs concurrent calls into one request, which must stay
+   * small.
+   */
   makeAside(kind: CallKind): Promise<unknown> {
     const { side } = this.#sessions;
     return this.#timed<unknown>(kind, kind === "read" ? side.get("k") : side.put("k", "v"));
@@ -141,7 +144,10 @@ export class Calls {
     void kv.close();
   }
 
-  /** Each event is timed from the acknowledgement of its put. The watch starts with the first, and is running for the second. */
+  /**
+   * Each event is timed from the acknowledgement of its put. The watch starts with the first, and is running for the
+   * second.
+   */
   async #watch(kv: Kv<string>): Promise<void> {
     const { revision } = await this.#timed("put", kv.put("watched", "1"));
     const changes = kv.watch({ key: "watched", fromRevision: revision });

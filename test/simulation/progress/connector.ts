@@ -1,4 +1,6 @@
-/** Opens the sessions of one run. Their numbers come from the run, so that earlier runs in the process do not affect it. */
+/**
+ * Opens the sessions of one run. Their numbers come from the run, so that earlier runs in the process do not affect it.
+ */
 import { Administration } from "../../../client/admin/administration.ts";
 import { ViewAdministration } from "../../../client/admin/view-administration.ts";
 import type { Transport } from "../../../client/base/ports.ts";

@@ -1,4 +1,6 @@
-/** Replaces a donor's checkpoint with a consistent false one, which only the state's root exposes after the last chunk. */
+/**
+ * Replaces a donor's checkpoint with a consistent false one, which only the state's root exposes after the last chunk.
+ */
 import { copyOf, EMPTY } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { ChunkBuilder, encodeManifest, imageHeader } from "../../../protocol/ordering/image.ts";

@@ -1,6 +1,7 @@
 /**
- * Makes the requests of forgeries (forgery.ts). It uses only the keys of the liar's own accounts, keys that it makes up, and
- * what has reached the liar. The exceptions stand for entries of the log: a founding UPGRADE, and a statement that expired long ago.
+ * Makes the requests of forgeries (forgery.ts). It uses only the keys of the liar's own accounts, keys that it makes
+ * up, and what has reached the liar. The exceptions stand for entries of the log: a founding UPGRADE, and a statement
+ * that expired long ago.
  */
 import { Credentials } from "../../../client/connections/credentials.ts";
 import { bytesOf, copyOf, type Digest, EMPTY } from "../../../protocol/base/bytes.ts";

@@ -6,8 +6,8 @@ const STATEMENTS = ["expiredStatement", "seenStatement", "unsignedStatement", "f
 
 export interface Forgery {
   /**
-   * Built with the keys of its own accounts or with new keys, or a replay of the newest or of any requests that it has seen.
-   * A "twin" is built with the client, session and sequence number of a correct client's newest request.
+   * Built with the keys of its own accounts or with new keys, or a replay of the newest or of any requests that it has
+   * seen. A "twin" is built with the client, session and sequence number of a correct client's newest request.
    */
   readonly source: "own" | "madeUp" | "twin" | "newest" | "old";
   /** Of a built request. "commands" are many cheap ones, and "results" asks for the largest reply. */
@@ -27,7 +27,9 @@ export interface Forgery {
   readonly count: number;
   /** In batches, the least time between two uses. */
   readonly everyMs: number;
-  /** The forger's budget counts only their true size, and another burst follows each copy of a correct client's call. */
+  /**
+   * The forger's budget counts only their true size, and another burst follows each copy of a correct client's call.
+   */
   readonly floods?: boolean;
 }
 

@@ -1,8 +1,9 @@
 /**
  * Runs a plan, and judges it at a correct client while the fault or the load lasts:
- * 1. With up to f faulty members, every call succeeds within its bound (bounds.ts). No correct replica stays behind the others,
- *    and no backstop allows for more accounts than are listed, because the bounds count on that.
- * 2. Without one, every call succeeds, the queues are empty afterwards, and the leader stays (stable-leader.ts has the exceptions).
+ * 1. With up to f faulty members, every call succeeds within its bound (bounds.ts). No correct replica stays behind the
+ *    others, and no backstop allows for more accounts than are listed, because the bounds count on that.
+ * 2. Without one, every call succeeds, the queues are empty afterwards, and the leader stays (stable-leader.ts has the
+ *    exceptions).
  * 3. In the malicious fault model, a leader that orders slowly is replaced, unless only the deadlines are in force.
  */
 import type { Kv } from "../../../client/kv/kv.ts";

@@ -1,4 +1,6 @@
-/** One run of the search for progress: a cluster with default settings, its links, and either faulty members or load. */
+/**
+ * One run of the search for progress: a cluster with default settings, its links, and either faulty members or load.
+ */
 import { type Mode, ROTATION_DEFAULT } from "../../../protocol/ordering/view.ts";
 import { type Random, seeded } from "../random.ts";
 import { rateUnderLoss } from "../tcp-loss.ts";
@@ -46,7 +48,10 @@ export interface FaultyPlan extends Cluster {
   readonly startMs: number;
   /** Of a small put. */
   readonly valueBytes: number;
-  /** Before the fault begins, wrong MACs cause a leader change, after which every replica is cautious and member 1 leads. */
+  /**
+   * Before the fault begins, wrong MACs cause a leader change, after which every replica is cautious and member 1
+   * leads.
+   */
   readonly cautious?: boolean;
   /** Only with member 2 of four as the liar. */
   readonly provocation?: Provocation;

@@ -32,8 +32,8 @@ const REQUEST_CLASSES = ["small", "large", "statement", "read", "renewal"] as co
 export type RequestClass = (typeof REQUEST_CLASSES)[number];
 
 /**
- * The first rule that matches a message applies. "old" substitutes an earlier message of the same type, "fork" a different batch for
- * each peer, and "garble" wrong MACs in the envelopes.
+ * The first rule that matches a message applies. "old" substitutes an earlier message of the same type, "fork" a
+ * different batch for each peer, and "garble" wrong MACs in the envelopes.
  */
 export interface Rule {
   readonly peers: Peers;
@@ -207,7 +207,10 @@ function drawLies(random: Random, setting: Setting): Policy {
   };
 }
 
-/** Most lies get a leader replaced at once, which hides the others. This liar keeps deciding batches, and attacks through requests. */
+/**
+ * Most lies get a leader replaced at once, which hides the others. This liar keeps deciding batches, and attacks
+ * through requests.
+ */
 function drawStealth(random: Random, setting: Setting): Policy {
   const lies = drawLies(random, setting);
   const forgeries = [drawForgery(random, setting), ...lies.forgeries];
@@ -248,7 +251,10 @@ export function drawPolicy(random: Random, setting: Setting): Policy {
   return random.chance(0.55) ? drawStealth(random, setting) : drawLies(random, setting);
 }
 
-/** It makes one peer demand signatures from the correct client, and floods the others, which must then forward its request. */
+/**
+ * It makes one peer demand signatures from the correct client, and floods the others, which must then forward its
+ * request.
+ */
 export function drawFloodPolicy(random: Random, setting: Setting): Policy {
   const accusation = drawAccusation(random, setting);
   const one = 1 << random.pick([0, 2, 3]);

@@ -1,7 +1,8 @@
 /**
- * A follower's trick against the deadlines, before its policy begins. It tries to get a request confirmed at one correct follower alone,
- * which would book the wait against the correct leader: it lets another follower forward the request, makes that one relay so many more
- * that the leader evicts the FORWARD, and then adds its own. After two such rounds with a leader change each, member 2 leads.
+ * A follower's trick against the deadlines, before its policy begins. It tries to get a request confirmed at one
+ * correct follower alone, which would book the wait against the correct leader: it lets another follower forward the
+ * request, makes that one relay so many more that the leader evicts the FORWARD, and then adds its own. After two such
+ * rounds with a leader change each, member 2 leads.
  */
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import { EVERYBODY } from "../../../protocol/ordering/request.ts";

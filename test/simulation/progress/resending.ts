@@ -1,4 +1,6 @@
-/** A faulty client that resends requests that leave no trace in the state, with valid MACs, to some replicas at a time. */
+/**
+ * A faulty client that resends requests that leave no trace in the state, with valid MACs, to some replicas at a time.
+ */
 import { EVERYBODY } from "../../../protocol/ordering/request.ts";
 import type { Random } from "../random.ts";
 import type { FaultFreeWorld } from "../service/fault-free-world.ts";

@@ -1,7 +1,7 @@
 /**
- * Carries out the `ProofsPlan` of a world, on the connections of its clients. One program takes receipts and heads as the
- * SDK and a mirror do, and verifies them. Another asks for any pair of revision and time, mostly close to the moment of a
- * change. checkers/notes.ts judges what the replicas sign for them.
+ * Carries out the `ProofsPlan` of a world, on the connections of its clients. One program takes receipts and heads as
+ * the SDK and a mirror do, and verifies them. Another asks for any pair of revision and time, mostly close to the
+ * moment of a change. checkers/notes.ts judges what the replicas sign for them.
  */
 import { utf8 } from "../../../client/base/codecs.ts";
 import { Commands } from "../../../client/commands/commands.ts";

@@ -1,4 +1,6 @@
-/** What a Byzantine replica answers to `sign`: a false note with its signature, a true one that is of no use, or none. */
+/**
+ * What a Byzantine replica answers to `sign`: a false note with its signature, a true one that is of no use, or none.
+ */
 import { bytesOf, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import type { Signer } from "../../../protocol/crypto/contract.ts";
 import { type Note, type NotedPut, noteText, parseNote } from "../../../protocol/proofs/note.ts";

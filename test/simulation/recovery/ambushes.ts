@@ -1,6 +1,7 @@
 /**
- * Starts recoveries, transfers and leader changes, and interrupts them and view switches at one of their writes: by a crash before or after
- * the write, a clean stop, or another lost disk. disk-faults.ts keeps the losses within the fault bound.
+ * Starts recoveries, transfers and leader changes, and interrupts them and view switches at one of their writes: by a
+ * crash before or after the write, a clean stop, or another lost disk. disk-faults.ts keeps the losses within the fault
+ * bound.
  */
 import type { Effect } from "../../../server/consensus/state/contract.ts";
 import type { DiskFaults } from "../disk-faults.ts";
@@ -100,7 +101,10 @@ export class Ambushes {
     return machine;
   }
 
-  /** Some members find the leader's port closed. Their STOPs reach only some others for a while, so that they may never add up. */
+  /**
+   * Some members find the leader's port closed. Their STOPs reach only some others for a while, so that they may never
+   * add up.
+   */
   #suspect(machine: Machine, leader: Machine, othersChance: number): Machine {
     const { machines, scheduler, network } = this.#world;
     const { random } = scheduler;

@@ -1,4 +1,7 @@
-/** `npm run sim -- --recovery`: short runs with few clients, in which replicas forget as often as the fault bound allows. */
+/**
+ * `npm run sim -- --recovery`: short runs with few clients, in which replicas forget as often as the fault bound
+ * allows.
+ */
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { faultsTolerated } from "../../../protocol/ordering/view.ts";
 import { leastPeriod } from "../../../server/archive/checkpoints.ts";

@@ -1,4 +1,7 @@
-/** New clients with the default timeout write large values over thin links, while one more makes small puts. Nobody is faulty. */
+/**
+ * New clients with the default timeout write large values over thin links, while one more makes small puts. Nobody is
+ * faulty.
+ */
 import type { Transport } from "../../../client/base/ports.ts";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";

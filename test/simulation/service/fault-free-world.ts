@@ -48,7 +48,10 @@ export class FaultFreeWorld extends World {
     });
   }
 
-  /** Starts the machines, and runs `program` once they are at the newest level. @throws Stall if it needs more than `seconds` */
+  /**
+   * Starts the machines, and runs `program` once they are at the newest level.
+   * @throws Stall if it needs more than `seconds`
+   */
   async play<T>(seconds: number, program: () => Promise<T>): Promise<T> {
     this.start();
     const founded = (): boolean => this.machines.every(({ executor }) => executor?.level === LEVEL_NEWEST);

@@ -98,7 +98,10 @@ export const LIES = {
 export const MEMBER_FAULTS: Readonly<Record<MemberFault, Fault>> = { ...FAILURES, ...LIES };
 export type MemberFault = keyof typeof FAILURES | keyof typeof LIES;
 
-/** A member that may become faulty later. Until then it is the quickest one, so the others have every reason to rely on it. */
+/**
+ * A member that may become faulty later. Until then it is the quickest one, so the others have every reason to rely on
+ * it.
+ */
 export function prepareFaulty(world: FaultFreeWorld, id: number): Machine {
   const seen: MessageOf<"PROPOSE">[] = [];
   const observe: Attacker["observe"] = (_, message) => {

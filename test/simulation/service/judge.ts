@@ -16,8 +16,9 @@ import { chargeForWork } from "./work-time.ts";
 /** The share of their writes that correct clients keep beside faulty followers or an odd client, and beside both. */
 export const SHARES = { one: 0.7, both: 0.5 } as const;
 /**
- * The share that a client keeps if it cannot reach the leader. Its requests arrive one message later than those of the others, and the
- * leader does not wait for them. So it may be in only every second batch, and the relay needs a moment to begin.
+ * The share that a client keeps if it cannot reach the leader. Its requests arrive one message later than those of the
+ * others, and the leader does not wait for them. So it may be in only every second batch, and the relay needs a moment
+ * to begin.
  */
 const CUT_OFF_SHARE = 0.4;
 /** A leader that has failed is replaced within this time. */

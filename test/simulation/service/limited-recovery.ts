@@ -1,4 +1,6 @@
-/** The last replica of a cluster recovers over links of limited bandwidth, while a client writes five times a second. */
+/**
+ * The last replica of a cluster recovers over links of limited bandwidth, while a client writes five times a second.
+ */
 import type { Mode } from "../../../protocol/ordering/view.ts";
 import { BYTES_PER_MBIT } from "../bandwidth.ts";
 import type { Machine } from "../machine.ts";

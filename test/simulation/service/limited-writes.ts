@@ -1,4 +1,7 @@
-/** A cluster without faults on links of limited bandwidth: one client writes as fast as it is answered, another makes small puts. */
+/**
+ * A cluster without faults on links of limited bandwidth: one client writes as fast as it is answered, another makes
+ * small puts.
+ */
 import type { Kv } from "../../../client/kv/kv.ts";
 import { isRejection, QuorateError } from "../../../protocol/base/errors.ts";
 import { decodeMessage } from "../../../protocol/ordering/messages.ts";

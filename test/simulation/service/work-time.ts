@@ -1,6 +1,6 @@
 /**
- * Charges the machines of a world virtual time for what commands make them do. The times were measured on a real replica. Keys are counted
- * where the store touches them, whatever the replica itself believes that they cost.
+ * Charges the machines of a world virtual time for what commands make them do. The times were measured on a real
+ * replica. Keys are counted where the store touches them, whatever the replica itself believes that they cost.
  */
 import { Work } from "../../../server/service/store/work.ts";
 import type { Machine } from "../machine.ts";

@@ -1,6 +1,7 @@
 /**
- * Clocks that jump by hours, and a leader that lies about the time (protocol section 4, "Agreed time" and "Clocks"): every
- * request is executed, whatever the clocks show, and agreed time stays where correct clocks and their limits allow it.
+ * Clocks that jump by hours, and a leader that lies about the time (protocol section 4, "Agreed time" and "Clocks"):
+ * every request is executed, whatever the clocks show, and agreed time stays where correct clocks and their limits
+ * allow it.
  */
 import { Stall, Violation } from "../contract.ts";
 import { Stage } from "./stage.ts";

@@ -1,6 +1,6 @@
 /**
- * Crash mode, where a leader's proposal is accepted as it stands (protocol section 4, "Crash mode"): who crashes when just
- * enough, or not enough, have accepted; and a leader that does not know any more what it proposed.
+ * Crash mode, where a leader's proposal is accepted as it stands (protocol section 4, "Crash mode"): who crashes when
+ * just enough, or not enough, have accepted; and a leader that does not know any more what it proposed.
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { Stage } from "./stage.ts";
@@ -53,7 +53,9 @@ function lonelyRecord(seed: number): void {
   stage.live();
 }
 
-/** The leader's proposal reached some, or nobody; it crashes before anything is on its disk, and is asked again at once. */
+/**
+ * The leader's proposal reached some, or nobody; it crashes before anything is on its disk, and is asked again at once.
+ */
 function forgetfulLeader(seed: number): void {
   const stage = stageOf(seed);
   const { cluster, correct, random } = stage;

@@ -1,6 +1,6 @@
 /**
- * A replica was cut off; when it is back only liars answer it, and they serve a history that nobody decided. It must learn none
- * of it (protocol section 4.7).
+ * A replica was cut off; when it is back only liars answer it, and they serve a history that nobody decided. It must
+ * learn none of it (protocol section 4.7).
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";

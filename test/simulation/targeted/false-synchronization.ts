@@ -1,6 +1,6 @@
 /**
- * A value is decided at one replica. The synchronizer of the next regency lies and wants another one: every lie about it must be
- * seen by those who have not decided yet (protocol section 5).
+ * A value is decided at one replica. The synchronizer of the next regency lies and wants another one: every lie about
+ * it must be seen by those who have not decided yet (protocol section 5).
  */
 import type { Certificate, StopData } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";

@@ -1,6 +1,6 @@
 /**
- * A replica said something, stopped in one way or another, and starts again. It must not say something else in the same place,
- * whatever the leader tells it now (protocol section 4, "Restart rules").
+ * A replica said something, stopped in one way or another, and starts again. It must not say something else in the same
+ * place, whatever the leader tells it now (protocol section 4, "Restart rules").
  */
 import type { KnownBatch } from "../byzantine/guild.ts";
 import { Stage } from "./stage.ts";

@@ -83,7 +83,9 @@ function falseCertificate(seed: number): void {
   stage.live();
 }
 
-/** x is selected in regency 1 and in regency 2; what is known of regency 1 is verified after what is known of regency 2. */
+/**
+ * x is selected in regency 1 and in regency 2; what is known of regency 1 is verified after what is known of regency 2.
+ */
 function oldRegency(seed: number): void {
   const { stage, x } = acceptedInRegency0(seed);
   for (const regency of [1, 2]) {

@@ -1,6 +1,6 @@
 /**
- * One replica after another leads, takes the waiting request into its batch, and loses its regency before anybody hears of the batch.
- * The request must wait again each time: in the end it is ordered (protocol section 5).
+ * One replica after another leads, takes the waiting request into its batch, and loses its regency before anybody hears
+ * of the batch. The request must wait again each time: in the end it is ordered (protocol section 5).
  */
 import { Stage } from "./stage.ts";
 

@@ -1,6 +1,6 @@
 /**
- * The first leader proposes, to everybody alike, what only a careless replica would vote for; it has the votes of all liars. It
- * is replaced, and every request of a client is executed all the same (protocol section 4.2).
+ * The first leader proposes, to everybody alike, what only a careless replica would vote for; it has the votes of all
+ * liars. It is replaced, and every request of a client is executed all the same (protocol section 4.2).
  */
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { decodeRequest, encodeRequest, type Request } from "../../../protocol/ordering/request.ts";

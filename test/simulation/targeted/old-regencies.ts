@@ -1,6 +1,6 @@
 /**
- * What was said in an earlier regency, where it could do harm in a later one: an ACCEPT that comes late, and a certificate shown
- * as one of another regency (protocol sections 4.6 and 5). Four replicas, one of which lies.
+ * What was said in an earlier regency, where it could do harm in a later one: an ACCEPT that comes late, and a
+ * certificate shown as one of another regency (protocol sections 4.6 and 5). Four replicas, one of which lies.
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { KnownBatch } from "../byzantine/guild.ts";
@@ -24,8 +24,9 @@ function nothing(stage: Stage, liar: ReplicaId, regency: number, synchronizer: R
 }
 
 /**
- * Replica 0 accepts x in regency 0, which with the liar's ACCEPT is no quorum; replica 1 y in regency 1, replica 2 x in regency 2.
- * The late ACCEPT of replica 0 would make three for x, which nobody's record protects: regency 3 goes on with y.
+ * Replica 0 accepts x in regency 0, which with the liar's ACCEPT is no quorum; replica 1 y in regency 1, replica 2 x in
+ * regency 2. The late ACCEPT of replica 0 would make three for x, which nobody's record protects: regency 3 goes on
+ * with y.
  */
 function lateAccept(seed: number): void {
   const liar = 3;
@@ -79,7 +80,10 @@ function lateAccept(seed: number): void {
   stage.live();
 }
 
-/** y is certified in regency 0 for the liar alone; x is decided in regency 1. The liar shows its certificate as one of regency 1. */
+/**
+ * y is certified in regency 0 for the liar alone; x is decided in regency 1. The liar shows its certificate as one of
+ * regency 1.
+ */
 function movedCertificate(seed: number): void {
   const liar = 2;
   const stage = new Stage({ seed, n: 4, liars: [liar] });

@@ -1,7 +1,7 @@
 /**
- * A write reaches one replica after the other while a client reads again and again, and liars answer what they like. No read may
- * miss a write that a quorum has acknowledged, or be older than the read before it: two quorums share a correct replica
- * (protocol section 3, "Unordered requests").
+ * A write reaches one replica after the other while a client reads again and again, and liars answer what they like. No
+ * read may miss a write that a quorum has acknowledged, or be older than the read before it: two quorums share a
+ * correct replica (protocol section 3, "Unordered requests").
  */
 
 import { Votes } from "../../../client/requests/quorum.ts";

@@ -1,6 +1,6 @@
 /**
- * Liars ask for other regencies and claim to be in them. Nobody joins for f of them; with one correct replica more they are W: then
- * others join, and install nothing before Q want it (protocol section 5).
+ * Liars ask for other regencies and claim to be in them. Nobody joins for f of them; with one correct replica more they
+ * are W: then others join, and install nothing before Q want it (protocol section 5).
  */
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";

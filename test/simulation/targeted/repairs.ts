@@ -1,6 +1,6 @@
 /**
- * What was lost with a link is said again when the link is back, and nobody needs another leader for it; and a replica that
- * abstains after a crash comes to vote again although no client asks for anything (protocol section 4).
+ * What was lost with a link is said again when the link is back, and nobody needs another leader for it; and a replica
+ * that abstains after a crash comes to vote again although no client asks for anything (protocol section 4).
  */
 import type { MessageType } from "../../../protocol/ordering/messages.ts";
 import { Stall } from "../contract.ts";

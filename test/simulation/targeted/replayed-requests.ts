@@ -1,6 +1,6 @@
 /**
- * Leaders order requests that were executed long ago, again and again, beside new ones: each takes effect once, also when its
- * client has acknowledged the reply since (protocol section 3).
+ * Leaders order requests that were executed long ago, again and again, beside new ones: each takes effect once, also
+ * when its client has acknowledged the reply since (protocol section 3).
  */
 import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
 import { decodeRequest, encodeRequest, type Request } from "../../../protocol/ordering/request.ts";

@@ -1,7 +1,7 @@
 /**
- * Administrators grant, narrow and revoke what a lying client may do, grants expire, statements come late, twice or unsigned, and
- * the client tries every key and range, in the log and beside it. Each command must be executed exactly if a naive model says so
- * (protocol section 2, "Rights").
+ * Administrators grant, narrow and revoke what a lying client may do, grants expire, statements come late, twice or
+ * unsigned, and the client tries every key and range, in the log and beside it. Each command must be executed exactly
+ * if a naive model says so (protocol section 2, "Rights").
  */
 
 import { EMPTY, latin1, utf8 } from "../../../protocol/base/bytes.ts";

@@ -1,6 +1,7 @@
 /**
- * The liars hold the only certificate for a batch that everybody else lost in a power failure before it was on any disk. They
- * report it to every synchronizer, and serve it to none. A synchronizer goes on without them (protocol section 5).
+ * The liars hold the only certificate for a batch that everybody else lost in a power failure before it was on any
+ * disk. They report it to every synchronizer, and serve it to none. A synchronizer goes on without them (protocol
+ * section 5).
  */
 import { synchronizerOf } from "../../../server/consensus/agreement/selection.ts";
 import { Stage } from "./stage.ts";

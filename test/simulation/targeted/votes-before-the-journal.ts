@@ -1,7 +1,7 @@
 /**
- * A replica has decided an instance that its slow disk does not hold yet; then it crashes, and the leader tells it another
- * next batch than before. It must not have voted on the next instance at all: after the crash it cannot know, and would vote
- * again (protocol section 4.5).
+ * A replica has decided an instance that its slow disk does not hold yet; then it crashes, and the leader tells it
+ * another next batch than before. It must not have voted on the next instance at all: after the crash it cannot know,
+ * and would vote again (protocol section 4.5).
  */
 import { Stage } from "./stage.ts";
 

@@ -1,5 +1,7 @@
 // Tier: simulation
-/** During a state transfer, a replica answers recovery queries from its journal (protocol section 4, "Lost journal"). */
+/**
+ * During a state transfer, a replica answers recovery queries from its journal (protocol section 4, "Lost journal").
+ */
 import { expect, it } from "vitest";
 import { isRejection } from "../../../protocol/base/errors.ts";
 import { decodeMessage, type MessageOf } from "../../../protocol/ordering/messages.ts";

@@ -1,5 +1,8 @@
 // Tier: simulation
-/** In crash mode one follower cannot replace a leader, and a failed leader is still replaced (protocol section 5, "Pre-vote"). */
+/**
+ * In crash mode one follower cannot replace a leader, and a failed leader is still replaced (protocol section 5,
+ * "Pre-vote").
+ */
 import { expect, test } from "vitest";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { sampled } from "../../support/soak.ts";

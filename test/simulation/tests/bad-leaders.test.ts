@@ -1,7 +1,7 @@
 // Tier: simulation
 /**
- * Misbehaving leaders are replaced within a bound, checked in virtual time (protocol section 5). The bound is in request timeouts,
- * counted from the first request that the leader delays. Afterwards every client finishes.
+ * Misbehaving leaders are replaced within a bound, checked in virtual time (protocol section 5). The bound is in
+ * request timeouts, counted from the first request that the leader delays. Afterwards every client finishes.
  */
 import { describe, expect, it } from "vitest";
 import type { Digest } from "../../../protocol/base/bytes.ts";

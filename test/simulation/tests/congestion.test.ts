@@ -1,5 +1,8 @@
 // Tier: simulation
-/** Slow links, slow disks and backlogs cause backpressure, not leader changes (protocol section 5, "Slow links and disks"). */
+/**
+ * Slow links, slow disks and backlogs cause backpressure, not leader changes (protocol section 5, "Slow links and
+ * disks").
+ */
 import { describe, expect, it } from "vitest";
 import { variants } from "../../support/soak.ts";
 import type { Machine } from "../machine.ts";

@@ -1,5 +1,8 @@
 // Tier: simulation
-/** A leader whose process is gone is replaced without a timeout, and a running one never is (protocol section 5, "A crashed leader"). */
+/**
+ * A leader whose process is gone is replaced without a timeout, and a running one never is (protocol section 5, "A
+ * crashed leader").
+ */
 import { expect, test } from "vitest";
 import { variants } from "../../support/soak.ts";
 import { Administrator, addressAt } from "../administration.ts";

@@ -1,5 +1,7 @@
 // Tier: simulation
-/** No member can falsify or prevent a recovery (safety.md, "Foreign states"). The soak runs the search with fresh seeds. */
+/**
+ * No member can falsify or prevent a recovery (safety.md, "Foreign states"). The soak runs the search with fresh seeds.
+ */
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Execution } from "../../../server/replica/execution.ts";
 import { DonorsRun, type Plan } from "../donors/run.ts";

@@ -1,5 +1,8 @@
 // Tier: simulation
-/** A replica that lost its disk before it joined has never voted. Its joining must not stop a cluster that grows from one member. */
+/**
+ * A replica that lost its disk before it joined has never voted. Its joining must not stop a cluster that grows from
+ * one member.
+ */
 import { it } from "vitest";
 import { Administrator } from "../administration.ts";
 import type { Machine } from "../machine.ts";

@@ -1,8 +1,8 @@
 // Tier: simulation
 /**
- * In the malicious fault model, leaders that misbehave in their turn are replaced within a bound, checked in virtual time (protocol
- * section 5, "Rotating leaders"). The bound is in request timeouts, counted from the first proposal of that turn, or from when it
- * was due.
+ * In the malicious fault model, leaders that misbehave in their turn are replaced within a bound, checked in virtual
+ * time (protocol section 5, "Rotating leaders"). The bound is in request timeouts, counted from the first proposal of
+ * that turn, or from when it was due.
  */
 import { describe, expect, it } from "vitest";
 import type { Digest } from "../../../protocol/base/bytes.ts";

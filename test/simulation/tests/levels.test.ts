@@ -88,7 +88,8 @@ describe.each(MODES)("a protocol level upgrade in $mode mode", (sizes) => {
     const sleeper = machineOf(at, 2);
     at.world.start();
     await progress(at);
-    // Otherwise the replica that starts last may lack the last decision, and the others would need the sleeper for the next one.
+    // Otherwise the replica that starts last may lack the last decision, and the others would need the sleeper for the
+    // next one.
     await until(at, () => at.world.machines.every(({ replica }) => (replica?.executedInstance ?? 0) >= 5));
     sleeper.crash({ keep: "all", linger: false });
     await raised(

@@ -1,5 +1,8 @@
 // Tier: simulation
-/** Schedules of a faulty leader that the progress search does not draw (protocol section 5, "Every request is answered"). */
+/**
+ * Schedules of a faulty leader that the progress search does not draw (protocol section 5, "Every request is
+ * answered").
+ */
 import { expect, it } from "vitest";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import type { Outgoing } from "../contract.ts";

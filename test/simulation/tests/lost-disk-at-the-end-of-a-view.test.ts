@@ -1,5 +1,8 @@
 // Tier: simulation
-/** A replica that passes the end of a view with a lost journal must never vote in that view again (protocol section 4, "Lost journal"). */
+/**
+ * A replica that passes the end of a view with a lost journal must never vote in that view again (protocol section 4,
+ * "Lost journal").
+ */
 import { expect, it } from "vitest";
 import { Administrator, addressAt } from "../administration.ts";
 import { HEALTHY_DISK_US, type Machine } from "../machine.ts";

@@ -16,7 +16,10 @@ const MANUAL = readFileSync(new URL("../../../docs/concepts/threat-model.md", im
 /** Weakest first. */
 const VERDICTS = ["none", "disputed", "one witness", "observed", "proven"];
 
-/** The strongest verdict on a liar among four, while a client writes and reads. A correct first leader restarts, and later a follower. */
+/**
+ * The strongest verdict on a liar among four, while a client writes and reads. A correct first leader restarts, and
+ * later a follower.
+ */
 async function verdictOn(liar: number, make: (parts: AttackerParts) => Attacker): Promise<string> {
   const world = new FaultFreeWorld({ checkpointPeriod: 16 });
   let begun = false;

@@ -1,5 +1,8 @@
 // Tier: simulation
-/** Without a faulty replica the cluster comes back (protocol section 8, "Waiting creates no work"). The soak runs the whole grid. */
+/**
+ * Without a faulty replica the cluster comes back (protocol section 8, "Waiting creates no work"). The soak runs the
+ * whole grid.
+ */
 import { describe, expect, it } from "vitest";
 import { type Cell, listCells, nameOf, pairsOf, VALUES } from "../overload/grid.ts";
 import { BASELINES, CURRENT, readRecords } from "../overload/records.ts";

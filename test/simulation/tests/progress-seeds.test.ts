@@ -1,5 +1,8 @@
 // Tier: simulation
-/** Random plans of the search for progress. They have their own file, because a planted bug would count their duration as a timeout. */
+/**
+ * Random plans of the search for progress. They have their own file, because a planted bug would count their duration
+ * as a timeout.
+ */
 import { expect, it } from "vitest";
 import { SEARCH_MS_MAX, SEED, searched } from "../../support/soak.ts";
 import { judge } from "../progress/judge.ts";

@@ -17,7 +17,10 @@ async function all<T>(items: AsyncIterable<T>, limit = Number.POSITIVE_INFINITY)
 
 const keysOf = (entries: readonly { key: string }[]) => entries.map(({ key }) => key);
 
-/** Revisions 1 to 5: a valid value, an invalid one, an invalid key, a valid value, and a valid value over the invalid one. */
+/**
+ * Revisions 1 to 5: a valid value, an invalid one, an invalid key, a valid value, and a valid value over the invalid
+ * one.
+ */
 async function withGarbage(world: FaultFreeWorld) {
   const writer = (await world.connect("writer", 0)).withCodec(bytes);
   await writer.put("n/a", utf8("1"));

@@ -1,5 +1,8 @@
 // Tier: simulation
-/** A replica that restarts may be behind what it has told clients, because its disk may be an older copy (protocol section 3). */
+/**
+ * A replica that restarts may be behind what it has told clients, because its disk may be an older copy (protocol
+ * section 3).
+ */
 import { expect, test } from "vitest";
 import type { Machine } from "../machine.ts";
 import { drawOddPlan } from "../plan.ts";

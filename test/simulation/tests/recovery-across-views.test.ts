@@ -1,5 +1,8 @@
 // Tier: simulation
-/** A replica that loses data after a view change must not contradict its votes in the new view (protocol sections 4 and 7). */
+/**
+ * A replica that loses data after a view change must not contradict its votes in the new view (protocol sections 4 and
+ * 7).
+ */
 
 import { describe, expect, it } from "vitest";
 import type { Forgotten } from "../../../server/consensus/agreement/restart.ts";

@@ -1,5 +1,8 @@
 // Tier: simulation
-/** A view with f = 0 needs every member, so a recovery from a lost journal must end there (protocol section 4, "Lost journal"). */
+/**
+ * A view with f = 0 needs every member, so a recovery from a lost journal must end there (protocol section 4, "Lost
+ * journal").
+ */
 import { expect, it } from "vitest";
 import { variants } from "../../support/soak.ts";
 import { Administrator } from "../administration.ts";

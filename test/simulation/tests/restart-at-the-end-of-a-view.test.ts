@@ -1,5 +1,8 @@
 // Tier: simulation
-/** A member stays in its view until it has the view link, because the others may need its vote to complete it (protocol section 7). */
+/**
+ * A member stays in its view until it has the view link, because the others may need its vote to complete it (protocol
+ * section 7).
+ */
 import { expect, it } from "vitest";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import { Administrator, addressAt } from "../administration.ts";

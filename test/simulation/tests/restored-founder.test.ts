@@ -1,5 +1,8 @@
 // Tier: simulation
-/** A view of one member tolerates no restored disk. The replica must still find its way back (protocol section 6, "Damage and divergence"). */
+/**
+ * A view of one member tolerates no restored disk. The replica must still find its way back (protocol section 6,
+ * "Damage and divergence").
+ */
 import { expect, it } from "vitest";
 import { Administrator } from "../administration.ts";
 import type { Machine } from "../machine.ts";

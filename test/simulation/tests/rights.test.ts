@@ -1,5 +1,8 @@
 // Tier: simulation
-/** A malicious client whose rights an administrator keeps changing, in simulations with faults (protocol section 2, "Rights"). */
+/**
+ * A malicious client whose rights an administrator keeps changing, in simulations with faults (protocol section 2,
+ * "Rights").
+ */
 import { expect, test } from "vitest";
 import { searched } from "../../support/soak.ts";
 import { drawOddPlan, drawPlan } from "../plan.ts";

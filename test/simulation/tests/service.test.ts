@@ -1,5 +1,8 @@
 // Tier: simulation
-/** The throughput shares that docs/concepts/guarantees.md promises, with each kind of faulty member and disruptive client. */
+/**
+ * The throughput shares that docs/concepts/guarantees.md promises, with each kind of faulty member and disruptive
+ * client.
+ */
 
 import { expect, it } from "vitest";
 import { SOAK, sampled, variants } from "../../support/soak.ts";

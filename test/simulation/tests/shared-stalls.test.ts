@@ -1,5 +1,8 @@
 // Tier: simulation
-/** A stall that ends for all members but one must not leave long deadlines behind (protocol section 5, "Slow links and disks"). */
+/**
+ * A stall that ends for all members but one must not leave long deadlines behind (protocol section 5, "Slow links and
+ * disks").
+ */
 import { describe, expect, it } from "vitest";
 import { variants } from "../../support/soak.ts";
 import type { Machine } from "../machine.ts";

@@ -1,5 +1,8 @@
 // Tier: simulation
-/** With rotating leaders, a member that sends just above the minimum bandwidth loses its turns (protocol section 5, "Rotating leaders"). */
+/**
+ * With rotating leaders, a member that sends just above the minimum bandwidth loses its turns (protocol section 5,
+ * "Rotating leaders").
+ */
 import { expect, it } from "vitest";
 import { variants } from "../../support/soak.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
@@ -14,7 +17,10 @@ interface Plan {
   readonly valueBytes: number;
 }
 
-/** The slow member's own client writes large values in each of its turns. Returns the share of its throughput that another client keeps. */
+/**
+ * The slow member's own client writes large values in each of its turns. Returns the share of its throughput that
+ * another client keeps.
+ */
 function shareWithSlowSender({ seed, rotation, mbit, valueBytes }: Plan, seconds: number): Promise<number> {
   const world = new FaultFreeWorld({ seed, rotation });
   world.network.distanceUs = () => 1_000;

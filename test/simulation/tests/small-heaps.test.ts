@@ -1,5 +1,8 @@
 // Tier: simulation
-/** Replicas that are low on heap (protocol section 8, "Memory"): up to f of them block nothing, and a quorum of them rejects new keys. */
+/**
+ * Replicas that are low on heap (protocol section 8, "Memory"): up to f of them block nothing, and a quorum of them
+ * rejects new keys.
+ */
 import { expect, test } from "vitest";
 import { decodeCommand } from "../../unit/service/fixtures.ts";
 import type { Acknowledged } from "../checkers/events.ts";
@@ -10,7 +13,9 @@ const SECOND_US = 1_000_000;
 /** So many keys that nearly every put adds one. */
 const WORKLOAD = { commands: 100_000, callers: 2, keys: 100_000, thinkUs: 200_000, burstMax: 1, readShare: 0 };
 
-/** A cluster led by replica 0. `during` runs it for some seconds, and returns the types of the acknowledged commands. */
+/**
+ * A cluster led by replica 0. `during` runs it for some seconds, and returns the types of the acknowledged commands.
+ */
 async function cluster() {
   const seen: Acknowledged[] = [];
   const { consensus } = drawOddPlan(9);
@@ -48,6 +53,7 @@ test("the cluster rejects new keys but accepts deletes when a quorum of replicas
   await during(1);
   const types = await during(5);
   expect(types).toContain("delete");
-  // The leader has room. So a new key can still get in, if the leader's reply is faster than the refusals of the others.
+  // The leader has room. So a new key can still get in, if the leader's reply is faster than the refusals of the
+  // others.
   expect(writesIn(types)).toBeLessThan(usual / 10);
 });

@@ -1,5 +1,8 @@
 // Tier: simulation
-/** A faulty member that serves its log one batch at a time cannot prevent a state transfer (protocol section 6, "Large gap"). */
+/**
+ * A faulty member that serves its log one batch at a time cannot prevent a state transfer (protocol section 6, "Large
+ * gap").
+ */
 import { expect, test } from "vitest";
 import { searched } from "../../support/soak.ts";
 import type { Machine } from "../machine.ts";

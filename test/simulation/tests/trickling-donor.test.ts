@@ -1,5 +1,8 @@
 // Tier: simulation
-/** A donor cannot choose how long a recovery takes by the size of its checkpoint and its rate (protocol section 6, "Trickling"). */
+/**
+ * A donor cannot choose how long a recovery takes by the size of its checkpoint and its rate (protocol section 6,
+ * "Trickling").
+ */
 import { expect, it } from "vitest";
 import { ChunkBuilder, encodeManifest, imageHeader } from "../../../protocol/ordering/image.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
@@ -57,7 +60,8 @@ it.each(
       late?.disk.lose();
       while (world.decided < 100) await kv.put("small", "1");
       await world.scheduler.sleep(20 * SECOND_US);
-      // Staggers the checkpoints, because a common one would be preferred. The faulty member's is the newest with f witnesses.
+      // Staggers the checkpoints, because a common one would be preferred. The faulty member's is the newest with f
+      // witnesses.
       for (const member of [0, 2, 3, FAULTY, 4, 5]) {
         await kv.put("small", "1");
         await world.scheduler.sleep(SECOND_US / 10);

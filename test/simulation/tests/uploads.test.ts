@@ -25,7 +25,10 @@ type Row = [string, Crowd];
 const THIN = { mbit: 5, rttMs: 20 };
 const sum = (counts: readonly number[]): number => counts.reduce((a, b) => a + b, 0);
 
-/** An authenticated client that sends raw frames. `closed` has the times at which a gateway disconnected it for flooding. */
+/**
+ * An authenticated client that sends raw frames. `closed` has the times at which a gateway disconnected it for
+ * flooding.
+ */
 async function rawClient(world: FaultFreeWorld, name: string) {
   const { cluster, crypto } = world;
   const credentials = new Credentials(crypto, cluster, identityOf(name));

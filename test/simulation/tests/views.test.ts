@@ -350,9 +350,10 @@ describe("membership (view) changes under load", () => {
   });
 
   /**
-   * n = 7, f = 2: replicas 0 and 1 might lie and answer in both views. The next view, in which 7 replaces 6, has a quorum of 0, 1,
-   * 2, 3 and 7, and makes progress. Replicas 5 and 6 were cut off earlier, and 4 after its ACCEPT, so they remain in the old view.
-   * If 4 also answered reads, these three and the liars would be a quorum, and a read would miss the next view's writes.
+   * n = 7, f = 2: replicas 0 and 1 might lie and answer in both views. The next view, in which 7 replaces 6, has a
+   * quorum of 0, 1, 2, 3 and 7, and makes progress. Replicas 5 and 6 were cut off earlier, and 4 after its ACCEPT, so
+   * they remain in the old view. If 4 also answered reads, these three and the liars would be a quorum, and a read
+   * would miss the next view's writes.
    */
   it("a replica that has sent ACCEPT for a reconfiguration answers no more reads in the old view", async () => {
     const at = worldOf({ n: 7, joining: 1 });

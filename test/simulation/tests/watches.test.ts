@@ -1,7 +1,7 @@
 // Tier: simulation
 /**
- * Watches from end to end (docs/internals/store.md, "Watches"): the SDK, whole replicas with their stores, and clients that write, on a virtual clock,
- * while replicas lose power one after the other.
+ * Watches from end to end (docs/internals/store.md, "Watches"): the SDK, whole replicas with their stores, and clients
+ * that write, on a virtual clock, while replicas lose power one after the other.
  */
 
 import { expect, test } from "vitest";

@@ -1,7 +1,7 @@
 // Tier: simulation
 /**
- * Counts the work for one request of clients on their own connections. The limits are today's counts, rounded up: raise one only for work
- * that cannot be done once per batch or connection.
+ * Counts the work for one request of clients on their own connections. The limits are today's counts, rounded up: raise
+ * one only for work that cannot be done once per batch or connection.
  */
 import { expect, test } from "vitest";
 import { open } from "../../../client/open.ts";

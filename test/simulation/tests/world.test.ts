@@ -1,5 +1,8 @@
 // Tier: simulation
-/** The simulator's building blocks: attackers that control replicas, twins that share one identity, and machines that crash and pause. */
+/**
+ * The simulator's building blocks: attackers that control replicas, twins that share one identity, and machines that
+ * crash and pause.
+ */
 import { describe, expect, it } from "vitest";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { noteSettled } from "../../../server/replica/settled.ts";

@@ -88,8 +88,8 @@ func (h *history) usedAfter(lease, revision int64) bool {
 	return false
 }
 
-// withDeletesSettled gives each unanswered conditional delete its outcome, which the validator derives only for puts. An
-// open delete may take effect at any later time, so a few of them make the search for a legal order too long.
+// withDeletesSettled gives each unanswered conditional delete its outcome, which the validator derives only for puts.
+// An open delete may take effect at any later time, so a few of them make the search for a legal order too long.
 func (h *history) withDeletesSettled(reports []report.ClientReport) []report.ClientReport {
 	type version struct {
 		key      string

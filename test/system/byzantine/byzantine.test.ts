@@ -74,7 +74,9 @@ if (SOAK)
     await load.verify(await cluster.connect());
   });
 
-/** Every correct replica counts and logs the lies, blames only the liar, and stays ready; `kv status` names the liar. */
+/**
+ * Every correct replica counts and logs the lies, blames only the liar, and stays ready; `kv status` names the liar.
+ */
 async function expectLiesDetected(
   cluster: TestCluster,
   { liar, correct }: { liar: number; correct: readonly number[] },

@@ -1,7 +1,7 @@
 // Tier: system, soak only
 /**
- * The malicious fault model with real processes (protocol section 5, "Rotating leaders"): leaders change without a change of
- * regency, a member that is killed costs little once it is known, and nothing acknowledged is lost.
+ * The malicious fault model with real processes (protocol section 5, "Rotating leaders"): leaders change without a
+ * change of regency, a member that is killed costs little once it is known, and nothing acknowledged is lost.
  */
 import { expect, test } from "vitest";
 import type { TestCluster } from "../../support/cluster.ts";

@@ -1,7 +1,7 @@
 // Tier: system
 /**
- * Byzantine leaders with real processes and keys (protocol section 5): each kind of misbehaviour gets the leader replaced, service
- * continues, and no client gets a wrong answer.
+ * Byzantine leaders with real processes and keys (protocol section 5): each kind of misbehaviour gets the leader
+ * replaced, service continues, and no client gets a wrong answer.
  */
 
 import { expect, test } from "vitest";

@@ -1,5 +1,8 @@
 // Tier: system, soak only
-/** A full heap (protocol section 8): new keys are rejected before it is full, and every replica can restart with its data. */
+/**
+ * A full heap (protocol section 8): new keys are rejected before it is full, and every replica can restart with its
+ * data.
+ */
 import { expect, test } from "vitest";
 import { QuorateError } from "../../../client/index.ts";
 import { TestCluster } from "../../support/cluster.ts";

@@ -1,7 +1,7 @@
 // Tier: system
 /**
- * Replicas whose gateway and intake run on worker threads (`workers: 1`; protocol section 8): small and large writes are served,
- * hostile requests close their connections as they do without threads, and SIGTERM shuts down cleanly.
+ * Replicas whose gateway and intake run on worker threads (`workers: 1`; protocol section 8): small and large writes
+ * are served, hostile requests close their connections as they do without threads, and SIGTERM shuts down cleanly.
  */
 import { expect, onTestFinished, test } from "vitest";
 import { newIdentity } from "../../../client/index.ts";

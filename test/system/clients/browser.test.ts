@@ -1,5 +1,8 @@
 // Tier: external
-/** docs/guides/browser.md in a real browser: its programs run as they are printed, over http and over https, with and without proxies. */
+/**
+ * docs/guides/browser.md in a real browser: its programs run as they are printed, over http and over https, with and
+ * without proxies.
+ */
 import { createHash, X509Certificate } from "node:crypto";
 import { copyFileSync, existsSync, readFileSync } from "node:fs";
 import { createServer, type RequestListener } from "node:http";

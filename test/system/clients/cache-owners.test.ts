@@ -1,5 +1,7 @@
 // Tier: system
-/** A cache with `owner: true` shows the owners that a read shows, also when they change without a write of their keys. */
+/**
+ * A cache with `owner: true` shows the owners that a read shows, also when they change without a write of their keys.
+ */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

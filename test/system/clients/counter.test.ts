@@ -1,5 +1,8 @@
 // Tier: system, soak only
-/** The counter of examples/, as docs/guides/own-service.md starts it: four processes, of which one is killed and one loses its disk. */
+/**
+ * The counter of examples/, as docs/guides/own-service.md starts it: four processes, of which one is killed and one
+ * loses its disk.
+ */
 import { expect, onTestFinished, test } from "vitest";
 import { connectService, newIdentity, type ServiceProxy } from "../../../client/index.ts";
 import { textOf, utf8 } from "../../../protocol/base/bytes.ts";

@@ -1,7 +1,7 @@
 // Tier: external
 /**
- * A lying leader has a put executed and keeps every answer from its client, and the session expires meanwhile (protocol section 3,
- * "Expired sessions"). No SDK may send that put again.
+ * A lying leader has a put executed and keeps every answer from its client, and the session expires meanwhile (protocol
+ * section 3, "Expired sessions"). No SDK may send that put again.
  */
 
 import { join } from "node:path";
@@ -41,7 +41,10 @@ function interruptibleNetwork(inner: Transport) {
   return { transport, cut, reconnect };
 }
 
-/** Another session of the cluster's client key becomes its newest one, and then strangers push the key out of the client table. */
+/**
+ * Another session of the cluster's client key becomes its newest one, and then strangers push the key out of the client
+ * table.
+ */
 async function expireSessions(cluster: TestCluster): Promise<void> {
   const strangers = Array.from({ length: CLIENTS_MAX + 1 }, () => ({ identity: today.newIdentity() }));
   for (const options of [{}, ...strangers]) await (await cluster.connect(options)).put("other", "x");

@@ -1,5 +1,8 @@
 // Tier: system
-/** `quorate/server` in one process: four replicas of the example's counter, request verifiers and repliers (docs/guides/own-service.md). */
+/**
+ * `quorate/server` in one process: four replicas of the example's counter, request verifiers and repliers
+ * (docs/guides/own-service.md).
+ */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";

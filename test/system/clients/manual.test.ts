@@ -1,5 +1,7 @@
 // Tier: system
-/** The commands and programs of the README, the tour and the SDK guide run as printed, and print what the pages show. */
+/**
+ * The commands and programs of the README, the tour and the SDK guide run as printed, and print what the pages show.
+ */
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";

@@ -1,6 +1,6 @@
 /**
- * One program of a user, for the tests of recipes: `recipe-main.ts CLUSTER ROLE NAME`. It prints each step to stdout, so that a
- * test can freeze or kill it in the middle.
+ * One program of a user, for the tests of recipes: `recipe-main.ts CLUSTER ROLE NAME`. It prints each step to stdout,
+ * so that a test can freeze or kill it in the middle.
  */
 import { connect, type Kv, op } from "quorate/client";
 import { add, work } from "../../../examples/recipes/queue.ts";
@@ -13,7 +13,10 @@ const TIMEOUT_MS = 120_000;
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 
-/** Writes its name and fencing number under `written` as long as it has the lock or the leadership, and never stops by itself before that. */
+/**
+ * Writes its name and fencing number under `written` as long as it has the lock or the leadership, and never stops by
+ * itself before that.
+ */
 async function writeWhileHeld(kv: Kv<string>, name: string, elected: boolean): Promise<void> {
   const lease = await kv.lease(LEASE_SECONDS);
   const lock = elected ? await kv.elect("job", name, { lease }) : await kv.lock("job", { lease });

@@ -1,5 +1,8 @@
 // Tier: system
-/** Recipes (docs/internals/store.md, "Clients") among real programs that are frozen and killed: a lock, an election, and the queue of examples/. */
+/**
+ * Recipes (docs/internals/store.md, "Clients") among real programs that are frozen and killed: a lock, an election, and
+ * the queue of examples/.
+ */
 import { expect, test } from "vitest";
 import type { Kv } from "../../../client/index.ts";
 import { bundled } from "../../support/bundled.ts";

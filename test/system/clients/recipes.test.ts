@@ -1,5 +1,8 @@
 // Tier: system
-/** The tracing and the signed values of examples/recipes/ with real replicas. The other recipes are in recipes-under-faults.test.ts. */
+/**
+ * The tracing and the signed values of examples/recipes/ with real replicas. The other recipes are in
+ * recipes-under-faults.test.ts.
+ */
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test } from "vitest";

@@ -1,5 +1,8 @@
 // Tier: system
-/** Every server that `kv` starts refuses connections beyond the socket budget, and says so once (docs/operating/sizing.md). */
+/**
+ * Every server that `kv` starts refuses connections beyond the socket budget, and says so once
+ * (docs/operating/sizing.md).
+ */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { fileURLToPath } from "node:url";

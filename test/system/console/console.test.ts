@@ -1,5 +1,8 @@
 // Tier: external
-/** `kv ui` in a real browser, with a `kv dev` cluster: what the page shows, what its buttons do, and that data is never rendered as HTML. */
+/**
+ * `kv ui` in a real browser, with a `kv dev` cluster: what the page shows, what its buttons do, and that data is never
+ * rendered as HTML.
+ */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -180,7 +183,8 @@ test("the web console shows the cluster and its keys, edits keys without lost up
   expect(outcome).toMatch(/did not respond in time\. The change may still take effect|required replicas are connected/);
   await browser.shows(/The cluster has no quorum[\s\S]*Keys that begin with/);
   await Promise.all([change(2, "running"), change(3, "running")]);
-  // The SDK does not resend a write that has timed out, so it may also never happen. Exactly one of the two takes effect.
+  // The SDK does not resend a write that has timed out, so it may also never happen. Exactly one of the two takes
+  // effect.
   await kv.cas("late", { expect: late.revision, value: "2", timeoutMs: 60_000 });
   expect(await browser.shows(/late\s+revision \d+ · version 2/)).not.toContain("Someone else");
 

@@ -1,5 +1,8 @@
 // Tier: external
-/** Moving from a real etcd (docs/guides/coming-from-etcd.md, "Move the data"). The tests need the programs `etcd` and `etcdctl`. */
+/**
+ * Moving from a real etcd (docs/guides/coming-from-etcd.md, "Move the data"). The tests need the programs `etcd` and
+ * `etcdctl`.
+ */
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

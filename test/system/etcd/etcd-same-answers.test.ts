@@ -1,7 +1,7 @@
 // Tier: external
 /**
- * `kv etcd` gives the same answers as etcd itself: random requests go to both, as JSON. Requests that docs/reference/etcd.md names as different
- * are left out. The test needs the program `etcd`.
+ * `kv etcd` gives the same answers as etcd itself: random requests go to both, as JSON. Requests that
+ * docs/reference/etcd.md names as different are left out. The test needs the program `etcd`.
  */
 import { expect, onTestFinished, test } from "vitest";
 import { EtcdCluster, type EtcdPrograms, findEtcd } from "../../bench/etcd/etcd-cluster.ts";

@@ -1,5 +1,7 @@
 // Tier: external
-/** The examples of docs/guides/other-languages.md install their packages and run as printed, and also with a password. */
+/**
+ * The examples of docs/guides/other-languages.md install their packages and run as printed, and also with a password.
+ */
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

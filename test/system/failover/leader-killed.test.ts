@@ -1,5 +1,8 @@
 // Tier: system
-/** The leader exits or freezes under load, alone or with others, and service resumes without help (protocol sections 4 and 5). */
+/**
+ * The leader exits or freezes under load, alone or with others, and service resumes without help (protocol sections 4
+ * and 5).
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { runLeaderKill } from "../../bench/faults/leader-kill.ts";

@@ -1,7 +1,7 @@
 // Tier: system
 /**
- * Failing links between real replicas (protocol sections 2 and 4): cut, one-way, flapping or delayed. Service continues or resumes
- * by itself, no acknowledged write is lost, and the clients' history is linearizable.
+ * Failing links between real replicas (protocol sections 2 and 4): cut, one-way, flapping or delayed. Service continues
+ * or resumes by itself, no acknowledged write is lost, and the clients' history is linearizable.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -57,7 +57,8 @@ if (SOAK)
     async () => {
       const { cluster, load, conclude } = await underLoad({ proxied: true });
       cluster.proxy.swallow([2], cluster.proxy.others(2));
-      // The others close a link on which they hear nothing for `silenceMs`: a busy machine has time for a few instances before that.
+      // The others close a link on which they hear nothing for `silenceMs`: a busy machine has time for a few instances
+      // before that.
       const { executed } = await cluster.status(0);
       await Promise.all([cluster.reports(2, (status) => status.executed >= executed + 5), load.progress(200)]);
       cluster.proxy.heal();

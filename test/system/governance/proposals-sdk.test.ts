@@ -1,5 +1,8 @@
 // Tier: system
-/** `connectGovernance` against real replicas: from one administrator at level 0 to several, each with its own connection. */
+/**
+ * `connectGovernance` against real replicas: from one administrator at level 0 to several, each with its own
+ * connection.
+ */
 
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";

@@ -1,5 +1,7 @@
 // Tier: system
-/** An administrator whose key is behind a signer connects with its party's replica key, so no revocation locks it out. */
+/**
+ * An administrator whose key is behind a signer connects with its party's replica key, so no revocation locks it out.
+ */
 import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,5 +1,8 @@
 // Tier: system
-/** What scripts and people rely on, for each kind of administrative change on each route: the exit code, the prompt and the JSON fields. */
+/**
+ * What scripts and people rely on, for each kind of administrative change on each route: the exit code, the prompt and
+ * the JSON fields.
+ */
 import { expect, test } from "vitest";
 import { TestCluster } from "../../support/cluster.ts";
 import { freeBasePort } from "../../support/ports.ts";
@@ -43,7 +46,10 @@ test("every route keeps its exit codes, prompts and JSON for every kind of chang
   const adminPort = async (): Promise<number> =>
     (await done("view show")).members[0].adminPort === port + 10 ? port + 11 : port + 10;
   const third = async (): Promise<string> => (await done(`admin-key ${at(`third-${++count}.key`)}`)).signKey;
-  /** Each call gives a change that is not yet in force. Those in `onlyReviewed` cannot be repeated, or need another replica. */
+  /**
+   * Each call gives a change that is not yet in force. Those in `onlyReviewed` cannot be repeated, or need another
+   * replica.
+   */
   const kinds: Record<string, () => string | Promise<string>> = {
     "a setting": () => `client limit ${100 + ++count}`,
     "a setting with a question": () => "client encryption required",

@@ -1,7 +1,7 @@
 // Tier: external, soak only
 /**
- * The guide "Run a cluster with several parties", command by command and under load. Parties share nothing but the public files that the
- * guide tells them to send.
+ * The guide "Run a cluster with several parties", command by command and under load. Parties share nothing but the
+ * public files that the guide tells them to send.
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,7 @@
-/** `kv-server` with a deterministic bug: it cannot execute a command that contains "poison". The argument is its node.yaml. */
+/**
+ * `kv-server` with a deterministic bug: it cannot execute a command that contains "poison". The argument is its
+ * node.yaml.
+ */
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { serve } from "../../../server/library.ts";
 import { KvService, kvService } from "../../../server/service/kv-service.ts";

@@ -1,7 +1,7 @@
 // Tier: external, soak only
 /**
- * Follows members.md and recovery.md in docs/operating, command by command. An earlier release founds each cluster and rotates a key; the
- * cluster is then upgraded, and each procedure adds to the past of the next.
+ * Follows members.md and recovery.md in docs/operating, command by command. An earlier release founds each cluster and
+ * rotates a key; the cluster is then upgraded, and each procedure adds to the past of the next.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";

@@ -1,5 +1,8 @@
 // Tier: system
-/** The procedures of docs/operating/members.md, and the correction of wrong addresses, while a client writes without a pause. */
+/**
+ * The procedures of docs/operating/members.md, and the correction of wrong addresses, while a client writes without a
+ * pause.
+ */
 import { rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";

@@ -1,7 +1,7 @@
 // Tier: external
 /**
- * Remote access to the admin ports of real replicas (protocol section 2, "The admin port"). Everything runs on loopback, but the
- * programs are patched to treat every address as remote (platform/this-machine.ts).
+ * Remote access to the admin ports of real replicas (protocol section 2, "The admin port"). Everything runs on
+ * loopback, but the programs are patched to treat every address as remote (platform/this-machine.ts).
  */
 import { appendFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

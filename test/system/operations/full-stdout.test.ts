@@ -1,5 +1,8 @@
 // Tier: system
-/** Exit code 0 means that all output was written. A limit on the file size stands in for a disk that fills: both cause a short write. */
+/**
+ * Exit code 0 means that all output was written. A limit on the file size stands in for a disk that fills: both cause a
+ * short write.
+ */
 import { statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";

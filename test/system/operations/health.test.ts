@@ -1,5 +1,8 @@
 // Tier: system
-/** /readyz, the metrics and `kv status` show whether the cluster serves, and a lone surviving replica still serves local reads. */
+/**
+ * /readyz, the metrics and `kv status` show whether the cluster serves, and a lone surviving replica still serves local
+ * reads.
+ */
 
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -55,7 +58,8 @@ if (SOAK)
   test("paused or wiped replicas do not count towards readiness, and a lone surviving replica serves local reads", async () => {
     const cluster = await TestCluster.start(FAILOVER);
     const kv = await cluster.connect();
-    // The client stays open: closing it sends a request, and a replica whose requests wait for 10 s no longer counts as voting.
+    // The client stays open: closing it sends a request, and a replica whose requests wait for 10 s no longer counts as
+    // voting.
     await kv.put("kept", "1");
     await allReady(cluster);
 

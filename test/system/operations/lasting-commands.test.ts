@@ -1,5 +1,8 @@
 // Tier: system
-/** `kv lock`, `watch`, `etcd`, `ui` and `lease keep` as real processes: signals, terminals, and a cluster that starts later. */
+/**
+ * `kv lock`, `watch`, `etcd`, `ui` and `lease keep` as real processes: signals, terminals, and a cluster that starts
+ * later.
+ */
 import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -168,7 +171,8 @@ describe("kv lock", () => {
       const before = childrenOf(kv);
       terminal.type("\x03");
       await printed(terminal, "got");
-      // The kernel merges identical pending signals. kv has handled the first one once it has started a new witness process.
+      // The kernel merges identical pending signals. kv has handled the first one once it has started a new witness
+      // process.
       await eventually(() => expect(childrenOf(kv).some((id) => !before.includes(id))).toBe(true));
       process.kill(kv, "SIGINT");
       await eventually(() => expect(terminal.stdout.match(/got/g)?.length).toBeGreaterThan(1));

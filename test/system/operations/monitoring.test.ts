@@ -1,5 +1,8 @@
 // Tier: system
-/** docs/monitoring/: the dashboard and the alert rules ask only for metrics and labels that a running replica really has. */
+/**
+ * docs/monitoring/: the dashboard and the alert rules ask only for metrics and labels that a running replica really
+ * has.
+ */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { parse } from "yaml";

@@ -108,7 +108,10 @@ test("if cluster.json was edited by hand, the errors of kv-server and kv name th
   expect(await refused()).toMatch(/was edited .* kv view/);
 });
 
-/** What Windows refuses: to sync a directory or a file that is open only for reading, and to send most signals. It has no user ids. */
+/**
+ * What Windows refuses: to sync a directory or a file that is open only for reading, and to send most signals. It has
+ * no user ids.
+ */
 const LIKE_WINDOWS = `
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";

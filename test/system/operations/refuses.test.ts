@@ -1,5 +1,8 @@
 // Tier: system
-/** Failed starts print one line that says what to do, use the right exit code, and change nothing (docs/reference/errors.md). */
+/**
+ * Failed starts print one line that says what to do, use the right exit code, and change nothing
+ * (docs/reference/errors.md).
+ */
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

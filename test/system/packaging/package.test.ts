@@ -1,5 +1,8 @@
 // Tier: system
-/** The package as its users get it: what package.json exports is built, packed, runs and has types (docs/guides/own-service.md). */
+/**
+ * The package as its users get it: what package.json exports is built, packed, runs and has types
+ * (docs/guides/own-service.md).
+ */
 
 import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";

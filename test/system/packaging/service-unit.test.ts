@@ -1,7 +1,7 @@
 // Tier: system
 /**
- * Emulates docs/quorate.service without systemd: the same user, limits, mounts and system call filters. A replica must still be able
- * to rotate and erase its keys, which are outside its data directory.
+ * Emulates docs/quorate.service without systemd: the same user, limits, mounts and system call filters. A replica must
+ * still be able to rotate and erase its keys, which are outside its data directory.
  */
 
 import { execFileSync, spawnSync } from "node:child_process";
@@ -49,7 +49,10 @@ function unit(): ReadonlyMap<string, readonly string[]> {
   return settings;
 }
 
-/** What systemd sets up before it starts the program. `home` is the folder that the unit's header says to copy to /var/lib/quorate. */
+/**
+ * What systemd sets up before it starts the program. `home` is the folder that the unit's header says to copy to
+ * /var/lib/quorate.
+ */
 function script(home: string): string {
   const settings = unit();
   const one = (name: string): string => settings.get(name)?.join("\n") ?? "";

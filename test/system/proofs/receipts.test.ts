@@ -1,5 +1,8 @@
 // Tier: external
-/** Receipts from real replicas, checked by `kv verify` from the first cluster.json alone (protocol section 12, "Signing notes"). */
+/**
+ * Receipts from real replicas, checked by `kv verify` from the first cluster.json alone (protocol section 12, "Signing
+ * notes").
+ */
 import { copyFileSync, cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";

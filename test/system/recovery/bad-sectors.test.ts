@@ -1,7 +1,7 @@
 // Tier: system, soak only
 /**
- * Unreadable sectors (EIO, SIGBUS): the replica repairs itself from its peers, with at most one restart by its supervisor
- * (docs/internals/formats.md, "Damage, a full disk, or the system").
+ * Unreadable sectors (EIO, SIGBUS): the replica repairs itself from its peers, with at most one restart by its
+ * supervisor (docs/internals/formats.md, "Damage, a full disk, or the system").
  */
 import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdirSync, rmSync, symlinkSync, truncateSync, writeFileSync } from "node:fs";

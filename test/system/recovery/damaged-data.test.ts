@@ -1,5 +1,8 @@
 // Tier: system
-/** Corruption on one replica's disk is detected, quarantined, reported, and repaired from its peers (protocol section 6). */
+/**
+ * Corruption on one replica's disk is detected, quarantined, reported, and repaired from its peers (protocol section
+ * 6).
+ */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

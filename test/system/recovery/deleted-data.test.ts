@@ -16,7 +16,10 @@ import {
 } from "../../support/lost-data.ts";
 import { SOAK, searched } from "../../support/soak.ts";
 
-/** The alarm's text depends on what the replica missed first: the directory, a file, or the whole store at its next start. */
+/**
+ * The alarm's text depends on what the replica missed first: the directory, a file, or the whole store at its next
+ * start.
+ */
 const GONE = /were moved or deleted while it was open|its files are gone|(is|was) missing/;
 
 const reportsLoss = ({ code, detail }: StatusDocument["alarms"][number]) => code === "REPAIRED" && GONE.test(detail);

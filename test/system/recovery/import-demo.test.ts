@@ -1,5 +1,8 @@
 // Tier: system, soak only
-/** Import of many records with a replica killed half-way, exported and compared: as `npm run bench -- debian`, with generated records. */
+/**
+ * Import of many records with a replica killed half-way, exported and compared: as `npm run bench -- debian`, with
+ * generated records.
+ */
 import { expect, test } from "vitest";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { runImportDemo } from "../../bench/faults/debian.ts";

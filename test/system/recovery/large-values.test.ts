@@ -1,5 +1,8 @@
 // Tier: system
-/** Large values are stored in files outside LevelDB (docs/internals/formats.md, "Value files"). Real processes crash or lose these files. */
+/**
+ * Large values are stored in files outside LevelDB (docs/internals/formats.md, "Value files"). Real processes crash or
+ * lose these files.
+ */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

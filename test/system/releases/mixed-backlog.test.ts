@@ -1,5 +1,8 @@
 // Tier: external
-/** Replicas of the last release and of the current build replace a crashed leader together, and order the backlog that it left. */
+/**
+ * Replicas of the last release and of the current build replace a crashed leader together, and order the backlog that
+ * it left.
+ */
 
 import { expect, test } from "vitest";
 import { newIdentity } from "../../../client/index.ts";

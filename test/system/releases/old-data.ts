@@ -1,4 +1,7 @@
-/** Stopped clusters with the data of an old release: a stored sample, or data that the release writes now. Both have the same files. */
+/**
+ * Stopped clusters with the data of an old release: a stored sample, or data that the release writes now. Both have the
+ * same files.
+ */
 
 import { execFileSync } from "node:child_process";
 import { renameSync, writeFileSync } from "node:fs";

@@ -1,5 +1,8 @@
 // Tier: external
-/** Clients of the released package, which cannot encrypt, until administrators forbid them (docs/operating/upgrading.md). */
+/**
+ * Clients of the released package, which cannot encrypt, until administrators forbid them
+ * (docs/operating/upgrading.md).
+ */
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

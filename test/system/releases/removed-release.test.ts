@@ -1,5 +1,8 @@
 // Tier: external, soak only
-/** A removed member that runs an old release retires while the other members run the current one (protocol section 7, "Removed members"). */
+/**
+ * A removed member that runs an old release retires while the other members run the current one (protocol section 7,
+ * "Removed members").
+ */
 
 import { expect, test } from "vitest";
 import { change } from "../../support/joining.ts";

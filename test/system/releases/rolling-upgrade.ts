@@ -1,4 +1,7 @@
-/** From each released package to today's, one replica at a time and under load, with programs of both (docs/operating/upgrading.md). */
+/**
+ * From each released package to today's, one replica at a time and under load, with programs of both
+ * (docs/operating/upgrading.md).
+ */
 
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -70,8 +73,8 @@ async function hasLevel(cluster: TestCluster, id: number): Promise<void> {
 }
 
 /**
- * A busy leader of the level-5 release makes members passive, unless the machine is so slow that it never looks busy. It shows in that such a member
- * fetches the log ten times a second.
+ * A busy leader of the level-5 release makes members passive, unless the machine is so slow that it never looks busy.
+ * It shows in that such a member fetches the log ten times a second.
  */
 async function hasPassiveMember(cluster: TestCluster): Promise<boolean> {
   const fetches = async (): Promise<number> => {
@@ -148,7 +151,8 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
       if (needsBusyLeader && mode === "bft") {
         await annotate(`the upgrade begins with ${(await hasPassiveMember(cluster)) ? "a" : "no"} passive member`);
       }
-      // From the level-5 release on, the leader is replaced last, so that it leads members of both kinds. A passive member must vote again then.
+      // From the level-5 release on, the leader is replaced last, so that it leads members of both kinds. A passive
+      // member must vote again then.
       const order = encrypts ? cluster.ids.toReversed() : cluster.ids;
       for (const id of order) {
         const rollsBack = SOAK || id === order[0];

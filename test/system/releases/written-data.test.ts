@@ -6,7 +6,9 @@ import { SOAK, variants } from "../../support/soak.ts";
 import { CHECKED_RELEASES, writtenCluster } from "./old-data.ts";
 import { checkOldData } from "./old-data-checks.ts";
 
-/** With the samples, the gate opens the oldest and the newest data in stored-data.test.ts, and another release's here. */
+/**
+ * With the samples, the gate opens the oldest and the newest data in stored-data.test.ts, and another release's here.
+ */
 const WRITERS = SOAK || SAMPLES.missing ? CHECKED_RELEASES : RELEASES.slice(1, 2);
 const CASES = WRITERS.flatMap((release) => variants(["cft"], ["bft"]).map((mode) => ({ release, mode })));
 

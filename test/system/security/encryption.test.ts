@@ -1,8 +1,8 @@
 // Tier: system
 /**
- * An eavesdropper records everything that replicas and clients send each other while a cluster is founded, serves clients, transfers its state,
- * changes its members and saves a snapshot. The recording shows no key and no value, and all static keys together do not decrypt it later
- * (protocol section 2, "Encryption").
+ * An eavesdropper records everything that replicas and clients send each other while a cluster is founded, serves
+ * clients, transfers its state, changes its members and saves a snapshot. The recording shows no key and no value, and
+ * all static keys together do not decrypt it later (protocol section 2, "Encryption").
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -101,7 +101,8 @@ test("captured traffic reveals no stored key or value, and cannot be decrypted l
   expect(filesWith(folder, WORDS)).toEqual([]);
   for (const each of recorded) expect(wordsIn(each, WORDS)).toEqual([]);
 
-  // The handshakes of clients and administrators use no static key of theirs. So only the keys of the replicas can help to decrypt them.
+  // The handshakes of clients and administrators use no static key of theirs. So only the keys of the replicas can help
+  // to decrypt them.
   const folders = [...cluster.ids.map((id) => cluster.home(id)), joined.folder];
   const keys = folders.map((home) => identityIn(join(home, "replica.key")));
   const stolen = { cluster: latin1(fromHex(cluster.file.clusterId)), replicas: new Map(keys.entries()) };
@@ -109,8 +110,8 @@ test("captured traffic reveals no stored key or value, and cannot be decrypted l
     const connections = recorded.filter((each) => each.kind === kind && handshakeOf(each)[0].length > 0);
     const handshakes = connections.map((each) => decrypted(each, stolen));
     expect(handshakes.length, kind).toBeGreaterThan(0);
-    // The stolen keys decrypt every first message, which has no data of the store. The second message needs an ephemeral key, and the keys
-    // of all frames are computed from the key of the second message.
+    // The stolen keys decrypt every first message, which has no data of the store. The second message needs an
+    // ephemeral key, and the keys of all frames are computed from the key of the second message.
     expect(
       handshakes.filter(([first, second]) => first === null || second !== null),
       kind,

@@ -1,6 +1,6 @@
 /**
- * Records everything that goes over the TCP connections that this process opens. Every connection is opened by one process, so the
- * recordings of all processes together cover the whole network.
+ * Records everything that goes over the TCP connections that this process opens. Every connection is opened by one
+ * process, so the recordings of all processes together cover the whole network.
  */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { openSync, writeSync } from "node:fs";
@@ -30,7 +30,10 @@ export function record(folder: string): () => void {
 
 type Onread = (length: number, buffer: Uint8Array) => unknown;
 
-/** A socket with the option `onread` has no "data" events. Node.js keeps the callback of this option under a private symbol. */
+/**
+ * A socket with the option `onread` has no "data" events. Node.js keeps the callback of this option under a private
+ * symbol.
+ */
 function recordOnread(socket: Socket, take: (chunk: Uint8Array) => void): void {
   const key = Object.getOwnPropertySymbols(socket).find(({ description }) => description === "kBufferCb");
   const fields = socket as unknown as Record<symbol, Onread | null>;

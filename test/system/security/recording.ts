@@ -1,6 +1,6 @@
 /**
- * The recordings of `recorder.ts`, and what an eavesdropper can read in them after stealing the static keys of all replicas and clients
- * (protocol section 2, "Encryption").
+ * The recordings of `recorder.ts`, and what an eavesdropper can read in them after stealing the static keys of all
+ * replicas and clients (protocol section 2, "Encryption").
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -29,7 +29,9 @@ export function filesWith(folder: string, words: readonly string[]): string[] {
   });
 }
 
-/** Returns the connections on which both ends have sent something, except presentations of view links, which are public. */
+/**
+ * Returns the connections on which both ends have sent something, except presentations of view links, which are public.
+ */
 export function recordedIn(folder: string): Recorded[] {
   const read = (name: string): Buffer => readFileSync(join(folder, name));
   // Of the two files of a connection, the recorder creates this one last.
@@ -85,7 +87,10 @@ function webSocketMessages(stream: Buffer): Buffer[] {
   return messages;
 }
 
-/** Returns the two messages of this connection's handshake. Each begins with an ephemeral key, and is empty if it was never sent. */
+/**
+ * Returns the two messages of this connection's handshake. Each begins with an ephemeral key, and is empty if it was
+ * never sent.
+ */
 export function handshakeOf({ kind, sent, received }: Recorded): readonly [Uint8Array, Uint8Array] {
   if (kind === "client") {
     const first = sent.find(([type]) => type === CLIENT_HANDSHAKE) ?? EMPTY;
@@ -135,8 +140,8 @@ export function decrypted(recorded: Recorded, stolen: Stolen): readonly (Uint8Ar
 const FROM_AT = 4 + 1 + 32;
 
 /**
- * Follows a handshake without any ephemeral secret. Every secret that one end shares with the other is computed from a static secret. The
- * step "ee" has none, so it is left out.
+ * Follows a handshake without any ephemeral secret. Every secret that one end shares with the other is computed from a
+ * static secret. The step "ee" has none, so it is left out.
  */
 function readLater(
   pattern: NoisePattern,

@@ -1,4 +1,7 @@
-/** Figures of a timeline benchmark: throughput buckets, the throughput of a period, and the longest gap between responses. */
+/**
+ * Figures of a timeline benchmark: throughput buckets, the throughput of a period, and the longest gap between
+ * responses.
+ */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {

@@ -55,7 +55,9 @@ export interface GeneratedRecord {
   readonly effectUs: number | null;
 }
 
-/** Each process makes calls in a loop; a call takes effect between its invocation and return; some outcomes are lost. */
+/**
+ * Each process makes calls in a loop; a call takes effect between its invocation and return; some outcomes are lost.
+ */
 export function generateHistory(random: Random, options: GeneratorOptions = {}): GeneratedRecord[] {
   const { processes = 4, keys = 3, operations = 60, lossless = false } = options;
   const store = new PlainStore();
@@ -268,7 +270,9 @@ export const CHANGES: Readonly<Record<string, Change>> = {
   "real-time inversion across clients": inversion,
 };
 
-/** A write raises the key's version by two. Illegal only in a lossless history: otherwise a lost write may explain it. */
+/**
+ * A write raises the key's version by two. Illegal only in a lossless history: otherwise a lost write may explain it.
+ */
 export const doubleExecution: Change = (history, random) => {
   const write = pickOrNull(
     random,

@@ -1,5 +1,7 @@
 // Tier: slow-unit
-/** The multi-key checker, which compares replies with the replayed log, and the conversion of calls to history records. */
+/**
+ * The multi-key checker, which compares replies with the replayed log, and the conversion of calls to history records.
+ */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";

@@ -1,6 +1,6 @@
 /**
- * The public histories that Porcupine is tested with: Jepsen's register logs of an early etcd, and key-value histories with
- * append. Line numbers serve as timestamps.
+ * The public histories that Porcupine is tested with: Jepsen's register logs of an early etcd, and key-value histories
+ * with append. Line numbers serve as timestamps.
  */
 import { type Model, type Operation, partitionBy } from "../../simulation/checkers/linearizability.ts";
 

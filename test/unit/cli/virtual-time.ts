@@ -4,7 +4,9 @@ import { vi } from "vitest";
 
 const STEP_MS = 50;
 
-/** Time passes only while `run` waits for nothing but timers. Sockets and LevelDB are not noticed; `Date` stays real. */
+/**
+ * Time passes only while `run` waits for nothing but timers. Sockets and LevelDB are not noticed; `Date` stays real.
+ */
 export async function inVirtualTime<T>(run: () => Promise<T>): Promise<T> {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
   try {

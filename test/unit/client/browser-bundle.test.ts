@@ -1,5 +1,8 @@
 // Tier: slow-unit
-/** client/browser.ts bundles for a browser without a single Node builtin (ARCHITECTURE.md, layering), and the bundle works. */
+/**
+ * client/browser.ts bundles for a browser without a single Node builtin (ARCHITECTURE.md, layering), and the bundle
+ * works.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

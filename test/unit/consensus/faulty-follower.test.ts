@@ -1,4 +1,7 @@
-/** A follower that gives its votes to some members only cannot make the others replace their leader (docs/internals/protocol 4.4 and 4.7). */
+/**
+ * A follower that gives its votes to some members only cannot make the others replace their leader
+ * (docs/internals/protocol 4.4 and 4.7).
+ */
 import { expect, it } from "vitest";
 import { MESSAGE_NUMBERS, type Message } from "../../../protocol/ordering/messages.ts";
 import { CoreCluster } from "../../simulation/core-cluster.ts";

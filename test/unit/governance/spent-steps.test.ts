@@ -1,5 +1,7 @@
 // Tier: slow-unit
-/** A step that was executed or overtaken cannot run again, so neither a review nor a proposal's state may count on it. */
+/**
+ * A step that was executed or overtaken cannot run again, so neither a review nor a proposal's state may count on it.
+ */
 import { expect, it } from "vitest";
 import { Survey } from "../../../client/governance/ballots/survey.ts";
 import { type ProposedChange, stepsOf } from "../../../client/governance/steps.ts";

@@ -1,5 +1,8 @@
 // Tier: slow-unit
-/** What a replica signs, and what it refuses (protocol section 12, "Signing notes"). The store and the executor are the real ones. */
+/**
+ * What a replica signs, and what it refuses (protocol section 12, "Signing notes"). The store and the executor are the
+ * real ones.
+ */
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";

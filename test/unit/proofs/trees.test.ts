@@ -1,5 +1,7 @@
 // Tier: slow-unit
-/** The trees of a replica on a real executor (protocol section 12, "Trees and heads"). The test decides when slices run. */
+/**
+ * The trees of a replica on a real executor (protocol section 12, "Trees and heads"). The test decides when slices run.
+ */
 import { describe, expect, it } from "vitest";
 import { bytesOf, utf8 } from "../../../protocol/base/bytes.ts";
 import { KEY_BYTES_MAX } from "../../../protocol/base/limits.ts";

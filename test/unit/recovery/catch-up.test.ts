@@ -60,7 +60,10 @@ function catchUpWith(setting: Setting): CatchUp {
   return new CatchUp(context, { number: 0 }, chain);
 }
 
-/** When the log counts as out of reach, in microseconds after the start: three others are ahead and none has the next batch. */
+/**
+ * When the log counts as out of reach, in microseconds after the start: three others are ahead and none has the next
+ * batch.
+ */
 function givesUpAfter(outOfReachUs: number, untilUs: number): number | null {
   let nowUs = START_US;
   let gaveUpUs: number | null = null;

@@ -29,7 +29,10 @@ for (const { sends, type, bytes, seconds } of SENDERS) {
   });
 }
 
-/** Limits the peer's chunks to `bytesPerS`, which may depend on the time. Returns what `Run.until` must call to deliver them. */
+/**
+ * Limits the peer's chunks to `bytesPerS`, which may depend on the time. Returns what `Run.until` must call to deliver
+ * them.
+ */
 function throttle(peer: Peer, bytesPerS = (_seconds: number) => 100_000): (run: Run) => void {
   const queue: MessageOf<"CHUNK">[] = [];
   let sent = 0;

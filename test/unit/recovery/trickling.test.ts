@@ -1,4 +1,7 @@
-/** A faulty member that answers just before each timeout cannot hold up a state transfer (protocol section 6, "Trickling"). */
+/**
+ * A faulty member that answers just before each timeout cannot hold up a state transfer (protocol section 6,
+ * "Trickling").
+ */
 import { expect, it } from "vitest";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import { cluster, lying, type Setup } from "./cluster.ts";

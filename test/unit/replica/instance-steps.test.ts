@@ -1,4 +1,7 @@
-/** The record of one instance in /status: which instances are kept, what their times mean, and that no message can make it grow. */
+/**
+ * The record of one instance in /status: which instances are kept, what their times mean, and that no message can make
+ * it grow.
+ */
 import { beforeEach, expect, test } from "vitest";
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { encodeBatch } from "../../../protocol/ordering/batch.ts";

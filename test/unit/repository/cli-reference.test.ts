@@ -1,5 +1,8 @@
 // Tier: slow-unit
-/** docs/reference/cli.md is the help of `kv` and `kv-server`. `npm run docs` runs this file with `--update`, which writes the page. */
+/**
+ * docs/reference/cli.md is the help of `kv` and `kv-server`. `npm run docs` runs this file with `--update`, which
+ * writes the page.
+ */
 import type { Command } from "commander";
 import { expect, test } from "vitest";
 import { wrapMarkdown } from "../../../build/wrap/prose.ts";

@@ -45,7 +45,9 @@ const layers = [
 const pure = ["server/consensus", "server/service", "server/recovery"];
 const shared = ["protocol", "platform", "storage"];
 
-/** The layer of a repository path: each app and each folder of the server counts on its own, as does server/config.ts. */
+/**
+ * The layer of a repository path: each app and each folder of the server counts on its own, as does server/config.ts.
+ */
 function layerOf(path: string): string {
   const [first, second, third] = path.split("/");
   if (first !== "server" && first !== "apps") return first ?? "";

@@ -1,4 +1,7 @@
-/** Finds broken references in the docs and the code: links, anchors, paths, decisions, protocol sections and npm scripts. */
+/**
+ * Finds broken references in the docs and the code: links, anchors, paths, decisions, protocol sections and npm
+ * scripts.
+ */
 import { readdirSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
 import { BENCHMARKS } from "../../bench/benchmarks.ts";

@@ -1,6 +1,6 @@
 /**
- * Which replies a replica sends itself, and for which the leader gets its MAC (protocol section 3, "Collected replies"). The replies
- * of four replicas meet at one client.
+ * Which replies a replica sends itself, and for which the leader gets its MAC (protocol section 3, "Collected
+ * replies"). The replies of four replicas meet at one client.
  */
 import { beforeEach, describe, expect, test } from "vitest";
 import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";

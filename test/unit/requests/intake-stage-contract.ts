@@ -1,6 +1,6 @@
 /**
- * The suite that every intake stage must pass (server/requests/intake-stage/contract.ts): the same outcomes for the same
- * bytes, in each connection's order and within the same limits, on whichever thread it runs.
+ * The suite that every intake stage must pass (server/requests/intake-stage/contract.ts): the same outcomes for the
+ * same bytes, in each connection's order and within the same limits, on whichever thread it runs.
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { utf8 } from "../../../protocol/base/bytes.ts";
@@ -92,7 +92,9 @@ class Harness {
   }
 }
 
-/** Every kind of request, by what it is, in the order in which it is sent; each from a client and connection of its own. */
+/**
+ * Every kind of request, by what it is, in the order in which it is sent; each from a client and connection of its own.
+ */
 function kinds(): [name: string, client: TestClient, sent: Sent, word: string][] {
   const of = (name: string, send: (client: TestClient) => Sent, word: string): ReturnType<typeof kinds>[number] => {
     const client = new TestClient(name);

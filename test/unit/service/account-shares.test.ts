@@ -1,4 +1,7 @@
-/** From level 9 on, nine accounts cannot use up what a tenth needs (protocol section 8, "Work and results"; section 3, "Client eviction"). */
+/**
+ * From level 9 on, nine accounts cannot use up what a tenth needs (protocol section 8, "Work and results"; section 3,
+ * "Client eviction").
+ */
 import { describe, expect, test } from "vitest";
 import { type Digest, EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import { VALUE_BYTES_MAX } from "../../../protocol/base/limits.ts";

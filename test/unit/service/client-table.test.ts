@@ -35,7 +35,9 @@ function reasonOf(reply: { status: string; result: Uint8Array | null }): string 
   return `${reply.status} ${Buffer.from(reply.result ?? EMPTY).toString()}`;
 }
 
-/** Defines two tests: in the first `maybeRestart` does nothing, and in the second it reloads the table from the store. */
+/**
+ * Defines two tests: in the first `maybeRestart` does nothing, and in the second it reloads the table from the store.
+ */
 function testWithRestart(name: string, run: (bench: Bench, maybeRestart: () => void) => void, options = {}): void {
   test(name, () => run(new Bench(options), () => {}));
   test(`${name} (after a restart)`, () => {

@@ -69,7 +69,10 @@ export class GovernanceView {
     if (this.#observed) patch(this.element, partiesPage(this.#observed, this.#command));
   }
 
-  /** Reloads the page and schedules the next refresh. Errors of the local server are ignored here, because main.ts shows them. */
+  /**
+   * Reloads the page and schedules the next refresh. Errors of the local server are ignored here, because main.ts shows
+   * them.
+   */
   async #refresh(route: GovernanceRoute): Promise<void> {
     const startMs = performance.now();
     const { draw, failed } = (document.hidden ? null : await this.#read(route).catch(() => null)) ?? {};

@@ -135,7 +135,10 @@ function signedGrant(crypto: Crypto, proposed: Proposed, { body }: Step): { id: 
   return { id, effect: { code: "RIGHTS_GAINED", text, facts: [...facts, ...expiryFacts(ends)] } };
 }
 
-/** The gains leave out what a client may do already. But it may owe that to a shared rule or a parent, which a grant of its own outlasts. */
+/**
+ * The gains leave out what a client may do already. But it may owe that to a shared rule or a parent, which a grant of
+ * its own outlasts.
+ */
 function replacedGrants(crypto: Crypto, proposed: Proposed, { before, after }: Transition): Effect[] {
   const [had, has] = [permissionsIn(before), permissionsIn(after)];
   // A main client's gains include the shared prefixes, signed or not. A joining party's grant has a fixed form.

@@ -127,7 +127,10 @@ export function ownerEffects(transition: Transition, contents: Contents): Effect
   ];
 }
 
-/** An offer that does not count today can begin to, if its key gets a rule or another owner, its writer another party, or its addressee joins. */
+/**
+ * An offer that does not count today can begin to, if its key gets a rule or another owner, its writer another party,
+ * or its addressee joins.
+ */
 function revivedOffers(transition: Transition, contents: Contents, moves: readonly Move[]): Finding[] {
   const { after, renamed } = transition;
   const counts = ownedPrefixes(after).flatMap((prefix) => {
@@ -147,7 +150,10 @@ function storedSuccessors(transition: Transition, contents: Contents): Finding[]
   return count === null ? [] : [{ code: "SUCCESSOR", text }];
 }
 
-/** Any key can be a client's id, and can write between the approval and the step. So this holds whatever the key is today. */
+/**
+ * Any key can be a client's id, and can write between the approval and the step. So this holds whatever the key is
+ * today.
+ */
 export function movedUsage(
   crypto: Crypto,
   { steps, before, after }: Reviewed,

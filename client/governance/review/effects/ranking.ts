@@ -1,6 +1,6 @@
 /**
- * Ranks effects, and merges many of one kind into one line (protocol section 11, "The screen"). A merged line may overstate which keys are
- * concerned, but never understates it.
+ * Ranks effects, and merges many of one kind into one line (protocol section 11, "The screen"). A merged line may
+ * overstate which keys are concerned, but never understates it.
  */
 import { canonicalPrefixes } from "../../../../protocol/store/key-ranges.ts";
 import { counted } from "../../../base/text.ts";

@@ -159,7 +159,10 @@ export function keptRightsWarnings({ before, after, renamed }: Transition): Find
   });
 }
 
-/** A name matters even where it gives no right yet: a grant may follow, its party may join, and in an open cluster no grant is needed. */
+/**
+ * A name matters even where it gives no right yet: a grant may follow, its party may join, and in an open cluster no
+ * grant is needed.
+ */
 export function nameEffects({ before, after, renamed }: Transition): Effect[] {
   // The key of a new seat may really be a client's id.
   const [seats, has] = [seatKeysOf((before.open ? before : after).view), permissionsIn(after)];

@@ -1,6 +1,6 @@
 /**
- * The effects on who controls the cluster, and then on who votes. They need no connection, and are never cut: the limits on administrators
- * and steps bound them.
+ * The effects on who controls the cluster, and then on who votes. They need no connection, and are never cut: the
+ * limits on administrators and steps bound them.
  */
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { hostPort } from "../../../../protocol/config/host-name.ts";
@@ -57,7 +57,10 @@ function seatsOnlyIn(own: NamedView, other: NamedView, { kind, verb }: { kind: s
   ];
 }
 
-/** A key keeps its name after its party has left. As an administrator it brings that party back, if the step that renames it is skipped. */
+/**
+ * A key keeps its name after its party has left. As an administrator it brings that party back, if the step that
+ * renames it is skipped.
+ */
 function formerHolders(before: NamedView, after: NamedView): string[] {
   const present = [before, after].flatMap(({ view, names }) => administeringParties(view, names));
   const returning = new Set(administeringParties(after.view, before.names).filter((party) => !present.includes(party)));
@@ -75,7 +78,10 @@ function passingHolders(before: NamedView, after: NamedView): string[] {
   return seatsOnlyIn(renamed, before, { kind: "administrator", verb: "gains" });
 }
 
-/** Warns if a party could approve alone afterwards, and cannot now. Any NAME may be skipped, so a key counts under its old and its new name. */
+/**
+ * Warns if a party could approve alone afterwards, and cannot now. Any NAME may be skipped, so a key counts under its
+ * old and its new name.
+ */
 export function soleControl(before: NamedView, after: NamedView): Finding[] {
   const ruling = (view: View, lists: readonly NamedView["names"][]): string[] => {
     const holders = view.administrators.flatMap((key) => {

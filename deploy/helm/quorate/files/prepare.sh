@@ -1,5 +1,5 @@
-# Runs before each start of a pod, and fills an empty volume from the replica's Secret. The keys must be on the volume, because
-# the replica changes and erases them, and so must cluster.json, because kv writes next to it.
+# Runs before each start of a pod, and fills an empty volume from the replica's Secret. The keys must be on the volume,
+# because the replica changes and erases them, and so must cluster.json, because kv writes next to it.
 set -eu
 umask 077
 home=$(dirname "$QUORATE_KEY_FILE")
@@ -29,7 +29,8 @@ if [ ! -d "$home" ]; then
   is_of_this_cluster "$secret" || fail "the Secret of replica $QUORATE_REPLICA has a cluster.json that differs from the chart value cluster"
   mkdir -p "$home.new/data"
   copy "$home.new" cluster.json cluster.json.views charter.json join.json replica.key replica.key.rotated
-  # founding.json says that the replica has never voted. On a volume that replaces a lost one, that would let it vote twice.
+  # founding.json says that the replica has never voted. On a volume that replaces a lost one, that would let it vote
+  # twice.
   if [ "$(date +%s)" -lt "$(date -d "$FIRST_START_UNTIL" +%s)" ]; then
     [ -s "$secret/founding.json" ] || fail "the Secret of replica $QUORATE_REPLICA has no founding.json; add it, or if the replica has run before, set firstStartUntil to a past time"
     copy "$home.new/data" founding.json upgrades.json

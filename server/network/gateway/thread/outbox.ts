@@ -23,8 +23,8 @@ export class Outbox {
   }
 
   /**
-   * `bytes` must not change afterwards. `counter` is only for `opened` records. Returns true if a limit was reached and the
-   * records were sent.
+   * `bytes` must not change afterwards. `counter` is only for `opened` records. Returns true if a limit was reached and
+   * the records were sent.
    */
   add(kind: number, connection: number, bytes?: Uint8Array, counter?: Int32Array): boolean {
     this.#records.add(kind, connection, bytes);

@@ -1,6 +1,6 @@
 /**
- * Handles connections on the gateway's thread: passes their messages to the event loop, executes its commands (records.ts), and encrypts
- * frames once it has a connection's keys.
+ * Handles connections on the gateway's thread: passes their messages to the event loop, executes its commands
+ * (records.ts), and encrypts frames once it has a connection's keys.
  */
 import { bytesOf, copyOf, latin1 } from "../../../../protocol/base/bytes.ts";
 import { readU32 } from "../../../../protocol/base/layout.ts";
@@ -73,7 +73,10 @@ class Connection implements Receiver {
     if (this.updateUnread(bytes)) this.#relay.slow(this);
   }
 
-  /** Updates `unread`, given that the library received `passed` bytes since the last call. Returns true if it still has bytes queued. */
+  /**
+   * Updates `unread`, given that the library received `passed` bytes since the last call. Returns true if it still has
+   * bytes queued.
+   */
   updateUnread(passed = 0): boolean {
     if (this.closed) return false;
     const queued = this.carrier.queuedBytes;
@@ -129,8 +132,8 @@ export class Relay implements Receivers {
   }
 
   /**
-   * Passes an event, and polls for commands after each flush. The library reads all sockets before it yields, so one busy client could
-   * otherwise delay all replies and its own disconnection.
+   * Passes an event, and polls for commands after each flush. The library reads all sockets before it yields, so one
+   * busy client could otherwise delay all replies and its own disconnection.
    */
   pass(kind: number, connection: number, bytes?: Uint8Array): void {
     if (this.outbox.add(kind, connection, bytes)) this.#takeOrders();

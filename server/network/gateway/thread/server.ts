@@ -6,8 +6,8 @@
  * 1. The frames and events of a connection keep their order, in both directions.
  * 2. The event loop gets at most one message with events in each pass, so clients cannot keep it from its other work.
  * 3. The event loop never waits for the thread, except when the process exits.
- * 4. A frame counts as unread from `send` until the operating system has taken it, including while it is in transit to the
- *    thread.
+ * 4. A frame counts as unread from `send` until the operating system has taken it, including while it is in transit to
+ *    the thread.
  */
 import { Worker } from "node:worker_threads";
 import { bytesOf, concat, latin1 } from "../../../../protocol/base/bytes.ts";
@@ -134,7 +134,8 @@ class ThreadServer implements Orders {
   order(kind: number, connection: number, bytes?: Uint8Array): void {
     if (this.#state === "closed") return;
     if (kind === ORDER.end) this.#sessions.delete(connection);
-    // Flush only before a frame, so that the WELCOME and the keys reach the thread together, before the client can answer.
+    // Flush only before a frame, so that the WELCOME and the keys reach the thread together, before the client can
+    // answer.
     if (kind === ORDER.send && this.#orders.bytes >= ORDERS_BYTES) this.#flush();
     if (this.#orders.count === 0) queueMicrotask(this.#flush);
     this.#orders.add(kind, connection, bytes);

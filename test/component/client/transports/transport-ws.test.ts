@@ -1,5 +1,8 @@
 // Tier: component
-/** The client's WebSockets on Node (client/transports/transport-ws.ts), against servers of `ws` and uWebSockets.js and against broken servers. */
+/**
+ * The client's WebSockets on Node (client/transports/transport-ws.ts), against servers of `ws` and uWebSockets.js and
+ * against broken servers.
+ */
 import { hash } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import https from "node:https";

@@ -1,4 +1,6 @@
-/** The suite that every client gateway implementation must pass (server/network/base/contract.ts, client-session.ts). */
+/**
+ * The suite that every client gateway implementation must pass (server/network/base/contract.ts, client-session.ts).
+ */
 
 import { once } from "node:events";
 import { connect as dialTcp, type Socket } from "node:net";
@@ -200,8 +202,8 @@ function together(connection: ClientConnection, send: () => void): void {
 }
 
 /**
- * `encrypted`: the clients encrypt; otherwise they act like those of the first release. `certificate`: the gateway's TLS
- * certificate; clients then connect with TLS. `threaded`: the sockets run on a worker thread.
+ * `encrypted`: the clients encrypt; otherwise they act like those of the first release. `certificate`: the gateway's
+ * TLS certificate; clients then connect with TLS. `threaded`: the sockets run on a worker thread.
  */
 export function gatewayContract(
   implementation: "uws" | "ws",

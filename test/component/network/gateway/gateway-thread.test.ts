@@ -1,7 +1,7 @@
 // Tier: component
 /**
- * Behaviour specific to the gateway on a worker thread (server/network/gateway/thread/). gateway-thread-contract.test.ts
- * runs the common gateway contract against it.
+ * Behaviour specific to the gateway on a worker thread (server/network/gateway/thread/).
+ * gateway-thread-contract.test.ts runs the common gateway contract against it.
  */
 
 import { once } from "node:events";

@@ -1,5 +1,7 @@
 // Tier: component
-/** Sealed requests at the client port (protocol section 2), from `MemberRequests` through a real gateway to the routes. */
+/**
+ * Sealed requests at the client port (protocol section 2), from `MemberRequests` through a real gateway to the routes.
+ */
 
 import { describe, expect, onTestFinished, test } from "vitest";
 import { MemberRequests } from "../../../../client/admin/member-requests.ts";

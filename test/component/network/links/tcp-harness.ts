@@ -1,4 +1,7 @@
-/** TCP links for tests: members with fresh keys on loopback. Start them from the highest id down, so that ports are known. */
+/**
+ * TCP links for tests: members with fresh keys on loopback. Start them from the highest id down, so that ports are
+ * known.
+ */
 import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";

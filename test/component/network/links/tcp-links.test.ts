@@ -112,8 +112,8 @@ describe.each<[string, () => Uint8Array]>([
   }
 
   /**
-   * Dials the victim and runs the handshake as far as it gets. `alter` receives each handshake message, numbered from 0,
-   * and returns what to send instead.
+   * Dials the victim and runs the handshake as far as it gets. `alter` receives each handshake message, numbered from
+   * 0, and returns what to send instead.
    */
   async function dialAs(disguise: Disguise, alter = (_index: number, message: Uint8Array) => [message]) {
     const { socket, closed } = await raw();

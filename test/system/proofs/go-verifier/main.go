@@ -1,5 +1,5 @@
-// A second verifier of receipts, built on libraries that know nothing of Quorate: sumdb/note for the signatures, ICS 23 for proofs.
-// It reads a JSON list of questions from its input, and prints a list of verdicts.
+// A second verifier of receipts, built on libraries that know nothing of Quorate: sumdb/note for the signatures, ICS 23
+// for proofs. It reads a JSON list of questions from its input, and prints a list of verdicts.
 package main
 
 import (

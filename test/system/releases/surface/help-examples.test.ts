@@ -1,8 +1,8 @@
 // Tier: external
 /**
- * Every example of every `--help` runs in a shell, and succeeds. It runs as it is printed, except that its addresses, ports and ids are
- * replaced by some of this test, and that `CASES` may add options that confirm it or shorten it. The gate runs only one example of each
- * top-level command, and none that needs its own cluster.
+ * Every example of every `--help` runs in a shell, and succeeds. It runs as it is printed, except that its addresses,
+ * ports and ids are replaced by some of this test, and that `CASES` may add options that confirm it or shorten it. The
+ * gate runs only one example of each top-level command, and none that needs its own cluster.
  */
 
 import { spawn } from "node:child_process";

@@ -1,7 +1,7 @@
 // Tier: external
 /**
- * Today's package offers everything that the released ones did. `offered.txt` is the union of what they offered; with `QUORATE_RECORD=1` and a released
- * package at hand, this file adds to it.
+ * Today's package offers everything that the released ones did. `offered.txt` is the union of what they offered; with
+ * `QUORATE_RECORD=1` and a released package at hand, this file adds to it.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
@@ -16,7 +16,10 @@ const BY_CHANCE =
   /alarms\[\]|settings\.warnings\[\]|recovery\.|\.changes\[\]|\.requests\.|rejected_total \{|fetches_total \{|checkpoints\.newest\./;
 /** Lines that appear only after a replica has run for a while. */
 const BY_TIME = /(lastCompletedMs|[rR]oundTripMs): |leaderAdvice|roundTrips\[\]|round_trip_seconds \{/;
-/** A call of etcd that is not served answers 501 to any method, which counts as a route. Once served, it takes only POST. */
+/**
+ * A call of etcd that is not served answers 501 to any method, which counts as a route. Once served, it takes only
+ * POST.
+ */
 const ONLY_REFUSED = new Set(
   ["maintenance/transfer-leadership", "auth/role/list", "auth/user/list"].map((path) => `route etcd GET /v3/${path}`),
 );

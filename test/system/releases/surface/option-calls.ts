@@ -1,6 +1,7 @@
 /**
- * Compiles calls whose options are typed or spread, against two versions of an entry point. Comparing declarations misses their breaks: a
- * new option changes every type that extends its interface, and with it overloads and conditional result types.
+ * Compiles calls whose options are typed or spread, against two versions of an entry point. Comparing declarations
+ * misses their breaks: a new option changes every type that extends its interface, and with it overloads and
+ * conditional result types.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -15,7 +16,10 @@ interface Callable {
   readonly signatures: readonly ts.Signature[];
 }
 
-/** Lists the calls that compile with `oldEntry`, but fail with `newEntry` or have an incompatible result. Writes two programs to `folder`. */
+/**
+ * Lists the calls that compile with `oldEntry`, but fail with `newEntry` or have an incompatible result. Writes two
+ * programs to `folder`.
+ */
 export function optionBreaks(folder: string, oldEntry: string, newEntry: string): { calls: number; breaks: string[] } {
   const calls = callsOf(oldEntry);
   const [old, now] = [oldEntry, newEntry].map((entry, at) => {
@@ -43,7 +47,10 @@ function failingCalls(program: ts.Program, path: string): Set<number> {
   return new Set(errors.map(({ start = 0 }) => file.getLineAndCharacterOfPosition(start).line - 1));
 }
 
-/** Passes each exported type of options to each parameter `options` that accepts it. `a<T>()` stands for a value of type `T`. */
+/**
+ * Passes each exported type of options to each parameter `options` that accepts it. `a<T>()` stands for a value of type
+ * `T`.
+ */
 function callsOf(entry: string): string[] {
   const program = programOf([entry]);
   const checker = program.getTypeChecker();

@@ -1,4 +1,7 @@
-/** What a package offers to programs and scripts, apart from types: one line for each export, flag, JSON field, route and metric. */
+/**
+ * What a package offers to programs and scripts, apart from types: one line for each export, flag, JSON field, route
+ * and metric.
+ */
 
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +15,10 @@ import type { ReleasedPrograms } from "../../../support/released-package.ts";
 import { type Help, helpsOf, sectionOf } from "./help.ts";
 import { exportsIn, programOf } from "./type-breaks.ts";
 
-/** Run with `-o json`, in this order, if the package has the verb. LEASE and CLIENT stand for the last such id that was printed. */
+/**
+ * Run with `-o json`, in this order, if the package has the verb. LEASE and CLIENT stand for the last such id that was
+ * printed.
+ */
 const COMMANDS = [
   "put k v",
   "cas c v --expect absent",

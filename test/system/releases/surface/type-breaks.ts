@@ -1,10 +1,13 @@
 /**
- * Compares the declarations of two versions of an entry point, and lists what a program for the older one could no longer compile with.
- * The compiler's own assignability does not answer that: classes with private fields never match, and a result may gain members and cases.
+ * Compares the declarations of two versions of an entry point, and lists what a program for the older one could no
+ * longer compile with. The compiler's own assignability does not answer that: classes with private fields never match,
+ * and a result may gain members and cases.
  */
 import ts from "@typescript/typescript6";
 
-/** Which side creates a value. Values from the library may gain properties; values from a program must not need more. */
+/**
+ * Which side creates a value. Values from the library may gain properties; values from a program must not need more.
+ */
 type Maker = "library" | "program";
 
 interface Pair {

@@ -22,11 +22,12 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
     "ServerConfig.tls is required",
     "View.blocking is required",
   ],
-  // Programs for the level-0 release make contexts without it. The library always sets it, and it reads as a boolean (first-programs.test.ts).
+  // Programs for the level-0 release make contexts without it. The library always sets it, and it reads as a boolean
+  // (first-programs.test.ts).
   [RELEASE.v0_1_0_level5]: ["ExecutionContext.allRights may be absent", ...PARTS],
   [RELEASE.v0_2_0]: PARTS,
-  // These are reached only through the internal constructors, whose arguments (`KvParts`, `Session`) no program can obtain,
-  // or are made only by the library (`PartyClients`, `Present`).
+  // These are reached only through the internal constructors, whose arguments (`KvParts`, `Session`) no program can
+  // obtain, or are made only by the library (`PartyClients`, `Present`).
   [RELEASE.v0_3_0]: [
     "Kv() has fewer parameters",
     ...PARTS,

@@ -1,4 +1,6 @@
-/** The etcd Lease, Lock, Election and Maintenance services (docs/reference/etcd.md), over the real key-value service. */
+/**
+ * The etcd Lease, Lock, Election and Maintenance services (docs/reference/etcd.md), over the real key-value service.
+ */
 
 import Long from "long";
 import { expect, test } from "vitest";

@@ -1,4 +1,6 @@
-/** Calls of etcd's Lock and Campaign with one lease share one key. A call that fails must not release another's lock. */
+/**
+ * Calls of etcd's Lock and Campaign with one lease share one key. A call that fails must not release another's lock.
+ */
 import Long from "long";
 import { expect, test, vi } from "vitest";
 import { entriesOf, queueOf, waitUntilFirst } from "../../../../apps/etcd/queue.ts";

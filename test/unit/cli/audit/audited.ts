@@ -1,4 +1,6 @@
-/** A cluster that serves a `History` to a real follower, with members that can lie or be silent, and an archive of it. */
+/**
+ * A cluster that serves a `History` to a real follower, with members that can lie or be silent, and an archive of it.
+ */
 import { readdirSync } from "node:fs";
 import { dirname } from "node:path";
 import { onTestFinished } from "vitest";

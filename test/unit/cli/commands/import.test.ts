@@ -1,5 +1,7 @@
 // Tier: slow-unit
-/** `kv import` with the files of other programs and with a stand-in for etcd, on fake replicas with the real service. */
+/**
+ * `kv import` with the files of other programs and with a stand-in for etcd, on fake replicas with the real service.
+ */
 
 import { writeFileSync } from "node:fs";
 import { describe, expect, onTestFinished, test, vi } from "vitest";

@@ -11,7 +11,10 @@ import { charteredNotary, Notary, put, TIME_MS, WRITER } from "../../protocol/pr
 import { crypto } from "../../protocol/view-fixture.ts";
 import { kv, type Ran, temporaryFolder } from "../streams.ts";
 
-/** A folder with the cluster file and these files. `@name` in arguments is a file in it; its path is stripped from the output. */
+/**
+ * A folder with the cluster file and these files. `@name` in arguments is a file in it; its path is stripped from the
+ * output.
+ */
 function outsider(notary: Notary, files: Record<string, string | Uint8Array>) {
   const folder = temporaryFolder();
   onTestFinished(folder.remove);

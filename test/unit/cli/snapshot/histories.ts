@@ -166,8 +166,8 @@ export class History {
   }
 
   /**
-   * With the log after `checkpoint` up to `end`, which the next instance certifies. `roots` has, by replica, the instance
-   * of the root that it signs in the newest view.
+   * With the log after `checkpoint` up to `end`, which the next instance certifies. `roots` has, by replica, the
+   * instance of the root that it signs in the newest view.
    */
   async writeSnapshot(path: string, parts: { roots: Record<number, number>; checkpoint?: number; end?: number }) {
     const { checkpoint = this.last, end = checkpoint } = parts;

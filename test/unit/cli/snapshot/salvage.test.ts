@@ -1,5 +1,8 @@
 // Tier: slow-unit
-/** Snapshots from one replica's data: what is proven, and what a malicious survivor can do (docs/internals/snapshot-format.md, "Salvage"). */
+/**
+ * Snapshots from one replica's data: what is proven, and what a malicious survivor can do
+ * (docs/internals/snapshot-format.md, "Salvage").
+ */
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";

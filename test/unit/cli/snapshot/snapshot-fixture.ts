@@ -1,4 +1,7 @@
-/** A small cluster that exists only as its history: certified log, checkpoints and roots by a real executor, real signatures. */
+/**
+ * A small cluster that exists only as its history: certified log, checkpoints and roots by a real executor, real
+ * signatures.
+ */
 
 import { bytesOf, concat, type Digest, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { type Identity, identityFrom } from "../../../../protocol/crypto/identity.ts";

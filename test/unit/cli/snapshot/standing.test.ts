@@ -1,5 +1,8 @@
 // Tier: slow-unit
-/** What replaced keys can prove, and what `kv snapshot verify` reports about it (docs/internals/snapshot-format.md, "Standing"). */
+/**
+ * What replaced keys can prove, and what `kv snapshot verify` reports about it (docs/internals/snapshot-format.md,
+ * "Standing").
+ */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { beforeEach, describe, expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";

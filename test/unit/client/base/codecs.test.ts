@@ -1,4 +1,6 @@
-/** With `checkRoundTrip`, a write stores only what its codec reads back, and what a further round trip leaves unchanged. */
+/**
+ * With `checkRoundTrip`, a write stores only what its codec reads back, and what a further round trip leaves unchanged.
+ */
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { type Codec, json, type StandardSchema, storedBytes, utf8 } from "../../../../client/base/codecs.ts";

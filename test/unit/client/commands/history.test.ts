@@ -1,4 +1,7 @@
-/** Reads of the past, several keys at once, counting, deleting by prefix, namespaces, and what a cluster below level 2 answers. */
+/**
+ * Reads of the past, several keys at once, counting, deleting by prefix, namespaces, and what a cluster below level 2
+ * answers.
+ */
 import { describe, expect, expectTypeOf, test } from "vitest";
 import { UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import type { Entry } from "../../../../client/base/kv-types.ts";

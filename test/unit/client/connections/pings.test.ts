@@ -1,5 +1,8 @@
 // Tier: slow-unit
-/** The SDK and the rules of a real gateway on a line that may be dead or slow, in fake time (protocol section 2, "Pings"). */
+/**
+ * The SDK and the rules of a real gateway on a line that may be dead or slow, in fake time (protocol section 2,
+ * "Pings").
+ */
 
 import { describe, expect, test } from "vitest";
 import type { Channel, ChannelEvents, Transport } from "../../../../client/base/ports.ts";

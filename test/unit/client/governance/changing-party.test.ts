@@ -1,4 +1,7 @@
-/** Governance reads while a party keeps changing its clients and keys, and its replica does not answer (protocol section 11). */
+/**
+ * Governance reads while a party keeps changing its clients and keys, and its replica does not answer (protocol section
+ * 11).
+ */
 import { expect, test } from "vitest";
 import { keysIn } from "../../../../client/governance/review/access-state.ts";
 import { EMPTY, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";

@@ -1,7 +1,8 @@
 // Tier: slow-unit
 /**
- * Standard proposals run on the real executor: every subset of their steps, in every order. Whatever a client can do at some stage, and could not do
- * before, the review must have shown. The facts come from the executor and from trial writes, not from the client's own prediction.
+ * Standard proposals run on the real executor: every subset of their steps, in every order. Whatever a client can do at
+ * some stage, and could not do before, the review must have shown. The facts come from the executor and from trial
+ * writes, not from the client's own prediction.
  */
 
 import fc from "fast-check";

@@ -118,7 +118,8 @@ it(
       const reason = reviewed(written, { level, names }).risks.find(({ code }) => code === NON_STANDARD.code)?.text;
       seen.add(`${drawn.type} ${reason !== undefined}`);
       if (reason === undefined) return;
-      // Without a revocation, no step names a leaver whose only key the joiner takes over. The refusal then gives no reason.
+      // Without a revocation, no step names a leaver whose only key the joiner takes over. The refusal then gives no
+      // reason.
       const seats = (given: string) => [...seated.keys()].filter((each) => partyOfKey(names, each) === given);
       const reused = hex(administrators[3] as Uint8Array);
       const takesLastKey = drawn.type === "replaceParty" && seats(drawn.name).join() === reused;

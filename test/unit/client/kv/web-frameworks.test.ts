@@ -1,5 +1,7 @@
 // Tier: slow-unit
-/** What web frameworks need: results and errors have a JSON form, and errors are recognized by every copy of the SDK. */
+/**
+ * What web frameworks need: results and errors have a JSON form, and errors are recognized by every copy of the SDK.
+ */
 import { deepStrictEqual } from "node:assert";
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { bytes } from "../../../../client/base/codecs.ts";

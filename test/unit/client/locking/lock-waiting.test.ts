@@ -1,5 +1,8 @@
 // Tier: slow-unit
-/** Locks under failures and contention: tryLock, loss, outages and aborts (docs/internals/store.md, "Locks and elections"). */
+/**
+ * Locks under failures and contention: tryLock, loss, outages and aborts (docs/internals/store.md, "Locks and
+ * elections").
+ */
 import { describe, expect, test, vi } from "vitest";
 import type { Lock } from "../../../../client/locking/lock.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";

@@ -1,4 +1,7 @@
-/** Locks and elections: ordering, a frozen holder, fencing, and waiters that give up (docs/internals/store.md, "Clients"). */
+/**
+ * Locks and elections: ordering, a frozen holder, fencing, and waiters that give up (docs/internals/store.md,
+ * "Clients").
+ */
 import { describe, expect, test } from "vitest";
 import type { Kv } from "../../../../client/kv/kv.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";

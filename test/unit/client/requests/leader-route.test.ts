@@ -1,7 +1,7 @@
 // Tier: slow-unit
 /**
- * Requests that go only to the leader, which replies for a quorum (protocol section 3, "Collected replies"), against fake
- * replicas in fake time. Whatever the leader does, the result is correct and its delay is bounded.
+ * Requests that go only to the leader, which replies for a quorum (protocol section 3, "Collected replies"), against
+ * fake replicas in fake time. Whatever the leader does, the result is correct and its delay is bounded.
  */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";

@@ -1,5 +1,8 @@
 // Tier: slow-unit
-/** Unordered reads that go only to a quorum (protocol section 3, "Unordered requests"), against fake replicas in fake time. */
+/**
+ * Unordered reads that go only to a quorum (protocol section 3, "Unordered requests"), against fake replicas in fake
+ * time.
+ */
 import { describe, expect, test } from "vitest";
 import { Commands } from "../../../../client/commands/commands.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
@@ -109,7 +112,8 @@ describe("a client that reads often", () => {
       const { cluster } = fixture;
       const usualMs = 2;
       for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(usualMs);
-      // The fake replicas get a request in the order of their ids. So the last one can see whether another replica was left out.
+      // The fake replicas get a request in the order of their ids. So the last one can see whether another replica was
+      // left out.
       cluster.replica(1).behaviour = behaviours.delayed(usualMs + 1);
       cluster.replica(3).behaviour = (honest, { digest }) => {
         const needed = cluster.replica(1).received.at(-1)?.request.digest !== digest;

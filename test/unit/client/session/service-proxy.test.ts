@@ -1,4 +1,7 @@
-/** Opaque commands (docs/guides/own-service.md): ordered, unordered, hashed, and with a handle, against fake replicas in fake time. */
+/**
+ * Opaque commands (docs/guides/own-service.md): ordered, unordered, hashed, and with a handle, against fake replicas in
+ * fake time.
+ */
 import { describe, expect, test } from "vitest";
 import { type ReplicaReply, UnknownOutcomeError } from "../../../../client/index.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";

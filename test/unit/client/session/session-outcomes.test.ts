@@ -188,7 +188,8 @@ describe("unknown write outcomes in the SDK", () => {
     expect((await awaitResult(clock, kv.get("a")))?.value).toBe("1499");
   });
 
-  // The replicas lie about the session only: the write is executed, which is why its outcome is "unknown" and not "failed".
+  // The replicas lie about the session only: the write is executed, which is why its outcome is "unknown" and not
+  // "failed".
   test("after SESSION_EXPIRED, a write is unknown and a read is reissued in a new session whose number a liar cannot inflate", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));

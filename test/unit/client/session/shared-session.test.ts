@@ -1,4 +1,7 @@
-/** Two processes with one key that draw the same session number, and outcomes in sessions that have ordered nothing (protocol section 3). */
+/**
+ * Two processes with one key that draw the same session number, and outcomes in sessions that have ordered nothing
+ * (protocol section 3).
+ */
 import { describe, expect, test } from "vitest";
 import { type RequestId, UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import type { Kv } from "../../../../client/kv/kv.ts";

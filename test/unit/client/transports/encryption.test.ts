@@ -16,7 +16,9 @@ import { GatewayEncryption } from "../../../../server/network/gateway/gateway-en
 import { crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
 import { awaitResult, errorOf, opened } from "../fixture.ts";
 
-/** Sits between a client and the replicas. `fromReplica` and `fromClient` see each frame, and return what is passed on. */
+/**
+ * Sits between a client and the replicas. `fromReplica` and `fromClient` see each frame, and return what is passed on.
+ */
 class Observer implements Transport {
   readonly seen: string[] = [];
   fromReplica: (frame: Uint8Array) => Uint8Array = (frame) => frame;

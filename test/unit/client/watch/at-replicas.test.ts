@@ -1,6 +1,6 @@
 /**
- * Both halves of a watch together (docs/internals/store.md, "Watches"): `Kv.watch` and the watches of real replicas, which execute at different paces,
- * lose connections and restart. One of them lies.
+ * Both halves of a watch together (docs/internals/store.md, "Watches"): `Kv.watch` and the watches of real replicas,
+ * which execute at different paces, lose connections and restart. One of them lies.
  */
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -61,7 +61,8 @@ class Replica {
           level: 6,
           nameOf: () => null,
           rightsOf: () => ALL_RIGHTS,
-          // Agreed time rises by 7 ms with each revision. So a period of `PERIOD_MS` (watches.ts) contains a few revisions.
+          // Agreed time rises by 7 ms with each revision. So a period of `PERIOD_MS` (watches.ts) contains a few
+          // revisions.
           get applied() {
             return { instance: 0, digest: "", timestampMs: 7 * executed() };
           },

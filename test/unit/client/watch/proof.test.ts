@@ -1,7 +1,7 @@
 // Tier: slow-unit
 /**
- * Watches deliver only proven changes (docs/internals/store.md, "Watches"). Members split random histories into reports at
- * arbitrary revisions, and f members collude. Each delivery must be true, complete and in order, and no quorum may
+ * Watches deliver only proven changes (docs/internals/store.md, "Watches"). Members split random histories into reports
+ * at arbitrary revisions, and f members collude. Each delivery must be true, complete and in order, and no quorum may
  * answer a later read without it.
  */
 import fc from "fast-check";
@@ -67,7 +67,10 @@ function historyOf(dice: Dice): WireChange[] {
   return changes;
 }
 
-/** The history that liars have agreed on: they leave out, invent, move, repeat and alter changes, or say that nothing happened. */
+/**
+ * The history that liars have agreed on: they leave out, invent, move, repeat and alter changes, or say that nothing
+ * happened.
+ */
 function lieAbout(history: readonly WireChange[], dice: Dice): WireChange[] {
   const lie: WireChange[] = [];
   for (let revision = 1; revision <= NEWEST; revision++) {
@@ -244,7 +247,9 @@ describe("a watch's buffer of changes that replicas have yet to confirm", () => 
   const view = viewWith(4, "bft");
   const large = Array.from({ length: 20 }, (_, at) => changeAt(at + 1, "k", "x".repeat(MIB)));
 
-  /** A proof in which each member has reported, change by change, up to its revision in `upTos`. Member 0 is the sender. */
+  /**
+   * A proof in which each member has reported, change by change, up to its revision in `upTos`. Member 0 is the sender.
+   */
   function heard(upTos: readonly number[]): Proof {
     const proof = new Proof({ crypto, view, after: 0 });
     for (const position of upTos.keys()) proof.asked(position);

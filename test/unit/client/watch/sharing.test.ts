@@ -14,7 +14,10 @@ async function watched(): Promise<Fixture & { store: WatchedStore }> {
   return { ...fixture, store: new WatchedStore(fixture.cluster) };
 }
 
-/** Reads changes in the background. `seen` has their keys and revisions. `pause` holds the reader back until it resolves. */
+/**
+ * Reads changes in the background. `seen` has their keys and revisions. `pause` holds the reader back until it
+ * resolves.
+ */
 function reader(changes: AsyncGenerator<{ readonly key: string; readonly revision: bigint }>) {
   const state = { seen: [] as string[], pause: null as Promise<void> | null };
   const ended = (async () => {
@@ -57,7 +60,8 @@ describe("watches of one client", () => {
       store.write({ [prefix]: "begin" });
     }
     expect(served(store)).toHaveLength(3);
-    // The replicas answer at different revisions, so the watches are at different positions when they begin to share a stream.
+    // The replicas answer at different revisions, so the watches are at different positions when they begin to share a
+    // stream.
     store.cut = (_, after, newest) => Math.min(newest, after + 2);
     const expected: string[][] = [["a1", "ab3"], ["b2"], ["ab3"]];
     for (let at = 0; at < 150; at++) {

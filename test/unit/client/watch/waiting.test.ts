@@ -1,4 +1,6 @@
-/** A watch never waits silently for what cannot come, and can always be cancelled (docs/internals/store.md, "Waiting"). */
+/**
+ * A watch never waits silently for what cannot come, and can always be cancelled (docs/internals/store.md, "Waiting").
+ */
 import { getEventListeners } from "node:events";
 import { Readable } from "node:stream";
 import { describe, expect, test } from "vitest";

@@ -45,7 +45,10 @@ export class WatchedStore {
     cluster.onUnordered = (unordered) => this.#take(unordered);
   }
 
-  /** Writes these keys at one revision. A value of null deletes. The keys in `deleted` are deleted after that, at the same revision. */
+  /**
+   * Writes these keys at one revision. A value of null deletes. The keys in `deleted` are deleted after that, at the
+   * same revision.
+   */
   write(writes: Readonly<Record<string, string | null>>, deleted: readonly string[] = []): number {
     this.revision++;
     for (const [name, text] of [...Object.entries(writes), ...deleted.map((name) => [name, null] as const)]) {

@@ -1,7 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { LeaderTimeout } from "../../../../server/consensus/deadlines/leader-timeout.ts";
 
-/** Events: "i" installs a regency, "d" is a decision. Returns the timeout after each, as a multiple of the base timeout. */
+/**
+ * Events: "i" installs a regency, "d" is a decision. Returns the timeout after each, as a multiple of the base timeout.
+ */
 function timeouts(events: string): number[] {
   const timeout = new LeaderTimeout({ self: 0, requestTimeoutMs: 300, statusIntervalMs: 100 });
   return [...events].map((event) => {

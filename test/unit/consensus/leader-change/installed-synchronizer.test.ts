@@ -1,4 +1,6 @@
-/** A synchronizer whose state came with a checkpoint (protocol section 5): it never had the batch its SYNC has to carry. */
+/**
+ * A synchronizer whose state came with a checkpoint (protocol section 5): it never had the batch its SYNC has to carry.
+ */
 import { describe, expect, it } from "vitest";
 import type { Message, MessageOf } from "../../../../protocol/ordering/messages.ts";
 import { CoreCluster, type SimulatedReplica } from "../../../simulation/core-cluster.ts";

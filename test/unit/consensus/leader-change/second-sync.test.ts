@@ -1,6 +1,6 @@
 /**
- * A synchronizer whose disk was restored may not know that it has sent a SYNC. Votes in its regency show that it has, and it may then propose.
- * A second SYNC could select another batch for the instance of that proposal.
+ * A synchronizer whose disk was restored may not know that it has sent a SYNC. Votes in its regency show that it has,
+ * and it may then propose. A second SYNC could select another batch for the instance of that proposal.
  */
 import { expect, it } from "vitest";
 import type { Message, MessageOf } from "../../../../protocol/ordering/messages.ts";

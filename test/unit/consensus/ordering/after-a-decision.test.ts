@@ -1,4 +1,7 @@
-/** What a replica must not do in the step in which it decides (protocol sections 4.4 and 9). Its peers' messages are scripted. */
+/**
+ * What a replica must not do in the step in which it decides (protocol sections 4.4 and 9). Its peers' messages are
+ * scripted.
+ */
 
 import { expect, test } from "vitest";
 import { encodeBatch, historyDigest } from "../../../../protocol/ordering/batch.ts";

@@ -14,7 +14,10 @@ function leader({ batchWaitUs = 1_000_000, rotation = 0 } = {}) {
   const batching = batchingOf(queue as never, { batchWaitUs }, rotation);
   let nowUs = 1;
   return {
-    /** Proposes and decides a batch with a request of each of these clients, while `waiting` of them have sent the next one. */
+    /**
+     * Proposes and decides a batch with a request of each of these clients, while `waiting` of them have sent the next
+     * one.
+     */
     instance(clients: number, waiting: number): void {
       queue.waiting = waiting;
       queue.clients = waiting;

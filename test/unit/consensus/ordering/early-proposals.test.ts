@@ -20,7 +20,10 @@ import {
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
 import { LEVEL_6 } from "../../../support/levels.ts";
 
-/** Instance 1 is decided, and the leader has proposed 2. The checker throws if a replica makes two proposals for one instance. */
+/**
+ * Instance 1 is decided, and the leader has proposed 2. The checker throws if a replica makes two proposals for one
+ * instance.
+ */
 function running(options: Partial<ClusterOptions> = {}) {
   const said: { from: number; message: Message }[] = [];
   const cluster = new CoreCluster({

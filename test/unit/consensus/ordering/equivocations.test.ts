@@ -1,4 +1,7 @@
-/** Protocol section 12, "Evidence from votes": when equivocation is reported, and how much work a faulty member can cause. */
+/**
+ * Protocol section 12, "Evidence from votes": when equivocation is reported, and how much work a faulty member can
+ * cause.
+ */
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { type Equivocation, type MessageOf, writeStatement } from "../../../../protocol/ordering/messages.ts";

@@ -1,4 +1,7 @@
-/** Schedules in which a replica that has forgotten something could break agreement or serve a stale read (protocol section 4, "Restart rules"). */
+/**
+ * Schedules in which a replica that has forgotten something could break agreement or serve a stale read (protocol
+ * section 4, "Restart rules").
+ */
 import { expect, it } from "vitest";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import type { Mode } from "../../../../protocol/ordering/view.ts";

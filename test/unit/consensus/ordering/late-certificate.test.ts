@@ -22,7 +22,8 @@ it("a certificate that is verified after its instance was decided otherwise does
   const b = x.disk.instances.get(i)?.digest;
   expect(b).toBeDefined();
 
-  // Regency 1: their STOPDATAs are late, so b' is proposed. Only X gets WRITEs for it, and the fifth is still under way.
+  // Regency 1: their STOPDATAs are late, so b' is proposed. Only X gets WRITEs for it, and the fifth is still under
+  // way.
   let late: Message | undefined;
   cores.drops = (from, to, m) => {
     if (m.type === "STOPDATA") return from >= Y;

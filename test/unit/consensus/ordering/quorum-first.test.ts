@@ -7,7 +7,10 @@ const ORDINARY_US = 1_000_000;
 const TIMER_US = 50_000;
 const BATCHES = 200;
 
-/** The mean duration of an instance, relative to the ordinary one. After a failed attempt, the whole transfer is still to come. */
+/**
+ * The mean duration of an instance, relative to the ordinary one. After a failed attempt, the whole transfer is still
+ * to come.
+ */
 function meanDuration(attemptUs: (attempt: number) => number): number {
   const throttled = new Set<number>();
   const context = {

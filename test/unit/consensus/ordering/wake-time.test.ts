@@ -1,5 +1,7 @@
 // Tier: slow-unit
-/** Batches that the service requests, e.g. to expire leases (protocol section 4, "Batches requested by the service"). */
+/**
+ * Batches that the service requests, e.g. to expire leases (protocol section 4, "Batches requested by the service").
+ */
 import { describe, expect, it } from "vitest";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
 import { leaderOf } from "../../../../protocol/ordering/view.ts";

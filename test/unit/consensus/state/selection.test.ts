@@ -154,8 +154,8 @@ function subsets(n: number, size: number): number[][] {
 }
 
 /**
- * Instance 1 was decided as b in regency 1, so `holders` have its accept record; the others accepted a in regency 0 at most.
- * Liars among them may report an older record, or none. Is b selected whoever reports?
+ * Instance 1 was decided as b in regency 1, so `holders` have its accept record; the others accepted a in regency 0 at
+ * most. Liars among them may report an older record, or none. Is b selected whoever reports?
  */
 function decidedSurvives(n: number, sizes: { holders: number; reports: number }, lie: string): boolean {
   const view = coreView(n);

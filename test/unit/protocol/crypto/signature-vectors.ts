@@ -1,6 +1,6 @@
 /**
- * Ed25519 edge-case signatures, computed by curve arithmetic: every key and R obtained by adding a point of small order,
- * all encodings of these points, and S at and above L. Derived deterministically from `SEED`.
+ * Ed25519 edge-case signatures, computed by curve arithmetic: every key and R obtained by adding a point of small
+ * order, all encodings of these points, and S at and above L. Derived deterministically from `SEED`.
  */
 import { createHash } from "node:crypto";
 
@@ -75,7 +75,9 @@ const SMALL: readonly Point[] = (() => {
   }
 })();
 
-/** Every 32-byte encoding that may decode to a point of small order, including unreduced y and a sign bit with x = 0. */
+/**
+ * Every 32-byte encoding that may decode to a point of small order, including unreduced y and a sign bit with x = 0.
+ */
 export const SMALL_ORDER_ENCODINGS: readonly Uint8Array[] = [...new Set(SMALL.map(({ y }) => y))].flatMap((y) =>
   [y, y + P].filter((encoded) => encoded < SIGN).flatMap((encoded) => [encoded, encoded + SIGN].map(littleEndian)),
 );
@@ -134,7 +136,8 @@ function signed(parts: Parts, message: Uint8Array, as: { key?: Uint8Array; r?: U
   const publicKey = as.key ?? (secret.encodings[key] as Uint8Array);
   const canonical = nonce.encodings[r] as Uint8Array;
   const h = mod(hashed(as.r ?? canonical, publicKey, message), L);
-  // Verifiers compute S*B - h*A with h below L, and compare the encoding with that of R: the small parts must cancel out.
+  // Verifiers compute S*B - h*A with h below L, and compare the encoding with that of R: the small parts must cancel
+  // out.
   const holds = (BigInt(r) + h * BigInt(key)) % 8n === 0n && Buffer.compare(as.r ?? canonical, canonical) === 0;
   const signature = joined(as.r ?? canonical, mod(nonce.value + h * secret.value, L));
   return { publicKey, message, signature, holds, small: secret.value === 0n || nonce.value === 0n };

@@ -1,4 +1,7 @@
-/** The frames that are encoded as FETCH_LINKS and LINKS (protocol section 2). Released clients and gateways rely on these bytes. */
+/**
+ * The frames that are encoded as FETCH_LINKS and LINKS (protocol section 2). Released clients and gateways rely on
+ * these bytes.
+ */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";

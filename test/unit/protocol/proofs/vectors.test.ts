@@ -1,4 +1,6 @@
-/** The frozen test vectors give the results listed in docs/reference/receipts.md. Real replicas signed the valid ones. */
+/**
+ * The frozen test vectors give the results listed in docs/reference/receipts.md. Real replicas signed the valid ones.
+ */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";

@@ -1,4 +1,7 @@
-/** Evidence of two conflicting WRITEs in one voting round identifies their signer, and never a correct replica (protocol section 12). */
+/**
+ * Evidence of two conflicting WRITEs in one voting round identifies their signer, and never a correct replica (protocol
+ * section 12).
+ */
 import { describe, expect, it } from "vitest";
 import { judgeFiles } from "../../../../client/proofs/judge-files.ts";
 import { type Digest, hex, utf8 } from "../../../../protocol/base/bytes.ts";

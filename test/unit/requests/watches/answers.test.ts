@@ -1,4 +1,7 @@
-/** Watches behind the whole intake: what a client sends, and the frames that it gets (docs/internals/store.md, "At the replicas"). */
+/**
+ * Watches behind the whole intake: what a client sends, and the frames that it gets (docs/internals/store.md, "At the
+ * replicas").
+ */
 
 import { describe, expect, test } from "vitest";
 import { bytesOf } from "../../../../protocol/base/bytes.ts";

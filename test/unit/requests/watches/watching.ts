@@ -1,6 +1,6 @@
 /**
- * The environment of a replica's watches: a store, a clock, and connections that record what they receive. `settle` acts
- * as the driver: it calls `runPass` as often as the watches request it.
+ * The environment of a replica's watches: a store, a clock, and connections that record what they receive. `settle`
+ * acts as the driver: it calls `runPass` as often as the watches request it.
  */
 import { expect } from "vitest";
 import { bytesOf, type Digest, latin1 } from "../../../../protocol/base/bytes.ts";

@@ -1,6 +1,7 @@
 /**
- * Random commands for the recordings (script.ts). The same seed must always make the same commands. So code that a recording has used
- * may not change the order or the number of its random choices: new commands belong to a new list for their level.
+ * Random commands for the recordings (script.ts). The same seed must always make the same commands. So code that a
+ * recording has used may not change the order or the number of its random choices: new commands belong to a new list
+ * for their level.
  */
 
 import { bytesOf, EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";

@@ -1,6 +1,6 @@
 /**
- * Executes recorded batches (protocol section 9). Replicas that run a later release must come to the same results and the same
- * state as the release that made the recording, byte for byte.
+ * Executes recorded batches (protocol section 9). Replicas that run a later release must come to the same results and
+ * the same state as the release that made the recording, byte for byte.
  */
 
 import { type Digest, fromHex, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
@@ -39,7 +39,9 @@ export function firstView({ administrator, members }: Pick<Recording, "administr
   });
 }
 
-/** A stored entry that a batch wrote or deleted. `value` is null if it was deleted, and `before` if it did not exist. */
+/**
+ * A stored entry that a batch wrote or deleted. `value` is null if it was deleted, and `before` if it did not exist.
+ */
 export interface ChangedEntry {
   readonly name: string;
   readonly value: Uint8Array | null;

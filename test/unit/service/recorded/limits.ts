@@ -1,4 +1,7 @@
-/** Requests that go beyond the limits of the store (docs/internals/store.md, "Transactions"), for the recordings (script.ts). */
+/**
+ * Requests that go beyond the limits of the store (docs/internals/store.md, "Transactions"), for the recordings
+ * (script.ts).
+ */
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { LEVEL_4 } from "../../../support/levels.ts";

@@ -1,4 +1,7 @@
-/** Random requests for rules, quotas, added clients and space reports (level 7), and for what levels 8 to 10 add. The rule of commands.ts applies, too. */
+/**
+ * Random requests for rules, quotas, added clients and space reports (level 7), and for what levels 8 to 10 add. The
+ * rule of commands.ts applies, too.
+ */
 
 import { bytesOf, type Digest, EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";

@@ -1,10 +1,11 @@
 /**
- * The recordings of level 1 and later levels (`level-N.txt`). They contain no batches: a seed makes the same batches again, and a line for
- * each batch says what came out. Each run begins at level 0 and is raised to the level of the recording.
+ * The recordings of level 1 and later levels (`level-N.txt`). They contain no batches: a seed makes the same batches
+ * again, and a line for each batch says what came out. Each run begins at level 0 and is raised to the level of the
+ * recording.
  *
- * A line has the number of the batch, four digests, the revision of the store, the number of stored entries, and the time until the
- * service wants the next batch. The digests belong to the batch, the replies, the changed entries, and all entries. Then come the kinds of
- * results.
+ * A line has the number of the batch, four digests, the revision of the store, the number of stored entries, and the
+ * time until the service wants the next batch. The digests belong to the batch, the replies, the changed entries, and
+ * all entries. Then come the kinds of results.
  */
 
 import { type Digest, hex, latin1 } from "../../../../protocol/base/bytes.ts";

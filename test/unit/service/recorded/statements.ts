@@ -71,7 +71,10 @@ export class Statements {
     this.#changes = 3 * seed;
   }
 
-  /** A statement as the command of a request. Some are old, late, signed by a stranger, changed, or of a type of a later level. */
+  /**
+   * A statement as the command of a request. Some are old, late, signed by a stranger, changed, or of a type of a later
+   * level.
+   */
   next(at: { readonly level: number; readonly nowMs: number }): Uint8Array {
     const random = this.#random;
     const type = random.pick(at.level >= LEVEL_6 ? TYPES_OF_LEVEL_6 : at.level >= LEVEL_3 ? TYPES_OF_LEVEL_3 : TYPES);

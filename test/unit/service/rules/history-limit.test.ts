@@ -15,7 +15,9 @@ const CHANGE_BYTES_MAX = LARGE + 200;
 const large = (party: string, bytes = LARGE) => put(`${party}/large`, "v".repeat(bytes));
 const several = <T>(count: number, one: T): T[] => Array.from({ length: count }, () => one);
 
-/** dave makes small changes for five minutes, and then writes large ones in each batch that finds one of them removable. */
+/**
+ * dave makes small changes for five minutes, and then writes large ones in each batch that finds one of them removable.
+ */
 function peakAfterSmallChanges(level: number, small: number): number {
   const cluster = Shared.with(quota("*", 2 ** 30), { level, history: LIMITS });
   let peak = 0;

@@ -1,5 +1,8 @@
 // Tier: slow-unit
-/** One party's leaving costs the others neither history nor quota (docs/internals/rules.md, "Successors" and "Bounds per party"). */
+/**
+ * One party's leaving costs the others neither history nor quota (docs/internals/rules.md, "Successors" and "Bounds per
+ * party").
+ */
 import { describe, expect, test } from "vitest";
 import { latin1 } from "../../../../protocol/base/bytes.ts";
 import { getAt, put, remove, set, txn } from "../store/fixture.ts";
@@ -9,7 +12,9 @@ const MIB = 2 ** 20;
 const MONTH = { seconds: 30 * 86_400, changes: 1e6, bytes: 2 ** 30 };
 const HOURS = 12;
 
-/** alice overwrites a key each hour, and dave creates many. Returns how many of her versions can be read after `change`. */
+/**
+ * alice overwrites a key each hour, and dave creates many. Returns how many of her versions can be read after `change`.
+ */
 function readableAfter(level: number, change: (cluster: Shared) => unknown): number {
   const cluster = Shared.with({ ...quota("*", 8 * MIB), ...quota("dave", 2 ** 30) }, { level, history: MONTH });
   const revisions: number[] = [];

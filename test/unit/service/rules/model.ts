@@ -133,7 +133,10 @@ export class RulesModel {
     return !this.hasPolicy || keys.every(mayDelete);
   }
 
-  /** Ends the lease of a key. A rule keeps the key, unless it is `owned` and the owner has the lease. Returns whether it stays. */
+  /**
+   * Ends the lease of a key. A rule keeps the key, unless it is `owned` and the owner has the lease. Returns whether it
+   * stays.
+   */
   expire(key: string, revision: number): boolean {
     const entry = this.keys.get(key) as Entry;
     const kind = this.#kindOf(key);

@@ -1,5 +1,8 @@
 // Tier: slow-unit
-/** All that a replica derives in memory for rules, quotas, successors and the history is the same after a restart, at levels 8 to 10. */
+/**
+ * All that a replica derives in memory for rules, quotas, successors and the history is the same after a restart, at
+ * levels 8 to 10.
+ */
 import { expect, test } from "vitest";
 import { bytesOf, latin1 } from "../../../../protocol/base/bytes.ts";
 import { encodeNaming } from "../../../../protocol/governance/names.ts";

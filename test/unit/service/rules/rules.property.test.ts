@@ -134,7 +134,10 @@ class Script {
     return { request: this.#cluster.signed("apply", jointWrite(writes)), expected: this.#commit(JOINT, changes) };
   }
 
-  /** Numbered by the time, as `kv` does. A party's removal voids grants and names with older numbers, which the model leaves out. */
+  /**
+   * Numbered by the time, as `kv` does. A party's removal voids grants and names with older numbers, which the model
+   * leaves out.
+   */
   #signedNow(type: Statement["type"], body: Uint8Array): Request {
     const { nowMs } = this.#cluster;
     return this.#cluster.requestOf({ type, number: nowMs * 1_000 + this.#step, notAfterMs: nowMs + 1_000, body });

@@ -1,4 +1,7 @@
-/** One party cannot void a rule that the administrators approved, nor undo it with a lease (docs/internals/rules.md, "Rules"). */
+/**
+ * One party cannot void a rule that the administrators approved, nor undo it with a lease (docs/internals/rules.md,
+ * "Rules").
+ */
 import { describe, expect, test } from "vitest";
 import { jointStep } from "../../../../client/governance/joint-steps.ts";
 import type { Present } from "../../../../client/governance/review/present.ts";

@@ -1,5 +1,8 @@
 // Tier: slow-unit
-/** Bounds of the store's commands (docs/internals/store.md, "Transactions"): on one transaction, and on all commands of a batch. */
+/**
+ * Bounds of the store's commands (docs/internals/store.md, "Transactions"): on one transaction, and on all commands of
+ * a batch.
+ */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import type { StoreCommand } from "../../../../protocol/store/store-commands.ts";

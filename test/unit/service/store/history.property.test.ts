@@ -1,7 +1,7 @@
 // Tier: slow-unit
 /**
- * Random histories against a model that keeps every version (docs/internals/store.md, "History"): reads at every revision, across restarts, the
- * change from level 1 to level 2, and every bound of what is kept.
+ * Random histories against a model that keeps every version (docs/internals/store.md, "History"): reads at every
+ * revision, across restarts, the change from level 1 to level 2, and every bound of what is kept.
  */
 import fc from "fast-check";
 import { expect, test } from "vitest";

@@ -1,7 +1,7 @@
 /**
- * A direct interpretation of what transactions mean (docs/internals/store.md, "Transactions"), to compare the real execution with. It keeps a copy of
- * the whole store for each revision, copies it again for each transaction, and tries all branches to find keys that are written twice. It
- * knows no bounds.
+ * A direct interpretation of what transactions mean (docs/internals/store.md, "Transactions"), to compare the real
+ * execution with. It keeps a copy of the whole store for each revision, copies it again for each transaction, and tries
+ * all branches to find keys that are written twice. It knows no bounds.
  */
 import { hex, latin1 } from "../../../../protocol/base/bytes.ts";
 import type { Comparison, StoreCommandOf } from "../../../../protocol/store/store-commands.ts";
@@ -190,8 +190,8 @@ function relationHolds(relation: number, actual: string | number | bigint, opera
 }
 
 /**
- * Whether etcd refuses these steps: two of them could write the same key, and one of the two writes puts it. But an inner transaction may
- * delete what an earlier inner transaction puts.
+ * Whether etcd refuses these steps: two of them could write the same key, and one of the two writes puts it. But an
+ * inner transaction may delete what an earlier inner transaction puts.
  */
 function etcdRejects(steps: Steps): boolean {
   return steps.some((step, at) => {

@@ -1,8 +1,8 @@
 // Tier: slow-unit
 /**
- * Replicas that execute the same batches at level 2 give the same answers and have the same state, however often each of them started again
- * and however it divided the batches into groups (docs/internals/store.md, "History"). The batches mix all commands: transactions, ranges, leases and
- * compactions.
+ * Replicas that execute the same batches at level 2 give the same answers and have the same state, however often each
+ * of them started again and however it divided the batches into groups (docs/internals/store.md, "History"). The
+ * batches mix all commands: transactions, ranges, leases and compactions.
  */
 import fc from "fast-check";
 import { expect, test } from "vitest";

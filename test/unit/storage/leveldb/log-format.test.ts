@@ -1,4 +1,7 @@
-/** Damage in a LevelDB log file, which LevelDB itself would take for the end of the log (docs/internals/formats.md, "At open"). */
+/**
+ * Damage in a LevelDB log file, which LevelDB itself would take for the end of the log (docs/internals/formats.md, "At
+ * open").
+ */
 import { readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

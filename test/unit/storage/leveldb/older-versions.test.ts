@@ -39,8 +39,8 @@ interface Steps {
 }
 
 /**
- * Makes LevelDB write two versions of "k" next to each other, into two tables of level 1, and move the first of them down to
- * level 2: `newest` is above `tableBytes`, or ends a table of that size.
+ * Makes LevelDB write two versions of "k" next to each other, into two tables of level 1, and move the first of them
+ * down to level 2: `newest` is above `tableBytes`, or ends a table of that size.
  */
 async function splitVersions(store: Steps, newest: Record<string, string | Buffer | null>): Promise<void> {
   const flush = () => store.compact("~", "~");

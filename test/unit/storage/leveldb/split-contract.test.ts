@@ -1,5 +1,8 @@
 // Tier: slow-unit
-/** The contract of storage holds if every value is in a value file, however small it is (docs/internals/formats.md, "Value files"). */
+/**
+ * The contract of storage holds if every value is in a value file, however small it is (docs/internals/formats.md,
+ * "Value files").
+ */
 import { vi } from "vitest";
 import { type Change, isFileValue } from "../../../../storage/base/byte-store.ts";
 import { SplitStore } from "../../../../storage/leveldb/split-store.ts";
