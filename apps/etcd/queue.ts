@@ -15,6 +15,7 @@ import {
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
 import { EtcdError, status } from "./errors.ts";
+import type { Failures } from "./failed-calls.ts";
 import { type Bounds, below, only, requireKey } from "./key-range.ts";
 import { grantLease } from "./lease-service.ts";
 import { AtRevision, pageCommand } from "./moment.ts";
@@ -43,10 +44,12 @@ export async function waitUntilFirst(
   const queue = queueOf(name);
   const lease = given.isZero() ? (await grantLease(store, Long.ZERO, LEASE_SECONDS, { signal })).ID : given;
   const key = concat([queue.from, utf8(lease.toString(16))]);
-  // A client that is already queued keeps its place. Its key is written anyway, so that `withdraw` notices this call.
-  const written = as("written", await store.write(putCommand({ key, lease }, value)));
-  const waiter = { key, createRevision: written.createRevision, lease };
+  const call = store.failedCalls.begin(key);
+  let written: StoreResultOf<"written"> | null = null;
   try {
+    // A client that is already queued keeps its place. Its key is written anyway, so that `withdraw` notices this call.
+    written = as("written", await store.write(putCommand({ key, lease }, value)));
+    const waiter = { key, createRevision: written.createRevision, lease };
     for (;;) {
       const { entries, revision } = await entriesOf(store, queue);
       if (!entries.some((entry) => isWaiter(entry, waiter))) {
@@ -61,8 +64,10 @@ export async function waitUntilFirst(
     }
   } catch (error) {
     // If this fails, the key is deleted when its lease ends.
-    void withdraw(store, { queue, key }, written).catch(() => undefined);
+    if (written) void withdraw(store, { queue, key }, call.fail(written)).catch(() => undefined);
     throw error;
+  } finally {
+    call.end();
   }
 }
 
@@ -73,13 +78,13 @@ export async function waitUntilFirst(
 async function withdraw(
   store: Store,
   { queue, key }: { readonly queue: Bounds; readonly key: Uint8Array },
-  { createRevision, modRevision, version }: StoreResultOf<"written">,
+  { count, latest: { createRevision, modRevision, version } }: Failures,
 ): Promise<void> {
   const remove = { type: "delete", key, ifRevision: null } as const;
   const isLatestCall = compare(only(key), "modRevision", "=", modRevision);
   const holdsLock = compare(queue, "createRevision", ">", createRevision - 1);
-  // If an earlier call created the key, that call may have succeeded.
-  const removal = version === 1 ? remove : branch(holdsLock, [], [remove]);
+  // An earlier call that is not known to have failed may have got the lock.
+  const removal = version === count ? remove : branch(holdsLock, [], [remove]);
   await store.write(branch(isLatestCall, [removal]));
 }
 

@@ -19,6 +19,7 @@ import type { View } from "../../protocol/ordering/view.ts";
 import type { StoreCommand, StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { Compaction } from "./compaction.ts";
 import { type EtcdError, etcdErrorOf, PermissionDenied } from "./errors.ts";
+import { FailedCalls } from "./failed-calls.ts";
 import { GroupCommit } from "./group-commit.ts";
 import type { Header } from "./messages.ts";
 import { PreviousEntries } from "./previous-entries.ts";
@@ -36,6 +37,7 @@ export interface ReadOptions extends CallOptions {
 }
 
 export class Store {
+  readonly failedCalls: FailedCalls = new FailedCalls();
   readonly #kv: Kv<unknown>;
   readonly #commands: Commands;
   readonly #groups: GroupCommit;

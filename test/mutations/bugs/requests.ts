@@ -280,7 +280,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "10: a failed call never releases another call's lock",
     foundBy: "test/unit/apps/etcd/queue.test.ts",
     file: "apps/etcd/queue.ts",
-    find: "version === 1",
+    find: "version === count",
     replace: "true",
   },
   {

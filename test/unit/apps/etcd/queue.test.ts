@@ -54,6 +54,20 @@ test("a cancelled etcd Lock call releases a lock that only it has asked for", as
   expect(await readQueue()).toEqual([]);
 });
 
+test("an etcd lock stays free if a call and all its retries are cancelled while their writes are pending", async () => {
+  const { lock, readQueue } = await startServers();
+  for (let attempt = 0; attempt < 3; attempt++) lock(1).cancel();
+  expect(await readQueue()).toEqual([]);
+});
+
+test.for([0, 1, 2])("an etcd lock stays held if only call %i of three is not cancelled", async (kept) => {
+  const { lock, readQueue } = await startServers();
+  const calls = [lock(1), lock(1), lock(1)];
+  for (const call of calls) if (call !== calls[kept]) call.cancel();
+  expect(await readQueue()).toEqual(["l/1"]);
+  expect(await calls[kept]?.outcome).toBe("held");
+});
+
 test("a waiter for an etcd lock keeps its place until its retry is cancelled too", async () => {
   const { lock, readQueue } = await startServers();
   lock(1);
