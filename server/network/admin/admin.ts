@@ -258,6 +258,11 @@ export async function openAdmin(options: AdminOptions): Promise<Admin> {
     response.writeHead(answer.status, { ...headersOf(answer), ...length }).end(answer.body);
   });
   const server = createServer(TIMEOUTS, listener);
+  // Callers such as netcat close their side after the request. By default, Node.js then drops a request that still
+  // waits.
+  Object.assign(server, { httpAllowHalfOpen: true });
+  // A caller that has given up looks the same, and must not keep its connection while an answer hangs.
+  server.on("connection", (socket) => socket.once("end", () => socket.setTimeout(REQUEST_MS_MAX)));
   server.maxConnections = options.socketsMax ?? socketBudget().admin;
   server.on("drop", () => options.onFull?.());
   const port = await listening(server, { listen: options.listen, setting: options.setting ?? "adminPort" });

@@ -337,6 +337,14 @@ describe("a replica's admin HTTP port", () => {
     test("answers a health check whose caller has already finished sending, as netcat does", async () => {
       expect(await text(send("GET /livez HTTP/1.0\r\n\r\n").end())).toContain("200 OK");
     });
+
+    test("answers callers that have finished sending, also if they must wait for each other", async () => {
+      const sockets = Array.from({ length: 4 }, () => send(""));
+      // Connections are accepted in order, so after this answer the server reads all requests together.
+      await text(send(scrape(LAST)));
+      const answers = await Promise.all(sockets.map((socket) => text(socket.end("GET /livez HTTP/1.0\r\n\r\n"))));
+      for (const answer of answers) expect(answer).toContain("200 OK");
+    });
   });
 
   test("limits the number of connections, and accepts new ones after others close", async () => {
