@@ -58,7 +58,11 @@ export async function executeTransaction(store: Store, request: TxnRequest): Pro
   const executed = executedOf(transaction, result);
   const { revision } = result;
   const response = answerOf(store, executed, { revision, seen: seenBy(store, executed, revision) });
-  return isWrite ? response.catch(failAfterWrite) : response;
+  return hasChanges(executed) ? response.catch(failAfterWrite) : response;
+}
+
+function hasChanges({ parts }: Executed): boolean {
+  return parts.some((part) => ("step" in part ? part.results.some(hasChanged) : hasChanges(part)));
 }
 
 /** @throws EtcdError, QuorateError */

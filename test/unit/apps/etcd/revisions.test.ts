@@ -184,3 +184,11 @@ test.for([
   await expect(one.call(`${KV}/${name}`, request)).rejects.toThrow("request timed out");
   expect(await one.call(`${KV}/Range`, ALL)).toMatchObject({ count: 0 });
 });
+
+test("an etcd Txn whose branch changed nothing keeps the error of a later page", async () => {
+  const { one, put } = await started();
+  for (const key of "abc") await put(key, key.repeat(150_000));
+  one.store.readPast = () => Promise.reject({ code: "BUSY" });
+  const request = { success: [{ request_range: ALL }], failure: [{ request_delete_range: ALL }] };
+  await expect(one.call(`${KV}/Txn`, request)).rejects.toThrow("too many requests");
+});
