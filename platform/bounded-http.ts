@@ -3,15 +3,15 @@
  * 1. A connection has one response in progress. Node.js alone would start on all pipelined requests at once.
  * 2. Responses are started in short time slices, in request order, so that the rest of the process keeps running.
  * 3. Memory for unsent responses is bounded: the connections with the oldest ones are closed.
- * 4. A request body is bounded in bytes and in chunks.
+ * 4. Waiting requests are bounded in number, and their bodies in bytes and in chunks.
  */
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { concat, EMPTY } from "../protocol/base/bytes.ts";
+import { EMPTY } from "../protocol/base/bytes.ts";
 
 const PIPELINED_MAX = 32;
-/** Even a chunk of one byte costs a callback and a buffer object, so a limit on bytes is not enough. */
-const BODY_CHUNKS_MAX = 256;
+/** How many chunks a connection may send between two responses, beyond one for each byte of the largest body. */
+const EXTRA_CHUNKS_MAX = 256;
 
 export interface HttpBounds {
   /** How long responses are started in one iteration of the event loop. With 0, only one is. */
@@ -19,6 +19,8 @@ export interface HttpBounds {
   /** A larger body counts as empty. */
   readonly bodyBytesMax: number;
   readonly unsentBytesMax: number;
+  /** A connection may exceed `PIPELINED_MAX` while at most this many requests wait on all connections together. */
+  readonly sharedPipelinedMax?: number;
 }
 
 /** Must have ended the response when it returns or resolves, and must not fail. */
@@ -27,11 +29,20 @@ type Respond = (request: IncomingMessage, response: ServerResponse, body: Uint8A
 export function boundRequests(bounds: HttpBounds, respond: Respond): RequestListener {
   const schedule = createScheduler(bounds.sliceMs);
   const countUnsent = boundUnsent(bounds.unsentBytesMax);
-  const pipelined = new WeakMap<Socket, number>();
+  const countPipelined = boundPipelined(bounds.sharedPipelinedMax ?? 0);
+  const chunksSinceResponse = new WeakMap<Socket, number>();
+
+  // Every chunk costs a callback, also if its body is too large to be kept.
+  const countChunk = (socket: Socket): void => {
+    const chunks = (chunksSinceResponse.get(socket) ?? 0) + 1;
+    chunksSinceResponse.set(socket, chunks);
+    if (chunks > bounds.bodyBytesMax + EXTRA_CHUNKS_MAX) socket.destroy();
+  };
 
   const enqueue = (request: IncomingMessage, response: ServerResponse, body: Uint8Array): void => {
     const { socket } = request;
     const run = async (): Promise<void> => {
+      chunksSinceResponse.delete(socket);
       await respond(request, response, body);
       countUnsent(socket, response);
     };
@@ -40,31 +51,47 @@ export function boundRequests(bounds: HttpBounds, respond: Respond): RequestList
       return;
     }
     // A pipelined response gets the socket when the previous one has been sent.
-    const waiting = (pipelined.get(socket) ?? 0) + 1;
-    pipelined.set(socket, waiting);
-    response.once("socket", () => {
-      pipelined.set(socket, (pipelined.get(socket) ?? 1) - 1);
-      schedule({ socket, run });
-    });
-    if (waiting > PIPELINED_MAX) socket.destroy();
+    response.once("socket", () => schedule({ socket, run }));
+    countPipelined(socket, response);
   };
-  return (request, response) => readBody(request, bounds.bodyBytesMax, (body) => enqueue(request, response, body));
+  return (request, response) => {
+    request.on("data", () => countChunk(request.socket));
+    readBody(request, bounds.bodyBytesMax, (body) => enqueue(request, response, body));
+  };
 }
 
 function readBody(request: IncomingMessage, bytesMax: number, then: (body: Uint8Array) => void): void {
-  const kept: Uint8Array[] = [];
+  let kept: Uint8Array | undefined;
   let bytes = 0;
-  let chunks = 0;
   request.on("data", (chunk: Uint8Array) => {
     bytes += chunk.length;
-    if (++chunks > BODY_CHUNKS_MAX) request.socket.destroy();
-    else if (bytes <= bytesMax) kept.push(chunk);
+    if (bytes > bytesMax) return;
+    // Copied, because a list of chunks could take a buffer object for each byte.
+    kept ??= new Uint8Array(bytesMax);
+    kept.set(chunk, bytes - chunk.length);
   });
-  request.on("end", () => {
-    // The request may now wait, and must not hold on to its chunks meanwhile.
-    const parts = kept.splice(0);
-    then(bytes > 0 && bytes <= bytesMax ? concat(parts) : EMPTY);
-  });
+  request.on("end", () => then(kept && bytes <= bytesMax ? kept.subarray(0, bytes) : EMPTY));
+}
+
+/** Call the returned function for each response that waits for an earlier one. */
+function boundPipelined(sharedMax: number): (socket: Socket, response: ServerResponse) => void {
+  const waiting = new WeakMap<Socket, number>();
+  let total = 0;
+  const add = (socket: Socket, count: number): number => {
+    const own = (waiting.get(socket) ?? 0) + count;
+    waiting.set(socket, own);
+    total += count;
+    return own;
+  };
+  return (socket, response) => {
+    // The close may have been reported already, and nothing would then take this response off the total.
+    if (socket.destroyed) return;
+    if (!waiting.has(socket)) socket.once("close", () => add(socket, -(waiting.get(socket) ?? 0)));
+    response.once("socket", () => {
+      if (!socket.destroyed) add(socket, -1);
+    });
+    if (add(socket, 1) > PIPELINED_MAX && total > sharedMax) socket.destroy();
+  };
 }
 
 interface Job {

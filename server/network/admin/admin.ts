@@ -240,7 +240,12 @@ function callerOf(address: string, header: (name: string) => unknown): string {
  * One request is started per iteration of the event loop. Most of an answer's work follows an `await`, where a time
  * slice would not measure it.
  */
-const BOUNDS: HttpBounds = { sliceMs: 0, bodyBytesMax: BODY_BYTES_MAX, unsentBytesMax: 64 * 1024 * 1024 };
+const BOUNDS: HttpBounds = {
+  sliceMs: 0,
+  bodyBytesMax: BODY_BYTES_MAX,
+  unsentBytesMax: 64 * 1024 * 1024,
+  sharedPipelinedMax: 1_024,
+};
 
 const REQUEST_MS_MAX = 10_000;
 /** Node's default 30 s check interval would let silent callers hold their sockets for too long. */

@@ -309,18 +309,25 @@ describe("a replica's admin HTTP port", () => {
       expect(answers.match(/<\d>/g)).toEqual(["<1>", "<2>", "<3>"]);
     });
 
-    test("disconnects a caller that pipelines hundreds of requests, without working on them", async () => {
+    test("answers a thousand pipelined requests, also after a flood and after other such callers", async () => {
+      await countBytes(send(scrape().repeat(2_000) + scrape(LAST)));
+      metrics = async () => "";
+      for (let caller = 0; caller < 2; caller++)
+        expect((await text(send(scrape().repeat(999) + scrape(LAST)))).match(/200 OK/g)).toHaveLength(1_000);
+    });
+
+    test("disconnects a caller that pipelines thousands of requests, without working on them", async () => {
       let started = 0;
       metrics = async () => `${++started}`;
-      await countBytes(send(scrape().repeat(500) + scrape(LAST)));
+      await countBytes(send(scrape().repeat(2_000) + scrape(LAST)));
       expect(started).toBeLessThan(100);
     });
 
-    test("accepts a body in a few chunks, and disconnects a caller that sends one in a thousand", async () => {
+    test("accepts the largest body byte by byte, and disconnects a caller that goes on", async () => {
       const inChunks = (count: number): string =>
         `${scrape(`${LAST}Transfer-Encoding: chunked\r\n`)}${"1\r\na\r\n".repeat(count)}0\r\n\r\n`;
-      expect(await text(send(inChunks(50)))).toContain("200 OK");
-      expect(await countBytes(send(inChunks(1_000)))).toBe(0);
+      expect(await text(send(inChunks(16 * 1024)))).toContain("200 OK");
+      expect(await countBytes(send(inChunks(17 * 1024)))).toBe(0);
     });
 
     test("disconnects the oldest slow reader when unsent responses exceed the memory limit", async () => {
