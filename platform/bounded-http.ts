@@ -5,7 +5,14 @@
  * 3. Memory for unsent responses is bounded: the connections with the oldest ones are closed.
  * 4. Waiting requests are bounded in number, and their bodies in bytes and in chunks.
  */
-import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
+import {
+  createServer,
+  type IncomingMessage,
+  type RequestListener,
+  type Server,
+  type ServerOptions,
+  type ServerResponse,
+} from "node:http";
 import type { Socket } from "node:net";
 import { EMPTY } from "../protocol/base/bytes.ts";
 
@@ -26,7 +33,13 @@ export interface HttpBounds {
 /** Must have ended the response when it returns or resolves, and must not fail. */
 type Respond = (request: IncomingMessage, response: ServerResponse, body: Uint8Array) => void | Promise<void>;
 
-export function boundRequests(bounds: HttpBounds, respond: Respond): RequestListener {
+export function createBoundedServer(options: ServerOptions, bounds: HttpBounds, respond: Respond): Server {
+  const listener = boundRequests(bounds, respond);
+  // Node.js would itself answer a request with an unknown Expect header, outside all bounds. HTTP allows ignoring it.
+  return createServer(options, listener).on("checkExpectation", listener);
+}
+
+function boundRequests(bounds: HttpBounds, respond: Respond): RequestListener {
   const schedule = createScheduler(bounds.sliceMs);
   const countUnsent = boundUnsent(bounds.unsentBytesMax);
   const countPipelined = boundPipelined(bounds.sharedPipelinedMax ?? 0);

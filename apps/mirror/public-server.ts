@@ -1,11 +1,11 @@
 /**
- * An HTTP server for anonymous readers. It limits connections, their idle time and the request size; `boundRequests`
+ * An HTTP server for anonymous readers. It limits connections, their idle time and the request size; bounded-http.ts
  * limits the work and memory for responses.
  */
 import { once } from "node:events";
-import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { boundRequests } from "../../platform/bounded-http.ts";
+import { createBoundedServer } from "../../platform/bounded-http.ts";
 import { limitConnections } from "../../platform/connection-alarm.ts";
 
 export interface Answer {
@@ -90,7 +90,7 @@ export async function servePublic(options: PublicOptions): Promise<PublicServer>
     connectionsCheckingInterval: REQUEST_MS_MAX / 2,
     keepAliveTimeout: IDLE_MS_MAX,
   };
-  const server = createServer(limits, boundRequests({ sliceMs: SLICE_MS, bodyBytesMax: 0, unsentBytesMax }, respond));
+  const server = createBoundedServer(limits, { sliceMs: SLICE_MS, bodyBytesMax: 0, unsentBytesMax }, respond);
   limitConnections(server, options.warn, CONNECTIONS_MAX);
   server.timeout = IDLE_MS_MAX;
   await once(server.listen({ host, port, exclusive: true }), "listening");

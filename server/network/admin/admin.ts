@@ -6,8 +6,7 @@
  * - POST /sealed accepts an encrypted request for any of these paths, or for one below /governance/. The gateway passes
  *   such requests to `answerAtClientPort`.
  */
-import { createServer } from "node:http";
-import { boundRequests, type HttpBounds } from "../../../platform/bounded-http.ts";
+import { createBoundedServer, type HttpBounds } from "../../../platform/bounded-http.ts";
 import { socketBudget } from "../../../platform/socket-budget.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import type { PublicKeys } from "../../../protocol/crypto/identity.ts";
@@ -253,7 +252,7 @@ const TIMEOUTS = { headersTimeout: REQUEST_MS_MAX, requestTimeout: REQUEST_MS_MA
 
 /** @throws QuorateError PORT_IN_USE, CONFIG_INVALID */
 export async function openAdmin(options: AdminOptions): Promise<Admin> {
-  const listener = boundRequests(BOUNDS, async (request, response, body) => {
+  const server = createBoundedServer(TIMEOUTS, BOUNDS, async (request, response, body) => {
     const { method = "", headers, socket } = request;
     const remote = callerOf(socket.remoteAddress ?? "", (name) => headers[name]);
     const caller = { authorization: headers.authorization ?? "", remote };
@@ -262,7 +261,6 @@ export async function openAdmin(options: AdminOptions): Promise<Admin> {
     const length = { "Content-Length": String(Buffer.byteLength(answer.body)) };
     response.writeHead(answer.status, { ...headersOf(answer), ...length }).end(answer.body);
   });
-  const server = createServer(TIMEOUTS, listener);
   // Callers such as netcat close their side after the request. By default, Node.js then drops a request that still
   // waits.
   Object.assign(server, { httpAllowHalfOpen: true });

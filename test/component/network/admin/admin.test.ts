@@ -323,6 +323,12 @@ describe("a replica's admin HTTP port", () => {
       expect(started).toBeLessThan(100);
     });
 
+    test("applies its bounds also to requests with an unknown Expect header", async () => {
+      const expecting = scrape(`${LAST}Expect: x\r\nTransfer-Encoding: chunked\r\n`);
+      expect(await text(send(`${expecting}0\r\n\r\n`))).toContain("200 OK");
+      expect(await countBytes(send(`${expecting}${"1\r\na\r\n".repeat(17 * 1024)}0\r\n\r\n`))).toBe(0);
+    });
+
     test("accepts the largest body byte by byte, and disconnects a caller that goes on", async () => {
       const inChunks = (count: number): string =>
         `${scrape(`${LAST}Transfer-Encoding: chunked\r\n`)}${"1\r\na\r\n".repeat(count)}0\r\n\r\n`;
