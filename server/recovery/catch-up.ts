@@ -90,7 +90,7 @@ export interface CatchUpChain {
 interface Segment extends Received {
   readonly source: ReplicaId;
   readonly bytes: number;
-  /** The verified certificate for one of the batches, or null if the member sent none. */
+  /** The verified certificate for one of the batches or a later one, or null if the member sent none. */
   certificate: Certificate | null;
   proven: number;
 }
@@ -474,9 +474,7 @@ export class CatchUp {
         this.#ask();
         return;
       }
-      const { instance } = proof.certificate;
-      // A certificate is journaled with its own batch, so one for an instance beyond the segment is not kept.
-      if (instance < message.from + message.batches.length) segment.certificate = proof.certificate;
+      segment.certificate = proof.certificate;
       segment.proven = count;
       this.#keep(segment);
     });

@@ -41,6 +41,8 @@ export interface ChainPort {
   onDecided(decided: RunningInstance, candidate: Candidate, below: Digest): void;
   /** Called when a decided batch is on disk with a valid certificate from a peer. */
   onLearned(certificate: Certificate): void;
+  /** True while the recovery from a lost journal waits for an accept record. */
+  needsRecord(): boolean;
   progress(): void;
 }
 
@@ -56,6 +58,8 @@ export class Chain {
   /** The last decided batch, if the state came from a checkpoint and a SYNC needed it. */
   #lastBatch: Candidate | null = null;
   #upgradedAt = 0;
+  /** A peer's verified certificate that came before its batch was decided here. Only a recovery keeps one. */
+  #certificateAhead: Certificate | null = null;
 
   constructor(
     context: AgreementContext,
@@ -199,10 +203,21 @@ export class Chain {
     return true;
   }
 
-  /** `certificate`, if given, came from a peer with the batch and is verified. */
-  decide(candidate: Candidate, certificate: Certificate | null = null): void {
+  /**
+   * True if a recovering member must not decide this batch on ACCEPTs yet. A leader can withhold the PROPOSE or WRITE
+   * for its accept record in every instance. By waiting, it falls behind, and gets a certificate from a peer's log.
+   */
+  awaitsCertificate(digest: Digest): boolean {
+    return (
+      this.#port.needsRecord() && this.newestAccepted?.digest !== digest && this.#certificateAhead?.digest !== digest
+    );
+  }
+
+  /** `given` came from a peer with the batch and is verified. */
+  decide(candidate: Candidate, given: Certificate | null = null): void {
     const decided = this.#running;
     const { digest, batch } = candidate;
+    const certificate = given ?? (this.#certificateAhead?.digest === digest ? this.#certificateAhead : null);
     const { instance, timestampMs, upgrade } = batch;
     const { levelNewest } = this.#context;
     assert(!this.#viewEnd.ended, "nothing is decided after the last batch of a view");
@@ -254,6 +269,10 @@ export class Chain {
       // `decide` has refused an UPGRADE to an unknown level.
       if (this.lastDecided.instance < instance) return;
     }
+    // A certificate proves only the batches below it, so in a busy cluster its own batch is decided later. One that is
+    // still ahead stays, or newer ones could replace it for ever.
+    const isPassed = (this.#certificateAhead?.instance ?? 0) <= this.lastDecided.instance;
+    if (isPassed && this.#port.needsRecord()) this.#certificateAhead = certificate;
     this.#port.progress();
   }
 

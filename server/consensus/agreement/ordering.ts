@@ -84,6 +84,7 @@ export class Ordering implements AgreementListener {
       progress,
       onDecided: (decided, candidate, below) => this.#onDecided(decided, candidate, below),
       onLearned: (certificate) => this.#onAccepted(certificate, true),
+      needsRecord: () => voteRecovery.needsRecord,
     });
     this.permission = new Permission(context, regency, this.chain, this.#viewEnd, voteRecovery, start);
     this.#own = new OwnMessages(context, this.chain, this.#viewEnd, this.permission, voteRecovery);
@@ -406,6 +407,7 @@ export class Ordering implements AgreementListener {
       this.chain.fetchBatch(instance, digest, voters);
     } else if (votes.count(digest) >= this.#context.view.quorum) {
       assert(this.#running.round.regency === this.#regency.number, "only votes of the installed regency decide");
+      if (this.chain.awaitsCertificate(digest)) return;
       this.chain.decide(candidate);
       this.#markSynced(instance);
     }

@@ -115,6 +115,13 @@ export class VoteRecovery implements AgreementListener {
     return this.#bound ? Math.max(this.#bound.until, this.#milestones.executedUpTo) + 1 : 0;
   }
 
+  /** True if a member has executed far enough to end its recovery, but has no accept record that is new enough. */
+  get needsRecord(): boolean {
+    if (!this.#bound || this.#context.observes) return false;
+    const { executedUpTo, certifiedUpTo } = this.#milestones;
+    return executedUpTo > this.#bound.until && certifiedUpTo <= this.#bound.until;
+  }
+
   // ---- what this replica remembers of others
 
   sawVote(from: ReplicaId, message: MessageOf<"WRITE" | "ACCEPT">): void {
