@@ -222,7 +222,7 @@ export class Connection {
 
   /** Whether the replica may still report a newer view or other addresses. */
   get mayRedirect(): boolean {
-    if (this.#ready) return this.#linksAwaited || this.#addressesAwaited;
+    if (this.#ready) return (this.#linksAwaited && this.#isAhead) || this.#addressesAwaited;
     return this.#channel !== null && !this.#fault?.definite;
   }
 
@@ -312,10 +312,25 @@ export class Connection {
     this.#channel.send(encodeSignal("ASK_ADDRESSES"));
   }
 
+  /** Asks for view links, whether or not the replica has named a newer view. */
+  pollLinks(): void {
+    // The pause is doubled, because pings count towards the same rate limit of the gateway.
+    const isDue = this.#options.clock.monotonicMs() >= this.#linksAgainAt + LINKS_PAUSE_MS;
+    if (isDue && this.#ready && !this.#linksAwaited) this.#askForLinks();
+  }
+
+  get #isAhead(): boolean {
+    return this.#namedView > this.#place.view;
+  }
+
   #fetchLinks(): void {
+    if (this.#isAhead) this.#askForLinks();
+  }
+
+  #askForLinks(): void {
     const now = this.#options.clock.monotonicMs();
     const { view } = this.#place;
-    if (this.#channel === null || this.#namedView <= view || now < this.#linksAgainAt) return;
+    if (this.#channel === null || now < this.#linksAgainAt) return;
     this.#linksAgainAt = now + LINKS_PAUSE_MS;
     this.#linksAwaited = true;
     this.#channel.send(encodeFetchLinks(view));

@@ -164,6 +164,8 @@ export class Replicas {
     this.#nextTick = this.#clock.after(stepMs, () => {
       this.#scheduleTick();
       for (const connection of this.#connections) connection.look(stepMs);
+      // The missing members may have moved. Without a quorum no write is sent, so no reply would name the newer view.
+      if (!this.quorumReady) for (const connection of this.#connections) connection.pollLinks();
       const serving = this.#connections.filter(({ serves }) => serves).length;
       const why = serving >= this.#view.quorum ? null : this.#whyNoQuorum;
       this.news.look(stepMs, why);

@@ -210,6 +210,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "fault !== FOREIGN).length >= this.#view.n",
   },
   {
+    name: "client-without-quorum-stays-in-its-view",
+    breaks: "availability",
+    rule: "a client without a quorum asks for view links",
+    foundBy: "test/unit/client/connections/views.test.ts",
+    file: "client/connections/replicas.ts",
+    find: "connection.pollLinks();",
+    replace: "void connection;",
+  },
+  {
     name: "liar-and-late-replica-end-a-watch",
     breaks: "availability",
     rule: "only a quorum of refusals ends what waits",

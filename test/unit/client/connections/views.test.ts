@@ -186,6 +186,35 @@ describe("a client during a membership (view) change", () => {
   });
 });
 
+describe("a client that has lost its quorum because a member moved", () => {
+  async function moveOneOfTwo() {
+    const clock = new FakeClock();
+    const cluster = new FakeCluster({ clock, n: 2, f: 0 });
+    const kv = await awaitResult(clock, opened(cluster, clock));
+    cluster.reconfigure(() => ({ type: "setAddress", id: 1, address: addressOf(40) }));
+    await clock.settle();
+    return { clock, cluster, kv, other: cluster.replica(0) };
+  }
+
+  test("learns the view from a member that has never named it, and then stops asking", async () => {
+    const { clock, kv, other } = await moveOneOfTwo();
+    expect(await awaitResult(clock, kv.put("a", "1"), 60_000)).toMatchObject({ version: 1n });
+    await clock.advance(5_000);
+    expect([kv.view.id, other.fetches]).toEqual([1, 1]);
+  });
+
+  test("asks again if the other member restarts quickly instead of sending the view proof", async () => {
+    const { clock, cluster, kv, other } = await moveOneOfTwo();
+    other.silentAboutLinks = true;
+    cluster.disconnect(other);
+    await clock.advance(150);
+    expect([kv.view.id, other.fetches]).toEqual([0, 1]);
+    other.silentAboutLinks = false;
+    cluster.disconnect(other);
+    expect(await awaitResult(clock, kv.put("a", "1"), 60_000)).toMatchObject({ version: 1n });
+  });
+});
+
 describe("a client that missed several membership (view) changes", () => {
   test("learns the newest view after all original members were replaced, as long as their addresses still answer", async () => {
     const clock = new FakeClock();
