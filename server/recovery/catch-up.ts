@@ -83,6 +83,7 @@ export interface CatchUpChain {
   readonly lastDecided: HistoryPoint;
   readonly durableUpTo: number;
   readonly executionLags: boolean;
+  readonly lacksCertificate?: boolean;
   learn(batches: readonly ProvenBatch[], certificate: Certificate | null): void;
 }
 
@@ -525,6 +526,14 @@ export class CatchUp {
     }
     const { crypto, view } = this.#context;
     const anchored = this.#anchor ? anchoredCount(crypto, view, segment, this.#anchor) : 0;
+    // One member can always be the first to offer the next batch. If its answers counted without a certificate, a
+    // recovery would never get one. A leader change or the end of the view must not wait for that.
+    const isAwaited = anchored > skipped || this.#end !== null;
+    if (this.#chain.lacksCertificate && !isAwaited && (segment.certificate?.instance ?? 0) <= position.instance) {
+      this.#segments.delete(segment.from);
+      this.#requests.avoid(source, "it sent no certificate");
+      return false;
+    }
     const proven = Math.max(segment.proven, anchored, this.#linked(segment));
     const batches = segment.batches.slice(skipped, proven);
     if (batches.length === 0) {

@@ -213,6 +213,11 @@ export class Chain {
     );
   }
 
+  /** True if a recovering member needs a certificate, and keeps none for an instance that is still to be decided. */
+  get lacksCertificate(): boolean {
+    return this.#port.needsRecord() && (this.#certificateAhead?.instance ?? 0) <= this.lastDecided.instance;
+  }
+
   /** `given` came from a peer with the batch and is verified. */
   decide(candidate: Candidate, given: Certificate | null = null): void {
     const decided = this.#running;
@@ -271,8 +276,7 @@ export class Chain {
     }
     // A certificate proves only the batches below it, so in a busy cluster its own batch is decided later. One that is
     // still ahead stays, or newer ones could replace it for ever.
-    const isPassed = (this.#certificateAhead?.instance ?? 0) <= this.lastDecided.instance;
-    if (isPassed && this.#port.needsRecord()) this.#certificateAhead = certificate;
+    if (this.lacksCertificate) this.#certificateAhead = certificate;
     this.#port.progress();
   }
 

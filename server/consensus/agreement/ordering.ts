@@ -407,7 +407,8 @@ export class Ordering implements AgreementListener {
       this.chain.fetchBatch(instance, digest, voters);
     } else if (votes.count(digest) >= this.#context.view.quorum) {
       assert(this.#running.round.regency === this.#regency.number, "only votes of the installed regency decide");
-      if (this.chain.awaitsCertificate(digest)) return;
+      // After the last batch of a view, a recovery starts over anyway, and the departing members may soon be gone.
+      if (!candidate.next && this.chain.awaitsCertificate(digest)) return;
       this.chain.decide(candidate);
       this.#markSynced(instance);
     }

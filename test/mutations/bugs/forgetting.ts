@@ -23,7 +23,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "4, lost journal: a replica that lacks only a certificate waits for one",
     foundBy: "test/unit/consensus/ordering/starved-recovery.test.ts",
     file: "server/consensus/agreement/ordering.ts",
-    find: "if (this.chain.awaitsCertificate(digest)) return;",
+    find: "if (!candidate.next && this.chain.awaitsCertificate(digest)) return;",
     replace: "",
   },
   {
@@ -34,6 +34,15 @@ export const BUGS: readonly Mutation[] = [
     file: "server/consensus/agreement/chain.ts",
     find: "this.#certificateAhead = certificate;",
     replace: "this.#certificateAhead = null;",
+  },
+  {
+    name: "recovery-learns-without-certificate",
+    breaks: "availability",
+    rule: "4, lost journal: if an answer has no certificate, another member is asked",
+    foundBy: "test/unit/consensus/ordering/starved-recovery.test.ts",
+    file: "server/recovery/catch-up.ts",
+    find: "this.#chain.lacksCertificate &&",
+    replace: "false &&",
   },
   {
     name: "sync-after-a-clean-restart",

@@ -26,6 +26,7 @@ test.each(CASES.flatMap((each) => [false, true].map((isBusy) => ({ ...each, isBu
       recoversVotes: true,
       liar(from, to, message) {
         if (isStarved && from === 0 && withholds(to, message)) return [];
+        if (from === 0 && to === VICTIM && message.type === "HISTORY") return [{ ...message, proof: null }];
         // In a busy cluster, the last STATUS is older than the last batch of an answer, and cannot prove it.
         if (isStarved && isBusy && to === VICTIM && message.type === "STATUS") {
           const earlier = statuses.get(from);
