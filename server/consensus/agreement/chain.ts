@@ -248,7 +248,8 @@ export class Chain {
       regency: this.#regency.number,
       sinceUs: this.#context.nowUs,
     });
-    this.#journalDecided(decided, candidate, certificate);
+    decided.peerCertificate = certificate;
+    this.#journalDecided(decided, candidate);
     this.#port.onDecided(decided, candidate, below);
   }
 
@@ -289,8 +290,8 @@ export class Chain {
 
   // ---- this replica's journal
 
-  #journalDecided(running: RunningInstance, candidate: Candidate, certificate: Certificate | null): void {
-    const { lastRecord } = running;
+  #journalDecided(running: RunningInstance, candidate: Candidate): void {
+    const { lastRecord, peerCertificate: certificate } = running;
     // Keep the accept record: a leader change may need its certificate (invariant 2). If it is still being written,
     // `journaled` reports it later.
     if (lastRecord?.certified && lastRecord.digest === candidate.digest) {
@@ -328,11 +329,14 @@ export class Chain {
     if (this.#milestones.durable(instance)) this.#context.emit({ type: "durable", instance });
   }
 
-  /** Rewrites a decided batch's journal record without the invalid certificate. */
+  /**
+   * Rewrites a decided batch's journal record without the invalid certificate. A peer's certificate takes its place, or
+   * a forged WRITE in every instance would keep a recovery from ending.
+   */
   certificateFailed(running: RunningInstance, digest: Digest): void {
     const candidate = running.candidates.get(digest);
     // An undecided instance needs no repair: a valid certificate or the decision will replace its record.
     if (!candidate || running.instance > this.#milestones.lastDecided.instance) return;
-    this.#journalDecided(running, candidate, null);
+    this.#journalDecided(running, candidate);
   }
 }

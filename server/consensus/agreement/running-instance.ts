@@ -2,7 +2,7 @@
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Batch } from "../../../protocol/ordering/batch.ts";
-import type { MessageOf } from "../../../protocol/ordering/messages.ts";
+import type { Certificate, MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
 import { type Vote, VoteBox } from "./votes.ts";
 
@@ -101,6 +101,8 @@ export class RunningInstance {
   readonly candidates = new Map<Digest, Candidate>();
   round: VotingRound;
   lastRecord: LastRecord | null = null;
+  /** A peer's verified certificate of the decided batch. */
+  peerCertificate: Certificate | null = null;
   /** Others have voted for a batch that is missing here. */
   lacksBatch = false;
 

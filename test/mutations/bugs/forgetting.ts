@@ -36,6 +36,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "this.#certificateAhead = null;",
   },
   {
+    name: "forged-write-displaces-peer-certificate",
+    breaks: "availability",
+    rule: "4, lost journal: a peer's certificate replaces an own one that turns out invalid",
+    foundBy: "test/unit/consensus/ordering/starved-recovery.test.ts",
+    file: "server/consensus/agreement/chain.ts",
+    find: "this.#journalDecided(running, candidate);",
+    replace: "running.peerCertificate = null; this.#journalDecided(running, candidate);",
+  },
+  {
     name: "recovery-learns-without-certificate",
     breaks: "availability",
     rule: "4, lost journal: if an answer has no certificate, another member is asked",
