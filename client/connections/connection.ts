@@ -154,6 +154,8 @@ export class Connection {
   superseded = false;
   lies: { readonly wrongAnswers: number; readonly lastWrongAnswerMs?: number } = { wrongAnswers: 0 };
   #linksAwaited = false;
+  /** Questions are repeated, so a slow replica may answer several. It may also drop some. */
+  #linksUnanswered = 0;
   #linksAgainAt = 0;
   #addressesAwaited = false;
   #addressesAgainAt = 0;
@@ -333,6 +335,7 @@ export class Connection {
     if (this.#channel === null || now < this.#linksAgainAt) return;
     this.#linksAgainAt = now + LINKS_PAUSE_MS;
     this.#linksAwaited = true;
+    this.#linksUnanswered++;
     this.#channel.send(encodeFetchLinks(view));
   }
 
@@ -373,6 +376,7 @@ export class Connection {
     this.collectorHint = null;
     this.#namedView = 0;
     this.#linksAwaited = false;
+    this.#linksUnanswered = 0;
     this.#addressesAwaited = false;
     const channel: Channel = transport.open(this.dialled, {
       onFrame: (bytes) => {
@@ -575,10 +579,11 @@ export class Connection {
   }
 
   #onLinks(links: Links): void {
-    if (!this.#linksAwaited) {
+    if (this.#linksUnanswered === 0) {
       this.#punish(UNEXPECTED);
       return;
     }
+    this.#linksUnanswered--;
     this.#linksAwaited = false;
     const channel = this.#channel;
     const verdict = this.#options.events.onLinks(links);

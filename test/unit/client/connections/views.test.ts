@@ -409,6 +409,26 @@ describe("a client whose replicas lie about membership (view) changes", () => {
     expect([kv.view.id, cluster.executed.length]).toEqual([0, 20]);
   });
 
+  test("does not mark a slow replica as faulty if it answers a repeated question for view proofs", async () => {
+    const { clock, cluster, kv } = await connected();
+    const slow = cluster.replica(0);
+    slow.silentAboutLinks = true;
+    slow.behaviour = () => [{ status: "NEWER_VIEW", body: "full", result: EMPTY, view: 1 }];
+    for (const value of ["1", "2"]) {
+      await awaitResult(clock, kv.put("a", value), 1_000);
+      await clock.advance(600);
+    }
+    const answer = async (): Promise<void> => {
+      cluster.inject(slow, encodeLinks(0, []));
+      await clock.settle();
+    };
+    expect(slow.fetches).toBeGreaterThan(1);
+    for (let answered = 0; answered < slow.fetches; answered++) await answer();
+    expect(kv.replicas()[0]?.faults).toBe(0);
+    await answer();
+    expect(kv.replicas()[0]?.faults).toBe(1);
+  });
+
   test("marks a replica as faulty if it sends unsolicited view proofs, or too many in one answer", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.reconfigure(setF(0));
