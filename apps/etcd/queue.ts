@@ -46,6 +46,11 @@ export async function waitUntilFirst(
   const key = concat([queue.from, utf8(lease.toString(16))]);
   const call = store.failedCalls.begin(key);
   let written: StoreResultOf<"written"> | null = null;
+  const giveUp = async (error: unknown): Promise<void> => {
+    // A write that has timed out may still be executed, and its key would then block the queue.
+    const result = written ?? (await store.resolveWrite(error));
+    if (result?.type === "written") await withdraw(store, { queue, key }, call.fail(result));
+  };
   try {
     // A client that is already queued keeps its place. Its key is written anyway, so that `withdraw` notices this call.
     written = as("written", await store.write(putCommand({ key, lease }, value)));
@@ -58,16 +63,17 @@ export async function waitUntilFirst(
       const before = entries.filter((entry) => entry.createRevision < waiter.createRevision).at(-1);
       if (!before) {
         signal.throwIfAborted();
+        call.end();
         return waiter;
       }
       await store.waitUntilDeleted(before.key, revision, signal);
     }
   } catch (error) {
     // If this fails, the key is deleted when its lease ends.
-    if (written) void withdraw(store, { queue, key }, call.fail(written)).catch(() => undefined);
+    void giveUp(error)
+      .catch(() => undefined)
+      .finally(call.end);
     throw error;
-  } finally {
-    call.end();
   }
 }
 
@@ -85,7 +91,8 @@ async function withdraw(
   const holdsLock = compare(queue, "createRevision", ">", createRevision - 1);
   // An earlier call that is not known to have failed may have got the lock.
   const removal = version === count ? remove : branch(holdsLock, [], [remove]);
-  await store.write(branch(isLatestCall, [removal]));
+  // The call may have failed because of an outage, which the removal must outlast.
+  await store.write(branch(isLatestCall, [removal]), { timeoutMs: Number.POSITIVE_INFINITY });
 }
 
 function putCommand({ key, lease }: Pick<Waiter, "key" | "lease">, value: Uint8Array): StoreCommand {

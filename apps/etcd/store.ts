@@ -4,8 +4,9 @@
  */
 import { randomBytes } from "node:crypto";
 import Long from "long";
+import { UnknownOutcomeError } from "../../client/base/errors.ts";
 import type { Clock } from "../../client/base/ports.ts";
-import { refusal, unexpected } from "../../client/base/results.ts";
+import { readResult, refusal, unexpected } from "../../client/base/results.ts";
 import { Commands } from "../../client/commands/commands.ts";
 import { isKeyRefused } from "../../client/connections/refused-key.ts";
 import type { ReplicaState } from "../../client/connections/replicas.ts";
@@ -135,6 +136,16 @@ export class Store {
     const result = await this.#groups.run(() => this.#commands.write(options, () => command, same));
     this.#see(result);
     return result;
+  }
+
+  /**
+   * Waits, without a timeout, for the outcome of the write that failed with `error`, and cancels it if it is still
+   * pending. Returns its result, or null if it has none. @throws QuorateError
+   */
+  async resolveWrite(error: unknown): Promise<StoreResult | null> {
+    if (!(error instanceof UnknownOutcomeError)) return null;
+    const outcome = await this.#kv.service.outcome(error.requestId, { timeoutMs: Number.POSITIVE_INFINITY });
+    return outcome.type === "replied" ? readResult(outcome.bytes) : null;
   }
 
   /** Executes an idempotent command. @throws QuorateError */

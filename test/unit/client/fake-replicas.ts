@@ -653,7 +653,7 @@ export class FakeCluster implements Transport {
     for (const { request, arrivals } of this.#waiting.splice(0)) {
       const batch = {
         instance: ++this.#instance,
-        timestampMs: this.clock.wallMs() + this.aheadMs,
+        timestampMs: Math.floor(this.clock.wallMs()) + this.aheadMs,
         requests: [request],
         upgrade: upgradeIn(request)?.level,
       };

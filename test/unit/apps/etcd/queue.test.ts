@@ -29,7 +29,7 @@ async function startServers() {
     const { entries } = await awaitResult(one.clock, entriesOf(other.store, queueOf(name)));
     return entries.map(({ key }) => latin1(key));
   };
-  return { one, other, lock, readQueue };
+  return { cluster: service.cluster, one, other, lock, readQueue };
 }
 
 test("a cancelled etcd Lock call does not release the lock that its retry got through another API server", async () => {
@@ -85,4 +85,43 @@ test("an etcd Lock call that fails after joining the queue does not block the lo
   const { outcome } = lock(1);
   const queue = await readQueue();
   expect([await outcome, queue]).toEqual(["failed", []]);
+});
+
+test.for([0, 1])("an etcd lock stays free after a call has timed out in a stall (%i retries)", async (retries) => {
+  const { cluster, one, lock, readQueue } = await startServers();
+  cluster.paused = true;
+  const { outcome } = lock(1);
+  await one.clock.advance(11_000);
+  expect(await outcome).toBe("failed");
+  if (retries > 0) lock(1).cancel();
+  await one.clock.advance(2_000);
+  cluster.resume();
+  await one.clock.advance(3_000);
+  expect(await readQueue()).toEqual([]);
+});
+
+test("an etcd Lock call that has timed out in a stall does not release the lock of its retry", async () => {
+  const { cluster, one, other, lock, readQueue } = await startServers();
+  cluster.paused = true;
+  lock(1);
+  await one.clock.advance(11_000);
+  const retry = lock(1, other);
+  await one.clock.advance(2_000);
+  cluster.resume();
+  await one.clock.advance(3_000);
+  expect([await retry.outcome, await readQueue()]).toEqual(["held", ["l/1"]]);
+});
+
+test("a waiter for an etcd lock leaves the queue although it is cancelled during a long outage", async () => {
+  const { cluster, one, lock, readQueue } = await startServers();
+  lock(1);
+  const waiter = lock(2);
+  expect(await readQueue()).toEqual(["l/1", "l/2"]);
+  for (const replica of cluster.replicas) cluster.disconnect(Object.assign(replica, { down: true }));
+  await one.clock.advance(100);
+  waiter.cancel();
+  await one.clock.advance(20_000);
+  for (const replica of cluster.replicas) replica.down = false;
+  await one.clock.advance(10_000);
+  expect(await readQueue()).toEqual(["l/1"]);
 });
