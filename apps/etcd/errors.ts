@@ -66,8 +66,8 @@ export const timedOut = etcd(status.UNAVAILABLE, "request timed out");
 export const clientGone = (): EtcdError => new EtcdError(status.CANCELLED, "the client has cancelled the call");
 
 /**
- * Replaces the error of a read that completes the response to an executed write. Clients would take that error, such
- * as "too many requests", for a refusal, and repeat the write.
+ * Replaces the error of a step that follows an executed write in the same call. Clients would take that error, such as
+ * "too many requests", for a refusal, and repeat the write.
  */
 export function failAfterWrite(): never {
   throw timedOut();

@@ -135,7 +135,10 @@ export class KvService {
     let deleted = 0;
     const prev_kvs: KeyValue[] = [];
     for (let next = from; ; ) {
-      const step = as("deletedRange", await store.write({ type: "deleteRange", from: next, to }));
+      const step = await store
+        .write({ type: "deleteRange", from: next, to })
+        .then((result) => as("deletedRange", result))
+        .catch(deleted > 0 ? failAfterWrite : undefined);
       deleted += step.deleted;
       if (request.prev_kv && step.deleted > 0) {
         const before = new AtRevision(store, step.revision - 1);

@@ -6,7 +6,7 @@ import type Long from "long";
 import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
 import type { StoreResultOf } from "../../protocol/store/store-commands.ts";
 import type { StreamCall } from "./calls.ts";
-import { codeOf, leaseTooLong } from "./errors.ts";
+import { codeOf, failAfterWrite, leaseTooLong } from "./errors.ts";
 import { foreignLease, isForeign, type LeaseTime } from "./foreign-leases.ts";
 import type { Header } from "./messages.ts";
 import { leaseBytes, leaseNumber, numberOf } from "./numbers.ts";
@@ -50,8 +50,9 @@ export class LeaseService {
   }
 
   async leaseGrant({ ID, TTL }: LeaseId & { readonly TTL: Long }): Promise<Granted> {
-    const [header, lease] = await Promise.all([this.#store.newestHeader(), grantLease(this.#store, ID, numberOf(TTL))]);
-    return { header, ...lease };
+    const reading = this.#store.newestHeader().catch(() => null);
+    const [header, lease] = await Promise.all([reading, grantLease(this.#store, ID, numberOf(TTL))]);
+    return { header: header ?? failAfterWrite(), ...lease };
   }
 
   async leaseRevoke({ ID }: LeaseId): Promise<{ readonly header: Header }> {

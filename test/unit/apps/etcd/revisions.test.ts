@@ -1,6 +1,7 @@
 /** Every revision in a response can be used as etcd clients expect (docs/reference/etcd.md, "Revisions"). */
 
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
+import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { LEVEL_2, LEVEL_4 } from "../../../support/levels.ts";
 import { awaitResult } from "../../client/fixture.ts";
@@ -191,4 +192,25 @@ test("an etcd Txn whose branch changed nothing keeps the error of a later page",
   one.store.readPast = () => Promise.reject({ code: "BUSY" });
   const request = { success: [{ request_range: ALL }], failure: [{ request_delete_range: ALL }] };
   await expect(one.call(`${KV}/Txn`, request)).rejects.toThrow("too many requests");
+});
+
+test("an executed etcd LeaseGrant does not look refused if the revision cannot be read", async () => {
+  const { one } = await started();
+  const grant = () => one.call("etcdserverpb.Lease/LeaseGrant", { ID: 7, TTL: 60 });
+  vi.spyOn(one.store, "read").mockRejectedValue({ code: "BUSY" });
+  await expect(grant()).rejects.toThrow("request timed out");
+  await expect(grant()).rejects.toThrow("lease already exists");
+});
+
+test("an etcd DeleteRange does not look refused if only its first step was executed", async () => {
+  const service = await connectedToService();
+  const one = await startApiServer([], service);
+  const write = one.store.write.bind(one.store);
+  const keys = Array.from({ length: 700 }, (_, at) => utf8(`${at}`.padEnd(4_000, "x")));
+  const puts = keys.map((key) => write({ type: "put", key, value: EMPTY, ifRevision: null }));
+  await awaitResult(service.clock, Promise.all(puts), 5_000);
+  vi.spyOn(one.store, "write").mockImplementationOnce(write).mockRejectedValueOnce({ code: "BUSY" });
+  await expect(one.call(`${KV}/DeleteRange`, ALL)).rejects.toThrow("request timed out");
+  const { count } = await one.call(`${KV}/Range`, { ...ALL, count_only: true });
+  expect(count).toBeLessThan(keys.length);
 });
