@@ -41,6 +41,7 @@ import type { Channel, ChannelClosed, Clock, Scheduled, Transport } from "../bas
 import type { Credentials } from "./credentials.ts";
 import { Heartbeat } from "./heartbeat.ts";
 import { newProbe, type Probe } from "./plain-gateway.ts";
+import { RepeatedQuestion } from "./repeated-question.ts";
 import { type Uploaded, Uploads } from "./uploads.ts";
 import type { LinksVerdict } from "./view-follower.ts";
 
@@ -153,12 +154,8 @@ export class Connection {
   /** The replica closed the last channel for a newer one with the same client and session. */
   superseded = false;
   lies: { readonly wrongAnswers: number; readonly lastWrongAnswerMs?: number } = { wrongAnswers: 0 };
-  #linksAwaited = false;
-  /** Questions are repeated, so a slow replica may answer several. It may also drop some. */
-  #linksUnanswered = 0;
-  #linksAgainAt = 0;
-  #addressesAwaited = false;
-  #addressesAgainAt = 0;
+  readonly #linksQuestion = new RepeatedQuestion();
+  readonly #addressesQuestion = new RepeatedQuestion();
   #fault: ConnectionFault | null = null;
   #faults = 0;
   #attempts = 0;
@@ -224,7 +221,7 @@ export class Connection {
 
   /** Whether the replica may still report a newer view or other addresses. */
   get mayRedirect(): boolean {
-    if (this.#ready) return (this.#linksAwaited && this.#isAhead) || this.#addressesAwaited;
+    if (this.#ready) return (this.#linksQuestion.isAwaited && this.#isAhead) || this.#addressesQuestion.isAwaited;
     return this.#channel !== null && !this.#fault?.definite;
   }
 
@@ -308,17 +305,16 @@ export class Connection {
 
   askForAddresses(): void {
     const now = this.#options.clock.monotonicMs();
-    if (!this.#ready || this.#channel === null || now < this.#addressesAgainAt) return;
-    this.#addressesAgainAt = now + ADDRESSES_PAUSE_MS;
-    this.#addressesAwaited = true;
+    if (!this.#ready || this.#channel === null || now < this.#addressesQuestion.againAt) return;
+    this.#addressesQuestion.recordSent(now + ADDRESSES_PAUSE_MS);
     this.#channel.send(encodeSignal("ASK_ADDRESSES"));
   }
 
   /** Asks for view links, whether or not the replica has named a newer view. */
   pollLinks(): void {
     // The pause is doubled, because pings count towards the same rate limit of the gateway.
-    const isDue = this.#options.clock.monotonicMs() >= this.#linksAgainAt + LINKS_PAUSE_MS;
-    if (isDue && this.#ready && !this.#linksAwaited) this.#askForLinks();
+    const isDue = this.#options.clock.monotonicMs() >= this.#linksQuestion.againAt + LINKS_PAUSE_MS;
+    if (isDue && this.#ready && !this.#linksQuestion.isAwaited) this.#askForLinks();
   }
 
   get #isAhead(): boolean {
@@ -332,10 +328,8 @@ export class Connection {
   #askForLinks(): void {
     const now = this.#options.clock.monotonicMs();
     const { view } = this.#place;
-    if (this.#channel === null || now < this.#linksAgainAt) return;
-    this.#linksAgainAt = now + LINKS_PAUSE_MS;
-    this.#linksAwaited = true;
-    this.#linksUnanswered++;
+    if (this.#channel === null || now < this.#linksQuestion.againAt) return;
+    this.#linksQuestion.recordSent(now + LINKS_PAUSE_MS);
     this.#channel.send(encodeFetchLinks(view));
   }
 
@@ -375,9 +369,8 @@ export class Connection {
     this.#probe = null;
     this.collectorHint = null;
     this.#namedView = 0;
-    this.#linksAwaited = false;
-    this.#linksUnanswered = 0;
-    this.#addressesAwaited = false;
+    this.#linksQuestion.reset();
+    this.#addressesQuestion.reset();
     const channel: Channel = transport.open(this.dialled, {
       onFrame: (bytes) => {
         if (this.#channel === channel && !this.#closed) this.#onFrame(channel, bytes);
@@ -547,7 +540,7 @@ export class Connection {
     this.#misplaced = hello.replica !== member.id;
     this.onNamedView(hello.view);
     if (this.#misplaced) {
-      if (!this.#linksAwaited) this.#mismatch(mismatch(`it is replica ${hello.replica}`));
+      if (!this.#linksQuestion.isAwaited) this.#mismatch(mismatch(`it is replica ${hello.replica}`));
       return;
     }
     this.#greeted = true;
@@ -570,21 +563,18 @@ export class Connection {
   }
 
   #onAddresses(list: Uint8Array | null): void {
-    if (!this.#addressesAwaited) {
+    if (!this.#addressesQuestion.acceptAnswer()) {
       this.#punish(UNEXPECTED);
       return;
     }
-    this.#addressesAwaited = false;
     this.#options.events.onAddresses(list);
   }
 
   #onLinks(links: Links): void {
-    if (this.#linksUnanswered === 0) {
+    if (!this.#linksQuestion.acceptAnswer()) {
       this.#punish(UNEXPECTED);
       return;
     }
-    this.#linksUnanswered--;
-    this.#linksAwaited = false;
     const channel = this.#channel;
     const verdict = this.#options.events.onLinks(links);
     if (this.#channel !== channel || this.#closed) return;
@@ -592,9 +582,10 @@ export class Connection {
       this.#punish("it sent invalid view links (kv status shows whether cluster.json was edited)");
       return;
     }
-    if (verdict === "advanced") this.#linksAgainAt = 0;
+    if (verdict === "advanced") this.#linksQuestion.againAt = 0;
     this.#fetchLinks();
-    if (this.#misplaced && !this.#linksAwaited) this.#mismatch(mismatch("another replica answers at its address"));
+    if (this.#misplaced && !this.#linksQuestion.isAwaited)
+      this.#mismatch(mismatch("another replica answers at its address"));
   }
 }
 

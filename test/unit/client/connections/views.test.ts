@@ -429,6 +429,29 @@ describe("a client whose replicas lie about membership (view) changes", () => {
     expect(kv.replicas()[0]?.faults).toBe(1);
   });
 
+  test("does not mark a replica as faulty if it stalls without a quorum, and then answers every question", async () => {
+    let held: (() => void)[] | null = null;
+    const { clock, cluster, kv } = await connected({
+      prepare(cluster) {
+        const open = cluster.open.bind(cluster);
+        cluster.open = (member, events) =>
+          open(member, {
+            ...events,
+            onFrame: (bytes) =>
+              held && member.id === 0 ? void held.push(() => events.onFrame(bytes)) : events.onFrame(bytes),
+          });
+      },
+    });
+    held = [];
+    for (const id of [2, 3]) cluster.disconnect(Object.assign(cluster.replica(id), { down: true }));
+    await clock.advance(6_000);
+    const frames = held;
+    held = null;
+    for (const deliver of frames) deliver();
+    await clock.settle();
+    expect(kv.replicas()[0]).toMatchObject({ connected: true, faults: 0 });
+  });
+
   test("marks a replica as faulty if it sends unsolicited view proofs, or too many in one answer", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.reconfigure(setF(0));
