@@ -4,7 +4,7 @@
  */
 import { randomBytes } from "node:crypto";
 import Long from "long";
-import { UnknownOutcomeError } from "../../client/base/errors.ts";
+import type { RequestId } from "../../client/base/errors.ts";
 import type { Clock } from "../../client/base/ports.ts";
 import { readResult, refusal, unexpected } from "../../client/base/results.ts";
 import { Commands } from "../../client/commands/commands.ts";
@@ -16,6 +16,7 @@ import { waitUntilDeleted } from "../../client/locking/wait-until-deleted.ts";
 import type { Wanted } from "../../client/watch/stream.ts";
 import type { Subscription } from "../../client/watch/watches.ts";
 import { bytesOf, fromHex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { StoreCommand, StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { Compaction } from "./compaction.ts";
@@ -143,8 +144,10 @@ export class Store {
    * pending. Returns its result, or null if it has none. @throws QuorateError
    */
   async resolveWrite(error: unknown): Promise<StoreResult | null> {
-    if (!(error instanceof UnknownOutcomeError)) return null;
-    const outcome = await this.#kv.service.outcome(error.requestId, { timeoutMs: Number.POSITIVE_INFINITY });
+    // Not only timeouts: a repeated copy of a write can be refused while the first is still pending.
+    if (!(error instanceof QuorateError) || error.detail.outcome !== "unknown") return null;
+    const requestId = error.detail.requestId as RequestId;
+    const outcome = await this.#kv.service.outcome(requestId, { timeoutMs: Number.POSITIVE_INFINITY });
     return outcome.type === "replied" ? readResult(outcome.bytes) : null;
   }
 

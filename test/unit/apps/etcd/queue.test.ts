@@ -5,6 +5,7 @@ import Long from "long";
 import { expect, test, vi } from "vitest";
 import { entriesOf, queueOf, waitUntilFirst } from "../../../../apps/etcd/queue.ts";
 import { EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { QuorateError } from "../../../../protocol/base/errors.ts";
 import { awaitResult } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
 import { startApiServer } from "./fixture.ts";
@@ -124,4 +125,21 @@ test("a waiter for an etcd lock leaves the queue although it is cancelled during
   for (const replica of cluster.replicas) replica.down = false;
   await one.clock.advance(10_000);
   expect(await readQueue()).toEqual(["l/1"]);
+});
+
+test("an etcd lock stays free if a copy of its write is refused, and another is executed", async () => {
+  const { cluster, one, lock, readQueue } = await startServers();
+  const write = one.store.write.bind(one.store);
+  vi.spyOn(one.store, "write").mockImplementationOnce((command) =>
+    write(command, { timeoutMs: 100 }).catch(({ detail }) => {
+      throw new QuorateError("STORAGE_FULL", "the disks are full", detail);
+    }),
+  );
+  cluster.paused = true;
+  const { outcome } = lock(1);
+  await one.clock.advance(2_000);
+  cluster.resume();
+  await one.clock.advance(3_000);
+  const queue = await readQueue();
+  expect([await outcome, queue]).toEqual(["failed", []]);
 });
