@@ -65,9 +65,16 @@ export class Party {
   /** Every file of this party, by its path. */
   files(): Map<string, Buffer> {
     const entries = readdirSync(this.home, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
-    return new Map(
-      entries.map(({ parentPath, name }) => join(parentPath, name)).map((path) => [path, readFileSync(path)]),
-    );
+    const files = new Map<string, Buffer>();
+    for (const path of entries.map(({ parentPath, name }) => join(parentPath, name))) {
+      try {
+        files.set(path, readFileSync(path));
+      } catch (error) {
+        // A running replica may have deleted the file since it was listed.
+        if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
+      }
+    }
+    return files;
   }
 
   #own(path: string): void {
