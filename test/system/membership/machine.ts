@@ -75,6 +75,14 @@ export class Machine extends Party {
     });
   }
 
+  async seesOneHistory(count: number): Promise<void> {
+    await eventually(async () => {
+      const { stdout } = await this.run("kv status -o json --timeout 5s");
+      const digests = stdout.match(/"historyDigest":"\w+"/g) ?? [];
+      expect(digests, stdout).toEqual(Array(count).fill(digests[0] ?? "a digest"));
+    });
+  }
+
   copy(path: string, to: Machine, target = path): void {
     cpSync(join(this.home, path), join(to.home, target), { recursive: true });
   }

@@ -231,10 +231,7 @@ async function handleHistories(quorum: readonly Machine[], witness: Machine, adm
   await stopAndCopyData(all, "older");
   await each(all, (machine) => machine.serve());
   await admin.type("kv put history first");
-  await eventually(async () => {
-    const digests = (await status()).match(/"historyDigest":"\w+"/g) ?? [];
-    expect(digests).toEqual(all.map(() => digests[0]));
-  });
+  await admin.seesOneHistory(all.length);
   await each(all, (machine) => machine.stop());
   await each(quorum, (machine) => machine.type(`cd ${machine.directory} && rm -r data && mv ../older data`));
   await each(quorum, (machine) => machine.serve());
@@ -328,6 +325,8 @@ describe.skipIf(!PROXY_WORKS || MISSING)(`the operator's pages on a cluster with
 
     await admin.type("kv snapshot save backup.qsnap");
     await admin.type("kv put after saved");
+    // A put is acknowledged before the slowest replica has it, and survivors at different instances can prove nothing.
+    await admin.seesOneHistory(6);
     await each([m1, m3, m4, m5, m6, m7], (machine) => machine.stop());
     await each([m3, m4], (machine) => machine.serve());
     await admin.type(recovery("Recover from more than f losses", "kv snapshot save"));
