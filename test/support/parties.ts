@@ -7,6 +7,7 @@ import { chmodSync, chownSync, mkdirSync, readdirSync, readFileSync, writeFileSy
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { onTestFinished } from "vitest";
+import { isMissing } from "../../storage/base/files.ts";
 import { compiled, type Ended, Program } from "./programs.ts";
 
 const FIRST_USER = 61_000;
@@ -71,7 +72,7 @@ export class Party {
         files.set(path, readFileSync(path));
       } catch (error) {
         // A running replica may have deleted the file since it was listed.
-        if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw error;
+        if (!isMissing(error)) throw error;
       }
     }
     return files;
