@@ -50,3 +50,13 @@ test("the in-memory key index (KeyTable) gives each key its own slot, and its ra
   });
   fc.assert(property, { numRuns: 30 });
 });
+
+test.each(["add", "remove"])("the empty key has no slot after a lookup of another key and one %s", (action) => {
+  const table = new KeyTable();
+  const gone = table.add("gone");
+  const kept = table.add("kept");
+  expect(table.slot("kept")).toBe(kept);
+  if (action === "add") table.add("new");
+  else table.remove(gone);
+  expect(table.slot("")).toBeUndefined();
+});
