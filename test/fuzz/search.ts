@@ -1,35 +1,51 @@
 /** The program that main.ts runs. */
-import { inspect } from "node:util";
-import { fuzzCluster } from "./cluster.ts";
-import { fuzzExecutors } from "./executors.ts";
+import { parseArgs } from "node:util";
+import { searchBoundaries } from "./boundary-search.ts";
+import { type CpuOptions, replayCpu, searchCpu } from "./oracles/cpu.ts";
+import { CpuGauge } from "./oracles/gauges.ts";
+import type { Report, Run } from "./oracles/report.ts";
+import { searchTwin } from "./oracles/twin.ts";
 
-async function search(args: readonly string[]): Promise<void> {
-  const [seconds = 60, first = Date.now() % 2 ** 31] = args.filter((arg) => arg !== "--trace").map(Number);
-  const endMs = Date.now() + seconds * 1000;
-  const totals = new Map<string, number>();
-  const add = (name: string, count: number): unknown => totals.set(name, (totals.get(name) ?? 0) + count);
-  const failed = new Set<number>();
-  let seed = first;
-  const report = (error: unknown): void => {
-    failed.add(seed);
-    console.error(`npm run fuzz -- 0 ${seed}\n${inspect(error).slice(0, 1500)}`);
-  };
-  process.on("unhandledRejection", report);
-  do {
-    try {
-      add("fuzz: requests of executors", fuzzExecutors(seed));
-      for (const [name, count] of await fuzzCluster(seed, args.includes("--trace") ? console.log : undefined))
-        add(name, count);
-    } catch (error) {
-      report(error);
-    }
-    // Node.js reports unhandled rejections between passes of the event loop.
-    await new Promise((resolve) => setImmediate(resolve));
-    seed++;
-  } while (Date.now() < endMs);
-  for (const name of [...totals.keys()].sort()) console.log(`${totals.get(name)}\t${name}`);
-  console.log(`${seed - first} seeds from ${first}, ${failed.size} failed`);
-  process.exitCode = failed.size > 0 ? 1 : 0;
+const USAGE = "usage: npm run fuzz -- SECONDS [SEED] [--oracle twin|cpu] [--case ID] [--trace]";
+
+/** With an `id`, an oracle replays that case. */
+type Oracle = (run: Run, id: string | undefined) => Promise<Report>;
+
+async function cpu(run: Run, id: string | undefined): Promise<Report> {
+  const gauge = new CpuGauge();
+  const scale = { itemsMax: 100_000, bytesMax: 42_000_000 };
+  const options: CpuOptions = { gauge, scale, oracle: "cpu", casesPerScene: 400 };
+  const report = await (id ? replayCpu(id, run.say, options) : searchCpu(run, options));
+  run.say(`the last unit took ${gauge.unitMs.toFixed(0)} ms`);
+  return report;
 }
 
-void search(process.argv.slice(2));
+const ORACLES: Readonly<Record<string, Oracle>> = {
+  twin: (run, id) => searchTwin(id ? { ...run, seed: Number(id), goesOn: () => false } : run),
+  cpu,
+};
+
+/** Returns the exit code. */
+async function search(): Promise<number> {
+  const { values, positionals } = parseArgs({
+    options: { oracle: { type: "string" }, case: { type: "string" }, trace: { type: "boolean" } },
+    allowPositionals: true,
+  });
+  const [seconds = 60, seed = Date.now() % 2 ** 31] = positionals.map(Number);
+  if (values.oracle === undefined)
+    return Math.min(1, await searchBoundaries({ seconds, seed, traces: values.trace === true }));
+  const oracle = ORACLES[values.oracle];
+  if (!oracle || Number.isNaN(seconds + seed)) {
+    console.error(USAGE);
+    return 2;
+  }
+  const endMs = Date.now() + 1_000 * seconds;
+  const report = await oracle({ seed, goesOn: () => Date.now() < endMs, say: console.log }, values.case);
+  report.sayReached();
+  console.log(`${values.oracle}, ${values.case ? "one case" : `seed ${seed}`}: ${report.findings.length} findings`);
+  return Math.min(1, report.findings.length);
+}
+
+void search().then((code) => {
+  process.exitCode = code;
+});

@@ -1,0 +1,208 @@
+/**
+ * The CPU oracle: no input within the limits costs more than `UNITS_MAX`. On each scene, the search probes many small
+ * inputs, and mutates the costly ones. Then the most promising ones run in full size. The costliest case of each class,
+ * its *record*, is mutated on later scenes, and so is its scene.
+ */
+import { type Random, seeded } from "../../simulation/random.ts";
+import { Genome } from "../generator/choices.ts";
+import type { Scale } from "../generator/shape.ts";
+import { type Gauge, UNITS_MAX } from "./gauges.ts";
+import { findHottest } from "./hottest.ts";
+import { Report, type Run, replayCommand } from "./report.ts";
+import { type Measured, Stage } from "./stage.ts";
+
+export interface CpuOptions {
+  readonly gauge: Gauge;
+  readonly scale: Scale;
+  /** The name by which `--oracle` replays a case. */
+  readonly oracle: string;
+  readonly casesPerScene: number;
+}
+
+interface Case {
+  readonly scene: Genome;
+  readonly input: Genome;
+  readonly measured: Measured;
+}
+
+const REPEATS = 3;
+/** The probes of a scene end early once they have cost this much. */
+const PROBES_UNITS = 40;
+/** The number of inputs of a scene that run in full size, by their projection and at random. */
+const RUNS = { projected: 4, random: 1 } as const;
+const CLASSES_SHOWN = 30;
+
+const classOf = ({ name, phase }: Measured): string => `${name} (${phase})`;
+const projected = ({ units, share }: Measured): number => units / share;
+const idOf = ({ scene, input }: Case): string => `${scene.id}/${input.id}`;
+
+/** The costliest of a few random ones. */
+function costlyAmong(random: Random, cases: readonly Case[], costOf: (measured: Measured) => number): Case | null {
+  if (cases.length === 0) return null;
+  const drawn = [random.pick(cases), random.pick(cases), random.pick(cases)];
+  return drawn.reduce((a, b) => (costOf(b.measured) > costOf(a.measured) ? b : a));
+}
+
+function describe(measured: Measured): string {
+  const { units, share, bytes, outcome } = measured;
+  const size = share < 1 ? `${(100 * share).toPrecision(2)}% of the largest, ` : "";
+  return `${units.toFixed(1)} units: ${classOf(measured)}, ${size}${bytes} bytes, ${outcome}`;
+}
+
+/** The cheapest of several runs, with a unit that was measured just before. */
+async function confirm(stage: Stage, input: Genome, { share }: Measured, gauge: Gauge): Promise<Measured> {
+  await gauge.calibrate();
+  let least = await stage.run(input, share);
+  for (let left = gauge.isNoisy ? REPEATS - 1 : 0; left > 0; left--) {
+    const again = await stage.run(input, share);
+    if (again.units < least.units) least = again;
+  }
+  return least;
+}
+
+async function profile(stage: Stage, input: Genome, { share }: Measured) {
+  await stage.prepare();
+  return findHottest(() => stage.run(input, share));
+}
+
+class Search {
+  readonly report: Report;
+  readonly #run: Run;
+  readonly #options: CpuOptions;
+  readonly #random: Random;
+  /** The costliest case of each class. */
+  readonly #records = new Map<string, Case>();
+  /** The phases and hottest functions of the findings. */
+  readonly #causes = new Set<string>();
+  /** How often each class has run in full size. */
+  readonly #runs = new Map<string, number>();
+  #cases = 0;
+
+  constructor(run: Run, options: CpuOptions) {
+    this.report = new Report(run.say);
+    this.#run = run;
+    this.#options = options;
+    this.#random = seeded(run.seed);
+  }
+
+  async all(): Promise<void> {
+    const { gauge, scale } = this.#options;
+    const random = this.#random;
+    do {
+      if (this.#cases === 0 || random.chance(0.2)) await gauge.calibrate();
+      const parent = random.chance(0.4) ? this.#promising() : null;
+      const stage = await Stage.open(parent?.scene.mutated(random) ?? Genome.random(random), scale, gauge);
+      this.report.count("scenes");
+      try {
+        await this.#explore(stage, parent);
+      } finally {
+        await stage.close();
+      }
+    } while (this.#run.goesOn(this.#cases));
+    const worst = [...this.#records.values()].sort((a, b) => b.measured.units - a.measured.units);
+    this.#run.say(`The costliest classes. Those up to ${UNITS_MAX} units are single runs:`);
+    for (const each of worst.slice(0, CLASSES_SHOWN))
+      this.#run.say(`  ${describe(each.measured)}; --case ${idOf(each)}`);
+  }
+
+  /** Prefers costly records, but not those that are already findings. */
+  #promising(): Case | null {
+    const open = [...this.#records.values()].filter(({ measured }) => measured.units <= UNITS_MAX);
+    return costlyAmong(this.#random, open, ({ units }) => units);
+  }
+
+  async #explore(stage: Stage, parent: Case | null): Promise<void> {
+    const probes = await this.#probe(stage, parent);
+    const promise = ({ measured }: Case): number => {
+      // Projections overestimate what a limit of the batch ends, so each run makes its class less attractive.
+      const runs = this.#runs.get(classOf(measured)) ?? 0;
+      return Math.min(projected(measured), 4 * UNITS_MAX) / (1 + runs) ** 1.5 + Math.log(1 + projected(measured)) / 10;
+    };
+    const chosen = probes.sort((a, b) => promise(b) - promise(a)).splice(0, RUNS.projected);
+    // A projection misses costs that grow faster than the input, and those of later steps.
+    for (let left = Math.min(RUNS.random, probes.length); left > 0; left--) chosen.push(this.#random.pick(probes));
+    for (const { input, measured } of chosen) {
+      this.#runs.set(classOf(measured), (this.#runs.get(classOf(measured)) ?? 0) + 1);
+      await this.#judge(stage, input, await stage.runLargest(input, measured));
+    }
+  }
+
+  /** Returns the probe with the highest projection of each class. */
+  async #probe(stage: Stage, parent: Case | null): Promise<Case[]> {
+    const { gauge, casesPerScene } = this.#options;
+    const random = this.#random;
+    const best = new Map<string, Case>();
+    const nextInput = (): Genome => {
+      const local = random.chance(0.35) ? costlyAmong(random, [...best.values()], projected) : null;
+      const record = random.chance(0.1) ? this.#promising() : null;
+      return (local ?? record)?.input.mutated(random) ?? Genome.random(random);
+    };
+    let spent = 0;
+    for (let n = 0; n < casesPerScene && spent < PROBES_UNITS && this.#run.goesOn(this.#cases); n++) {
+      const input = n === 0 && parent ? parent.input : nextInput();
+      let measured = await stage.probe(input);
+      const isHigher = (): boolean => {
+        const highest = best.get(classOf(measured));
+        return !highest || projected(measured) > projected(highest.measured);
+      };
+      this.#cases++;
+      this.report.count(`inputs: ${measured.name}`);
+      this.report.count(`outcomes: ${measured.outcome}`);
+      spent += measured.units;
+      // A projection would multiply one garbage collection, or the compilation of code that runs for the first time.
+      if (gauge.isNoisy && isHigher() && projected(measured) > 1 && measured.units < 1)
+        measured = await stage.probe(input);
+      if (isHigher()) best.set(classOf(measured), { scene: stage.genome, input, measured });
+    }
+    return [...best.values()];
+  }
+
+  async #judge(stage: Stage, input: Genome, first: Measured): Promise<void> {
+    this.report.count("runs in full size");
+    const measured = first.units > UNITS_MAX ? await this.#examine(stage, input, first) : first;
+    if (!measured || measured.units <= (this.#records.get(classOf(measured))?.measured.units ?? 0)) return;
+    this.#records.set(classOf(measured), { scene: stage.genome, input, measured });
+  }
+
+  async #examine(stage: Stage, input: Genome, first: Measured): Promise<Measured | null> {
+    const { gauge, oracle } = this.#options;
+    const hottest = gauge.isNoisy ? await profile(stage, input, first) : null;
+    const cause = `${first.phase} ${hottest?.name ?? first.name}`;
+    // Without a confirmation, only a wide margin rules out noise.
+    if (this.#causes.has(cause) && first.units > 2 * UNITS_MAX) return first;
+    const measured = await confirm(stage, input, first, gauge);
+    if (measured.units <= UNITS_MAX || this.#causes.has(cause)) return measured;
+    this.#causes.add(cause);
+    const where = hottest ? `\n    hottest: ${hottest.name}, ${hottest.detail}` : "";
+    this.report.found(
+      describe(measured) + where,
+      replayCommand(oracle, idOf({ scene: stage.genome, input, measured })),
+    );
+    return measured;
+  }
+}
+
+export async function searchCpu(run: Run, options: CpuOptions): Promise<Report> {
+  const search = new Search(run, options);
+  await search.all();
+  return search.report;
+}
+
+export async function replayCpu(id: string, say: Run["say"], { gauge, scale, oracle }: CpuOptions): Promise<Report> {
+  const report = new Report(say);
+  const [scene, input] = id.split("/").map(Genome.parse) as [Genome, Genome];
+  await gauge.calibrate();
+  const stage = await Stage.open(scene, scale, gauge);
+  try {
+    const measured = await confirm(stage, input, await stage.runLargest(input, await stage.probe(input)), gauge);
+    const { name, detail } = await profile(stage, input, measured);
+    say(`scene: ${scene.description}\ninput: ${input.description}`);
+    say(`phases: ${[...measured.phases].map(([phase, units]) => `${phase} ${units.toFixed(1)}`).join(", ")}`);
+    const text = `${describe(measured)}\n    hottest: ${name}, ${detail}`;
+    if (measured.units > UNITS_MAX) report.found(text, replayCommand(oracle, id));
+    else say(text);
+  } finally {
+    await stage.close();
+  }
+  return report;
+}
