@@ -71,7 +71,7 @@ function salvagedText(
   { replica }: ServerConfig,
   salvaged: Salvaged,
 ): string {
-  const { summary, base, logLast, remarks } = salvaged;
+  const { summary, base, logLast, remarks, throwing } = salvaged;
   const { instance, timestampMs } = summary;
   const lines = [
     `salvaged ${path} from replica ${replica}: ${sizeText(summary)}, ${timeText(timestampMs)}`,
@@ -84,7 +84,7 @@ function salvagedText(
         : "alone; the log adds no certified instances";
     lines.push(`proven: the whole state, by ${basePath} ${added}`);
   }
-  if (base !== null && logLast > instance) {
+  if (base !== null && logLast > instance && throwing !== instance + 1) {
     const what = logLast === instance + 1 ? `instance ${logLast}` : `instances ${instance + 1} to ${logLast}`;
     lines.push(
       `left out: ${what}, which no later certificate proves; run salvage again without --base, and compare the dumps`,

@@ -4,6 +4,7 @@
  * `kv snapshot verify`.
  */
 import { existsSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { knownChain } from "../../client/files/known-cluster.ts";
 import { sameBytes, utf8 } from "../../protocol/base/bytes.ts";
@@ -42,6 +43,8 @@ interface Written {
   /** The last instance of the base snapshot; null if none was used. */
   readonly base: number | null;
   readonly logLast: number;
+  /** The instance before which the file ends, because its execution throws. */
+  readonly throwing: number | null;
   /** Warnings about the data, one sentence each. */
   readonly remarks: readonly string[];
 }
@@ -52,19 +55,35 @@ export interface Salvaged extends Written {
 
 /** @throws CommandExit; QuorateError STORAGE_*, CLUSTER_MISMATCH, SNAPSHOT_INVALID, LEVEL_UNKNOWN */
 export async function salvageSnapshot(options: SalvageOptions): Promise<Salvaged> {
+  const written = await write(options, null);
+  try {
+    return await verified(options, written);
+  } catch (error) {
+    // The log after a base is first executed by the verification.
+    const throwing = error instanceof QuorateError ? error.detail.throwing : null;
+    if (typeof throwing !== "number" || written.base === null) throw error;
+    await rm(options.path);
+    return await verified(options, await write(options, throwing));
+  }
+}
+
+async function write(options: SalvageOptions, throwing: number | null): Promise<Written> {
   const { config, path, onPhase } = options;
   const known = await knownChain({ path: config.clusterPath, file: config.clusterFile });
-  const written = await inScratchFolder(dirname(path), async (folder) => {
+  return await inScratchFolder(dirname(path), async (folder) => {
     onPhase("copying the data");
     const survivor = await Survivor.open(config, { folder, known });
     try {
-      return await writeBest(options, survivor);
+      return await writeBest(options, survivor, throwing);
     } finally {
       await survivor.close();
     }
   });
-  onPhase("verifying");
-  return { ...written, summary: await summaryOf(path, options, written.chain) };
+}
+
+async function verified(options: SalvageOptions, written: Written): Promise<Salvaged> {
+  options.onPhase("verifying");
+  return { ...written, summary: await summaryOf(options.path, options, written.chain) };
 }
 
 async function summaryOf(
@@ -85,7 +104,7 @@ async function summaryOf(
   return summary;
 }
 
-async function writeBest(options: SalvageOptions, survivor: Survivor): Promise<Written> {
+async function writeBest(options: SalvageOptions, survivor: Survivor, throwing: number | null): Promise<Written> {
   const { base: basePath, path, onPhase } = options;
   const remarks = survivor.losses.map(({ store, reason }) => `the replica's ${store} cannot be used: ${reason}`);
   const written = { chain: survivor.chain, logLast: survivor.log.last, remarks };
@@ -97,8 +116,9 @@ async function writeBest(options: SalvageOptions, survivor: Survivor): Promise<W
     const obstacle = obstacleTo(base, survivor);
     if (obstacle === null) {
       onPhase("appending the log");
-      await writeFile(path, (writer) => addContinued(writer, { basePath, base, survivor }));
-      return { ...written, base: base.instance };
+      const upTo = throwing === null ? survivor.log.last : throwing - 1;
+      await writeFile(path, (writer) => addContinued(writer, { basePath, base, survivor, upTo }));
+      return { ...written, remarks: [...remarks, ...throwRemarks(throwing)], base: base.instance, throwing };
     }
     remarks.push(`${baseName} cannot be continued: ${obstacle}`);
   }
@@ -109,7 +129,14 @@ async function writeBest(options: SalvageOptions, survivor: Survivor): Promise<W
     throw usageError([`replica ${options.config.replica} has no state to salvage`, ...remarks, todo].join("; "));
   }
   await writeFile(path, (writer) => addUnproven(writer, { config: options.config, chain: survivor.chain, state }));
-  return { ...written, remarks: [...remarks, ...doubtsAbout(state, survivor)], base: null };
+  const doubts = [...doubtsAbout(state, survivor), ...throwRemarks(state.throwing)];
+  return { ...written, remarks: [...remarks, ...doubts], base: null, throwing: state.throwing };
+}
+
+function throwRemarks(instance: number | null): string[] {
+  if (instance === null) return [];
+  const loss = "if the replicas executed it, acknowledged writes are missing";
+  return [`the file ends before instance ${instance}, whose execution throws; ${loss}`];
 }
 
 /** @throws CommandExit (usage) */
@@ -157,13 +184,16 @@ async function writeFile(path: string, addRecords: (writer: SnapshotWriter) => P
 /** Copies the base snapshot, and inserts the replica's newer certified log before the roots. */
 async function addContinued(
   writer: SnapshotWriter,
-  { basePath, base, survivor }: { basePath: string; base: SnapshotSummary; survivor: Survivor },
+  { basePath, base, survivor, upTo }: { basePath: string; base: SnapshotSummary; survivor: Survivor; upTo: number },
 ): Promise<void> {
   const reader = await SnapshotReader.open(basePath);
   try {
     for await (const { kind, bytes } of reader.records()) {
       if (kind === "roots") {
-        for await (const history of survivor.certifiedLog(base.instance, base.chain.upTo(base.view.id))) {
+        for await (const history of survivor.certifiedLog(
+          { after: base.instance, upTo },
+          base.chain.upTo(base.view.id),
+        )) {
           await writer.add("history", encodeMessage(history));
         }
       }

@@ -36,6 +36,8 @@ export interface NewestState {
   readonly undecided: boolean;
   /** True if the state was fetched from another replica, and others have not confirmed it yet. */
   readonly unsettled: boolean;
+  /** The next instance, if its execution throws. */
+  readonly throwing: number | null;
   entries(): EntryPages;
 }
 
@@ -82,8 +84,11 @@ export class Survivor {
     return this.#storage.journal.digestAt(instance);
   }
 
-  /** Yields the contiguous certified log after `after`. The log's last batch is never certified. */
-  async *certifiedLog(after: number, chain: ViewChain): AsyncGenerator<MessageOf<"HISTORY">> {
+  /** Yields the contiguous certified log after `after`, up to `upTo`. The log's last batch is never certified. */
+  async *certifiedLog(
+    { after, upTo }: { after: number; upTo: number },
+    chain: ViewChain,
+  ): AsyncGenerator<MessageOf<"HISTORY">> {
     const { journal } = this.#storage;
     const source = {
       journal,
@@ -91,8 +96,8 @@ export class Survivor {
       place: () => ({ view: chain.newest.id, regency: 0 }),
       holds: async (certificate: Certificate) => isValid(chain, certificate),
     };
-    for (let from = after + 1; from <= journal.last; ) {
-      const history = await historySegment(source, { from, upTo: journal.last });
+    for (let from = after + 1; from <= upTo; ) {
+      const history = await historySegment(source, { from, upTo });
       const { length } = provenBatches(crypto, chain, history);
       if (length === 0) return;
       yield provenPrefix(crypto, history, length);
@@ -101,25 +106,41 @@ export class Survivor {
   }
 
   /**
-   * Executes the log on the stored state. Null if the replica has no state after any batch.
+   * Executes the log on the stored state, up to a batch that throws. Null if the replica has no state after any batch.
    * @throws QuorateError STORAGE_DAMAGED, STORAGE_FULL, LEVEL_UNKNOWN
    */
   async newestState(): Promise<NewestState | null> {
+    const found = await this.#stateBefore(null);
+    // The executor that threw has executed a part of that batch, so the log is executed again without it.
+    const state = found && "error" in found ? await this.#stateBefore(found.instance) : found;
+    if (state && "error" in state) throw state.error;
+    return state;
+  }
+
+  async #stateBefore(throwing: number | null): Promise<NewestState | { instance: number; error: unknown } | null> {
     const storage = this.#storage;
     const { cluster } = this.#config;
     const { state } = storage;
     if (needsFounding(cluster, state)) return null;
-    const { decided, last } = await this.#executable();
+    const { decided, last: executable } = await this.#executable();
+    const last = throwing === null ? executable : throwing - 1;
     const options = { crypto, cluster, storage, service: kvService };
     await settle(options, storage, last);
     const executor = await loadExecutor(options);
-    await replay(crypto, storage, executor, last);
+    try {
+      await replay(crypto, storage, executor, last);
+    } catch (error) {
+      // Failures of the disk, the heap or the level have a code. Any other is a bug in execution.
+      if (error instanceof QuorateError) throw error;
+      return { instance: executor.applied.instance + 1, error };
+    }
     if (last === 0) return null;
     return {
       position: executor.applied,
       view: executor.view.id,
       undecided: last > decided,
       unsettled: last < settledFrom(state),
+      throwing,
       entries: () => state.chunks(ALL_KEYS),
     };
   }

@@ -103,7 +103,7 @@ export interface VerifiedSnapshot {
 /**
  * @throws QuorateError LEVEL_UNKNOWN, MEMORY_FULL; SNAPSHOT_INVALID. Its `detail.foreign` is true if the snapshot holds
  * the entries of another service than the key-value store. If too few roots match, `detail.differing` lists the members
- * with other roots.
+ * with other roots. If a batch of the log cannot be executed, `detail.throwing` is its instance.
  */
 export async function verifySnapshot(options: SnapshotOptions): Promise<VerifiedSnapshot> {
   const reader = await SnapshotReader.open(options.file);
@@ -240,7 +240,9 @@ class Replay {
     }
     this.#certificate = message.proof?.certificate ?? null;
     for (const batch of proven) {
-      await this.#foreign.execute(batch);
+      await this.#foreign.execute(batch).catch((error: unknown) => {
+        throw error instanceof UnusableState ? explainUnusable(error, { throwing: batch.instance }) : error;
+      });
       this.#executed = batch;
       if (this.#frame.roots.some(({ instance }) => instance === batch.instance)) await this.#compare();
     }
@@ -314,13 +316,13 @@ class Replay {
   }
 }
 
-function explainUnusable({ unsupported, cause }: UnusableState): QuorateError {
+function explainUnusable({ unsupported, cause }: UnusableState, detail: { throwing?: number } = {}): QuorateError {
   if (unsupported) return unsupported;
   if (cause instanceof QuorateError && cause.code === "SNAPSHOT_INVALID") return cause;
   const key = cause instanceof QuorateError ? cause.detail.key : null;
   const foreign = Array.isArray(key) && key[0] === SERVICE_SPACE.charCodeAt(0);
   const what = foreign ? "that does not belong to a key-value store" : "that no replica writes";
-  return new QuorateError("SNAPSHOT_INVALID", `it contains an entry ${what}`, { foreign }, cause);
+  return new QuorateError("SNAPSHOT_INVALID", `it contains an entry ${what}`, { foreign, ...detail }, cause);
 }
 
 function holdersIn(instances: ReadonlyMap<number, number>): RootHolder[] {
