@@ -233,6 +233,10 @@ export interface Alarm {
   readonly sinceMs: number;
 }
 
+export const SPLIT_ALARM = "STATE_SPLIT";
+export const SPLIT_ADVICE =
+  'No replica can tell which state is right. Do not run kv recover; see "Recover from a split" in docs/operating/recovery.md';
+
 export interface HeapUse {
   readonly heapBytes: number;
   readonly heapBytesMax: number;

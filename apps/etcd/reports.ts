@@ -22,7 +22,7 @@ export const ALARM: readonly string[] = ["NONE", "NOSPACE", "CORRUPT"];
 /** Each etcd alarm, with the equivalent replica alarms. */
 const ALARMS: readonly { readonly alarm: number; readonly codes: readonly string[] }[] = [
   { alarm: 1, codes: ["DISK_FULL", "DISK_LOW", "MEMORY_LOW"] },
-  { alarm: 2, codes: ["OTHER_HISTORY", "ROOT_MISMATCH"] },
+  { alarm: 2, codes: ["OTHER_HISTORY", "ROOT_MISMATCH", "STATE_SPLIT"] },
 ];
 
 const KEPT_MS = 2_000;

@@ -16,6 +16,7 @@ import { withProposals } from "../terminal/party-advice.ts";
 import { counted, formatBytes, printableText, tableText } from "../terminal/text.ts";
 import { gainsEnough, leaderAdvice } from "./leader-advice.ts";
 import type { AnswerCheck } from "./probe-answers.ts";
+import { SPLIT_TEXT, showsSplit } from "./split.ts";
 
 interface Named {
   /** The name that a quorum confirms; null if there is none, or no quorum responds. */
@@ -105,6 +106,7 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
   });
   const sizes = `n=${n} f=${f} quorum=${quorum} reachable=${reachable} ${modeText(cluster)} level=${levelOf(cluster) ?? "-"}`;
   const below = [
+    ...splitLines(cluster),
     ...verdictParts(cluster, nowMs).map((parts) => parts.join("\n  ")),
     ...toleranceLines(cluster),
     ...uncheckedLines(cluster),
@@ -147,6 +149,10 @@ function verdictParts({ verdicts = [], replicas }: ClusterStatus, nowMs: number)
       advice,
     ];
   });
+}
+
+function splitLines(cluster: ClusterStatus): string[] {
+  return showsSplit(cluster.replicas, cluster) ? [`SPLIT: ${SPLIT_TEXT}`] : [];
 }
 
 function uncheckedLines({ answerCheck: check }: ClusterStatus): string[] {
@@ -417,6 +423,7 @@ export function statusLines(cluster: ClusterStatus, nowMs: number): string {
     return `replica ${replica}: ${state} · executed ${status.executed} · lag ${lag}${progress}${who}`;
   });
   lines.push(
+    ...splitLines(cluster),
     ...verdictParts(cluster, nowMs).map((parts) => parts.join(" · ")),
     ...accusedLines(cluster),
     ...uncheckedLines(cluster),
@@ -439,5 +446,5 @@ export function statusJson(cluster: ClusterStatus): string {
     const build = { version: status.version ?? null, commit: status.commit ?? null };
     return { ...who, reachable: true, ...where, state: stateOf(status, lag), historyDigest, ...build, ...more };
   });
-  return `${JSON.stringify({ ...cluster, needsProposals: undefined, replicas, expiring: expiringIn(cluster), leaderAdvice: leaderAdvice(withoutAccused(cluster)) ?? undefined })}\n`;
+  return `${JSON.stringify({ ...cluster, needsProposals: undefined, replicas, split: showsSplit(cluster.replicas, cluster) || undefined, expiring: expiringIn(cluster), leaderAdvice: leaderAdvice(withoutAccused(cluster)) ?? undefined })}\n`;
 }

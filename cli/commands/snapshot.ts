@@ -4,11 +4,12 @@
  */
 import { Command } from "commander";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
-import { knownChain, knownMembers } from "../../client/files/known-cluster.ts";
+import { knownChain, knownMembers, newestFile } from "../../client/files/known-cluster.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
 import { followViews, orders } from "../cluster/follow.ts";
+import { showsSplit } from "../cluster/split.ts";
 import {
   chooseCluster,
   chooseIdentity,
@@ -26,6 +27,7 @@ import { lineOn } from "../terminal/progress.ts";
 import { formatBytes, oneLine, timeText } from "../terminal/text.ts";
 
 const SAVE_WAIT_MS = 120_000;
+const STATUS_WAIT_MS = 2_000;
 
 const JSON_FORM =
   '{"file","instance":1200,"revision":"40","entries":1000,"leased":0,"bytes":12345,"root","clusterId","sha256","timestampMs",' +
@@ -59,8 +61,9 @@ function saveCommand(io: Io): Command {
       helpTail({
         notes:
           "The file contains the state at one instance, and the proof that f+1 replicas signed it. It contains every write that was\n" +
-          "acknowledged before the command started; if no quorum of replicas confirms that, the command warns. It needs a client\n" +
-          "key that can read every key. --timeout limits how long it waits for checkpoints (default: 2m).",
+          "acknowledged before the command started; if no quorum of replicas confirms that, the command warns. It also warns if\n" +
+          "the replicas' states are split. It needs a client key that can read every key. --timeout limits how long it waits for\n" +
+          "checkpoints (default: 2m).",
         json: JSON_FORM,
         examples: [
           "kv snapshot save backup.qsnap",
@@ -84,6 +87,11 @@ function saveCommand(io: Io): Command {
       const members = await knownMembers(choice);
       const timeoutMs = 2 * DEFAULT_TIMEOUT_MS;
       const client = new AdminClient({ cluster: cluster.id, keys: identity, sign, members, timeoutMs });
+      const { askReplicas } = await import("../../client/admin/replica-status.ts");
+      const { askerOf } = await import("../../client/admin/admin-port.ts");
+      const [newest, asker] = [await newestFile(choice), askerOf(choice.file.clusterId, identity)];
+      const reportsSplit = async (): Promise<boolean> =>
+        showsSplit(await askReplicas(newest, STATUS_WAIT_MS, asker), chain.newest);
       const line = lineOn(io);
       try {
         const save = (file: string): Promise<SnapshotSummary> =>
@@ -96,6 +104,7 @@ function saveCommand(io: Io): Command {
             fresh: options.stale !== true,
             waitMs: globals.timeout ?? SAVE_WAIT_MS,
             orderBatch: () => orders({ ...globals, timeout: DEFAULT_TIMEOUT_MS }, io, choice),
+            reportsSplit,
             onPhase: (phase) => line.draw(() => phaseText(phase)),
             onTrouble(text) {
               line.erase();
@@ -169,7 +178,8 @@ function salvageCommand(io: Io): Command {
         notes:
           "Without --base the file is unproven: the others must trust this replica for every value and grant. The same applies if the log\n" +
           "does not reach back to the base, or the view has changed since; the command says so. No file proves that the newest writes are\n" +
-          "in it. The command needs free space next to the file, up to three times the size of the data directory.",
+          "in it. The command needs free space next to the file, up to three times the size of the data directory. If the execution of a\n" +
+          "batch throws, the file ends before that batch, and the command says so.",
         json:
           'the fields of kv snapshot verify, and {"replica":3,"base":1100,"leftOut":1,"remarks":[]}; base is the last instance of ' +
           "the base, or null if none was used; leftOut is the number of log instances that are not in the file",

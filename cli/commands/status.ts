@@ -78,6 +78,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
           "DISK (size of the data directory) and WATCHES (client watches).\n" +
           "STATE is ACCUSED if f+1 replicas saw the member lie, or it gave a wrong answer to one of this command's own reads. The exit\n" +
           "code does not change. A dispute between two members accuses neither. A warning says if those reads were incomplete.\n" +
+          "A line that begins with SPLIT says that the replicas' states differ, and no quorum agrees. The exit code does not change.\n" +
           "Lines below the table show the replicas' versions and commits, alarms, recovery progress, how much history is retained\n" +
           "(level 2 and above), the shortest and longest round trip between replicas (all of them with -o table), and which replicas\n" +
           "keep the tree of each mirrored prefix. Without --watch, pending proposals are listed if your key can read them.\n" +
@@ -93,6 +94,7 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
           'trips add "leaderAdvice":{"leader":3 or null,"quickest":0,"moveTo":0 or null,"estimates":[{"leader":0,"milliseconds":4.9}]}.\n' +
           '"verdicts" lists {"verdict":"proven" or "observed","replica":2,"kinds":["vote"],"witnesses":[0,1],"lastMs"} for each accused\n' +
           'member, and {"verdict":"disputed","replica":2,"leader":0,"witnesses":[1,3],"lastMs"} for each dispute.\n' +
+          '"split":true appears with the line SPLIT.\n' +
           '"answerCheck" is {"state":"complete" or "skipped"}, or {"state":"incomplete","unchecked":[2],"reason"}.\n' +
           'Readable proposals add "proposals":[{"id","title","approvals":1,"needed":3}]. --watch prints one line per report',
         examples: [

@@ -11,6 +11,7 @@ import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import { higher, SIZE_BYTES_ALWAYS, sizeBound } from "../../server/recovery/donor-choice.ts";
 import type { RootOfMember } from "../../server/snapshot/file.ts";
+import { isSplit, largestGroup } from "../cluster/split.ts";
 import type { Failures } from "./failures.ts";
 
 export interface CheckedOffer {
@@ -91,6 +92,22 @@ export function knownDecided(chain: ViewChain, offers: readonly CheckedOffer[]):
 export function acknowledgedBound(chain: ViewChain, offers: readonly CheckedOffer[]): number {
   const claim = offers.map(({ accepted }) => accepted).sort((a, b) => a - b)[chain.newest.quorum - 1];
   return claim === undefined ? Number.POSITIVE_INFINITY : Math.min(claim, knownDecided(chain, offers) + 1);
+}
+
+/** At most one of each member. */
+export function rootsAt(offers: readonly CheckedOffer[], at: number): Digest[] {
+  return offers.flatMap(({ roots }) => roots.find(({ instance }) => instance === at)?.root ?? []);
+}
+
+/** Whether the members' roots show a split that no quorum has overcome at a later instance. */
+export function offersSplit(view: View, offers: readonly CheckedOffer[]): boolean {
+  const instances = new Set(offers.flatMap(({ roots }) => roots.map(({ instance }) => instance)));
+  for (const at of [...instances].sort((a, b) => b - a)) {
+    const values = rootsAt(offers, at);
+    if (isSplit(values, view)) return true;
+    if (largestGroup(values) >= view.quorum) return false;
+  }
+  return false;
 }
 
 /** The size of each member's largest checkpoint, in descending order. */

@@ -15,12 +15,13 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { Heap } from "../../server/replica/heap.ts";
 import { SnapshotWriter } from "../../server/snapshot/file.ts";
 import { type SnapshotSummary, type VerifyProgress, verifySnapshot } from "../../server/snapshot/verify.ts";
+import { SPLIT_TEXT } from "../cluster/split.ts";
 import { CheckpointDownload } from "./checkpoint-download.ts";
 import type { Download } from "./download-contract.ts";
 import { Failures, PlanFailed } from "./failures.ts";
 import { downloadLog } from "./log-download.ts";
 import { OfferPoll } from "./offer-poll.ts";
-import type { Plan } from "./plan.ts";
+import { offersSplit, type Plan, rootsAt } from "./plan.ts";
 import { PlanSearch, type PlanSearchOptions } from "./plan-search.ts";
 import type { SaveClock } from "./waiting.ts";
 
@@ -28,12 +29,17 @@ const FIRST_PERIOD_MS = 5_000;
 const LAG_REPORT_MS = 60_000;
 const INCOMPLETE =
   "warning: no quorum of replicas has confirmed that this snapshot is up to date, so acknowledged writes may be missing from it";
+const SPLIT = `warning: keep your earlier backups, because this one may have a wrong state: ${SPLIT_TEXT}`;
+const DISPUTED =
+  "warning: keep your earlier backups, because a replica has a different state, and no quorum has confirmed this one; check kv status";
 
 export interface SaveOptions extends Omit<PlanSearchOptions, "clock">, Pick<Download, "onPhase" | "onTrouble"> {
   readonly clusterFile: ClusterFile;
   /** The output file. A failed save may leave other files next to it, so the caller must delete the directory. */
   readonly path: string;
   readonly clock?: SaveClock;
+  /** Whether the members' status reports show a split. */
+  readonly reportsSplit?: () => Promise<boolean>;
 }
 
 /**
@@ -41,7 +47,7 @@ export interface SaveOptions extends Omit<PlanSearchOptions, "clock">, Pick<Down
  * runs another service
  */
 export function saveSnapshot(options: SaveOptions): Promise<SnapshotSummary> {
-  return new Save({ clock: systemClock(), ...options }).run();
+  return new Save({ clock: systemClock(), reportsSplit: async () => false, ...options }).run();
 }
 
 class Save {
@@ -61,7 +67,37 @@ class Save {
     this.#search = new PlanSearch(options, this.#failures, this.#poll);
   }
 
+  /** Warns of a split also if the save fails, as it does if no W members agree. */
   async run(): Promise<SnapshotSummary> {
+    const { reportsSplit, onTrouble } = this.#options;
+    const warned = reportsSplit().then((isSplit) => {
+      if (isSplit) onTrouble(SPLIT);
+      return isSplit;
+    });
+    let summary: SnapshotSummary | null = null;
+    try {
+      summary = await this.#save();
+      // The plan needed only the first W roots. The other members have had time to compute theirs since.
+      await this.#poll.ask(0);
+      return summary;
+    } finally {
+      const warning = (await warned) ? null : this.#doubtByRoots(summary);
+      if (warning) onTrouble(warning);
+    }
+  }
+
+  #doubtByRoots(saved: SnapshotSummary | null): string | null {
+    const view = this.#options.chain.newest;
+    const { offers } = this.#poll;
+    if (offersSplit(view, offers)) return SPLIT;
+    if (!saved) return null;
+    // While a member is down, a split can look like a single liar.
+    const roots = rootsAt(offers, saved.instance);
+    const equal = roots.filter((root) => root === saved.root).length;
+    return equal < roots.length && equal < view.quorum ? DISPUTED : null;
+  }
+
+  async #save(): Promise<SnapshotSummary> {
     const { fresh, onPhase, onTrouble } = this.#options;
     for (;;) {
       onPhase({ phase: "asking", share: null, bytes: 0, donor: null });

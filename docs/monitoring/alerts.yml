@@ -186,6 +186,13 @@ groups:
           summary: "{{ $labels.instance }} has a different state than another replica"
           todo: Look at the alarm ROOT_MISMATCH in kv status, and check the disk of the replica that differs from the others.
 
+      - alert: QuorateStateSplit
+        expr: quorate_state_split > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} sees different states, and no quorum that agrees"
+          todo: Confirm it with kv status. Do not run kv recover; follow "Recover from a split" in docs/operating/recovery.md.
+
       - alert: QuorateAlarm
         expr: quorate_alarms > 0
         for: 1m

@@ -6,7 +6,7 @@ interface Route {
    * The handler. `health` and `views` are always active. During a state transfer, `transfer` also receives `core`
    * messages.
    */
-  readonly owner: "core" | "replies" | "transfer" | "views" | "health";
+  readonly owner: "core" | "replies" | "archive" | "transfer" | "views" | "health";
   /**
    * The allowed senders; each set includes the previous one. `view`: members, in the receiver's view. `members`: in any
    * view, because the message proves its content. `invited`: also future members. `peers`: also removed members.
@@ -40,6 +40,7 @@ export const ROUTES = {
   FETCH_MANIFEST: { owner: "core", senders: "invited" },
   FETCH_CHUNK: { owner: "core", senders: "invited" },
   REPLY_MACS: { owner: "replies", senders: "view" },
+  SUMMARY: { owner: "archive", senders: "view" },
   MANIFEST: { owner: "transfer", senders: "members" },
   CHUNK: { owner: "transfer", senders: "members" },
   LINKS: { owner: "views", senders: "peers" },

@@ -210,6 +210,8 @@ const message = union({
   FETCH_REQUESTS: [32, { ...place, digests: list(digest, { max: HAVE_DIGESTS_MAX }) }],
   /** The pre-vote of cft mode: the sender would leave `regency`, if enough members agree. */
   SUSPECT: [33, { ...place }],
+  /** For noticing a split: the sender's revision after `instance`, and a digest of that batch's results, or zeros. */
+  SUMMARY: [34, { ...place, instance: u53, revision: u53, results: digest }],
 });
 
 export type Message = Infer<typeof message>;

@@ -14,7 +14,7 @@ import type { ConsensusOptions, ImageRequest, OfferFacts } from "../consensus/st
 import type { Clock } from "../ports/clock.ts";
 import type { DriverObserver } from "../ports/observer.ts";
 import type { Verifier } from "../ports/verifier.ts";
-import type { Executor } from "../service/executor.ts";
+import type { BatchOutcome, Executor } from "../service/executor.ts";
 import type { SnapshotSource } from "../snapshot/access.ts";
 import { Checkpoints } from "./checkpoints.ts";
 import { type Collector, collected } from "./collected.ts";
@@ -23,6 +23,7 @@ import { LogServer, type LogServerPort } from "./log-server.ts";
 import { Reclaim } from "./reclaim.ts";
 import { Roots } from "./roots.ts";
 import { Scrub, type ScrubProgress } from "./scrub.ts";
+import { SplitWatch } from "./split-watch.ts";
 import { isTimedRootDue, type StateSize } from "./timed-roots.ts";
 
 /**
@@ -39,7 +40,7 @@ export interface ArchiveParts {
   readonly self: ReplicaId;
   readonly signer: Signer;
   readonly storage: Storage;
-  readonly executor: Pick<Executor, "applied" | "space">;
+  readonly executor: Pick<Executor, "applied" | "space" | "revision">;
   readonly checkpointPeriod: number;
   readonly settledFrom: number;
   readonly options: Pick<ConsensusOptions, "bandwidthMbitMin">;
@@ -59,6 +60,8 @@ export interface ArchivingReplica {
   queuedBytes(to: ReplicaId): number;
   /** Whether requests wait to be ordered or executed. */
   hasRequests(): boolean;
+  /** The last instance that a member claims to have decided. */
+  decidedBy(member: ReplicaId): number | undefined;
   /** Called when a quorum of other replicas agrees on a state that differs from ours. */
   leave(ending: { readonly type: "repair"; readonly store: "state"; readonly reason: string }): void;
   failed(error: unknown): void;
@@ -78,6 +81,7 @@ export class Archive {
   readonly #checkpoints: Checkpoints;
   readonly #images: ImageServer;
   readonly #roots: Roots;
+  readonly #splits: SplitWatch;
   readonly #scrub: Scrub;
   /** The agreed time of the last executed batch. */
   #executedMs: number;
@@ -142,6 +146,23 @@ export class Archive {
         failed,
       },
     });
+    this.#splits = new SplitWatch({
+      crypto,
+      view,
+      self,
+      executor,
+      settledFrom,
+      clock,
+      port: {
+        measure: this.#measureState,
+        hasRoot: (instance) => this.status.checkpoints.computing || this.#checkpoints.roots()[0]?.instance === instance,
+        takeRoot: () => this.#checkpoints.takeTimedRoot(),
+        decidedBy: (member) => replica.decidedBy(member),
+        place: serving.place,
+        send: serving.send,
+        broadcast: (message) => replica.broadcast(message),
+      },
+    });
     this.reclaim = new Reclaim({ storage, checkpoints: this.#checkpoints, executor, clock, bandwidthMbitMin });
     this.#images = new ImageServer({ images: this.#checkpoints.images, clock, port: serving });
     this.#scrub = new Scrub({
@@ -167,6 +188,11 @@ export class Archive {
     });
   }
 
+  /** Compares the state with the other members'. Call once a second. Returns the alarm STATE_SPLIT if it is new. */
+  checkSplit(): Alarm | null {
+    return this.#closed ? null : this.#splits.check();
+  }
+
   /** Must be called before the storage is closed. */
   close(): void {
     this.#closed = true;
@@ -183,7 +209,8 @@ export class Archive {
   }
 
   get alarms(): readonly Alarm[] {
-    return this.#roots.alarms();
+    const { alarm } = this.#splits;
+    return alarm ? [alarm, ...this.#roots.alarms()] : this.#roots.alarms();
   }
 
   get status(): ArchiveStatus {
@@ -198,11 +225,12 @@ export class Archive {
   }
 
   /** Must run before the next instance executes. `raised` is true if this instance upgraded the cluster's level. */
-  executed(instance: number, { requests, raised }: { requests: number; raised: boolean }): void {
-    if (requests > 0) this.#busyUntilUs = this.#parts.clock.nowUs() + BUSY_US;
+  executed(instance: number, { replies, raised }: Pick<BatchOutcome, "replies"> & { raised: boolean }): void {
+    if (replies.length > 0) this.#busyUntilUs = this.#parts.clock.nowUs() + BUSY_US;
     this.#checkpoints.executed(instance, raised);
     const { timestampMs } = this.#parts.executor.applied;
     if (isTimedRootDue(this.#executedMs, timestampMs, this.#measureState)) this.#checkpoints.takeTimedRoot();
+    this.#splits.executed(this.#executedMs, replies);
     this.#executedMs = timestampMs;
   }
 
@@ -270,9 +298,15 @@ export class Archive {
 
   root(from: ReplicaId, { view, instance, root, signature }: MessageOf<"ROOT">): void {
     this.#roots.received(from, view, { instance, root, signature });
+    this.#splits.root(from, { instance, root });
+  }
+
+  summary(from: ReplicaId, message: MessageOf<"SUMMARY">): void {
+    this.#splits.summary(from, message);
   }
 
   #announce(root: SignedRoot): void {
+    this.#splits.root(this.#parts.self, root);
     this.#roots.computed(root);
     this.#replica.broadcast(this.#rootMessage(root));
   }

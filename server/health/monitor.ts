@@ -51,6 +51,7 @@ export class Monitor {
   readonly #voting: VotingWatch;
   readonly #catchingUp: CatchingUpReport;
   readonly #heapBytes: number;
+  readonly #logger: DriverLogger;
   #quotas: Alarm | null = null;
   #checks = 0;
   #checkingDisk = false;
@@ -60,6 +61,7 @@ export class Monitor {
   #closed = false;
 
   constructor({ host, founding, voters, contact, evidence, config, heapBytes, disk, settings, logger }: MonitorParts) {
+    this.#logger = logger;
     this.#disk = disk;
     this.#settings = settings;
     this.#host = host;
@@ -124,6 +126,10 @@ export class Monitor {
     this.#host.checkRecovery();
     this.#catchingUp.update(replica ? recovery : null);
     replica?.archive.checkSpace(this.#host.diskLow);
+    replica?.guard(() => {
+      const raised = replica.archive.checkSplit();
+      if (raised) this.#logger.error({ code: raised.code }, raised.detail);
+    });
     void this.#checkStores();
     if (this.#evidence.alarm) void this.#evidence.refresh();
   }

@@ -15,6 +15,7 @@ import {
   type PeerStatus,
   READY_LAG_MAX,
   type ReportedStatus,
+  SPLIT_ALARM,
   type StatusDocument,
 } from "../../protocol/status.ts";
 import type { DiskUse } from "../../storage/base/contract.ts";
@@ -185,7 +186,9 @@ export class Health implements AdminRoutes {
     const running = this.#running;
     metrics.transfer = host.recovery;
     metrics.plainClients = this.#parts.plainClients.status.count;
-    metrics.alarms = this.#alarms.length;
+    const alarms = this.#alarms;
+    metrics.alarms = alarms.length;
+    metrics.stateSplit = alarms.some(({ code }) => code === SPLIT_ALARM);
     metrics.accused = this.#parts.evidence.accused;
     metrics.observations = this.#parts.observations.list(this.#view);
     metrics.logLinesLost = standardError().linesLost;

@@ -169,6 +169,7 @@ export class Driver {
       broadcast,
       queuedBytes,
       hasRequests,
+      decidedBy: (member) => core.statusOf(member)?.decided,
       leave,
       failed,
     });
@@ -268,6 +269,7 @@ export class Driver {
       this.#crashProbe.received(from, message);
       this.input({ type: "message", from, message });
     } else if (isFor("replies", message)) this.#collect(from, message);
+    else if (isFor("archive", message)) this.archive.summary(from, message);
   }
 
   /** Collects another replica's MACs for the replies that the leader sends on behalf of all. */
@@ -415,8 +417,7 @@ export class Driver {
     this.#reply(executed);
     this.#requireEncryption();
     // A checkpoint writes the state. That needs disk space, and must not happen before the state's view link is stored.
-    if (!this.#execution.aheadOfLinks && !this.space.diskFull)
-      this.archive.executed(instance, { requests: requests.length, raised });
+    if (!this.#execution.aheadOfLinks && !this.space.diskFull) this.archive.executed(instance, { replies, raised });
     this.intake.executed(requests, this.core.queue.accounts.of);
     this.intake.revocations.executed(revoked);
     this.#parts.heap?.executed(this, this.heldBytes);

@@ -74,6 +74,7 @@ export function messageBodies(view: number, situation: Situation): Bodies {
     FETCH_REQUESTS: { digests: [digest] },
     ASK: {},
     SUSPECT: {},
+    SUMMARY: { instance, revision: 1, results: digest },
     HAVE: { digests: [digest] },
     REPLY_MACS: { instance, macs: new Uint8Array(AUTHENTICATOR_BYTES) },
     CLOCK: { wallMs },

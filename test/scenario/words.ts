@@ -33,6 +33,7 @@ export function messageWords(names: Names, message: Message): string {
       return `${type} r${regency} decided i${message.decided} ${names.digest(message.digest)}${abstaining}`;
     }
     case "REPLY_MACS":
+    case "SUMMARY":
       return `${type} i${message.instance}`;
     case "HEALTH":
     case "TIMING":

@@ -30,5 +30,7 @@ export function foundingUpgradesOf(crypto: Crypto, cluster: Cluster, to: number 
 
 /** Of the releases up to level 6. */
 export const RELEASED_VOCABULARY: Vocabulary = new Set(
-  [...VOCABULARY].filter((feature) => !["PIECES", "ANNOUNCE", "FETCH_REQUESTS", "SUSPECT"].includes(feature)),
+  [...VOCABULARY].filter(
+    (feature) => !["PIECES", "ANNOUNCE", "FETCH_REQUESTS", "SUSPECT", "SUMMARY"].includes(feature),
+  ),
 );

@@ -30,7 +30,8 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   ROLLED_BACK:
     "find out whether an old copy was restored, or the disk lost writes. Once the alarm says that recovery is complete, restart the replica to clear it",
   ROOT_MISMATCH:
-    "check the disk of the replica that differs from the others. A replica that differs from a quorum repairs itself",
+    "check the disk of the replica that differs from the others. It repairs itself only if a quorum of the others agrees; otherwise see STATE_SPLIT",
+  STATE_SPLIT: "do not run `kv recover`, and keep your earlier backups: see docs/operating/recovery.md",
   VIEWS_MISSING: "wait, or copy an administrator's `cluster.json.views` to `data/journal/VIEWS` and restart",
   SNAPSHOT_MISSING: "wait, or copy `charter.json` or `data/snapshot` from a founding member and restart",
   TIME_AHEAD: "no action is needed, but find out why the clocks were ahead: see docs/operating/troubleshooting.md",

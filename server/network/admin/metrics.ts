@@ -86,6 +86,7 @@ export class Metrics {
   repairs = 0;
   rootMismatches = 0;
   stateConfirmedSeconds = 0;
+  stateSplit = false;
   alarms = 0;
   /** The members against which this replica has evidence. */
   accused: readonly number[] = [];
@@ -287,6 +288,11 @@ export class Metrics {
         "quorate_state_confirmed_timestamp_seconds",
         "Unix time of the last state that a quorum was seen to share; 0 if none",
         () => this.stateConfirmedSeconds,
+      ],
+      [
+        "quorate_state_split",
+        "1 if the states of the replicas differ, and no quorum agrees",
+        () => Number(this.stateSplit),
       ],
       ["quorate_checkpoint_instance", "Instance of the newest checkpoint", () => this.#checkpoint.instance],
       ["quorate_checkpoint_bytes", "Bytes of the newest checkpoint", () => this.#checkpoint.bytes],

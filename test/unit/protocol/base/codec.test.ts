@@ -112,6 +112,7 @@ const messages: fc.Arbitrary<Message> = fc.oneof(
   }),
   fc.record({ type: fc.constant("FETCH_REQUESTS" as const), ...place, digests: fc.array(digest) }),
   fc.record({ type: fc.constant("SUSPECT" as const), ...place }),
+  fc.record({ type: fc.constant("SUMMARY" as const), ...place, instance: small, revision: small, results: digest }),
   fc.record({ type: fc.constant("HEALTH" as const), ...place, votes: fc.boolean(), genesis: small }),
   fc.record({ type: fc.constant("TIMING" as const), ...place, nonce: small, echo: fc.boolean() }),
 );
