@@ -144,7 +144,7 @@ export class Program {
 
 /** Runs a program to its end; it is killed after `timeoutMs`, which fails the test by its exit code. */
 export async function run(
-  program: URL,
+  program: URL | string,
   args: readonly string[],
   options: { stdin?: string | Uint8Array; env?: NodeJS.ProcessEnv; cwd?: string; timeoutMs?: number } = {},
 ): Promise<Ended> {

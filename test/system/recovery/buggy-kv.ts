@@ -1,0 +1,3 @@
+/** `kv` with the bugs of planted-bug.ts. */
+import "./planted-bug.ts";
+import "../../../cli/main.ts";
