@@ -30,6 +30,10 @@ const STAGES: Readonly<Record<string, string>> = {
   instructions: "npm run bench -- instructions",
   memory: "npm run bench -- long-run",
   fuzz: `npm run fuzz -- 60 ${seed}`,
+  "fuzz-twin": `npm run fuzz -- 120 ${seed} --oracle twin`,
+  "fuzz-cpu": `npm run fuzz -- 600 ${seed} --oracle cpu`,
+  "fuzz-heap": `npm run fuzz -- 300 ${seed} --oracle heap`,
+  "fuzz-sustained": `npm run fuzz -- 300 ${seed} --oracle sustained`,
   "planted-bugs": "npm run planted-bugs",
 };
 

@@ -11,8 +11,6 @@ import { identityOf } from "../../unit/service/recorded/identities.ts";
 import { administratorOf, FOUNDED, idOf, memberIdentity, PARTIES } from "./cast.ts";
 
 const HOUR_MS = 3_600_000;
-/** Unordered requests reuse their numbers, so that a watch replaces an earlier one. */
-const READ_SEQUENCES = 128;
 
 const consents = new Map<string, Uint8Array>();
 
@@ -32,6 +30,8 @@ export class Author {
   #statementNumber = 0;
   /** False leaves the replies in the reply cache. */
   acknowledges = true;
+  /** Unordered requests reuse this many numbers, so that a watch replaces an earlier one. */
+  readSequences = 8;
 
   constructor(executor: Executor) {
     this.#executor = executor;
@@ -58,7 +58,7 @@ export class Author {
       cluster: FOUNDED.id,
       client,
       session: this.#session,
-      sequence: isRead ? 1 + (count % READ_SEQUENCES) : count,
+      sequence: isRead ? 1 + (count % this.readSequences) : count,
       ackedBelow: this.acknowledges && !isRead ? count : 0,
       kind,
       deadlineMs: 0,

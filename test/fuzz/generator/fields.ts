@@ -19,6 +19,8 @@ export interface World extends Omit<Scene, "disk"> {
   readonly choices: Choices;
   /** The longest list that the oracle can afford. */
   readonly listMax: number;
+  /** Appends a number to each key, so that none occurs twice. */
+  readonly numbersKeys?: boolean;
 }
 
 /** The progress through one input. */
@@ -77,7 +79,7 @@ export function textMaker({ choices }: World, { name, path }: Field, max: number
   return pickFrom(choices, path, texts, often(5, name === "party" ? "party" : "client"));
 }
 
-export function keyMaker({ choices, keys }: World, { name, path }: Field): Maker<string> {
+export function keyMaker({ choices, keys, numbersKeys }: World, { name, path }: Field): Maker<string> {
   if (name === "to") {
     const ends: Record<"prefix" | "key" | "next" | "hundredth" | "fresh" | "empty", Maker<string>> = {
       prefix: () => prefixEnd(keys.prefix) ?? "\xff",
@@ -105,7 +107,8 @@ export function keyMaker({ choices, keys }: World, { name, path }: Field): Maker
     name === "key" ? [...often(6, "live"), "fresh" as const] : often(2, ["prefix", "empty", "live"] as const).flat();
   const start = pickFrom(choices, path, starts, likely);
   return (cursor) => {
-    cursor.from = start(++cursor.n);
+    const key = start(++cursor.n);
+    cursor.from = numbersKeys ? `${key.slice(0, limits.KEY_BYTES_MAX - 8)}${cursor.n}` : key;
     return cursor.from;
   };
 }

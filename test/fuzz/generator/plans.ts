@@ -41,11 +41,7 @@ const COMMANDS_BYTES_MAX = limits.REQUEST_BYTES_MAX - 128;
 const LISTS_BYTES_MAX = COMMANDS_BYTES_MAX - 128 * 1024;
 
 /** Transactions have more dimensions than all other commands together. */
-const LIKELY_TYPES: readonly CommandType[] = [
-  ...COMMAND_TYPES,
-  ...often(24, "txn"),
-  ...often(2, ["put", "set", "delete"] as const).flat(),
-];
+const LIKELY_TYPES: readonly CommandType[] = [...COMMAND_TYPES, ...often(20, "txn")];
 
 const GOVERNANCE_READS = Object.values<unknown>({ ...governance, ...usage }).filter(
   (each): each is governance.Read<unknown, unknown> => typeof each === "object" && each !== null && "question" in each,
@@ -56,8 +52,8 @@ function refill(cursor: Cursor, itemsLeft: number = limits.TXN_PARTS_MAX): Curso
 }
 
 function requestOf({ choices, author, shape }: World, kind: RequestKind, commands: readonly Uint8Array[]): Input {
-  if (choices.pick("newSession", [...often(5, false), true])) author.beginSession();
-  author.acknowledges = choices.pick("acknowledges", [...often(7, true), false]);
+  if (choices.pick("newSession", [...often(15, false), true])) author.beginSession();
+  author.acknowledges = choices.pick("acknowledges", [...often(15, true), false]);
   const sender = choices.pick("sender", [...often(14, "own"), "bob", "stranger"]);
   return { type: "request", bytes: author.request(idOf(sender === "own" ? shape.sender : sender), kind, commands) };
 }
@@ -87,10 +83,11 @@ function commandsPlan(world: World, cursor: Cursor, kind: "ordered" | "unordered
     }
     return { input: requestOf(world, kind, commands), share: reached };
   };
-  const isMalformed = makers.some((make) =>
-    isRejection(decoded(() => decodeStoreCommand(make(refill({ ...cursor }, 1))))),
-  );
-  return { name: `${kind} ${isMalformed ? "malformed" : first}`, next };
+  const samples = makers.map((make) => decoded(() => decodeStoreCommand(make(refill({ ...cursor }, 1)))));
+  const outer = samples.map((sample) => (isRejection(sample) ? "malformed" : sample.type));
+  // A transaction is costlier than most commands that it could alternate with.
+  if (outer.includes("txn")) return { name: `${kind} ${types.includes("txn") ? "txn" : `${first} in txn`}`, next };
+  return { name: `${kind} ${outer.includes("malformed") ? "malformed" : first}`, next };
 }
 
 /** A replica treats some commands differently if they are alone in an unordered request. */
@@ -162,6 +159,8 @@ function spaceReportPlan({ choices, author }: World, cursor: Cursor): Plan {
 
 const PLANS = {
   ordered: (world, cursor) => commandsPlan(world, cursor, "ordered", world.choices.pick("type", LIKELY_TYPES)),
+  write: (world, cursor) =>
+    commandsPlan(world, cursor, "ordered", world.choices.pick("type", ["put", "put", "set", "delete"])),
   unordered: (world, cursor) => commandsPlan(world, cursor, "unordered", world.choices.pick("type", LIKELY_TYPES)),
   lone: (world, cursor) =>
     lonePlan(world, cursor, world.choices.pick("type", ["watch", "watch", "stamped", "unwatch"])),
@@ -175,6 +174,7 @@ const PLANS = {
 export type Route = keyof typeof PLANS;
 export const ORDERED_ROUTES: readonly Route[] = [
   ...often(24, "ordered"),
+  ...often(3, "write"),
   ...often(3, "statement"),
   "resolve",
   "spaceReport",

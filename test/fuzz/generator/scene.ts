@@ -213,6 +213,7 @@ export function openWatches(replica: Replica, { shape, keys }: Scene): void {
   const length = Math.min(rangesPerWatch, Math.floor(limits.REQUEST_BYTES_MAX / (4 * keyBytes)));
   const after = replica.executor.revision;
   const author = new Author(replica.executor);
+  author.readSequences = limits.WATCH_RANGES_MAX;
   for (let n = 0; n < watchers * limits.WATCH_RANGES_MAX; n += length) {
     const ranges = times(length, (at) => rangeOf(n + at));
     const watch = encodeStoreCommand({ type: "watch", after, ranges, puts: true, deletes: true, keysOnly: false });

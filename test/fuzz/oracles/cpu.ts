@@ -6,10 +6,11 @@
 import { type Random, seeded } from "../../simulation/random.ts";
 import { Genome } from "../generator/choices.ts";
 import type { Scale } from "../generator/shape.ts";
+import { FALSE_CASE, FalseCheckpoints } from "./false-checkpoints.ts";
 import { type Gauge, UNITS_MAX } from "./gauges.ts";
 import { findHottest } from "./hottest.ts";
 import { Report, type Run, replayCommand } from "./report.ts";
-import { type Measured, Stage } from "./stage.ts";
+import { ENOUGH_UNITS, type Measured, Stage } from "./stage.ts";
 
 export interface CpuOptions {
   readonly gauge: Gauge;
@@ -30,6 +31,7 @@ const REPEATS = 3;
 const PROBES_UNITS = 40;
 /** The number of inputs of a scene that run in full size, by their projection and at random. */
 const RUNS = { projected: 4, random: 1 } as const;
+const FALSE_PER_SCENE = 4;
 const CLASSES_SHOWN = 30;
 
 const classOf = ({ name, phase }: Measured): string => `${name} (${phase})`;
@@ -88,6 +90,7 @@ class Search {
   async all(): Promise<void> {
     const { gauge, scale } = this.#options;
     const random = this.#random;
+    const forged = new FalseCheckpoints(this.report);
     do {
       if (this.#cases === 0 || random.chance(0.2)) await gauge.calibrate();
       const parent = random.chance(0.4) ? this.#promising() : null;
@@ -98,11 +101,14 @@ class Search {
       } finally {
         await stage.close();
       }
+      // Their cost is in memory, where only a clock sees it.
+      for (let left = gauge.isNoisy ? FALSE_PER_SCENE : 0; left > 0; left--) await forged.try(Genome.random(random));
     } while (this.#run.goesOn(this.#cases));
     const worst = [...this.#records.values()].sort((a, b) => b.measured.units - a.measured.units);
     this.#run.say(`The costliest classes. Those up to ${UNITS_MAX} units are single runs:`);
     for (const each of worst.slice(0, CLASSES_SHOWN))
       this.#run.say(`  ${describe(each.measured)}; --case ${idOf(each)}`);
+    forged.sayWorst(this.#run.say);
   }
 
   /** Prefers costly records, but not those that are already findings. */
@@ -169,7 +175,7 @@ class Search {
     const hottest = gauge.isNoisy ? await profile(stage, input, first) : null;
     const cause = `${first.phase} ${hottest?.name ?? first.name}`;
     // Without a confirmation, only a wide margin rules out noise.
-    if (this.#causes.has(cause) && first.units > 2 * UNITS_MAX) return first;
+    if (this.#causes.has(cause) && first.units > ENOUGH_UNITS) return first;
     const measured = await confirm(stage, input, first, gauge);
     if (measured.units <= UNITS_MAX || this.#causes.has(cause)) return measured;
     this.#causes.add(cause);
@@ -190,6 +196,14 @@ export async function searchCpu(run: Run, options: CpuOptions): Promise<Report> 
 
 export async function replayCpu(id: string, say: Run["say"], { gauge, scale, oracle }: CpuOptions): Promise<Report> {
   const report = new Report(say);
+  if (id.startsWith(FALSE_CASE)) {
+    const forged = new FalseCheckpoints(report);
+    const genome = Genome.parse(id.slice(FALSE_CASE.length));
+    await forged.try(genome);
+    say(genome.description);
+    forged.sayWorst(say);
+    return report;
+  }
   const [scene, input] = id.split("/").map(Genome.parse) as [Genome, Genome];
   await gauge.calibrate();
   const stage = await Stage.open(scene, scale, gauge);

@@ -58,7 +58,7 @@ export class CpuGauge implements Gauge {
   async calibrate(): Promise<void> {
     const { scene } = await buildScene(PLAIN_SHAPE);
     const disk = await LevelDisk.copyOf(scene.disk);
-    disk.written = null;
+
     const replica = await Replica.start(disk);
     const author = new Author(replica.executor);
     // The first runs of a process are slow, until the code is compiled.

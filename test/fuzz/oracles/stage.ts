@@ -31,7 +31,7 @@ export interface Measured {
 const SMALL_CACHE_BYTES = 4 * 1024 * 1024;
 const PROBED_SHARE = 1 / 128;
 /** An input that costs this much is not made larger, so that a search does not wait for minutes. */
-const ENOUGH_UNITS = 2 * UNITS_MAX;
+export const ENOUGH_UNITS = 1.5 * UNITS_MAX;
 /** The time before each later batch: past the shortest leases and the delay of a compaction, then past the history. */
 const LATER_MS = [5, 31_000, 5, 31_000, 5, 1_000 * HISTORY_SECONDS, 5];
 const LATER_PASSES = 3;
@@ -91,12 +91,11 @@ export class Stage {
     const executor = this.#running?.replica.executor;
     if (!executor || executor.spaceReports.isShort() !== (shape.shortage !== 0)) return true;
     const hasLostRights = executor.rightsOf(idOf(shape.sender)) === null;
-    return hasLostRights || (this.#disk.written?.size ?? 0) > 2_000 + disk.entries.size / 2;
+    return hasLostRights || this.#disk.written.size > 2_000 + disk.entries.size / 2;
   }
 
   get #hasChanged(): boolean {
-    for (const name of this.#disk.written ?? [])
-      if (name[0] !== CLIENT_SPACE && name[0] !== SEQUENCE_SPACE) return true;
+    for (const name of this.#disk.written) if (name[0] !== CLIENT_SPACE && name[0] !== SEQUENCE_SPACE) return true;
     return false;
   }
 
@@ -123,7 +122,7 @@ export class Stage {
       phases.set(phase, Math.max(phases.get(phase) ?? 0, now - since));
       since = now;
     };
-    const outcome = await replica.serve(input, ended);
+    const outcome = await replica.serve(input, { ended });
     const hasChanged = options.followsUp && this.#hasChanged;
     since = this.#gauge.read();
     if (options.followsUp) await followUp(replica, hasChanged ? LATER_MS : [], () => ended("later"));

@@ -110,7 +110,7 @@ class History {
   }
 
   #screened(): Request[] {
-    const input = this.#draw(ORDERED_ROUTES);
+    const input = this.#draw(this.#random.chance(0.25) ? ["write"] : ORDERED_ROUTES);
     if (input.type !== "request") return [];
     const request = this.#twin.admit(input.bytes);
     const { screening } = this.#twin.executor;

@@ -12,10 +12,15 @@ import type { Disk, MemoryDisk } from "./memory-disk.ts";
 
 type Changes = ReadonlyMap<string, Uint8Array | null>;
 
+/** A short name, with its place in a Set. */
+const NAME_BYTES = 100;
+
 export class LevelDisk implements Disk {
+  /** What all disks of this process have loaded. */
+  static readonly loaded = { entries: 0, bytes: 0 };
   applied: Position;
-  /** The names written since the last `rewind`. Null while that is not needed, because the set would grow the heap. */
-  written: Set<string> | null = new Set();
+  /** The names written since the last `rewind`. */
+  readonly written = new Set<string>();
   readonly #origin: MemoryDisk;
   readonly #storage: Storage;
   readonly #directory: string;
@@ -45,20 +50,28 @@ export class LevelDisk implements Disk {
     return state.write({ changes, applied: { ...state.applied, instance: state.applied.instance + 1 } });
   }
 
+  /** Roughly the heap that `written` takes. */
+  get heldBytes(): number {
+    return NAME_BYTES * this.written.size;
+  }
+
   get(name: string): Uint8Array | undefined {
-    return this.#storage.state.get(name);
+    const value = this.#storage.state.get(name);
+    LevelDisk.loaded.entries++;
+    LevelDisk.loaded.bytes += value?.length ?? 0;
+    return value;
   }
 
   async write({ changes, applied }: { changes: Changes; applied: Position }): Promise<void> {
-    for (const name of changes.keys()) this.written?.add(name);
+    for (const name of changes.keys()) this.written.add(name);
     await this.#store(changes);
     this.applied = applied;
   }
 
   async rewind(): Promise<void> {
-    const names = [...(this.written ?? [])];
+    const names = [...this.written];
     if (names.length > 0) await this.#store(new Map(names.map((name) => [name, this.#origin.get(name) ?? null])));
-    this.written?.clear();
+    this.written.clear();
     this.applied = this.#origin.applied;
   }
 
@@ -67,7 +80,7 @@ export class LevelDisk implements Disk {
   }
 
   snapshot(): Promise<StateSnapshot> {
-    return this.written?.size === 0 ? this.#origin.snapshot() : this.#storage.state.snapshot();
+    return this.written.size === 0 ? this.#origin.snapshot() : this.#storage.state.snapshot();
   }
 
   indexParts(): ReturnType<Disk["indexParts"]> {

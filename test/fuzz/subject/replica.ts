@@ -36,6 +36,13 @@ export interface ReplicaOptions {
   readonly loading?: () => void;
 }
 
+interface Serving {
+  /** Called after each phase. */
+  readonly ended?: (phase: Phase) => void;
+  /** False leaves the changes for a later group. */
+  readonly writes?: boolean;
+}
+
 const CACHE_BYTES_DEFAULT = 32 * 1024 * 1024;
 const BATCH_MS = 5;
 const PASS_US = 50_000;
@@ -156,8 +163,8 @@ export class Replica {
     return replies;
   }
 
-  /** Takes an input through all its phases, and calls `ended` after each. Returns a word for the outcome. */
-  async serve(input: Input, ended: (phase: Phase) => void = () => {}): Promise<string> {
+  /** Takes an input through all its phases. Returns a word for the outcome. */
+  async serve(input: Input, { ended = () => {}, writes = true }: Serving = {}): Promise<string> {
     if (input.type === "governance") {
       const answer = await this.govern(input);
       ended("reading");
@@ -173,7 +180,7 @@ export class Replica {
     } else {
       const [reply] = this.execute(this.propose([request]), [request]);
       ended("execution");
-      await this.write();
+      if (writes) await this.write();
       ended("writing");
       outcome = () => outcomeOfReply(reply as OrderedReply);
     }
