@@ -22,6 +22,7 @@ interface Waiting<T> {
   readonly cost: number;
   readonly bytes: number;
   readonly lane: TaskLane<T>;
+  next: Waiting<T> | null;
 }
 
 /** The end of a client's pause, or null if its tasks may run. */
@@ -29,35 +30,37 @@ type PauseEnd = (client: Digest) => number | null;
 
 class TaskLane<T> implements Lane<Waiting<T>> {
   credit = 0;
+  requests = 0;
   bytes = 0;
   readonly client: Digest;
-  readonly #tasks: Waiting<T>[] = [];
   readonly #pauseEndUs: PauseEnd;
-  #head = 0;
+  /** A linked list, so that a served task is dropped at once, even if the lane is never empty. */
+  #head: Waiting<T> | null = null;
+  #tail: Waiting<T> | null = null;
 
   constructor(client: Digest, pauseEndUs: PauseEnd) {
     this.client = client;
     this.#pauseEndUs = pauseEndUs;
   }
 
-  get requests(): number {
-    return this.#tasks.length - this.#head;
-  }
-
   push(task: Waiting<T>): void {
-    this.#tasks.push(task);
+    if (this.#tail) this.#tail.next = task;
+    else this.#head = task;
+    this.#tail = task;
+    this.requests++;
   }
 
   next(): Waiting<T> | undefined {
-    return this.#pauseEndUs(this.client) === null ? this.#tasks[this.#head] : undefined;
+    return this.#pauseEndUs(this.client) === null ? (this.#head ?? undefined) : undefined;
   }
 
   advance(): void {
-    this.#head++;
-    if (this.#head === this.#tasks.length) {
-      this.#tasks.length = 0;
-      this.#head = 0;
-    }
+    const served = this.#head as Waiting<T>;
+    this.#head = served.next;
+    // A dead task in the old generation would otherwise keep all later ones alive until a full collection.
+    served.next = null;
+    if (this.#head === null) this.#tail = null;
+    this.requests--;
   }
 }
 
@@ -99,7 +102,7 @@ export class FairTasks<T> {
       lane = new TaskLane(client, this.#pauseEndUs);
       this.#lanes.set(client, lane);
     }
-    lane.push({ task, lane, ...size });
+    lane.push({ task, lane, next: null, ...size });
     this.#total.requests++;
     this.#total.bytes += size.bytes;
     lane.bytes += size.bytes;
