@@ -15,6 +15,7 @@ import { Reader, readU32, Writer } from "../base/layout.ts";
 import { BATCH_BYTES_MAX, BATCH_REQUESTS_MAX, BATCH_STATEMENTS_MAX, REQUEST_BYTES_MAX } from "../base/limits.ts";
 import type { Crypto } from "../crypto/contract.ts";
 import { attachesReady, reconfigures, upgradeIn } from "./administration.ts";
+import { packIfCrowded } from "./packed-request.ts";
 import { decodeRequest, type Request } from "./request.ts";
 import { TaggedWriter } from "./view.ts";
 
@@ -143,6 +144,7 @@ export function decodeBatch(
   const requests: Request[] = [];
   const keys = new Set<string>();
   let statements = 0;
+  let commands = 0;
   for (let index = 0; index < count; index++) {
     const request = parse(reader.bytes(REQUEST_BYTES_MAX), index);
     if (request.kind === "unordered") throw new Malformed("BATCH_UNORDERED");
@@ -150,6 +152,8 @@ export function decodeBatch(
     if (keys.add(request.key).size === index) throw new Malformed("BATCH_DUPLICATE");
     if (count > 1 && reconfigures(request)) throw new Malformed("BATCH_RECONFIGURE");
     if (outlined && reconfigures(request)) throw new Malformed("BATCH_RECONFIGURE");
+    commands += request.commands.length;
+    packIfCrowded(request, commands);
     requests.push(request);
   }
   reader.end();

@@ -90,13 +90,25 @@ export function decodeRequest(crypto: Crypto, bytes: Uint8Array, known: Digest |
   const count = reader.u32();
   if (count === 0 || count > REQUEST_COMMANDS_MAX) throw new Malformed("REQUEST_COMMANDS");
   if ((kind === "resolve" || kind === "administer") && count !== 1) throw new Malformed("REQUEST_COMMANDS");
+  const commands = readCommands(reader, count);
+  const digest = known ?? crypto.sha256(bytes);
+  const key = requestKey(bytes);
+  return { cluster, client, session, sequence, ackedBelow, kind, deadlineMs, commands, bytes, digest, key };
+}
+
+function readCommands(reader: Reader, count: number): Uint8Array[] {
   // Each command has a length, so a false count cannot reserve much.
   const commands = new Array<Uint8Array>(Math.min(count, reader.left >>> 2));
   for (let index = 0; index < count; index++) commands[index] = reader.bytes(REQUEST_BYTES_MAX);
   reader.end();
-  const digest = known ?? crypto.sha256(bytes);
-  const key = requestKey(bytes);
-  return { cluster, client, session, sequence, ackedBelow, kind, deadlineMs, commands, bytes, digest, key };
+  return commands;
+}
+
+/** The commands in bytes that `decodeRequest` has accepted. */
+export function decodeCommands(bytes: Uint8Array): Uint8Array[] {
+  const reader = new Reader(bytes);
+  reader.skip(HEADER_BYTES - 4);
+  return readCommands(reader, reader.u32());
 }
 
 /** Offsets in an encoded request. Session and sequence together are its *name*. */

@@ -27,7 +27,17 @@ import type { Heap } from "./heap.ts";
 export interface ReplicaParts {
   readonly garbage?: Pick<GcTrigger, "read"> | undefined;
   readonly heap?:
-    | Pick<Heap, "executed" | "passed" | "changedInBulk" | "inFlightBytesMax" | "unwrittenBytesMax">
+    | Pick<
+        Heap,
+        | "executed"
+        | "passed"
+        | "changedInBulk"
+        | "inFlightBytesMax"
+        | "unwrittenBytesMax"
+        | "pendingRequestsMax"
+        | "roomFor"
+        | "cacheBytesMax"
+      >
     | undefined;
   /** The cluster, with the replica's current view. */
   readonly cluster: Cluster;

@@ -93,7 +93,8 @@ export class Driver {
     const foundingUpgrade = followFounding(parts.foundingUpgrades, executor);
     this.space = new Space(parts);
     this.#wakeUp = new WakeUp(parts.clock, () => this.schedule());
-    this.authenticity = new Authenticity({ crypto, cluster, self, identity, known: executor.governed.grants });
+    const [known, cacheBytesMax] = [executor.governed.grants, parts.heap?.cacheBytesMax];
+    this.authenticity = new Authenticity({ crypto, cluster, self, identity, known, cacheBytesMax });
     // A statement also needs valid signatures of the administrators. Otherwise a client could fill batches with invalid
     // signatures that every replica has to verify.
     const authenticate: Authenticate = hooks.authenticating((request, envelope) =>
@@ -177,7 +178,8 @@ export class Driver {
     this.notary = new Notary({ ...signing, heads: parts.trees }, { core, readiness });
     this.#spaceReporter = new SpaceReporter(signing, { core, space, readiness, input, broadcast });
     const serving = { core, space, readiness, authenticity, wakeUp, notary: this.notary };
-    this.intake = new Intake(parts, { ...serving, input, guard, schedule, failed });
+    const heapRoom = () => parts.heap?.roomFor(this.heldBytes);
+    this.intake = new Intake(parts, { ...serving, input, guard, schedule, failed, heapRoom });
     this.leaderHint = new LeaderHint(cluster.view, { core, space, readiness, floods: this.intake.floods });
     this.#effects = new Effects(parts, {
       space,
@@ -226,7 +228,7 @@ export class Driver {
   }
 
   get heldBytes(): number {
-    return this.#parts.executor.heldBytes + this.trees.heldBytes;
+    return this.#parts.executor.heldBytes + this.trees.heldBytes + this.intake.watches.heldBytes;
   }
 
   get execution(): Pick<Execution, "backlog" | "cut"> {

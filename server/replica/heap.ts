@@ -8,6 +8,7 @@ import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
 import { collectSoon, isFullCollection } from "../../platform/garbage-limit.ts";
 import { GcTrigger } from "../../platform/gc-trigger.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { REQUEST_HEAP_BYTES } from "../../protocol/ordering/packed-request.ts";
 import type { Alarm, HeapUse } from "../../protocol/status.ts";
 import type { ProcessMemory } from "./process-memory.ts";
 
@@ -124,6 +125,21 @@ export class Heap {
     return this.#process?.inFlightBytesMax ?? Number.POSITIVE_INFINITY;
   }
 
+  /** The limit for their number, because even the shortest request takes objects in the heap. */
+  get pendingRequestsMax(): number {
+    return this.bytesMax / 16 / REQUEST_HEAP_BYTES;
+  }
+
+  /** The room for watches: what keys have left free, and an allowance from the reserve. */
+  roomFor(heldBytes: number): { readonly freeBytes: number; readonly allowanceBytes: number } {
+    return { freeBytes: this.#liveBytesMax - this.#estimate(heldBytes), allowanceBytes: this.cacheBytesMax };
+  }
+
+  #estimate(heldBytes: number): number {
+    this.#heldThen ??= heldBytes;
+    return Math.max(0, this.#live + heldBytes - this.#heldThen);
+  }
+
   /** True if the process's memory limit leaves less room for keys than the heap limit does. */
   get #isCramped(): boolean {
     return this.#liveBytesMax < this.bytesMax - this.#reserveBytes;
@@ -157,8 +173,7 @@ export class Heap {
 
   /** `heldBytes` estimates the service's heap use. */
   measure(heldBytes: number): HeapUse {
-    this.#heldThen ??= heldBytes;
-    const heapBytes = Math.min(this.#figures.used(), Math.max(0, this.#live + heldBytes - this.#heldThen));
+    const heapBytes = Math.min(this.#figures.used(), this.#estimate(heldBytes));
     const heapBytesMax = this.#figures.bytesMax;
     this.#low = heapBytes > this.#liveBytesMax * (this.#low ? FINE : 1);
     const process = this.#process && {

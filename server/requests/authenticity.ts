@@ -42,11 +42,19 @@ export class Authenticity {
   readonly #position: number;
   readonly #mustSign = new Set<Digest>();
 
-  constructor(options: { crypto: Crypto; cluster: Cluster; self: ReplicaId; identity: Identity; known: KnownClients }) {
+  constructor(options: {
+    crypto: Crypto;
+    cluster: Cluster;
+    self: ReplicaId;
+    identity: Identity;
+    known: KnownClients;
+    cacheBytesMax?: number | undefined;
+  }) {
     this.#crypto = options.crypto;
     this.#cluster = options.cluster;
     this.#known = options.known;
-    this.keyring = new ClientKeyring({ crypto: options.crypto, cluster: options.cluster.id, mine: options.identity });
+    const { crypto, cluster, identity: mine, cacheBytesMax: bytesMax } = options;
+    this.keyring = new ClientKeyring({ crypto, cluster: cluster.id, mine, bytesMax });
     this.#position = positionOf(options.cluster.view, options.self);
   }
 

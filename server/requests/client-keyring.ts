@@ -15,6 +15,8 @@ import {
 import type { ClientConnection } from "../network/base/contract.ts";
 
 const CLIENTS_KEPT_MAX = 20_000;
+/** What the keys of one client take in the heap. */
+const KEYS_HEAP_BYTES = 1_900;
 
 type Connected = Pick<ClientConnection, "client" | "id" | "administers" | "close">;
 
@@ -29,13 +31,20 @@ export class ClientKeyring {
   readonly #crypto: Crypto;
   readonly #cluster: Digest;
   readonly #mine: Pick<Identity, "boxSecret">;
-  /** An approximate LRU in two generations, each at most half of `CLIENTS_KEPT_MAX`. A use promotes to `#clients`. */
+  readonly #keptMax: number;
+  /** An approximate LRU in two generations, each at most half of `#keptMax`. A use promotes to `#clients`. */
   #clients = new Map<Digest, ClientKeys>();
   #before = new Map<Digest, ClientKeys>();
   /** Keys of connected clients. Never evicted, because a watch receives events without sending anything. */
   readonly #connected = new Map<Digest, { readonly keys: ClientKeys; readonly connections: Map<number, Connected> }>();
 
-  constructor(options: { crypto: Crypto; cluster: Digest; mine: Pick<Identity, "boxSecret"> }) {
+  constructor(options: {
+    crypto: Crypto;
+    cluster: Digest;
+    mine: Pick<Identity, "boxSecret">;
+    bytesMax?: number | undefined;
+  }) {
+    this.#keptMax = Math.min(CLIENTS_KEPT_MAX, (options.bytesMax ?? Number.POSITIVE_INFINITY) / KEYS_HEAP_BYTES);
     this.#crypto = options.crypto;
     this.#cluster = options.cluster;
     this.#mine = options.mine;
@@ -89,7 +98,7 @@ export class ClientKeyring {
 
   /** Caches the keys. Only the older generation is evicted, so a flood of new clients does not displace active ones. */
   #keep(client: Digest, keys: ClientKeys): void {
-    if (this.#clients.size >= CLIENTS_KEPT_MAX / 2) {
+    if (this.#clients.size >= this.#keptMax / 2) {
       this.#before = this.#clients;
       this.#clients = new Map();
     }

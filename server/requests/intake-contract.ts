@@ -36,7 +36,9 @@ export interface IntakeParts {
   readonly observer: Pick<DriverObserver, "clientFault">;
   /** Receives the size of each read's result (platform/gc-trigger.ts). */
   readonly garbage?: { read(bytes: number): void } | undefined;
-  readonly heap?: { readonly inFlightBytesMax: number; passed(bytes: number): void } | undefined;
+  readonly heap?:
+    | { readonly inFlightBytesMax: number; readonly pendingRequestsMax: number; passed(bytes: number): void }
+    | undefined;
 }
 
 /** The answer to a `sign` request, and the cost of the work behind it. A null result means NOT_READY. */

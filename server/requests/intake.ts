@@ -286,7 +286,8 @@ export class Intake {
     if (kind === "unordered") return this.#reads.hasRoom(account, bytes);
     const bytesMax = bytes > SMALL_REQUEST_BYTES ? this.#parts.heap?.inFlightBytesMax : undefined;
     const lot = lotOf(nameHash, Math.floor(this.#parts.clock.wallMs() / LOTS_MS));
-    const room = this.#replica.core.queue.room({ client, bytes, cost, lot, bytesMax, lone }, sourceOf(kind));
+    const wanted = { client, bytes, cost, lot, bytesMax, countMax: this.#parts.heap?.pendingRequestsMax, lone };
+    const room = this.#replica.core.queue.room(wanted, sourceOf(kind));
     if (!room) this.floods.refused(account);
     return room;
   }

@@ -4,6 +4,7 @@
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { LARGE_RESULT_BYTES, READ_BYTES_PER_COST, READS_PASS_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
+import { packIfCrowded } from "../../protocol/ordering/packed-request.ts";
 import { EVERYBODY, LOCAL_READ } from "../../protocol/ordering/request.ts";
 import { requestCost } from "../consensus/queue/admission.ts";
 import { costOf } from "../consensus/queue/client-queue.ts";
@@ -49,6 +50,7 @@ export class ReadScheduler {
   readonly #reads = new FairTasks<Task>((client) => this.#pauses.endUs(client));
   /** The cost of reads that may still be answered in this pass of the event loop. */
   #readsLeft = READS_PASS_COST;
+  #waitingCommands = 0;
 
   constructor(parts: Parts, replica: ReadReplica, shared: SharedWithIntake) {
     this.#parts = parts;
@@ -82,6 +84,8 @@ export class ReadScheduler {
       return;
     }
     this.#reads.add(connection.account, received, sizeOf(request));
+    this.#waitingCommands += request.commands.length;
+    packIfCrowded(request, this.#waitingCommands);
     this.#replica.schedule();
   }
 
@@ -117,6 +121,7 @@ export class ReadScheduler {
     this.#reads.run(
       () => this.#readsLeft > 0,
       (received) => {
+        this.#waitingCommands -= received.request.commands.length;
         const more = this.#serve(received);
         this.#readsLeft -= costOf(received.request) + more;
         return more;

@@ -7,6 +7,7 @@
  * - Memory is bounded. If a reply is evicted, the client must send its request again, to all replicas.
  */
 import { allocate, type Digest, writeLatin1 } from "../../protocol/base/bytes.ts";
+import { COMMAND_HEAP_BYTES } from "../../protocol/ordering/packed-request.ts";
 import { AUTHENTICATOR_BYTES } from "../../protocol/ordering/request.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { OrderedReply } from "../service/screening.ts";
@@ -15,6 +16,8 @@ import type { OrderedReply } from "../service/screening.ts";
 const INSTANCES_MAX = 64;
 /** Maximum size of the retained requests and results. The newest instance is kept even if it exceeds this. */
 const BYTES_MAX = 16 * 1024 * 1024;
+/** The objects of a reply and its request, apart from the commands. */
+const REPLY_HEAP_BYTES = 768;
 
 export interface CollectedMac {
   readonly replica: ReplicaId;
@@ -62,7 +65,9 @@ export class ReplyCollector {
     for (const reply of replies) {
       if (reply === null) continue;
       collection.left++;
-      collection.bytes += reply.request.bytes.length + (reply.result?.length ?? 0);
+      const { bytes, commands } = reply.request;
+      collection.bytes += bytes.length + (reply.result?.length ?? 0);
+      collection.bytes += REPLY_HEAP_BYTES + commands.length * COMMAND_HEAP_BYTES;
     }
     this.#bytes += collection.bytes;
     this.#send(instance, collection);

@@ -16,6 +16,8 @@ export function stallingHeap(
     },
     cacheBytesMax: 1024 * 1024,
     inFlightBytesMax,
+    pendingRequestsMax: Number.POSITIVE_INFINITY,
+    roomFor: () => ({ freeBytes: Number.POSITIVE_INFINITY, allowanceBytes: 0 }),
     alarm: null,
     passed: ignore,
     executed: ignore,

@@ -13,6 +13,8 @@ export interface PendingRequest extends Charged {
   readonly queue: ClientQueue;
   readonly envelope: Uint8Array;
   readonly replier: number;
+  /** The number of commands, which a packed request would have to decode. */
+  readonly commands: number;
   /** True if no correct replica refuses it, given the same backlog of its account (room.ts). */
   readonly assured: boolean;
   readonly arrivedUs: number;

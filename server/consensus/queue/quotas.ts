@@ -97,6 +97,11 @@ export class Quotas {
     return client.bytes + reserved.bytes + statement.bytes;
   }
 
+  get sentCount(): number {
+    const { client, reserved, statement } = this.fills;
+    return client.count + reserved.count + statement.count;
+  }
+
   /** `own` is what the account already has pending from this source. It may use `times` the totals. */
   fits(source: Source, bytes: number, own: Readonly<Fill>, times: number): boolean {
     const most = BOUNDS[source];

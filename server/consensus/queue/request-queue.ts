@@ -18,6 +18,7 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { MUST_SIGN_MAX, QUEUE_CROWDED_BY_SESSIONS_MAX, QUEUE_US_MAX } from "../../../protocol/base/limits.ts";
+import { packIfCrowded } from "../../../protocol/ordering/packed-request.ts";
 import { COLLECTOR, decodeEnvelope, type Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { Admission } from "./admission.ts";
@@ -51,6 +52,8 @@ export class RequestQueue {
   #byDigest = new Map<Digest, OwnedRequest>();
   readonly #clients = new Map<Digest, ClientQueue>();
   #arrivals = new Set<OwnedRequest>();
+  /** The commands of all entries, in any state. */
+  #heldCommands = 0;
   /** Requests that were decided before this replica received them, and are not executed yet. */
   readonly #decidedUnseen = new Map<Digest, { asked: boolean }>();
   readonly #spent = new Set<Digest>();
@@ -199,6 +202,7 @@ export class RequestQueue {
       source,
       forwarder,
       cost,
+      commands: request.commands.length,
       assured: this.#room.isAssured(queue.account, { client: request.client, bytes: request.bytes.length, cost }),
       arrivedUs,
       fairTime: this.#fairTime.slotOf(queue, cost),
@@ -220,6 +224,8 @@ export class RequestQueue {
     this.#arrivals.add(entry);
     this.#states.count(entry, 1);
     assert(this.#byKey.size === this.#byDigest.size, "a request has one entry");
+    this.#heldCommands += entry.commands;
+    packIfCrowded(request, this.#heldCommands);
     this.#hide(entry);
     return true;
   }
@@ -550,7 +556,7 @@ export class RequestQueue {
 
   #drop(entry: PendingRequest): void {
     if (entry.state !== "decided") this.#leave(entry);
-    this.#byKey.delete(entry.request.key);
+    if (this.#byKey.delete(entry.request.key)) this.#heldCommands -= entry.commands;
     this.#byDigest.delete(entry.request.digest);
   }
 

@@ -50,12 +50,12 @@ export class RequestStates {
 
   /** Adds an entry to the counts, or removes it. */
   count(entry: PendingRequest, sign: 1 | -1): void {
-    const { request, queue, state } = entry;
+    const { queue, state } = entry;
     if (state === "unseen" || state === "decided") return;
     if (state === "waiting") this.waiting += sign;
     this.#quotas.fills[entry.source].tally(entry, sign);
     this.seen += sign;
-    this.commands += sign * request.commands.length;
+    this.commands += sign * entry.commands;
     queue.seen += sign;
     if (queue.seen === (sign === 1 ? 1 : 0)) this.clients += sign;
   }

@@ -28,6 +28,8 @@ export interface Wanted {
   readonly lone?: boolean;
   /** Pending bytes that fit in memory. An account's first may go up to twice this limit. */
   readonly bytesMax?: number | undefined;
+  /** Pending requests that fit in the heap. Assured ones may exceed this. */
+  readonly countMax?: number | undefined;
 }
 
 /**
@@ -64,6 +66,7 @@ export class Room {
     const bytesMax = (wanted.bytesMax ?? Infinity) * (assured || own.count === 0 ? 2 : 1);
     const inMemory = quotas.sentBytes + unseen.bytes + wanted.bytes <= bytesMax;
     if (!inMemory && !(assured && quotas.clients < MEMORY_CLIENTS_ASSURED)) return "crowded";
+    if (!assured && quotas.sentCount >= (wanted.countMax ?? Infinity)) return "crowded";
     // Ordinary requests stop at the plain totals, so the doubled ones leave room for assured requests (invariant 1).
     if (!quotas.fits(source, wanted.bytes, own, assured ? 2 : 1)) return "crowded";
     // RESOLVEs and statements are never shed: under overload, clients and administrators still depend on them.

@@ -168,6 +168,8 @@ export interface GatewayEvents {
   /** `client` is set after AUTH. */
   onFault(fault: { code: string; remote: string; client?: Digest }): void;
   onFull(): void;
+  /** How many connections the heap has room for now, if that is limited. */
+  connectionsInHeap?(): number;
 }
 
 export interface Gateway {

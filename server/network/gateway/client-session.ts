@@ -43,6 +43,8 @@ export interface SessionOwner {
   sealed(session: ClientSession, frame: SealedFrame): void;
   answer(session: ClientSession, question: Question): void;
   queued(session: ClientSession): void;
+  /** Call when `uploadedBytes` has changed. It may close the session. */
+  uploaded(session: ClientSession): void;
   fault(code: string, remote: string, session: ClientSession): void;
   remove(session: ClientSession): void;
 }
@@ -221,6 +223,7 @@ export class ClientSession implements ClientConnection, Receiver {
   #announce(upload: Upload): void {
     this.#joiner = null;
     this.uploadedBytes = 0;
+    this.#owner.uploaded(this);
     this.#owner.events.onUpload?.(this, upload);
   }
 
@@ -228,11 +231,13 @@ export class ClientSession implements ClientConnection, Receiver {
     this.uploadedBytes += part.bytes.length;
     this.#joiner ??= new PartJoiner();
     const joined = this.#joiner.add(part);
+    if (joined === "incomplete") this.#owner.uploaded(this);
     if (!this.send(PART_ACK) || joined === "incomplete") return;
     const frame = joined === "tooLarge" ? null : decodeClientFrame(joined);
     if (frame === null || isRejection(frame) || frame.type !== "REQUEST") this.fail("BAD_FRAME", "FRAME_PARTS");
     else this.#owner.request(this, frame.envelope, frame.request);
     this.uploadedBytes = 0;
+    this.#owner.uploaded(this);
   }
 
   gone(fault: string | null): void {

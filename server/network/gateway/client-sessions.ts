@@ -1,7 +1,7 @@
 /**
  * The gateway's rules for a client connection, independent of the transport (protocol sections 2, 3 and 8): HELLO with
  * a fresh nonce, AUTH with a MAC over it, WELCOME, then requests. It also bounds the handshake time, the number of
- * connections and their unread bytes.
+ * connections, their unread bytes and their unfinished uploads.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -48,7 +48,7 @@ export interface GatewayLimits extends CarrierLimits {
   readonly connectionsMax: number;
   readonly connectionsPerClientMax: number;
   readonly strangersMax: number;
-  /** Maximum unread bytes across all connections. */
+  /** Maximum unread bytes across all connections, and likewise the bytes of unfinished uploads. */
   readonly queuesBytesMax: number;
 }
 
@@ -116,6 +116,9 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
   /** The connections with unread bytes, as of their last check. `#queuedBytes` is the sum. */
   readonly #slow = new Map<ClientSession, number>();
   #queuedBytes = 0;
+  /** The connections that have sent some parts of a request. `#uploadedBytes` is the sum. */
+  readonly #uploading = new Map<ClientSession, number>();
+  #uploadedBytes = 0;
   readonly #time: SessionTime;
   readonly #endWatch: () => void;
   readonly #sealed: SealedQueue | null;
@@ -168,7 +171,19 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
     // The counts of the other connections may be stale. Refresh them before any connection is closed.
     for (const each of [...this.#slow.keys()]) this.#updateQueuedBytes(each);
     if (this.#queuedBytes <= this.limits.queuesBytesMax) return;
-    slowestReader(this.#slow)?.fail("TOO_SLOW", "TOO_SLOW");
+    largestHolder(this.#slow)?.fail("TOO_SLOW", "TOO_SLOW");
+  }
+
+  /** If unfinished uploads take too many bytes, the account with the most loses its largest. */
+  uploaded(session: ClientSession): void {
+    const bytes = session.closed ? 0 : session.uploadedBytes;
+    this.#uploadedBytes += bytes - (this.#uploading.get(session) ?? 0);
+    if (bytes === 0) this.#uploading.delete(session);
+    else {
+      this.#uploading.set(session, bytes);
+      if (this.#uploadedBytes > this.limits.queuesBytesMax)
+        largestHolder(this.#uploading)?.fail("TOO_SLOW", "TOO_SLOW");
+    }
   }
 
   #updateQueuedBytes(session: ClientSession): void {
@@ -312,7 +327,8 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
     }
     // Some slots are reserved for handshakes. Otherwise a new client could not authenticate to claim its share.
     const kept = Math.min(strangersMax, Math.floor(connectionsMax / 10));
-    if (this.#open.size - this.#strangers.size < connectionsMax - kept) return true;
+    const fitting = Math.min(connectionsMax - kept, this.events.connectionsInHeap?.() ?? connectionsMax);
+    if (this.#open.size - this.#strangers.size < fitting) return true;
     // The limit is lower only if the process has too few file descriptors.
     if (connectionsMax < CONNECTIONS_MAX) this.full();
     let most: ReadonlySet<ClientSession> = new Set();
@@ -335,6 +351,7 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
     this.#strangers.delete(session);
     this.#queuedBytes -= this.#slow.get(session) ?? 0;
     this.#slow.delete(session);
+    this.uploaded(session);
     if (!this.#open.delete(session) || !session.authenticated) return;
     const shared = this.#byAccount.get(session.account);
     if (shared?.delete(session) && shared.size === 0) this.#byAccount.delete(session.account);
@@ -368,14 +385,14 @@ export class ClientSessions implements Receivers<ClientSession>, SessionOwner {
 }
 
 /** Sums by account first, or one account's many slow connections would displace another's large reply. */
-function slowestReader(unread: ReadonlyMap<ClientSession, number>): ClientSession | undefined {
+function largestHolder(held: ReadonlyMap<ClientSession, number>): ClientSession | undefined {
   const byAccount = new Map<Digest, number>();
-  for (const [{ account }, bytes] of unread) byAccount.set(account, (byAccount.get(account) ?? 0) + bytes);
-  let slowest: { session: ClientSession; bytes: number; accountBytes: number } | undefined;
-  for (const [session, bytes] of unread) {
+  for (const [{ account }, bytes] of held) byAccount.set(account, (byAccount.get(account) ?? 0) + bytes);
+  let largest: { session: ClientSession; bytes: number; accountBytes: number } | undefined;
+  for (const [session, bytes] of held) {
     const accountBytes = byAccount.get(session.account) ?? 0;
-    if (!slowest || (accountBytes - slowest.accountBytes || bytes - slowest.bytes) > 0)
-      slowest = { session, bytes, accountBytes };
+    if (!largest || (accountBytes - largest.accountBytes || bytes - largest.bytes) > 0)
+      largest = { session, bytes, accountBytes };
   }
-  return slowest?.session;
+  return largest?.session;
 }

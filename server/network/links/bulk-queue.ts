@@ -14,6 +14,8 @@ import { PIECE_BYTES_MIN, SendWindow } from "./send-window.ts";
 
 /** Messages are keyed by this many bytes from each end, which cover their identifying fields. */
 const KEY_BYTES = 128;
+/** What a message takes besides its payload: its key, its entry and its buffer's objects. */
+const ENTRY_BYTES = 640;
 /** If a PROPOSE is queued for this long, the peer cannot keep up with the writes. */
 const STALE_US = 10_000_000;
 /** Undecided proposals: the running instance's, and an early one. */
@@ -44,6 +46,11 @@ export class BulkQueue {
 
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** The memory that the messages take, which for short ones is several times `bytes`. */
+  get heldBytes(): number {
+    return this.#bytes + this.#byKey.size * ENTRY_BYTES;
   }
 
   get windowBytes(): number {

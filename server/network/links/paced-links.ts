@@ -72,7 +72,7 @@ export class PacedLinks implements Links {
       return;
     }
     flow.queue.add(type, payload, this.#clock.nowUs());
-    if (flow.queue.bytes > LINK_QUEUE_BYTES_MAX) this.#fail(peer, "LINK_QUEUE");
+    if (flow.queue.heldBytes > LINK_QUEUE_BYTES_MAX) this.#fail(peer, "LINK_QUEUE");
     else this.#pump(peer, flow);
   }
 

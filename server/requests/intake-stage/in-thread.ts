@@ -55,6 +55,7 @@ export class InThreadStage implements IntakeStage {
     if (!this.#signed.room(connection.account, bytes)) return false;
     const place = this.#order.join(connection, bytes);
     const cost = costOf(request);
+    this.#order.hold(place, request);
     const signed = { request, envelope, envelopeBytes, place, check: authentication };
     this.#signed.add(connection.account, signed, { cost, bytes });
     this.#verify();

@@ -3,13 +3,15 @@
  * requests, in total and per account.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import { assert } from "../../../protocol/base/errors.ts";
+import { assert, isRejection } from "../../../protocol/base/errors.ts";
 import {
   INTAKE_BYTES_MAX,
   INTAKE_BYTES_PER_CLIENT_MAX,
   INTAKE_REQUESTS_MAX,
   INTAKE_REQUESTS_PER_CLIENT_MAX,
 } from "../../../protocol/base/limits.ts";
+import { packIfCrowded } from "../../../protocol/ordering/packed-request.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ClientConnection } from "../../network/base/contract.ts";
 import { hasRoom, type QueueLimits } from "../queue-limits.ts";
 import type { Outcome } from "./contract.ts";
@@ -22,6 +24,8 @@ const LIMITS: QueueLimits = {
 export interface QueuedRequest {
   readonly connection: ClientConnection;
   readonly bytes: number;
+  /** 0 until the request is decoded, and has to wait. */
+  commands: number;
   outcome: Outcome | null;
   next: QueuedRequest | null;
 }
@@ -40,6 +44,7 @@ export class ConnectionOrder {
   readonly #lines = new Map<ClientConnection, Line>();
   readonly #clients = new Map<Digest, Load>();
   readonly #total: Load = { requests: 0, bytes: 0 };
+  #commands = 0;
   readonly #release: (connection: ClientConnection, outcome: Outcome) => boolean;
 
   /** If `release` returns false, the connection is closed, and its queued requests are dropped. */
@@ -60,7 +65,7 @@ export class ConnectionOrder {
   }
 
   join(connection: ClientConnection, bytes: number): QueuedRequest {
-    const place: QueuedRequest = { connection, bytes, outcome: null, next: null };
+    const place: QueuedRequest = { connection, bytes, commands: 0, outcome: null, next: null };
     const line = this.#lines.get(connection);
     if (line) {
       line.tail.next = place;
@@ -77,6 +82,14 @@ export class ConnectionOrder {
     return place;
   }
 
+  /** Counts a decoded request that waits for its signature check, or for earlier requests. */
+  hold(place: QueuedRequest, request: Request): void {
+    if (place.commands > 0) return;
+    place.commands = request.commands.length;
+    this.#commands += place.commands;
+    packIfCrowded(request, this.#commands);
+  }
+
   /** Records the outcome, and releases all of the connection's outcomes that are not waiting for an earlier one. */
   settle(place: QueuedRequest, outcome: Outcome): void {
     assert(place.outcome === null, "a request has one outcome");
@@ -84,6 +97,7 @@ export class ConnectionOrder {
     const { connection } = place;
     const line = this.#lines.get(connection);
     if (!line) return;
+    if (place !== line.head && !isRejection(outcome)) this.hold(place, outcome.request);
     let head: QueuedRequest | null = line.head;
     while (head?.outcome) {
       this.#leave(head);
@@ -103,7 +117,7 @@ export class ConnectionOrder {
     this.#lines.delete(connection);
   }
 
-  #leave({ connection: { account }, bytes }: QueuedRequest): void {
+  #leave({ connection: { account }, bytes, commands }: QueuedRequest): void {
     const load = this.#clients.get(account);
     assert(load, "every waiting request is counted");
     load.requests--;
@@ -111,5 +125,6 @@ export class ConnectionOrder {
     if (load.requests === 0) this.#clients.delete(account);
     this.#total.requests--;
     this.#total.bytes -= bytes;
+    this.#commands -= commands;
   }
 }

@@ -9,7 +9,7 @@
  *    so each report fits into one frame.
  * 3. A report with more than `WATCH_CHANGES_MAX` changes has only one revision.
  */
-import { bytesOf, type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
+import { bytesOf, type Digest, EMPTY, keepable } from "../../../protocol/base/bytes.ts";
 import { DELETED_KEYS_MAX, EARLIER_LIMITS, RANGE_BYTES_MAX, WATCH_CHANGES_MAX } from "../../../protocol/base/limits.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { encodeResults } from "../../../protocol/store/commands.ts";
@@ -23,6 +23,7 @@ import {
 } from "../../../protocol/store/store-commands.ts";
 import type { StoredChange, StoreHistory } from "../../service/store/contract.ts";
 import { type Filter, wants } from "./filter.ts";
+import { SORTED_WEIGHT_MAX, SortedChanges, weightOf } from "./sorted-changes.ts";
 
 const REPORT_BYTES = RANGE_BYTES_MAX;
 const REPORT_CHANGES = WATCH_CHANGES_MAX - DELETED_KEYS_MAX - EARLIER_LIMITS.txnParts;
@@ -30,6 +31,9 @@ const REPORT_CHANGES = WATCH_CHANGES_MAX - DELETED_KEYS_MAX - EARLIER_LIMITS.txn
 const SCANNED_MAX = 1_000;
 /** Maximum size of the reports cached for other watches. */
 const KEPT_BYTES_MAX = 8 * 1024 * 1024;
+/** What a cached report counts besides its encoding: its objects, and a share of the pooled buffer that it pins. */
+const KEPT_REPORT_BYTES = 2_048;
+const WASTE_MAX = 2 * SORTED_WEIGHT_MAX;
 
 /** A watch's progress: changes up to revision `told` were sent, and no later change up to revision `clean` matches. */
 export interface Cursor {
@@ -70,7 +74,9 @@ export class Report {
       const report: StoreResult = this.#stamps
         ? { type: "stampedChanges", after, upTo, changes: changes as StampedChange[] }
         : { type: "changes", after, upTo, changes };
-      const result = encodeResults([encodeStoreResult(report)]);
+      const encoded = encodeResults([encodeStoreResult(report)]);
+      // An idle store caches such reports for long, and each could pin a pooled buffer of its own.
+      const result = this.size === 0 ? keepable(encoded) : encoded;
       this.#changes = [];
       this.#answer = { result, resultDigest: this.#crypto.sha256(result) };
     }
@@ -79,20 +85,38 @@ export class Report {
 }
 
 export class Reports {
-  scanned = 0;
+  /** Counts the examined changes by `weightOf`, and each KiB that was read but is not sent. */
+  work = 0;
   readonly #crypto: Crypto;
   readonly #kept = new Map<string, Report>();
   #keptBytes = 0;
   #revision = 0;
+  #sorted: SortedChanges | null = null;
+  #usesSorted = false;
+  /** The last scan of the history, and the work in vain of consecutive scans that overlapped. */
+  #scan = { after: 0, upTo: 0 };
+  #waste = { after: Number.POSITIVE_INFINITY, work: 0 };
 
   constructor(crypto: Crypto) {
     this.#crypto = crypto;
   }
 
-  /** Empties the cache when the revision changes, because cached reports lack the newest changes. */
+  /**
+   * Call before each round. Cached reports are dropped when the revision changes, because they lack the new changes.
+   */
   keepFor(revision: number): void {
-    if (revision !== this.#revision) this.#forget();
+    if (revision !== this.#revision) {
+      this.#forget();
+      this.#waste = { after: Number.POSITIVE_INFINITY, work: 0 };
+    }
     this.#revision = revision;
+    if (!this.#usesSorted) this.#sorted = null;
+    this.#usesSorted = false;
+  }
+
+  clear(): void {
+    this.#forget();
+    this.#sorted = null;
   }
 
   #forget(): void {
@@ -105,42 +129,98 @@ export class Reports {
     const name = `${filter.name}${told}.${clean}`;
     const kept = this.#kept.get(name);
     if (kept) return kept;
-    const { upTo, changes, bytes } = this.#read(history, filter, clean);
+    const { upTo, changes } = this.#lookUp(history, filter, clean) ?? this.#scanHistory(history, filter, clean);
     const report = new Report(this.#crypto, { after: told, upTo, changes, stamps: filter.stamps });
+    const bytes = KEPT_REPORT_BYTES + (report.size > 0 ? report.answer.result.length : 0);
     if (this.#keptBytes + bytes > KEPT_BYTES_MAX) this.#forget();
     this.#kept.set(name, report);
     this.#keptBytes += bytes;
     return report;
   }
 
-  #read(history: StoreHistory, filter: Filter, after: number) {
+  /** Null if the sorted changes cannot answer this. */
+  #lookUp(history: StoreHistory, filter: Filter, after: number): Collected | null {
+    const sorted = this.#sorted;
+    if (!sorted || sorted.after < history.compacted || after < sorted.after || after >= sorted.upTo) return null;
+    this.#usesSorted = true;
+    this.work += filter.ranges.length;
+    const offsets = sorted.find(filter.ranges, after);
+    if (!offsets) return null;
+    this.work += offsets.length;
+    return this.#collect(changesAt(history, sorted.after, offsets), filter, { after, upTo: sorted.upTo });
+  }
+
+  /** Sorts the changes once repeated scans have wasted more time than that takes. */
+  #scanHistory(history: StoreHistory, filter: Filter, after: number): Collected {
+    const collected = this.#collect(history.changes(after), filter, { after, upTo: history.revision });
+    const { upTo, unwanted } = collected;
+    const [waste, sorted] = [this.#waste, this.#sorted];
+    const isSorted =
+      sorted !== null && sorted.after >= history.compacted && sorted.after <= after && after < sorted.upTo;
+    if (!isSorted && after < this.#scan.upTo && this.#scan.after < upTo) {
+      waste.after = Math.min(waste.after, after, this.#scan.after);
+      waste.work += unwanted;
+    }
+    this.#scan = { after, upTo };
+    if (waste.work >= WASTE_MAX && history.changeAt) {
+      this.#sorted = new SortedChanges(history, Math.max(waste.after, history.compacted));
+      this.#usesSorted = true;
+      this.#waste = { after: Number.POSITIVE_INFINITY, work: 0 };
+      this.work += SORTED_WEIGHT_MAX;
+    }
+    return collected;
+  }
+
+  /** `candidates` must include all changes of the interval that the filter wants. */
+  #collect(
+    candidates: Iterable<StoredChange>,
+    filter: Filter,
+    { after, upTo }: { readonly after: number; readonly upTo: number },
+  ): Collected {
     const changes: WireChange[] = [];
     let bytes = 0;
     let scanned = 0;
+    let unwanted = 0;
     let revision = after;
     /** How many of the collected changes belong to revisions before the current one. */
     let earlier = 0;
-    for (const change of history.changes(after)) {
+    for (const change of candidates) {
       if (change.revision !== revision) {
         const full = bytes >= REPORT_BYTES || changes.length >= REPORT_CHANGES || scanned >= SCANNED_MAX;
-        if (full) return { upTo: revision, changes, bytes };
+        if (full) return { upTo: revision, changes, unwanted };
         revision = change.revision;
         earlier = changes.length;
       }
       scanned++;
-      this.scanned++;
-      if (!wants(filter, change)) continue;
+      this.work += weightOf(change.key);
+      if (!wants(filter, change)) {
+        unwanted += weightOf(change.key);
+        continue;
+      }
       const wire = wireOf(change, filter.keysOnly);
       // The value counts even with `keysOnly`, because the store has to read it.
-      bytes += wire.key.length + (change.version?.value().length ?? 0);
+      const valueBytes = change.version?.value().length ?? 0;
+      bytes += wire.key.length + valueBytes;
+      if (filter.keysOnly) this.work += valueBytes >>> 10;
       const carriesStamp = filter.stamps && changes.length === earlier;
       if (carriesStamp) bytes += STAMP_BYTES;
       changes.push(filter.stamps ? Object.assign(wire, carriesStamp ? wireStamp(change.stamp?.()) : NO_STAMP) : wire);
       if (changes.length <= WATCH_CHANGES_MAX || earlier === 0) continue;
-      return { upTo: revision - 1, changes: changes.slice(0, earlier), bytes };
+      return { upTo: revision - 1, changes: changes.slice(0, earlier), unwanted };
     }
-    return { upTo: history.revision, changes, bytes };
+    return { upTo, changes, unwanted };
   }
+}
+
+interface Collected {
+  readonly upTo: number;
+  readonly changes: WireChange[];
+  /** The work spent on changes that did not match. */
+  readonly unwanted: number;
+}
+
+function* changesAt(history: StoreHistory, after: number, offsets: Uint32Array): Generator<StoredChange> {
+  for (const offset of offsets) yield history.changeAt?.(after, offset) as StoredChange;
 }
 
 function wireOf({ key, revision, version }: StoredChange, keysOnly: boolean): WireChange {

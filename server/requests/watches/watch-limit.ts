@@ -1,41 +1,102 @@
 /**
- * Limits the watched ranges at a replica (docs/internals/store.md, "Watches"). A client with more ranges than one
- * connection can have must leave as many free as it holds, and at least `RESERVE`. So it takes more than 16 other
- * clients to refuse one that has fewer.
+ * Limits the watches at a replica (docs/internals/store.md, "Watches").
+ *
+ * Invariants
+ * 1. A client with more ranges than one connection can have must leave as many free as it holds, and at least
+ *    `RESERVE`. So it takes more than 16 other clients to refuse one that has fewer.
+ * 2. Watches take at most half of the heap that keys have left free, and beyond that a fixed *allowance*. So they
+ *    cannot fill the heap, and a full heap still has room for some.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { WATCH_RANGES_MAX, WATCH_RANGES_TOTAL_MAX } from "../../../protocol/base/limits.ts";
 import type { StoreCommandOf } from "../../../protocol/store/store-commands.ts";
 
-/** Every this many bytes of range keys count as one additional range, to limit memory. */
+/** Every this many bytes of range keys count as one additional range. */
 const KEY_BYTES_PER_RANGE = 1_024;
 const RESERVE = 16 * WATCH_RANGES_MAX;
+/** The objects of a watch, and those of each range apart from its keys. */
+const WATCH_HEAP_BYTES = 1_280;
+const RANGE_HEAP_BYTES = 256;
+/** One client may use this part of the allowance. In a heap of 192 MiB, it holds the watches of one connection. */
+const ALLOWANCE_SHARE = 1 / 4;
 
-/** A watch's size, counted in ranges. At least 1, because a watch without ranges also needs memory. */
-export function sizeOf({ ranges }: Pick<StoreCommandOf<"watch">, "ranges">): number {
-  let size = 0;
-  for (const { from, to } of ranges) size += 1 + Math.floor((from.length + (to?.length ?? 0)) / KEY_BYTES_PER_RANGE);
-  return Math.max(1, size);
+export interface WatchSize {
+  /** At least 1, because a watch without ranges also needs memory. */
+  readonly ranges: number;
+  readonly heapBytes: number;
 }
 
-export class WatchLimit {
-  readonly #byClient = new Map<Digest, number>();
-  #used = 0;
+/** What a watch has taken, and must give back. */
+export interface Charge extends WatchSize {
+  readonly client: Digest;
+  readonly allowanceBytes: number;
+}
 
-  allows(client: Digest, size: number): boolean {
-    const own = (this.#byClient.get(client) ?? 0) + size;
-    const free = WATCH_RANGES_TOTAL_MAX - this.#used - size;
-    return free >= (own > WATCH_RANGES_MAX ? Math.max(own, RESERVE) : 0);
+export interface HeapRoom {
+  /** What is left until new keys are refused; negative beyond that. */
+  readonly freeBytes: number;
+  readonly allowanceBytes: number;
+}
+
+export function sizeOf(command: Pick<StoreCommandOf<"watch">, "ranges">): WatchSize {
+  let [ranges, heapBytes] = [0, WATCH_HEAP_BYTES];
+  for (const { from, to } of command.ranges) {
+    const keyBytes = from.length + (to?.length ?? 0);
+    ranges += 1 + Math.floor(keyBytes / KEY_BYTES_PER_RANGE);
+    heapBytes += RANGE_HEAP_BYTES + keyBytes;
+  }
+  return { ranges: Math.max(1, ranges), heapBytes };
+}
+
+class Tally {
+  total = 0;
+  readonly #byClient = new Map<Digest, number>();
+
+  of(client: Digest): number {
+    return this.#byClient.get(client) ?? 0;
   }
 
-  take(client: Digest, size: number): void {
-    this.#used += size;
-    const own = (this.#byClient.get(client) ?? 0) + size;
+  add(client: Digest, amount: number): void {
+    this.total += amount;
+    const own = this.of(client) + amount;
     if (own === 0) this.#byClient.delete(client);
     else this.#byClient.set(client, own);
   }
+}
 
-  release(client: Digest, size: number): void {
-    this.take(client, -size);
+export class WatchLimit {
+  readonly #ranges = new Tally();
+  readonly #allowance = new Tally();
+  #heapBytes = 0;
+
+  get heapBytes(): number {
+    return this.#heapBytes;
+  }
+
+  /** Null if the watch does not fit. Without `room`, the heap has no limit. */
+  take(client: Digest, { ranges, heapBytes }: WatchSize, room?: HeapRoom): Charge | null {
+    const own = this.#ranges.of(client) + ranges;
+    const free = WATCH_RANGES_TOTAL_MAX - this.#ranges.total - ranges;
+    if (free < (own > WATCH_RANGES_MAX ? Math.max(own, RESERVE) : 0)) return null;
+    const isShort = room !== undefined && this.#heapBytes + heapBytes > room.freeBytes - heapBytes;
+    if (isShort && !this.#fitsAllowance(client, heapBytes, room)) return null;
+    const charge = { client, ranges, heapBytes, allowanceBytes: isShort ? heapBytes : 0 };
+    this.#count(charge, 1);
+    return charge;
+  }
+
+  release(charge: Charge): void {
+    this.#count(charge, -1);
+  }
+
+  #fitsAllowance(client: Digest, bytes: number, { allowanceBytes }: HeapRoom): boolean {
+    const own = this.#allowance.of(client) + bytes;
+    return own <= ALLOWANCE_SHARE * allowanceBytes && this.#allowance.total + bytes <= allowanceBytes;
+  }
+
+  #count({ client, ranges, heapBytes, allowanceBytes }: Charge, sign: 1 | -1): void {
+    this.#ranges.add(client, sign * ranges);
+    this.#allowance.add(client, sign * allowanceBytes);
+    this.#heapBytes += sign * heapBytes;
   }
 }

@@ -41,7 +41,7 @@ import type { Asked, Replies } from "../replies.ts";
 import { type Filter, filterOf, type WatchCommand } from "./filter.ts";
 import { type OwnedRange, RangeIndex } from "./range-index.ts";
 import { type Cursor, Reports } from "./reports.ts";
-import { sizeOf, WatchLimit } from "./watch-limit.ts";
+import { type Charge, type HeapRoom, sizeOf, WatchLimit } from "./watch-limit.ts";
 
 /**
  * Reports go out in rounds, at most `ANSWERS_MAX` per connection, usually in one write. A round begins after the first
@@ -57,7 +57,10 @@ const BEHIND_ROUND_US = 10_000;
 const QUIET_US = 10_000_000;
 /** Backpressure: no more reports while this many bytes are queued for the connection. */
 const UNREAD_BYTES_MAX = 256 * 1024;
-/** Work per pass of the event loop. An examined watch or change counts 1, a report `ANSWER_WORK` plus 1 per KiB. */
+/**
+ * Work per pass of the event loop. An examined watch counts 1, its reading `Reports.work`, a report `ANSWER_WORK` plus
+ * 1 per KiB.
+ */
 const PASS_WORK = 2_000;
 const ANSWER_WORK = 4;
 /**
@@ -90,6 +93,8 @@ export interface WatchedReplica {
   readonly readiness: { readonly answersReads: boolean; admits(client: Digest): boolean };
   readonly wakeUp: { by(atUs: number): void };
   schedule(): void;
+  /** Undefined if the heap is not measured. */
+  heapRoom?(): HeapRoom | undefined;
 }
 
 interface Feed {
@@ -106,7 +111,7 @@ interface Watch extends Cursor {
   readonly request: Asked;
   readonly replier: number;
   readonly filter: Filter;
-  readonly size: number;
+  readonly charge: Charge;
   readonly ranges: readonly OwnedRange<Watch>[];
   /** The watch's ranges that are currently not in the index. */
   missing: OwnedRange<Watch>[];
@@ -162,6 +167,10 @@ export class Watches {
     return count;
   }
 
+  get heldBytes(): number {
+    return this.#limit.heapBytes;
+  }
+
   // ---- starting and ending watches
 
   /** Begins or ends a watch. Null for any other request, or if the service keeps no history. */
@@ -182,12 +191,13 @@ export class Watches {
     if (isAhead && !this.#hasRoomAhead(connection.account)) return "NOT_READY";
     const feed = this.#feeds.get(connection) ?? { connection, watches: new Map(), due: new Set(), left: 0, size: 0 };
     const size = sizeOf(command);
-    if (feed.size + size > WATCH_RANGES_MAX) {
+    if (feed.size + size.ranges > WATCH_RANGES_MAX) {
       this.#say(connection, { request, replier }, { position: history.revision, result: TOO_MANY_RANGES });
       return "taken";
     }
-    if (!this.#limit.allows(connection.account, size)) return "BUSY";
-    const watch = this.#add(feed, { request, replier, command, size });
+    const charge = this.#limit.take(connection.account, size, this.#replica.heapRoom?.());
+    if (!charge) return "BUSY";
+    const watch = this.#add(feed, { request, replier, command, charge });
     if (isAhead) this.#ahead.add(watch);
     else this.#wake(watch, command.after);
     this.#replica.schedule();
@@ -198,8 +208,8 @@ export class Watches {
     return this.#ahead.size < AHEAD_MAX || ![...this.#ahead].some(({ feed }) => feed.connection.account === account);
   }
 
-  #add(feed: Feed, options: { request: Request; replier: number; command: WatchCommand; size: number }): Watch {
-    const { request, replier, command, size } = options;
+  #add(feed: Feed, options: { request: Request; replier: number; command: WatchCommand; charge: Charge }): Watch {
+    const { request, replier, command, charge } = options;
     const { client, session, sequence, kind, digest } = request;
     const filter = filterOf(this.#parts.crypto, command);
     const ranges: OwnedRange<Watch>[] = [];
@@ -208,7 +218,7 @@ export class Watches {
       request: { client, session, sequence, kind, digest },
       replier,
       filter,
-      size,
+      charge,
       ranges,
       missing: [],
       told: command.after,
@@ -221,8 +231,7 @@ export class Watches {
     watch.missing = [...ranges];
     this.#feeds.set(feed.connection, feed);
     feed.watches.set(sequence, watch);
-    feed.size += size;
-    this.#limit.take(feed.connection.account, size);
+    feed.size += charge.ranges;
     return watch;
   }
 
@@ -233,10 +242,15 @@ export class Watches {
     this.#ahead.delete(watch);
     this.#quiet.delete(watch);
     feed.due.delete(watch);
-    feed.size -= watch.size;
-    this.#limit.release(feed.connection.account, watch.size);
+    feed.size -= watch.charge.ranges;
+    this.#limit.release(watch.charge);
     if (feed.due.size === 0) this.#due.delete(feed);
-    if (feed.watches.size === 0) this.#feeds.delete(feed.connection);
+    if (feed.watches.size > 0) return;
+    this.#feeds.delete(feed.connection);
+    this.#paused.delete(feed);
+    if (this.#feeds.size > 0) return;
+    this.#reports.clear();
+    this.#round = [];
   }
 
   closed(connection: ClientConnection): void {
@@ -343,10 +357,10 @@ export class Watches {
       for (; feed.left > 0 && unread < UNREAD_BYTES_MAX && work < workMax; feed.left--) {
         const [watch] = due;
         if (!watch) return;
-        const before = this.#reports.scanned;
+        const before = this.#reports.work;
         const sent = this.#answer(watch, pass);
         unread += sent;
-        work += 1 + this.#reports.scanned - before + (sent > 0 ? ANSWER_WORK + Math.floor(sent / 1024) : 0);
+        work += 1 + this.#reports.work - before + (sent > 0 ? ANSWER_WORK + Math.floor(sent / 1024) : 0);
       }
     };
     if (connection.together && due.size > 1) connection.together(answer);

@@ -151,6 +151,8 @@ export interface StoreHistory {
   survey?(holderOf: (client: string) => string): UsageSurvey;
   /** The changes above the revision `after`, oldest first. `after` must not be below `compacted`. */
   changes(after: number): Iterable<StoredChange>;
+  /** @internal The element of `changes(after)` at this position, which must exist. */
+  changeAt?(after: number, offset: number): StoredChange;
   /**
    * The kept changes of a key below the revision `below`, newest first. Yields only the last change of each revision.
    */

@@ -210,6 +210,11 @@ export class KvStore implements Store, StoreHistory {
     for (let at = this.#log.firstAbove(after); at < end; at++) yield this.#versions.change(at);
   }
 
+  changeAt(after: number, offset: number): StoredChange {
+    this.#requireKept(after);
+    return this.#versions.change(this.#log.firstAbove(after) + offset);
+  }
+
   changesOf(key: string, below: number): Iterable<StoredChange> {
     return this.#versions.changesOf(key, { below, compacted: this.compacted });
   }

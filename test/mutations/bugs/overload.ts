@@ -179,7 +179,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "8: the account with the most unread bytes loses a connection",
     foundBy: "test/unit/network/gateway/flood-guard.test.ts",
     file: "server/network/gateway/client-sessions.ts",
-    find: "accountBytes - slowest.accountBytes || ",
+    find: "accountBytes - largest.accountBytes || ",
     replace: "",
   },
   {
@@ -233,8 +233,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "8: RESOLVE has a room that requests cannot take",
     foundBy: "test/unit/requests/intake-load.test.ts",
     file: "server/requests/intake.ts",
-    find: "lone }, sourceOf(kind)",
-    replace: 'lone }, "client"',
+    find: "room(wanted, sourceOf(kind)",
+    replace: 'room(wanted, "client"',
   },
   {
     name: "forwarded-fill-everything",
@@ -296,7 +296,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "8: what all clients together have not read is bounded",
     foundBy: "test/component/network/gateway/gateway.test.ts",
     file: "server/network/gateway/client-sessions.ts",
-    find: 'slowestReader(this.#slow)?.fail("TOO_SLOW", "TOO_SLOW");',
+    find: 'largestHolder(this.#slow)?.fail("TOO_SLOW", "TOO_SLOW");',
     replace: "",
   },
   {

@@ -32,3 +32,16 @@ test("a replica's key cache keeps a connected client's keys, and evicts a discon
   expect(keyring.keysOf(living.connection.client, null)).not.toBeNull();
   expect(keyring.keysOf(gone.connection.client, null)).toBeNull();
 });
+
+test("a replica's key cache keeps fewer clients in a small heap", () => {
+  const crypto: Crypto = { ...nodeCrypto, agree: () => new Uint8Array(32).fill(1) };
+  const mine = { boxSecret: new Uint8Array(32) };
+  const keyring = new ClientKeyring({ crypto, cluster: crypto.sha256(Uint8Array.of(1)), mine, bytesMax: 20_000 });
+  const clients = Array.from({ length: 20 }, (_, at) => {
+    const keys = new Uint8Array(64).fill(at);
+    const client = clientIdOf(crypto, publicKeysFrom(keys));
+    keyring.keysOf(client, keys);
+    return client;
+  });
+  expect([0, 19].map((at) => keyring.keysOf(clients[at] as string, null) !== null)).toEqual([false, true]);
+});

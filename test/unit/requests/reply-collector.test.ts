@@ -146,3 +146,11 @@ test("a follower's list of reply MACs for the leader has zeros at the batch posi
     Buffer.concat([new Uint8Array(16), utf8("x".repeat(16)), new Uint8Array(16)]),
   );
 });
+
+test("the leader counts the commands of replies that wait for MACs, which take far more memory than their bytes", () => {
+  const collector = collectorOf();
+  const reply = { ...replyAt(0), request: { ...request, sequence: 0, commands: Array(10_000).fill(new Uint8Array()) } };
+  for (let instance = 1; instance <= 20; instance++) collector.executed(instance, [reply]);
+  for (const instance of [1, 20]) for (const replica of [1, 2]) collector.add(replica, instance, macs(replica, [0]));
+  expect(delivered).toHaveLength(1);
+});

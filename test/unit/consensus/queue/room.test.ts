@@ -114,3 +114,11 @@ it("neither revoked clients nor the keys that wrap statements count as accounts 
   add(requestOf(VICTIM, 1, 10));
   expect(queue.confirmed().at(-1)?.place.accounts).toBe(3);
 });
+
+it("a queue with as many requests as the heap has room for admits only assured ones, of any kind", () => {
+  const queue = new RequestQueue();
+  for (let sequence = 1; sequence <= 10; sequence++) queue.add(requestOf(1, sequence, 100), EMPTY, 0, 0, "reserved");
+  const fits = (client: number, countMax: number): boolean =>
+    queue.room({ client: clientOf(client), bytes: 100, cost: 1_024, lot: 0, countMax }, "reserved");
+  expect([fits(1, 11), fits(1, 10), fits(VICTIM, 10)]).toEqual([true, false, true]);
+});

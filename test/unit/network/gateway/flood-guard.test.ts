@@ -10,6 +10,7 @@ import {
 } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { CLOSE_CODES, encodeAuth, encodeRequestFrame } from "../../../../protocol/gateway/client-frames.ts";
+import { encodeParts, PART_BYTES } from "../../../../protocol/gateway/large-requests.ts";
 import type { ClientSession } from "../../../../server/network/gateway/client-session.ts";
 import { ClientSessions, GATEWAY_LIMITS } from "../../../../server/network/gateway/client-sessions.ts";
 import { FloodGuard } from "../../../../server/network/gateway/flood-guard.ts";
@@ -222,6 +223,26 @@ describe("the client gateway", () => {
     const slow = added.map((identity) => unread(identity, 1, bytes));
     expect(unread(bob, 1, bytes + 1).closed).toBe(false);
     expect(slow.filter((connection) => connection.closed)).toHaveLength(1);
+  });
+
+  test("closes connections of the account with the most bytes in unfinished uploads, once these exceed the limit", () => {
+    const [part] = encodeParts(new Uint8Array(2 * PART_BYTES)) as [Uint8Array];
+    Object.assign(sessions.limits, { queuesBytesMax: 10 * PART_BYTES });
+    const upload = (identity: Identity, session: number, parts: number): ClientSession => {
+      const connection = login(identity, session);
+      for (let left = parts; left > 0; left--) connection.received(part, true);
+      return connection;
+    };
+    const polite = upload(bob, 1, 3);
+    const stalled = Array.from({ length: 10 }, (_, at) => upload(alice, 1 + at, 2));
+    expect([polite.closed, stalled.filter((connection) => !connection.closed).length]).toEqual([false, 3]);
+  });
+
+  test("admits no more connections than the heap has room for, and shares them among the accounts", () => {
+    Object.assign(sessions.events, { connectionsInHeap: () => 3 });
+    const own = [1, 2, 3, 4].map((session) => login(alice, session));
+    expect(login(bob, 1).closed).toBe(false);
+    expect(own.map((connection) => connection.closed)).toEqual([false, false, true, true]);
   });
 
   test("applies one connection limit to all clients that a parent client added, but still admits the parent", () => {

@@ -192,6 +192,16 @@ describe("flow-controlled links between replicas", () => {
     expect(a.faults).toEqual(["LINK_QUEUE"]);
   });
 
+  it("count the memory of short messages that a peer does not acknowledge, and not only their bytes", () => {
+    const { a } = pair();
+    const request = new Uint8Array(300);
+    for (let at = 0; a.faults.length === 0 && at < LINK_QUEUE_BYTES_MAX / (3 * request.length); at++) {
+      new DataView(request.buffer).setUint32(0, at);
+      a.links.send(0, encodeMessage({ type: "FORWARD", ...PLACE, request, envelope: new Uint8Array() }));
+    }
+    expect(a.faults).toEqual(["LINK_QUEUE"]);
+  });
+
   const header = (size: number) => encodeRecord({ type: "CHUNK", size });
   const start = CHUNK.subarray(0, 100);
   it.each([

@@ -48,3 +48,22 @@ test("the index of watched key ranges returns and removes exactly the ranges tha
     { numRuns: 100 },
   );
 });
+
+test("the index of watched key ranges examines only a few of them for a key or a removal", () => {
+  const index = new RangeIndex<string>();
+  let examined = 0;
+  const ranges = Array.from({ length: 10_000 }, (_, number) => ({
+    from: `${10_000 + number}`,
+    get to() {
+      examined++;
+      return `${10_000 + number}a`;
+    },
+    number,
+    owner: "",
+  }));
+  for (const each of ranges) index.add(each);
+  examined = 0;
+  for (const each of ranges.slice(5_000, 5_100)) expect(index.take(`${each.from}b`)).toEqual([]);
+  for (const each of ranges.slice(5_000, 5_100)) index.delete(each);
+  expect(examined).toBeLessThan(100 * 60);
+});

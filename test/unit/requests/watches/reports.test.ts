@@ -1,20 +1,11 @@
 /** The memory of answers that are kept for other watches (docs/internals/store.md, "Watches"). */
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
 import { RANGE_DELETED_KEYS_MAX } from "../../../../protocol/base/limits.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { filterOf } from "../../../../server/requests/watches/filter.ts";
 import { Reports } from "../../../../server/requests/watches/reports.ts";
+import { heapUsed } from "../../../support/heap.ts";
 import { watchOf } from "./watching.ts";
-
-setFlagsFromString("--expose-gc");
-const collectGarbage: () => void = runInNewContext("gc");
-
-function heapUsed(): number {
-  collectGarbage();
-  return process.memoryUsage().heapUsed;
-}
 
 test("a replica's cached watch notifications for a large range deletion keep only their encoded bytes in memory", () => {
   const names = Array.from({ length: RANGE_DELETED_KEYS_MAX }, (_, at) => `${at}`);
@@ -29,7 +20,7 @@ test("a replica's cached watch notifications for a large range deletion keep onl
   const before = heapUsed();
   const bytes = [1, 2, 3, 4, 5].reduce((sum, first) => sum + read(first), 0);
   expect(heapUsed() - before).toBeLessThan(bytes);
-  expect(reports.scanned).toBe(6 * names.length);
+  expect(reports.work).toBe(6 * names.length);
   read(5);
-  expect(reports.scanned).toBe(6 * names.length);
+  expect(reports.work).toBe(6 * names.length);
 });

@@ -25,6 +25,7 @@ import {
 } from "../../../../protocol/store/store-commands.ts";
 
 import { ReadPauses } from "../../../../server/requests/read-pauses.ts";
+import type { HeapRoom } from "../../../../server/requests/watches/watch-limit.ts";
 import { Watches } from "../../../../server/requests/watches/watches.ts";
 import type { StoreHistory } from "../../../../server/service/store/contract.ts";
 import { ModelStore } from "../../service/store/model-store.ts";
@@ -96,6 +97,7 @@ export class WatchedStore {
   rights: Rights | null = ALL_RIGHTS;
   admits = true;
   passes = 0;
+  heapRoom: HeapRoom | undefined;
   readonly watches: Watches;
   #wakeUs = Number.POSITIVE_INFINITY;
   #sequence = 0;
@@ -128,6 +130,7 @@ export class WatchedStore {
             return bench.answersReads;
           },
         },
+        heapRoom: () => this.heapRoom,
         wakeUp: {
           by: (atUs) => {
             this.#wakeUs = Math.min(this.#wakeUs, atUs);

@@ -2,6 +2,7 @@
  * An in-memory store that keeps every version, for tests of code built on `Store & StoreHistory`. It favours simplicity
  * over speed, and asserts that callers follow the contract.
  */
+import { countBefore } from "../../../../protocol/base/binary-search.ts";
 import { copyOf } from "../../../../protocol/base/bytes.ts";
 import { assert } from "../../../../protocol/base/errors.ts";
 import type {
@@ -55,6 +56,11 @@ export class ModelStore implements Store, StoreHistory {
       const isKept = newest && (newest.version !== null || newest.revision > this.#compacted);
       if (isKept) yield [key, this.find(key, at)];
     }
+  }
+
+  changeAt(after: number, offset: number): StoredChange {
+    assert(after >= this.#compacted, "these changes are kept");
+    return this.#changes[countBefore(this.#changes, ({ revision }) => revision <= after) + offset] as StoredChange;
   }
 
   commit(writes: readonly StoreWrite[]): number {

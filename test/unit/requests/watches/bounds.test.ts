@@ -1,0 +1,111 @@
+// Tier: slow-unit
+/** What watches may cost a replica, in memory and in work (docs/internals/store.md, "Watches"). */
+import { expect, test } from "vitest";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { rangeOfKey } from "../../../../protocol/store/key-ranges.ts";
+import { filterOf } from "../../../../server/requests/watches/filter.ts";
+import { Reports } from "../../../../server/requests/watches/reports.ts";
+import { seeded } from "../../../simulation/random.ts";
+import { heapUsed } from "../../../support/heap.ts";
+import { clientNamed, prefix, Reader, told, type Wanted, WatchedStore, watchOf } from "./watching.ts";
+
+const MIB = 1024 * 1024;
+const keyOf = (number: number): string => `k${100_000 + number}`;
+const readerOf = (name: string): Reader => new Reader(clientNamed(name));
+
+test("cached reports without changes take bounded memory while the revision stays the same", () => {
+  const { store } = new WatchedStore();
+  const reports = new Reports(nodeCrypto);
+  const filter = filterOf(nodeCrypto, watchOf());
+  const before = heapUsed();
+  for (let at = 0; at < 40_000; at++) reports.next(store, { ...filter, name: `${at}` }, { told: 0, clean: 0 }).answer;
+  expect(heapUsed() - before).toBeLessThan(4 * MIB);
+  reports.clear();
+});
+
+test.each([
+  [1, 1_000, 8],
+  [1_000, 1, 8],
+  [1, 200, 2_000],
+])(
+  "a replica counts the heap that watches take: %i ranges in each of %i, with %i-byte keys",
+  (ranges, count, bytes) => {
+    const bench = new WatchedStore();
+    const before = heapUsed();
+    for (const name of "abcdefghij") {
+      const reader = readerOf(name);
+      for (let at = 0; at < count; at++) {
+        const keys = Array.from({ length: ranges }, (_, each) => keyOf(at + each).padEnd(bytes, name));
+        bench.watch(reader, { ranges: keys.map(rangeOfKey) });
+      }
+      bench.settle(1_000);
+      reader.sent.length = 0;
+    }
+    // A new revision empties the cache of reports, which has its own limit.
+    bench.commit({ [keyOf(0).padEnd(bytes, "a")]: "" });
+    bench.settle();
+    expect(heapUsed() - before).toBeLessThan(1.2 * bench.watches.heldBytes);
+  },
+);
+
+test("watches take half of the free heap, and beyond that an allowance that no client can use up", () => {
+  const bench = new WatchedStore();
+  const fill = (reader: Reader): number => {
+    const before = bench.watches.heldBytes;
+    const ask = () => {
+      bench.heapRoom = { freeBytes: 200_000 - bench.watches.heldBytes, allowanceBytes: 40_000 };
+      return bench.receive(reader, watchOf());
+    };
+    for (let left = 500; left > 0 && ask() === "taken"; ) left--;
+    return Math.round((bench.watches.heldBytes - before) / 10_000);
+  };
+  const readers = [..."abcde"].map(readerOf);
+  expect(readers.map(fill)).toEqual([11, 1, 1, 1, 0]);
+  for (const reader of readers) bench.watches.closed(reader);
+  expect([bench.watches.heldBytes, fill(readerOf("e"))]).toEqual([0, 11]);
+});
+
+test.each([
+  ["one revision", 5_000],
+  ["a revision for each", 1],
+])("narrow watches of a large write in %s get their changes without each examining all", (_, perRevision) => {
+  const bench = new WatchedStore();
+  const random = seeded(1);
+  const reader = readerOf("a");
+  const wanted: Wanted[] = Array.from({ length: 500 }, (_, at) => ({
+    ranges: at % 100 === 99 ? [prefix("k10")] : [prefix(keyOf(8 * at).slice(0, -1)), rangeOfKey(keyOf(4_999 - at))],
+  }));
+  const sequences = wanted.map((each) => bench.watch(reader, each));
+  bench.settle(1_000);
+  const keys = Array.from({ length: 5_000 }, (_, at) => keyOf(at));
+  while (keys.length > 0) {
+    const drawn = Array.from({ length: perRevision }, () => keys.splice(random.below(keys.length), 1)[0]);
+    bench.commit(Object.fromEntries(drawn.map((key) => [key, "v"])));
+  }
+  let examined = 0;
+  const changes = bench.store.changes.bind(bench.store);
+  bench.store.changes = function* (after) {
+    for (const change of changes(after)) {
+      examined++;
+      yield change;
+    }
+  };
+  bench.settle(5_000);
+  expect(examined).toBeLessThan(40 * 5_000);
+  for (const [at, sequence] of sequences.entries()) {
+    const got = reader.reports(sequence).flatMap((report) => told(report.changes));
+    expect(got).toEqual(bench.expected(wanted[at] as Wanted, 0, bench.store.revision));
+  }
+});
+
+test.each([
+  ["large values, of which it sends only the keys", "k", "v".repeat(MIB), [prefix("k")]],
+  ["long keys that do not match", "k".repeat(4_000), "", [prefix("a")]],
+])("a pass of the event loop serves only a few watches that read %s", (_, key, value, ranges) => {
+  const bench = new WatchedStore();
+  for (let left = value === "" ? 64 : 1; left > 0; left--) bench.commit({ [key]: value });
+  const reader = readerOf("a");
+  for (let at = 0; at < 20; at++) bench.watch(reader, { ranges: [...ranges, rangeOfKey(`z${at}`)], keysOnly: true });
+  bench.runPass();
+  expect(reader.sent).toHaveLength(2);
+});
