@@ -6,6 +6,8 @@ import type { Executor } from "../service/executor.ts";
 
 const VALUES_BYTES_MAX = 256 * 1024;
 
+type Writers = PresentPage["ranges"][number]["writers"];
+
 /**
  * Returns one page of current contents. The size limits apply to all ranges together. Values are returned only for
  * single keys.
@@ -18,7 +20,7 @@ export function presentPage(executor: Executor, question: PresentQuestion, shows
     const [from, to] = [latin1(first), end && latin1(end)];
     const isKey = isOneKey({ from, to });
     const writers = new Map<string, number>();
-    const found = { more: false, modRevision: 0, leased: 0, value: null as Uint8Array | null };
+    const found = { more: false, modRevision: 0, leased: 0, value: null as Uint8Array | null, writers: [] as Writers };
     for (const [key, version] of history?.scanAll({ from, to, reverse: false }) ?? []) {
       found.more = !isKey && keysLeft-- <= 0;
       const author = history?.authorOf?.(key);
@@ -28,9 +30,11 @@ export function presentPage(executor: Executor, question: PresentQuestion, shows
       found.leased += Number(version.lease !== "");
       if (!isKey || author.valueBytes > bytesLeft) continue;
       bytesLeft -= author.valueBytes;
-      found.value = version.value();
+      // The limit on bytes would not bound the reads of empty values.
+      found.value = author.valueBytes === 0 ? EMPTY : version.value();
     }
-    return { ...found, writers: [...writers].map(([id, keys]) => ({ id: id ? bytesOf(id) : EMPTY, keys })) };
+    for (const [id, keys] of writers) found.writers.push({ id: id ? bytesOf(id) : EMPTY, keys });
+    return found;
   });
   const keysOfClients = question.clients.map((client) => history?.keysOf?.(latin1(client)) ?? 0);
   return { ranges, keysOfClients, rules: executor.governed.rules?.rules.map(({ prefix }) => prefix) ?? [] };

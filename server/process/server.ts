@@ -79,6 +79,7 @@ export async function startServer(
   const retired = withResolver<number>();
   // The client port opens before the routes exist.
   const routed = withResolver<Answering>();
+  let routes: Answering | null = null;
   const shared = await openProcessParts(config, output, failed.resolve);
   const { logger, heap, metrics, founding, connections, evidence, certificate, disk, portAlarm } = shared;
   let admin: AdminEndpoint | null = null;
@@ -92,7 +93,8 @@ export async function startServer(
     waiting,
     ports,
     moveAdminPort: (listen) => admin?.move(adminOf(listen)),
-    sealed: async (message) => answerAtClientPort(await routed.promise, message),
+    // Once the routes exist this must not wait, because the gateway measures how long the call blocks.
+    sealed: async (message) => answerAtClientPort(routes ?? (await routed.promise), message),
     retired: retired.resolve,
     fatal: failed.resolve,
   });
@@ -113,6 +115,7 @@ export async function startServer(
     const { health, answering } = createAdminRoutes(config, shared, host, monitor);
     const adminAt = adminOf(listening());
     if (!config.admin && !isLoopback(adminAt.host)) logger.warn({}, OPEN_TO_ALL);
+    routes = answering;
     routed.resolve(answering);
     const setting = `adminPort of replica ${self}`;
     const options = { ...answering, setting, logger, portAlarm, onFull: () => connections.turnedAway("admin") };

@@ -2,15 +2,10 @@
  * Reads a note's content from the store (protocol section 12, "Signing notes"). The result depends only on the history,
  * as long as that is kept, and the work is bounded.
  */
+import { countBefore } from "../../protocol/base/binary-search.ts";
 import { ENTRY_COST, KEY_COST, READ_BYTES_PER_COST } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import {
-  inRanges,
-  NOTE_BYTES_MAX,
-  NOTE_ENTRIES_MAX,
-  type NotedPut,
-  type NoteEntry,
-} from "../../protocol/proofs/note.ts";
+import { NOTE_BYTES_MAX, NOTE_ENTRIES_MAX, type NotedPut, type NoteEntry } from "../../protocol/proofs/note.ts";
 import { type Decline, NOTE_SCANNED_MAX, NOTE_VALUE_BYTES_MAX } from "../../protocol/proofs/sign.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 import type { StoredChange, StoreHistory, Version } from "../service/store/contract.ts";
@@ -31,6 +26,8 @@ export class Facts {
   #valueBytes = 0;
   /** The size of the entries that were read only for their time. */
   #openedBytes = 0;
+  /** Long keys are slow to compare: each 256 bytes count like four more examined keys. */
+  #keySteps = 0;
 
   constructor(history: StoreHistory, crypto: Pick<Crypto, "sha256">) {
     this.#history = history;
@@ -40,7 +37,7 @@ export class Facts {
   /** The cost of the work so far, in `REQUEST_COST` units. A value is read, and then hashed. */
   get cost(): number {
     const bytes = 2 * this.#valueBytes + this.#openedBytes;
-    return this.#scanned * KEY_COST + this.#entries * ENTRY_COST + bytes / READ_BYTES_PER_COST;
+    return (this.#scanned + 4 * this.#keySteps) * KEY_COST + this.#entries * ENTRY_COST + bytes / READ_BYTES_PER_COST;
   }
 
   /**
@@ -96,7 +93,10 @@ export class Facts {
     for (const change of this.#history.changes(after)) {
       if (change.revision > revision) break;
       this.#scanned++;
-      if (inRanges(ranges, change.key)) last.set(`${change.revision} ${change.key}`, change);
+      this.#keySteps += change.key.length >>> 8;
+      // The ranges are ascending and disjoint. Trying each would take seconds for long keys.
+      const range = ranges[countBefore(ranges, ({ from }) => from <= change.key) - 1];
+      if (range && (range.to === null || change.key < range.to)) last.set(`${change.revision} ${change.key}`, change);
       if (last.size > NOTE_ENTRIES_MAX || this.#isTooLarge) return "NOTE_TOO_LARGE";
     }
     const listed: Listed<NoteEntry> = { entries: [], values: [] };

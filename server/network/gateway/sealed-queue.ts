@@ -2,8 +2,9 @@
  * Paces the sealed requests of a gateway, so that they cannot starve ordering (protocol section 2, "Sealed requests").
  *
  * Invariants:
- * 1. Each request costs `REQUEST_MS`, and its bytes and those of its answer cost time at `BYTES_PER_MS`. A request
- *    begins only while the costs so far are less than `BURST_MS` ahead of the clock.
+ * 1. Each request costs `REQUEST_MS`, and its bytes and those of its answer cost time at `BYTES_PER_MS`. One that
+ *    blocks the event loop for longer costs `BLOCKED_TIMES` that time instead of `REQUEST_MS`. A request begins only
+ *    while the costs so far are less than `BURST_MS` ahead of the clock.
  * 2. Clients are served round-robin, and each has at most `SEALED_PER_CONNECTION_MAX` requests in progress.
  * 3. At most `WAITING_MAX` requests wait. Then the client with the most loses its newest one, which is answered "busy".
  *    An administrator wins a tie, so many clients together cannot crowd it out.
@@ -18,10 +19,11 @@ import {
 import type { ClientConnection } from "../base/contract.ts";
 
 /**
- * These costs are about three times what the event loop spends on the most expensive answers: the metrics, or a chunk.
+ * These costs are about three times what the event loop spends on the metrics, or on a chunk.
  */
 export const REQUEST_MS = 20;
 export const BYTES_PER_MS = 100_000;
+export const BLOCKED_TIMES = 3;
 export const BURST_MS = 500;
 export const WAITING_MAX = 64;
 
@@ -118,7 +120,10 @@ export class SealedQueue {
     const client = request.sender.account;
     this.#running.set(client, (this.#running.get(client) ?? 0) + 1);
     this.#pay(REQUEST_MS + request.message.length / BYTES_PER_MS);
-    const message = await this.#answer(request.message);
+    const sinceMs = this.#time.nowMs();
+    const answering = this.#answer(request.message);
+    this.#pay(Math.max(0, BLOCKED_TIMES * (this.#time.nowMs() - sinceMs) - REQUEST_MS));
+    const message = await answering;
     this.#pay((message?.length ?? 0) / BYTES_PER_MS);
     const running = (this.#running.get(client) ?? 1) - 1;
     if (running > 0) this.#running.set(client, running);

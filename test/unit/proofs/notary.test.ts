@@ -379,6 +379,14 @@ describe("a replica's size limits for receipts", () => {
     expect(replica.signed(changes(1, 101, absent))?.cost).toBe(NOTE_SCANNED_MAX * KEY_COST + 2 * REQUEST_COST);
     expect([replica.ask(changes(0, 101, absent)), replica.ask(keys(1))]).toEqual(["NOTE_TOO_LARGE", "NOTE_TOO_LARGE"]);
   });
+
+  test("charge more for a scan of long keys, which are slow to compare", () => {
+    const replica = new Replica();
+    replica.at(0, put("first"));
+    replica.at(0, txn(...puts(10, (at) => `${at}`.padStart(4_096, "k"))));
+    const cost = replica.signed(changes(1, 2, [rangeOfKey("none")]))?.cost;
+    expect(cost).toBe(10 * 65 * KEY_COST + 2 * REQUEST_COST);
+  });
 });
 
 describe("a request to sign a receipt (SIGN)", () => {

@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { isRejection } from "../../../../protocol/base/errors.ts";
 import { decodeGatewayFrame } from "../../../../protocol/gateway/client-frames.ts";
 import {
+  BLOCKED_TIMES,
   BURST_MS,
   BYTES_PER_MS,
   REQUEST_MS,
@@ -131,4 +132,18 @@ test("the gateway's admin request queue copies waiting requests, and drops those
   reused.fill(9);
   await vi.advanceTimersByTimeAsync(0);
   expect(begun).toEqual([0, 1, 3]);
+});
+
+test("the gateway's admin request queue gives slow answers only a third of the time", async () => {
+  let answers = 0;
+  const queue = new SealedQueue(async (message) => {
+    vi.setSystemTime(Date.now() + 300);
+    return ++answers > 100 ? await never() : message;
+  }, TIME);
+  for (const client of "abcdefgh") new Sender(queue, client, true).ask();
+  expect(answers).toBe(1);
+  const startMs = Date.now();
+  await vi.advanceTimersByTimeAsync(10_000);
+  queue.close();
+  expect(300 * (answers - 2)).toBeLessThan((Date.now() - startMs) / BLOCKED_TIMES);
 });
