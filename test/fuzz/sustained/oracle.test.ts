@@ -1,3 +1,4 @@
+// Tier: simulation
 /** The parts of the oracle for sustained load that need no process. */
 import { expect, test } from "vitest";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
