@@ -10,6 +10,8 @@ const PROBES_MAX = 40;
 const DIGIT_CHARACTERS = 4;
 /** Fewer keys are sorted by insertion. */
 const RADIX_KEYS_MIN = 10;
+/** Each digit costs a pass over the keys. Beyond this depth, native comparisons skip a common prefix much faster. */
+const RADIX_DEPTH_MAX = 64;
 /** A tree takes about three words of heap for each key. */
 const BALLAST = { keys: 16_384, words: 3 * 16_384 } as const;
 
@@ -103,8 +105,9 @@ function sort(slots: Uint32Array, names: readonly string[], packed: Float64Array
       const begin = at;
       const base = Math.floor((packed[at] as number) / SLOTS_MAX) * SLOTS_MAX;
       for (; at < to && (packed[at] as number) < base + SLOTS_MAX; at++) slots[at] = (packed[at] as number) - base;
-      if (at - begin >= RADIX_KEYS_MIN) runs.push({ from: begin, to: at, depth: depth + DIGIT_CHARACTERS });
-      else sortByInsertion(slots, names, begin, at);
+      if (at - begin < RADIX_KEYS_MIN) sortByInsertion(slots, names, begin, at);
+      else if (depth < RADIX_DEPTH_MAX) runs.push({ from: begin, to: at, depth: depth + DIGIT_CHARACTERS });
+      else slots.subarray(begin, at).sort((a, b) => ((names[a] as string) < (names[b] as string) ? -1 : 1));
     }
   }
 }
