@@ -42,6 +42,7 @@ export default defineConfig({
       "test/runner/seeds.ts",
       "test/runner/fast-keys.ts",
       "test/runner/children.ts",
+      "test/runner/memos.ts",
     ],
     // Nearly all that tests allocate dies young, and no core is free for the threads of the garbage collector.
     execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=32", "--single-threaded-gc"],

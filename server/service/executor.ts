@@ -238,7 +238,7 @@ export class Executor {
     const { clients, level, names, parties, service, shared } = this.#parts;
     if (shared) {
       const { quotaOf = () => null } = shared;
-      const keysOf = (party: string): string[] => names.keysOf(party);
+      const keysOf = (party: string): readonly string[] => names.keysOf(party);
       clients.endBatch({ parties: parties.parties, quotaOf, keysOf }, timestampMs);
     }
     service.endBatch?.();

@@ -3,6 +3,7 @@
 import { bytesOf, type Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
+import { LastEntry, recall } from "../../protocol/base/memo.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
@@ -50,10 +51,10 @@ const NOT_PERMITTED = new Uint8Array(
   encodeStoreResult(refused("NOT_PERMITTED", `this client has no right to these keys; ${CLIENT_LIST_ADVICE}`)),
 );
 
-/** Null unless the bytes are a valid command at this level. */
-function decodeAt(level: number, bytes: Uint8Array): StoreCommand | null {
+/** Null unless the bytes are a command of any level. */
+function commandIn(bytes: Uint8Array): StoreCommand | null {
   const command = decoded(() => decodeStoreCommand(bytes));
-  return isRejection(command) || levelOfCommand(command) > level ? null : command;
+  return isRejection(command) ? null : command;
 }
 
 /**
@@ -92,7 +93,7 @@ export class KvService implements Service {
   #leasesIndexed = false;
   #batch: Pick<OrderedBatch, "instance" | "timestampMs"> = { instance: 0, timestampMs: 0 };
   /** The last command whose rights were checked, cached because it is usually executed next. */
-  #checked: { readonly bytes: Uint8Array; readonly level: number; readonly command: StoreCommand | null } | null = null;
+  readonly #checked = new LastEntry<Uint8Array, StoreCommand | null>();
 
   /**
    * Without `level`, the service follows the cluster's level if a replica runs it directly. Inside another service, or
@@ -164,8 +165,8 @@ export class KvService implements Service {
 
   readonly accessRules: AccessRules = {
     access: (bytes) => {
-      const command = this.#decode(bytes);
-      this.#checked = { bytes, level: this.#level(), command };
+      this.#checked.clear();
+      const command = this.#atLevel(recall(this.#checked, bytes, commandIn));
       const access = command && accessOf(command, this.#level());
       if (!access || !this.#guard.policy.isActive) return access;
       return { reads: access.reads, writes: access.writes.map(offeredIn) };
@@ -313,10 +314,14 @@ export class KvService implements Service {
   }
 
   #decode(bytes: Uint8Array): StoreCommand | null {
-    const checked = this.#checked;
-    const level = this.#level();
-    this.#checked = null;
-    return checked?.bytes === bytes && checked.level === level ? checked.command : decodeAt(level, bytes);
+    const command = recall(this.#checked, bytes, commandIn);
+    // The caller may reuse its buffer from now on.
+    this.#checked.clear();
+    return this.#atLevel(command);
+  }
+
+  #atLevel(command: StoreCommand | null): StoreCommand | null {
+    return command === null || levelOfCommand(command) > this.#level() ? null : command;
   }
 
   /** Runs once, after all entries are loaded. */

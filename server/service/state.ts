@@ -6,6 +6,7 @@
  */
 import { assert } from "../../protocol/base/errors.ts";
 import { BYTES_PER_COST, CHANGE_COST, ENTRY_COST, LOADED_BYTES_PER_COST } from "../../protocol/base/limits.ts";
+import { recall } from "../../protocol/base/memo.ts";
 import type { NamedEntries, ServiceState, StoredState } from "./contract.ts";
 import { Arena, ValueCache } from "./value-cache.ts";
 
@@ -65,12 +66,11 @@ export class ReplicatedState {
       const flying = this.#inFlight[index]?.get(key);
       if (flying !== undefined) return flying ?? undefined;
     }
-    const cached = this.#cache.get(key);
-    if (cached) return cached;
-    const stored = this.#stored.get(key);
-    if (stored && this.#cachedLeft-- > 0) this.#cache.set(key, stored);
-    return stored;
+    return recall<string, Uint8Array | undefined>(this.#cache, key, this.#load, this.#mayCache);
   }
+
+  readonly #load = (key: string): Uint8Array | undefined => this.#stored.get(key);
+  readonly #mayCache = (): boolean => this.#cachedLeft-- > 0;
 
   /** Runs one read command. Only its first few disk reads are cached, so a large range does not evict hot entries. */
   reading<T>(read: () => T): T {

@@ -44,6 +44,7 @@ import {
   SESSION_WINDOW,
   SESSIONS_MAX,
 } from "../../../protocol/base/limits.ts";
+import { recall } from "../../../protocol/base/memo.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { REPLY_STATUSES, type ReplyStatus } from "../../../protocol/gateway/client-frames.ts";
 import { decodeResolve, type Request, type ResolveTarget, SESSION_END } from "../../../protocol/ordering/request.ts";
@@ -343,8 +344,7 @@ export class ClientTable {
     const earlier = target && this.#store.session(request.client, target.session)?.executed.get(target.sequence);
     if (!earlier?.result || earlier.result.length <= LARGE_RESULT_BYTES) return null;
     const result = new Uint8Array(encodeResolution({ type: "replied", status: OK, results: earlier.result }));
-    const resultDigest = this.#resolutionDigests.get(earlier) ?? this.#crypto.sha256(result);
-    this.#resolutionDigests.set(earlier, resultDigest);
+    const resultDigest = recall(this.#resolutionDigests, earlier, () => this.#crypto.sha256(result));
     return { status: "OK", instance, resultDigest, result };
   }
 

@@ -20,6 +20,7 @@ import { decoded, isRejection, Malformed } from "../../../protocol/base/errors.t
 import { evictOldest } from "../../../protocol/base/eviction.ts";
 import { Reader } from "../../../protocol/base/layout.ts";
 import { GRANT_PREFIXES_MAX, GRANTS_PAGE_BYTES, GRANTS_PAGE_MAX } from "../../../protocol/base/limits.ts";
+import { LastEntry, recall } from "../../../protocol/base/memo.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../../protocol/crypto/identity.ts";
 import { type AdministrationResult, administrationRefused } from "../../../protocol/ordering/administration.ts";
@@ -78,8 +79,8 @@ export class Grants {
   /** Incremented on each change, including while records are loaded. */
   changes = 0;
   #counted: number;
-  /** The sorted ids of all listed clients, cached until the next change. */
-  #sorted: Digest[] | null = null;
+  /** The sorted ids of all listed clients, by `changes`. */
+  readonly #sorted = new LastEntry<number, readonly Digest[]>();
   readonly #formerKeys = new Map<Digest, Uint8Array>();
 
   constructor(options: GrantsOptions) {
@@ -270,8 +271,9 @@ export class Grants {
 
   #sortedIds(): readonly Digest[] {
     const founding = this.#founding === "open" ? [] : this.#founding;
-    this.#sorted ??= [...new Set([...founding, ...this.#records.keys()])].sort();
-    return this.#sorted;
+    return recall(this.#sorted, this.changes, (): readonly Digest[] =>
+      [...new Set([...founding, ...this.#records.keys()])].sort(),
+    );
   }
 
   isCounted(id: Digest): boolean {
@@ -282,8 +284,8 @@ export class Grants {
 
   /** An expired founding client keeps an empty record, because without one it would regain all rights. */
   #dropExpired(nowMs: number): void {
-    for (const [id, held] of this.#records) {
-      if (held === null || !expired(held, nowMs)) continue;
+    for (const id of this.#temporary) {
+      if (!expired(this.#records.get(id) as HeldGrant, nowMs)) continue;
       if (this.#founding !== "open" && this.#founding.has(id)) this.#set(id, null);
       else this.#delete(id);
     }
@@ -300,7 +302,6 @@ export class Grants {
   }
 
   #put(id: Digest, held: Held | undefined): void {
-    this.#sorted = null;
     this.changes++;
     if (this.isCounted(id)) this.#counted--;
     if (held === undefined) this.#records.delete(id);

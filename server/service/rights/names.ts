@@ -6,6 +6,7 @@
 
 import { bytesOf, latin1, latin1Part } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../../../protocol/base/errors.ts";
+import { LastEntry, recall } from "../../../protocol/base/memo.ts";
 import { decodeNaming, isName, NAMED_KEY_BYTES, NAMES_MAX, partyOf } from "../../../protocol/governance/names.ts";
 import { type AdministrationResult, administrationRefused } from "../../../protocol/ordering/administration.ts";
 import { firstAbove } from "../sorted-tree.ts";
@@ -16,11 +17,16 @@ const HELD_BYTES_EACH = 200;
 
 export const NAMES_FULL = administrationRefused("REFUSED", `there are ${NAMES_MAX} names already; delete one first`);
 
+type Keyed = { keys(): Iterable<string> };
+
+const sortKeys = (keyed: Keyed): readonly string[] => [...keyed.keys()].sort();
+
 export class Names {
   readonly #state: Pick<ReplicatedState, "set" | "delete">;
   readonly #names = new Map<string, string>();
-  /** Cached until the next change, because any client can request pages. */
-  #sorted: string[] | null = null;
+  /** Any client can request pages of all names, and each batch may need those of a party. */
+  readonly #sorted = new LastEntry<Keyed, readonly string[]>();
+  readonly #sortedOfParty = new WeakMap<Keyed, readonly string[]>();
   readonly #byParty = new Map<string, Set<string>>();
   readonly #renamed: (key: string) => void;
   /** Incremented on each change, including while names are loaded. */
@@ -42,13 +48,14 @@ export class Names {
 
   /** The first `count` wanted keys above `key`, with their names. */
   after(key: string, count: number, wanted = (_: string): boolean => true): (readonly [key: string, name: string])[] {
-    this.#sorted ??= [...this.#names.keys()].sort();
-    return firstAbove(this.#sorted, key, count, wanted).map((each) => [each, this.#names.get(each) as string]);
+    const sorted = recall<Keyed, readonly string[]>(this.#sorted, this.#names, sortKeys);
+    return firstAbove(sorted, key, count, wanted).map((each) => [each, this.#names.get(each) as string]);
   }
 
   /** The keys that have this party's name, sorted. */
-  keysOf(party: string): string[] {
-    return [...(this.#byParty.get(party) ?? [])].sort();
+  keysOf(party: string): readonly string[] {
+    const keys = this.#byParty.get(party);
+    return keys ? recall(this.#sortedOfParty, keys, sortKeys) : [];
   }
 
   countOf(party: string): number {
@@ -90,14 +97,17 @@ export class Names {
     const before = this.#names.get(key);
     if (before !== undefined) {
       const keys = this.#byParty.get(partyOf(before));
+      if (keys) this.#sortedOfParty.delete(keys);
       if (keys?.delete(key) && keys.size === 0) this.#byParty.delete(partyOf(before));
     }
     if (name === null) this.#names.delete(key);
     else {
       this.#names.set(key, name);
-      this.#byParty.set(partyOf(name), (this.#byParty.get(partyOf(name)) ?? new Set<string>()).add(key));
+      const keys = this.#byParty.get(partyOf(name)) ?? new Set<string>();
+      this.#byParty.set(partyOf(name), keys.add(key));
+      this.#sortedOfParty.delete(keys);
     }
-    if (before === undefined || name === null) this.#sorted = null;
+    if (before === undefined || name === null) this.#sorted.clear();
     this.changes++;
     this.#renamed(key);
   }

@@ -11,6 +11,7 @@ import { bytesOf, type Digest, latin1, ownCopyOf } from "../../../protocol/base/
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { ADDED_CLIENTS_MAX, PARTY_NAMES_MAX } from "../../../protocol/base/limits.ts";
+import { recall } from "../../../protocol/base/memo.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../../protocol/crypto/identity.ts";
 import { consentBytes } from "../../../protocol/governance/added-clients.ts";
@@ -85,11 +86,10 @@ export class Parties implements PartyClients {
 
   partyOf(client: Digest): string | null {
     const { parties, partyOf: known } = this.#current();
-    const party = known.get(client);
-    if (party !== undefined) return party;
     const name = this.#names.get(client);
+    // Only named clients get an entry, because anybody can make up others.
     if (name === null || client === JOINT_WRITER) return null;
-    return remembered(known, client, () => partyNamed(parties, name));
+    return recall(known, client, () => partyNamed(parties, name));
   }
 
   accountOf(client: Digest): Digest {
@@ -112,7 +112,7 @@ export class Parties implements PartyClients {
   }
 
   managesClients(party: string): boolean {
-    return remembered(this.#current().managing, party, () => this.managedBy(party).length > 0);
+    return recall(this.#current().managing, party, () => this.managedBy(party).length > 0);
   }
 
   /** Every permission check starts here. Returns the same object while the rights are unchanged. */
@@ -127,7 +127,7 @@ export class Parties implements PartyClients {
     const derived = this.#current();
     if (derived.shared !== shared) derived.rights.clear();
     derived.shared = shared;
-    return remembered(derived.rights, client, () => this.#permissionsOf(client, nowMs).rights);
+    return recall(derived.rights, client, () => this.#permissionsOf(client, nowMs).rights);
   }
 
   #permissionsOf(client: Digest, nowMs: number): Permissions {
@@ -273,9 +273,4 @@ export class Parties implements PartyClients {
     this.#derived = { view, changes, parties, shared: null, ...caches };
     return this.#derived;
   }
-}
-
-function remembered<K, V>(cache: Map<K, V>, key: K, compute: () => V): V {
-  const known = cache.get(key);
-  return known === undefined ? (cache.set(key, compute()).get(key) as V) : known;
 }

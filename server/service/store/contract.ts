@@ -56,6 +56,8 @@ export interface StoreWrite {
 export interface Store extends StoreReader {
   /** Returns the new revision. A key may occur twice only if it is first put and then deleted. */
   commit(writes: readonly StoreWrite[]): number;
+  /** @internal The store's own string for this key, which an index can hold at no cost. */
+  intern?(key: string): string;
 }
 
 /** One change in the history. If the key was deleted, `version` is null. */

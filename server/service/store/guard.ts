@@ -11,6 +11,7 @@ import { bytesOf, type Digest, hex, latin1 } from "../../../protocol/base/bytes.
 import type { ErrorCode } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { LEASES_MAX, LEASES_PER_CLIENT_MAX } from "../../../protocol/base/limits.ts";
+import { LastEntry, recall } from "../../../protocol/base/memo.ts";
 import { NAME_LENGTH_MAX, partyOf, shownName } from "../../../protocol/governance/names.ts";
 import { historyShare, readerLeasesMax, SHORTENING_SHARE } from "../../../protocol/governance/party-bounds.ts";
 import { ownerNamed } from "../../../protocol/governance/permissions.ts";
@@ -53,8 +54,9 @@ export class Guard implements LeaseAccess {
   directory: PartyDirectory = NO_PARTIES;
   readonly #store: GuardOptions["store"];
   readonly #options: GuardOptions;
-  /** Null while entries are loaded. */
-  #policy: Policy | null = null;
+  /** By level. Only a joint write changes it. */
+  readonly #policy = new LastEntry<number, Policy>();
+  readonly #readPolicy = (level: number): Policy => Policy.of(this.#store, level);
   #caller: Caller = { client: STORE_WRITER, timestampMs: 0 };
 
   constructor(options: GuardOptions) {
@@ -64,9 +66,7 @@ export class Guard implements LeaseAccess {
 
   get policy(): Policy {
     const level = this.#options.level();
-    if (level < SINCE.rules) return Policy.NONE;
-    if (this.#policy?.level !== level) this.#policy = Policy.of(this.#store, level);
-    return this.#policy;
+    return level < SINCE.rules ? Policy.NONE : recall(this.#policy, level, this.#readPolicy);
   }
 
   /** Quotas do not apply in an open cluster, where anyone can create new clients. */
@@ -97,7 +97,7 @@ export class Guard implements LeaseAccess {
   }
 
   entryLoaded(): void {
-    this.#policy = null;
+    this.#policy.clear();
   }
 
   beginCommand(caller: Caller): void {
@@ -107,7 +107,7 @@ export class Guard implements LeaseAccess {
   /** Checks the writes against rules and quotas. If they pass, the caller must commit them. @throws Refusal */
   check(writes: readonly StoreWrite[]): void {
     const { policy } = this;
-    if (this.#caller.client === JOINT_WRITER) this.#policy = policy.after(writes, this.#store);
+    if (this.#caller.client === JOINT_WRITER) this.#policy.set(policy.level, policy.after(writes, this.#store));
     else if (policy.isActive) {
       const party = this.directory.partyOf(this.#caller.client);
       for (const write of writes) this.#checkRule(write, party);

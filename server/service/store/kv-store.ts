@@ -175,6 +175,11 @@ export class KvStore implements Store, StoreHistory {
     return this.#keys.slot(key) !== undefined;
   }
 
+  intern(key: string): string {
+    const slot = this.#keys.slot(key);
+    return slot === undefined ? key : this.#keys.key(slot);
+  }
+
   authorOf(key: string): Author | null {
     return this.#index.authorOf(key);
   }
@@ -521,7 +526,7 @@ export class KvStore implements Store, StoreHistory {
   }
 
   #append(revision: number, index: number, { key, value, lease }: StoreWrite): void {
-    const slot = this.#keys.slot(key, value !== null) ?? this.#keys.add(key);
+    const slot = this.#keys.slot(key) ?? this.#keys.add(key);
     const version = this.#keys.versions.get(slot);
     const writer = this.#scratch.reset(key.length + (value?.length ?? 0) + CHANGE_HEADER_BYTES_MAX);
     const stamp = this.#level() >= SINCE.stamps ? this.#stamps.bytes : null;

@@ -20,7 +20,6 @@ export class LeasedStore implements Store {
   /** Keys by lease id. Most leases have one key and need no tree. */
   readonly #keys = new Map<string, string | Tree<true>>();
   #size = 0;
-  #keyBytes = 0;
 
   /** `check` sees the writes of each command before they are committed, and may throw a `Refusal`. */
   constructor(
@@ -42,7 +41,7 @@ export class LeasedStore implements Store {
   }
 
   get heldBytes(): number {
-    return this.#keyBytes + this.#size * INDEXED_BYTES;
+    return this.#size * INDEXED_BYTES;
   }
 
   find(key: string, at?: number): Version | null {
@@ -63,7 +62,8 @@ export class LeasedStore implements Store {
       if (before === after) continue;
       moved?.set(key, after);
       if (before !== "") this.#remove(before, key);
-      if (after !== "") this.#add(after, key);
+      // The index shares the store's strings. For a new key, the store will keep this very string.
+      if (after !== "") this.#add(after, this.#store.intern?.(key) ?? key);
     }
     return this.#store.commit(writes);
   }
@@ -95,7 +95,6 @@ export class LeasedStore implements Store {
   #add(lease: string, key: string): void {
     const keys = this.#keys.get(lease);
     this.#size += 1;
-    this.#keyBytes += key.length;
     if (keys === undefined) this.#keys.set(lease, key);
     else if (typeof keys !== "string") keys.set(key, true);
     else {
@@ -109,7 +108,6 @@ export class LeasedStore implements Store {
   #remove(lease: string, key: string): void {
     const keys = this.#keys.get(lease);
     this.#size -= 1;
-    this.#keyBytes -= key.length;
     if (typeof keys === "object") keys.delete(key);
     if (typeof keys === "string" || keys?.isEmpty) this.#keys.delete(lease);
   }

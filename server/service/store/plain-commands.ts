@@ -5,6 +5,7 @@
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { RANGE_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../../protocol/base/limits.ts";
+import { recall } from "../../../protocol/base/memo.ts";
 import type { Result, WireEntry } from "../../../protocol/store/commands.ts";
 import { encodeStoreResult, type StoreCommandOf } from "../../../protocol/store/store-commands.ts";
 import type { ValueCache } from "../value-cache.ts";
@@ -14,6 +15,11 @@ import type { Work } from "./work.ts";
 
 /** Larger responses are not cached, because caching would save little of their cost. */
 const ANSWER_BYTES_MAX = 4 * 1024;
+
+/** The answer for a missing key has the store's revision, so any write would outdate it. */
+function isCacheable(answer: Result | Uint8Array): boolean {
+  return ArrayBuffer.isView(answer) && answer.length <= ANSWER_BYTES_MAX;
+}
 
 export class PlainCommands {
   readonly #store: Store;
@@ -54,16 +60,15 @@ export class PlainCommands {
   get(command: StoreCommandOf<"get">): Result | Uint8Array {
     const fault = keyFault(command.key);
     if (fault) return fault;
-    const key = latin1(command.key);
-    const known = this.#answers.get(key);
-    if (known) return known;
+    return recall(this.#answers, latin1(command.key), this.#answer, isCacheable);
+  }
+
+  readonly #answer = (key: string): Result | Uint8Array => {
     const present = this.#store.find(key);
     if (!present) return { type: "absent", revision: this.#store.revision };
     const { createRevision, modRevision, version } = present;
-    const answer = encodeStoreResult({ type: "found", value: present.value(), createRevision, modRevision, version });
-    if (answer.length <= ANSWER_BYTES_MAX) this.#answers.set(key, answer);
-    return answer;
-  }
+    return encodeStoreResult({ type: "found", value: present.value(), createRevision, modRevision, version });
+  };
 
   range(command: StoreCommandOf<"range">, work: Work): Result {
     const from = latin1(command.from);

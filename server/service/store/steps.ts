@@ -2,6 +2,7 @@
 
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { storeLimitsAt } from "../../../protocol/base/limits.ts";
+import { recall } from "../../../protocol/base/memo.ts";
 import { isOperation, type StoreOperation } from "../../../protocol/store/operations.ts";
 import {
   type Comparison,
@@ -24,13 +25,18 @@ export interface Transaction {
 
 export type Step = StoreOperation | Transaction;
 
-/** Cached, because the permission check and execution both decode the transaction. */
+/**
+ * The permission check and execution both decode the transaction. One that is valid at a level stays valid, and the
+ * same, at all higher ones.
+ */
 const decodedOf = new WeakMap<StoreCommandOf<"txn">, Transaction>();
 
 /** @throws Refusal if the transaction is invalid or too large */
 export function decodeTransaction(command: StoreCommandOf<"txn">, level: number): Transaction {
-  const known = decodedOf.get(command);
-  if (known) return known;
+  return recall(decodedOf, command, () => decodeWhole(command, level));
+}
+
+function decodeWhole(command: StoreCommandOf<"txn">, level: number): Transaction {
   const { txnParts, txnDepth } = storeLimitsAt(level);
   let parts = 0;
   const decode = ({ conditions, success, failure }: StoreCommandOf<"txn">, depth: number): Transaction => {
@@ -46,9 +52,7 @@ export function decodeTransaction(command: StoreCommandOf<"txn">, level: number)
     };
     return { type: "transaction", conditions, success: success.map(step), failure: failure.map(step) };
   };
-  const transaction = decode(command, 1);
-  decodedOf.set(command, transaction);
-  return transaction;
+  return decode(command, 1);
 }
 
 export function comparisonsOf({ conditions, success, failure }: Transaction): Comparison[] {

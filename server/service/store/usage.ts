@@ -11,6 +11,7 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
+import { LastEntry, recall } from "../../../protocol/base/memo.ts";
 import type { HistoryUse } from "../../../protocol/governance/party-bounds.ts";
 import { ownerNamed, partyNamed, type Succession } from "../../../protocol/governance/permissions.ts";
 import { weightOf } from "../../../protocol/governance/rules.ts";
@@ -38,7 +39,15 @@ export class Sums {
   deletionBytes = 0;
 
   add(other: Sums, sign: 1 | -1): void {
-    for (const name of Object.keys(this) as Exclude<keyof Sums, "add">[]) this[name] += sign * other[name];
+    this.keys += sign * other.keys;
+    this.keyBytes += sign * other.keyBytes;
+    this.valueBytes += sign * other.valueBytes;
+    this.leases += sign * other.leases;
+    this.changes += sign * other.changes;
+    this.changeBytes += sign * other.changeBytes;
+    this.created += sign * other.created;
+    this.deletions += sign * other.deletions;
+    this.deletionBytes += sign * other.deletionBytes;
   }
 }
 
@@ -52,12 +61,36 @@ export function boundedUse(sums: Readonly<Sums>, level: number): HistoryUse {
 interface Writer {
   readonly id: Digest;
   readonly own: Sums;
-  /** Shared by all writers of the party, or by all whose keys it inherits. */
-  party: Sums;
 }
 
-function sumsIn(groups: Map<string | null, Sums>, party: string | null): Sums {
-  return groups.get(party) ?? (groups.set(party, new Sums()).get(party) as Sums);
+/** The writers' sums by party, for one succession. */
+class Groups {
+  /** The null key is for clients without a party. */
+  readonly parties: ReadonlyMap<string | null, Sums>;
+  /** By successor. */
+  readonly inherited: ReadonlyMap<string | null, Sums>;
+  readonly #succession: Succession;
+  readonly #byWriter: Sums[] = [];
+
+  constructor(succession: Succession) {
+    const { parties, successors } = succession;
+    this.#succession = succession;
+    this.parties = new Map([...parties, null].map((party) => [party, new Sums()]));
+    this.inherited = new Map((successors.size > 0 ? parties : []).map((party) => [party, new Sums()]));
+  }
+
+  /** The sums to which this writer contributes. */
+  of(number: number): Sums {
+    return this.#byWriter[number] as Sums;
+  }
+
+  add(number: number, { id, own }: Writer, name: string | null): void {
+    const owner = ownerNamed(this.#succession, name);
+    const groups = owner === partyNamed(this.#succession.parties, name) ? this.parties : this.inherited;
+    const sums = id === JOINT_WRITER ? new Sums() : (groups.get(owner) as Sums);
+    sums.add(own, 1);
+    this.#byWriter[number] = sums;
+  }
 }
 
 export class Usage {
@@ -68,15 +101,10 @@ export class Usage {
   readonly #numbers = new Map<Digest, number>();
   readonly #writers: (Writer | undefined)[] = [undefined];
   readonly #free: number[] = [];
-  /** The null key is for clients without a party. */
-  readonly #parties = new Map<string | null, Sums>();
-  /** The last result of `numberOf`: the commands of a request have one writer. */
-  #lastId = STORE_WRITER;
-  #lastNumber = 0;
-  /** By successor. */
-  readonly #inherited = new Map<string | null, Sums>();
-  /** What `#parties` and `#inherited` were computed for. */
-  #grouped: Succession = { parties: [], successors: NO_SUCCESSORS };
+  #succession: Succession = { parties: [], successors: NO_SUCCESSORS };
+  /** Every change is counted here, even if the succession is outdated. */
+  #groups = new Groups(this.#succession);
+  readonly #grouped = new LastEntry<Succession, Groups>();
 
   get heldBytes(): number {
     return this.#numbers.size * WRITER_BYTES;
@@ -100,11 +128,7 @@ export class Usage {
   /** The caller must then add usage for the writer (invariant 2). */
   numberOf(id: Digest): number {
     if (id === STORE_WRITER) return 0;
-    if (id !== this.#lastId)
-      this.#lastNumber = this.#numbers.get(id) ?? this.#add(id, this.#free.pop() ?? this.#writers.length);
-    // Also if they are equal, so that the next comparison is one of pointers.
-    this.#lastId = id;
-    return this.#lastNumber;
+    return this.#numbers.get(id) ?? this.#add(id, this.#free.pop() ?? this.#writers.length);
   }
 
   idOf(number: number): Digest | null {
@@ -113,7 +137,8 @@ export class Usage {
 
   countKey(number: number, sign: 1 | -1, keyBytes: number, valueBytes: number): void {
     if (number === 0) return;
-    const { own, party } = this.#writer(number);
+    const { own } = this.#writer(number);
+    const party = this.#groups.of(number);
     own.keys += sign;
     own.keyBytes += sign * keyBytes;
     own.valueBytes += sign * valueBytes;
@@ -126,7 +151,8 @@ export class Usage {
   /** `createdKeyBytes` is the key's length if the change created it, and otherwise 0. */
   countChange(number: number, sign: 1 | -1, bytes: number, createdKeyBytes: number, deletes: boolean): void {
     if (number === 0) return;
-    const { own, party } = this.#writer(number);
+    const { own } = this.#writer(number);
+    const party = this.#groups.of(number);
     if (createdKeyBytes > 0) {
       const weight = sign * weightOf({ keys: 1, keyBytes: createdKeyBytes, valueBytes: 0, leases: 0 });
       own.created += weight;
@@ -148,7 +174,8 @@ export class Usage {
   countLease(owner: Digest, sign: 1 | -1): void {
     const number = this.numberOf(owner);
     if (number === 0) return;
-    const { own, party } = this.#writer(number);
+    const { own } = this.#writer(number);
+    const party = this.#groups.of(number);
     own.leases += sign;
     party.leases += sign;
     this.#releaseIfUnused(number);
@@ -166,8 +193,9 @@ export class Usage {
 
   /** What counts towards a party's quota and bounds. Pass null for all clients whose keys belong to no party. */
   of(party: string | null): Readonly<Sums> {
-    const inherited = this.inheritedBy(party);
-    const own = sumsIn(this.#parties, party);
+    const groups = this.#currentGroups();
+    const inherited = groups.inherited.get(party);
+    const own = groups.parties.get(party) ?? new Sums();
     if (!inherited || !this.countsInherited()) return own;
     const both = new Sums();
     both.add(own, 1);
@@ -176,37 +204,42 @@ export class Usage {
   }
 
   inheritedBy(party: string | null): Readonly<Sums> | undefined {
+    return this.#currentGroups().inherited.get(party);
+  }
+
+  #currentGroups(): Groups {
     const { parties } = this.directory;
     const successors = this.successors();
-    if (parties !== this.#grouped.parties || successors !== this.#grouped.successors) {
-      this.#grouped = { parties, successors };
-      for (const client of this.#numbers.keys()) this.regroup(client);
-    }
-    return this.#inherited.get(party);
+    if (parties !== this.#succession.parties || successors !== this.#succession.successors)
+      this.#succession = { parties, successors };
+    this.#groups = recall(this.#grouped, this.#succession, this.#groupAll);
+    return this.#groups;
   }
+
+  readonly #groupAll = (succession: Succession): Groups => {
+    const groups = new Groups(succession);
+    for (const [id, number] of this.#numbers) groups.add(number, this.#writer(number), this.directory.nameOf(id));
+    return groups;
+  };
 
   *writers(): Generator<readonly [number: number, id: Digest, sums: Readonly<Sums>]> {
     for (const [id, number] of this.#numbers) yield [number, id, this.#writer(number).own];
   }
 
+  /** Call this when the client's name has changed. */
   regroup(client: Digest): void {
-    const writer = this.#writers[this.#numbers.get(client) ?? 0];
-    if (!writer) return;
-    writer.party.add(writer.own, -1);
-    writer.party = this.#groupOf(client);
-    writer.party.add(writer.own, 1);
-  }
-
-  #groupOf(client: Digest): Sums {
-    if (client === JOINT_WRITER) return new Sums();
-    const name = this.directory.nameOf(client);
-    const owner = ownerNamed(this.#grouped, name);
-    return sumsIn(owner === partyNamed(this.#grouped.parties, name) ? this.#parties : this.#inherited, owner);
+    const number = this.#numbers.get(client);
+    if (number === undefined) return;
+    const writer = this.#writer(number);
+    this.#groups.of(number).add(writer.own, -1);
+    this.#groups.add(number, writer, this.directory.nameOf(client));
   }
 
   #add(id: Digest, number: number): number {
     this.#numbers.set(id, number);
-    this.#writers[number] = { id, own: new Sums(), party: this.#groupOf(id) };
+    const writer = { id, own: new Sums() };
+    this.#writers[number] = writer;
+    this.#groups.add(number, writer, this.directory.nameOf(id));
     return number;
   }
 
@@ -221,7 +254,6 @@ export class Usage {
     const { id, own } = this.#writer(number);
     if (own.keys + own.leases + own.changes > 0) return;
     this.#numbers.delete(id);
-    this.#lastId = STORE_WRITER;
     this.#writers[number] = undefined;
     this.#free.push(number);
   }

@@ -161,7 +161,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "9.8: below its level a command is answered like bytes that are none",
     foundBy: "test/unit/service/kv-service.test.ts",
     file: "server/service/kv-service.ts",
-    find: "|| levelOfCommand(command) > level",
+    find: "|| levelOfCommand(command) > this.#level()",
     replace: "",
   },
   {

@@ -1,8 +1,12 @@
 /** The overlay in front of the stored state: current, in flight, cache, disk (protocol section 6). */
-import { describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { ReplicatedState } from "../../../server/service/state.ts";
 import { Arena, ValueCache } from "../../../server/service/value-cache.ts";
+import { setMemosVerified } from "../../support/verified-memos.ts";
+
+// These tests count the reads of the disk.
+beforeEach(() => setMemosVerified(false));
 
 class Disk extends Map<string, Uint8Array> {
   reads = 0;
