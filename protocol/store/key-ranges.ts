@@ -5,6 +5,7 @@
 
 import { countBefore } from "../base/binary-search.ts";
 import { prefixEnd } from "../base/bytes.ts";
+import { recall } from "../base/memo.ts";
 
 /**
  * The keys with from <= key < to. If `to` is null, the range has no end. The range is empty if `to` is not above
@@ -82,20 +83,30 @@ export function areCanonical(prefixes: readonly string[]): boolean {
   return canonical.length === prefixes.length && canonical.every((prefix, index) => prefix === prefixes[index]);
 }
 
+/** One request can name 100,000s of ranges, so a check must not walk the prefixes. */
+const coveredBy = new WeakMap<readonly string[], readonly KeyRange[]>();
+
+const joinPrefixes = (prefixes: readonly string[]): readonly KeyRange[] => joinedRanges(prefixes.map(rangeOfPrefix));
+
+/** The last of the joined ranges that begins at or below the key. */
+function rangeAtOrBelow(prefixes: readonly string[], key: string): KeyRange | undefined {
+  const ranges = recall(coveredBy, prefixes, joinPrefixes);
+  const count = countBefore(ranges, ({ from }) => from <= key);
+  return count === 0 ? undefined : ranges[count - 1];
+}
+
 /**
- * Whether every key in the range begins with one of the canonical `prefixes`. Prefixes combine: "a" and "b" cover ["a",
- * "c"). An empty range is always covered.
+ * Whether every key in the range begins with one of the `prefixes`, which must never change. Prefixes combine: "a" and
+ * "b" cover ["a", "c"). An empty range is always covered.
  */
 export function covers(prefixes: readonly string[], { from, to }: KeyRange): boolean {
-  let at = from;
-  if (to !== null && at >= to) return true;
-  for (const prefix of prefixes) {
-    if (prefix > at) return false;
-    const end = prefixEnd(prefix);
-    if (end === null) return true;
-    if (end <= at) continue;
-    at = end;
-    if (to !== null && at >= to) return true;
-  }
-  return false;
+  if (prefixes[0] === "" || (to !== null && from >= to)) return true;
+  const end = rangeAtOrBelow(prefixes, from)?.to;
+  return end !== undefined && (end === null || (to !== null && to <= end));
+}
+
+/** Like `covers`, for one key. */
+export function coversKey(prefixes: readonly string[], key: string): boolean {
+  const end = rangeAtOrBelow(prefixes, key)?.to;
+  return end !== undefined && (end === null || key < end);
 }

@@ -80,9 +80,10 @@ export class SpaceReports {
   refusal(request: Request): SpaceRefusal | null {
     if (!this.isShort()) return null;
     const { grows } = this.#options;
-    const disk = grows(request, "disk") ? LOW_DISK : 0;
-    if (this.isShort(disk)) return "STORAGE_FULL";
-    return this.isShort(disk | LOW_MEMORY) && grows(request, "memory") ? "MEMORY_FULL" : null;
+    // Each question decodes the request, so none is asked that cannot change the answer.
+    if (this.isShort(LOW_DISK) && grows(request, "disk")) return "STORAGE_FULL";
+    const isShort = this.isShort(LOW_MEMORY) || (!this.isShort(LOW_DISK) && grows(request, "disk"));
+    return isShort && grows(request, "memory") ? "MEMORY_FULL" : null;
   }
 
   /** @throws Malformed */

@@ -6,6 +6,7 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { type SessionBounds, sessionBounds } from "../../../protocol/governance/party-bounds.ts";
 import { type Client, longestUnused } from "./client-records.ts";
 import type { ClientStore } from "./client-store.ts";
+import { Ranking } from "./ranking.ts";
 
 export interface BoundedParties {
   readonly parties: readonly string[];
@@ -40,17 +41,24 @@ function shrink(store: ClientStore, clients: readonly Client[], bounds: SessionB
   reduce(clients, bytesOf, bounds.replyBytes, (client) => store.dropReplies(client, client.cachedBytes - 1));
 }
 
-/** Calls `drop` for the largest client, the first of equals, until the total is within `most`. */
+/** Calls `drop` for the largest client, the lowest id among equals, until the total is within `most`. */
 function reduce(
   clients: readonly Client[],
   sizeOf: (client: Client) => number,
   most: number,
   drop: (client: Client) => void,
 ): void {
-  for (let total = clients.reduce((sum, client) => sum + sizeOf(client), 0); total > most; ) {
-    const largest = clients.reduce((a, b) => (sizeOf(b) > sizeOf(a) ? b : a));
+  let total = clients.reduce((sum, client) => sum + sizeOf(client), 0);
+  if (total <= most) return;
+  const rankOf = (client: Client): number => Number.MAX_SAFE_INTEGER - sizeOf(client);
+  const ranking = new Ranking<Client>();
+  for (const client of clients) ranking.add(rankOf(client), client);
+  while (total > most) {
+    const largest = ranking.first as Client;
+    ranking.delete(rankOf(largest), largest);
     total -= sizeOf(largest);
     drop(largest);
     total += sizeOf(largest);
+    ranking.add(rankOf(largest), largest);
   }
 }

@@ -30,6 +30,7 @@ import {
   RANGE_ENTRIES_MAX,
 } from "../../../protocol/base/limits.ts";
 import type { ResultOf } from "../../../protocol/store/commands.ts";
+import { coversKey } from "../../../protocol/store/key-ranges.ts";
 import { LEASE_CHOSEN_TEXT, LEASE_ENDED_TEXT, LEASE_SHARED_TEXT } from "../../../protocol/store/refusal-messages.ts";
 import type { LeaseState, StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
 import { roundedEndMs } from "../../../protocol/store/ttl-step.ts";
@@ -313,7 +314,7 @@ export class Leases {
       let bytes = 0;
       for (const key of this.#store.keysOf(lease.id, after === null ? "" : `${latin1(after)}\0`)) {
         if (readable) work.scan();
-        if (readable && !readable.some((prefix) => key.startsWith(prefix))) continue;
+        if (readable && !coversKey(readable, key)) continue;
         bytes += key.length;
         if (keys.length === RANGE_ENTRIES_MAX || (keys.length > 0 && bytes > RANGE_BYTES_MAX)) return page(true);
         keys.push(bytesOf(key));

@@ -1,10 +1,11 @@
 /**
  * Executes `whoami`, `rules`, `succession`, `inheritance`, `addClient` and `revokeClient` (docs/internals/rules.md).
  */
+import { countBefore } from "../../../protocol/base/binary-search.ts";
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { type StoredRule, weightOf } from "../../../protocol/governance/rules.ts";
 import { NO_COMMAND } from "../../../protocol/store/commands.ts";
-import { canonicalPrefixes, commonPrefixes } from "../../../protocol/store/key-ranges.ts";
+import { canonicalPrefixes, prefixOf } from "../../../protocol/store/key-ranges.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../../protocol/store/store-commands.ts";
 import type { Caller, PartyClients, RulesReport } from "../rights/party-contract.ts";
 import type { Guard } from "./guard.ts";
@@ -63,11 +64,13 @@ export class PartyCommands {
     const standing = clients.standingOf(caller);
     const { rules, isActive } = this.#guard.policy;
     const own = canonicalPrefixes([...standing.read, ...standing.write].map(latin1));
+    const concerns = ({ prefix }: StoredRule): boolean =>
+      prefixOf(own, prefix) !== null || (own[countBefore(own, (each) => each < prefix)]?.startsWith(prefix) ?? false);
     return {
       type: "whoami",
       ...standing,
       usage: this.#usageOf(clients.partyOf(caller.client)),
-      rules: rules.filter(({ prefix }) => commonPrefixes([prefix], own).length > 0).map(wireRule),
+      rules: rules.filter(concerns).map(wireRule),
       hasPolicy: isActive,
       parties: [...clients.parties],
     };
