@@ -10,6 +10,7 @@ export const DIGEST_BYTES = 32;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const lenient = new TextDecoder("utf-8", { ignoreBOM: true });
 const node = (globalThis as { Buffer?: typeof Buffer }).Buffer;
 
 export const EMPTY = new Uint8Array(0);
@@ -62,6 +63,12 @@ export function textOf(bytes: Uint8Array): string | null {
   } catch {
     return null;
   }
+}
+
+/** Like `textOf`, but invalid bytes cost no exception, which takes longer than decoding a few kilobytes. */
+export function shortTextOf(bytes: Uint8Array): string | null {
+  const text = lenient.decode(bytes);
+  return !text.includes("\ufffd") || sameBytes(utf8(text), bytes) ? text : null;
 }
 
 /** A Buffer in Node, and a Uint8Array in browsers. */

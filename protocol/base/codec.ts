@@ -5,7 +5,7 @@
  */
 
 import { Encoder } from "cbor-x/index-no-eval";
-import { allocate, inThisRealm, isBytes } from "./bytes.ts";
+import { allocate, inThisRealm, isBytes, shortTextOf } from "./bytes.ts";
 import { assert, Malformed } from "./errors.ts";
 
 const DEPTH_MAX = 8;
@@ -49,8 +49,13 @@ export type Form =
 
 export type Infer<S> = S extends Schema<infer T> ? T : never;
 
+/** One error for each code, because a request can have 10,000s of malformed parts, and a stack trace is slow. */
+const failures = new Map<string, Malformed>();
+
 function fail(code: string): never {
-  throw new Malformed(code);
+  const failure = failures.get(code) ?? Object.assign(new Malformed(code), { stack: `Malformed: ${code}` });
+  failures.set(code, failure);
+  throw failure;
 }
 
 /**
@@ -290,17 +295,11 @@ function scan(input: Uint8Array, itemsMax: number): void {
   if (at !== length) fail("TRAILING_BYTES");
 }
 
-const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-
 /** The decoder would silently replace invalid UTF-8, so different inputs could decode to the same string. */
 function scanText(input: Uint8Array): void {
   for (let index = 0; index < input.length; index++) {
     if ((input[index] as number) < 128) continue;
-    try {
-      strict.decode(input);
-    } catch {
-      fail("CBOR_TEXT");
-    }
+    if (shortTextOf(input) === null) fail("CBOR_TEXT");
     return;
   }
 }

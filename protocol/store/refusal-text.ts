@@ -2,7 +2,7 @@
  * Formats keys and rights for refusal messages. Replicas must agree on these texts, so nothing here may depend on the
  * Unicode version of the runtime.
  */
-import { bytesOf, prefixEnd, textOf } from "../base/bytes.ts";
+import { bytesOf, prefixEnd, shortTextOf } from "../base/bytes.ts";
 import { isOneKey, type KeyRange } from "./key-ranges.ts";
 
 /** Two keys, two names and the advice must fit into a message of 512 characters. */
@@ -14,7 +14,7 @@ const WHOLE_CHARACTERS = /^(?:[^\\\ud800-\udbff]|[\ud800-\udbff].|\\(?:["\\]|x..
 
 /** Quotes a key on one line, truncating a long one. Any client can cause many refusals, so this must be fast. */
 export function keyText(key: string): string {
-  const text = textOf(bytesOf(key));
+  const text = shortTextOf(bytesOf(key));
   const start = (text ?? key).slice(0, SHOWN_LENGTH_MAX + 1);
   const shown = start.replace(text === null ? ESCAPED_IN_BYTES : ESCAPED_IN_TEXT, escapeOf);
   if (shown.length <= SHOWN_LENGTH_MAX) return `"${shown}"`;
