@@ -3,27 +3,52 @@
  * Its bytes and values equal those of their schemas. Where a function here returns null, cbor-x takes over, and reports
  * what is wrong.
  */
-import { allocate, ByteView, EMPTY } from "../base/bytes.ts";
+import { allocate, ByteView, EMPTY, writeLatin1 } from "../base/bytes.ts";
 import { headLength, measureWire, type Wire } from "../base/codec.ts";
 import { writeU32 } from "../base/layout.ts";
-import { RANGE_ENTRIES_MAX } from "../base/limits.ts";
+import { RANGE_ENTRIES_MAX, REQUEST_BYTES_MAX, TXN_LIST_MAX } from "../base/limits.ts";
 import { COMMANDS, type Command, DECODED_BYTES_MAX, RESULTS, type Result, type ResultOf } from "./commands.ts";
 
 const [PUT] = COMMANDS.put;
 const [GET] = COMMANDS.get;
 const [WRITTEN] = RESULTS.written;
 const [FOUND] = RESULTS.found;
+const [PAGE] = RESULTS.page;
 /** These repeat the schema in store-commands.ts, which imports this file. */
+const TXN = 14;
+const COMPARISON_FIELDS = 6;
 const PAGE_AT = 11;
 const ENTRY_FIELDS = 6;
 const LEASE_BYTES_MAX = 8;
 
-interface PageAt {
+/** A replica passes latin1 strings, so that it copies no key unless the page is sent. */
+type Bytes = Uint8Array | string;
+
+export interface PageEntry<B extends Bytes = Bytes> {
+  key: B;
+  value: Uint8Array | null;
+  createRevision: number;
+  modRevision: number;
+  version: number;
+  lease: B;
+}
+
+export interface PageAt<B extends Bytes = Bytes> {
   type: "pageAt";
   revision: number;
-  next: Uint8Array | null;
-  entries: (ResultOf<"page">["entries"][number] & { lease: Uint8Array })[];
+  next: B | null;
+  entries: PageEntry<B>[];
 }
+
+/** Its entries are encoded without their leases. */
+export interface NewestPage {
+  type: "page";
+  revision: number;
+  more: boolean;
+  entries: PageEntry[];
+}
+
+export type FlatPage = PageAt | NewestPage;
 
 const NUMBER = 0x00;
 const BYTES = 0x40;
@@ -55,14 +80,15 @@ function writeHead(out: Uint8Array, at: number, kind: number, value: number): nu
   return at + length;
 }
 
-function bytesLength({ length }: Uint8Array): number {
+function bytesLength({ length }: Bytes): number {
   return headLength(length) + length;
 }
 
-function writeBytes(out: Uint8Array, at: number, bytes: Uint8Array): number {
+function writeBytes(out: Uint8Array, at: number, bytes: Bytes): number {
   const { length } = bytes;
   const start = writeHead(out, at, BYTES, length);
-  out.set(bytes, start);
+  if (typeof bytes === "string") writeLatin1(out, start, bytes);
+  else out.set(bytes, start);
   return start + length;
 }
 
@@ -97,24 +123,35 @@ export function encodeFlatResult(result: ResultOf<"written" | "found">): Uint8Ar
   return out;
 }
 
-/** A list reads all its pages but the first in this form, so it skips even the intermediate arrays of `encodePage`. */
-export function encodePageAt({ revision, next, entries }: PageAt): Uint8Array {
-  let bytes = headLength(revision) + measureWire(next) + headLength(entries.length);
-  for (const { key, value, createRevision, modRevision, version, lease } of entries) {
-    bytes += 1 + bytesLength(key) + (value ? bytesLength(value) : 1) + bytesLength(lease);
+/** The length of `encodeFlatPage(page)`. */
+export function measureFlatPage(page: FlatPage): number {
+  const hasLeases = page.type === "pageAt";
+  const nextBytes = hasLeases && page.next !== null ? bytesLength(page.next) : 1;
+  let bytes = START_BYTES + headLength(page.revision) + nextBytes + headLength(page.entries.length);
+  for (const { key, value, createRevision, modRevision, version, lease } of page.entries) {
+    bytes += 1 + bytesLength(key) + (value ? bytesLength(value) : 1) + (hasLeases ? bytesLength(lease) : 0);
     bytes += headLength(createRevision) + headLength(modRevision) + headLength(version);
   }
-  const out = begin(PAGE_AT, 3, bytes);
-  let at = writeItem(out, writeHead(out, START_BYTES, NUMBER, revision), next);
-  at = writeHead(out, at, LIST, entries.length);
-  for (const { key, value, createRevision, modRevision, version, lease } of entries) {
-    out[at++] = LIST + ENTRY_FIELDS;
+  return bytes;
+}
+
+/** A list reads all its pages but the first in this form, so it skips even the intermediate arrays of `encodePage`. */
+export function encodeFlatPage(page: FlatPage): Uint8Array {
+  const hasLeases = page.type === "pageAt";
+  const out = begin(hasLeases ? PAGE_AT : PAGE, 3, measureFlatPage(page) - START_BYTES);
+  let at = writeHead(out, START_BYTES, NUMBER, page.revision);
+  if (!hasLeases) at = writeItem(out, at, page.more);
+  else at = page.next === null ? writeItem(out, at, null) : writeBytes(out, at, page.next);
+  at = writeHead(out, at, LIST, page.entries.length);
+  for (const { key, value, createRevision, modRevision, version, lease } of page.entries) {
+    out[at++] = LIST + ENTRY_FIELDS - (hasLeases ? 0 : 1);
     at = writeBytes(out, at, key);
     if (value) at = writeBytes(out, at, value);
     else out[at++] = NULL;
     at = writeHead(out, at, NUMBER, createRevision);
     at = writeHead(out, at, NUMBER, modRevision);
     at = writeHead(out, at, NUMBER, version);
+    if (!hasLeases) continue;
     if (lease.length > 0) at = writeBytes(out, at, lease);
     else out[at++] = BYTES;
   }
@@ -154,6 +191,10 @@ class FieldReader {
 
   get isComplete(): boolean {
     return this.#at === this.#length;
+  }
+
+  get hasFailed(): boolean {
+    return this.#at > this.#length;
   }
 
   number(): number {
@@ -221,12 +262,47 @@ export function decodeFlatCommand(input: Uint8Array): Command | null {
   return fields.isComplete ? command : null;
 }
 
-function readPageAt(fields: FieldReader): PageAt | null {
+/** Whether the bytes begin like a transaction. */
+export function isTransaction(input: Uint8Array): boolean {
+  return beginsAs(input, TXN, 3);
+}
+
+export interface TransactionOutline {
+  readonly comparisons: number;
+  /** Those of both branches, still encoded. */
+  readonly operations: readonly Uint8Array[];
+}
+
+/**
+ * For counting the parts of what `isTransaction` accepts. Null exactly if it cannot be decoded, but nothing is thrown.
+ */
+export function outlineOf(input: Uint8Array): TransactionOutline | null {
+  const fields = new FieldReader(input);
+  const comparisons = fields.listLength();
+  if (comparisons > TXN_LIST_MAX) return null;
+  for (let left = comparisons; left > 0; left--) {
+    if (fields.listLength() !== COMPARISON_FIELDS) return null;
+    fields.bytes(DECODED_BYTES_MAX.key);
+    fields.bytesOrNull(DECODED_BYTES_MAX.key);
+    if (Math.max(fields.number(), fields.number()) > 0xffff_ffff) return null;
+    fields.number();
+    fields.bytes(DECODED_BYTES_MAX.value);
+  }
+  const operations: Uint8Array[] = [];
+  for (let branch = 0; branch < 2; branch++) {
+    const count = fields.listLength();
+    if (count > TXN_LIST_MAX) return null;
+    for (let left = count; left > 0 && !fields.hasFailed; left--) operations.push(fields.bytes(REQUEST_BYTES_MAX));
+  }
+  return fields.isComplete ? { comparisons, operations } : null;
+}
+
+function readPageAt(fields: FieldReader): PageAt<Uint8Array> | null {
   const revision = fields.number();
   const next = fields.bytesOrNull(DECODED_BYTES_MAX.key);
   const count = fields.listLength();
   if (count > RANGE_ENTRIES_MAX) return null;
-  const entries: PageAt["entries"] = [];
+  const entries: PageEntry<Uint8Array>[] = [];
   while (entries.length < count) {
     if (fields.listLength() !== ENTRY_FIELDS) return null;
     entries.push({
@@ -241,7 +317,7 @@ function readPageAt(fields: FieldReader): PageAt | null {
   return fields.isComplete ? { type: "pageAt", revision, next, entries } : null;
 }
 
-export function decodeFlatResult(input: Uint8Array): Result | PageAt | null {
+export function decodeFlatResult(input: Uint8Array): Result | PageAt<Uint8Array> | null {
   if (beginsAs(input, PAGE_AT, 3)) return readPageAt(new FieldReader(input));
   const isFound = beginsAs(input, FOUND, 4);
   if (!isFound && !beginsAs(input, WRITTEN, 3)) return null;

@@ -35,10 +35,10 @@ import { COMMANDS, condition, key, RESULTS, value } from "./commands.ts";
 import {
   decodeFlatCommand,
   decodeFlatResult,
+  encodeFlatPage,
   encodeFlatResult,
   encodeGet,
   encodePage,
-  encodePageAt,
   encodePut,
 } from "./flat-codec.ts";
 import { carriesLargeValue } from "./large-values.ts";
@@ -255,7 +255,7 @@ export const encodeStoreResult = (result: StoreResult): Uint8Array => {
     case "found":
       return encodeFlatResult(result);
     case "pageAt":
-      return encodePageAt(result);
+      return encodeFlatPage(result);
     case "page":
     case "stampedPageAt":
       return encodePage(storeResultSchema.wire(result));

@@ -77,11 +77,14 @@ function rangeOf({ from, to }: ManyKeys): KeyRange {
 function accessOfTransaction(command: StoreCommandOf<"txn">, level: number): Access | null {
   const transaction = refusable(() => decodeTransaction(command, level));
   if (transaction instanceof Refusal) return null;
-  const parts = operationsOf(transaction).map((operation) => accessOf(operation, level) ?? NOTHING);
-  return {
-    reads: [...comparisonsOf(transaction).map(rangeOf), ...parts.flatMap(({ reads }) => reads)],
-    writes: parts.flatMap(({ writes }) => writes),
-  };
+  const reads = comparisonsOf(transaction).map(rangeOf);
+  const writes: KeyRange[] = [];
+  for (const operation of operationsOf(transaction)) {
+    const access = accessOf(operation, level) ?? NOTHING;
+    for (const range of access.reads) reads.push(range);
+    for (const range of access.writes) writes.push(range);
+  }
+  return { reads, writes };
 }
 
 // ---- shared by several rows

@@ -14,6 +14,7 @@ import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../../protoc
 import type { ExecutionContext, Resource } from "../contract.ts";
 import type { Store, StoreHistory } from "./contract.ts";
 import { requireDistinctKeys } from "./distinct-keys.ts";
+import { encodeOperationResult, type OperationResult, type TransactionDraft } from "./draft.ts";
 import { Operations, requireValid } from "./operations.ts";
 import { Overlay } from "./overlay.ts";
 import { Reads, type StampedRead } from "./reads.ts";
@@ -62,7 +63,7 @@ export class KeyCommands {
     this.#level = level;
   }
 
-  execute(command: KeyCommand, context: ExecutionContext, work: Work): StoreResult {
+  execute(command: KeyCommand, context: ExecutionContext, work: Work): StoreResult | Uint8Array {
     return answered(() => {
       const level = this.#level();
       const valid = validate(command, level);
@@ -70,22 +71,22 @@ export class KeyCommands {
       const view = new Overlay(this.#store, this.#history);
       const leaseRefusal: WriteOptions["leaseRefusal"] = (lease) => this.#leases.refusal(lease, context);
       const result = this.#execute(valid, view, { work, level, leaseRefusal });
-      if (result.type === "txn" && level >= SINCE.largeValues && !fits(result, context)) return REPLY_FULL;
+      if ("encode" in result && level >= SINCE.largeValues && !fits(result, context)) return REPLY_FULL;
       view.commit();
-      return result;
+      return encoded(result);
     });
   }
 
   /** Null if the command must be ordered: it could write, or asks for a revision that is not reached yet. */
-  query(command: KeyCommand, work: Work): StoreResult | null {
+  query(command: KeyCommand, work: Work): StoreResult | Uint8Array | null {
     const result = answered(() => {
       const level = this.#level();
       const valid = validate(command, level);
       if (mayWrite(valid)) return null;
       const view = new Overlay(this.#store, this.#history);
-      return this.#execute(valid, view, { work, level, leaseRefusal: () => null });
+      return encoded(this.#execute(valid, view, { work, level, leaseRefusal: () => null }));
     });
-    return unlessEarly(result);
+    return ArrayBuffer.isView(result) ? result : unlessEarly(result);
   }
 
   stamped(command: StampedRead, work: Work): StoreResult {
@@ -115,12 +116,16 @@ export class KeyCommands {
     return !(transaction instanceof Refusal) && operationsOf(transaction).some(adds);
   }
 
-  #execute(valid: ValidCommand, view: Overlay, options: WriteOptions): StoreResult {
+  #execute(valid: ValidCommand, view: Overlay, options: WriteOptions): OperationResult | TransactionDraft {
     if (valid.type === "transaction") return executeTransaction(valid, view, options);
     if (valid.type === "versions") return new Reads(view, options.work).versions(valid, this.#history);
     if (valid.type === "childrenAt") return new Reads(view, options.work).rangeAt(valid);
     return new Operations(view, options).execute(valid);
   }
+}
+
+function encoded(result: OperationResult | TransactionDraft): Uint8Array {
+  return "encode" in result ? result.encode() : encodeOperationResult(result);
 }
 
 /** Returns null for a read of a revision that this replica has not reached, so that the read is ordered. */
@@ -150,11 +155,8 @@ function mayWrite(valid: ValidCommand): boolean {
  * Whether a transaction's results fit into the reply. At earlier levels they always do, because they are smaller and
  * `replyFull` reserves room.
  */
-function fits(
-  { results }: StoreResultOf<"txn">,
-  { replyBytesLeft = TXN_RESULTS_BYTES_MAX }: ExecutionContext,
-): boolean {
-  const bytes = results.reduce((sum, result) => sum + result.length, 0);
+function fits({ results }: TransactionDraft, { replyBytesLeft = TXN_RESULTS_BYTES_MAX }: ExecutionContext): boolean {
+  const bytes = results.reduce((sum, result) => sum + result.bytes, 0);
   return bytes <= replyBytesLeft;
 }
 

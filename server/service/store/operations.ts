@@ -3,7 +3,7 @@
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { assertNever } from "../../../protocol/base/errors.ts";
 import type { StoreOperation } from "../../../protocol/store/operations.ts";
-import type { StoreResult } from "../../../protocol/store/store-commands.ts";
+import type { OperationResult } from "./draft.ts";
 import type { Overlay } from "./overlay.ts";
 import { Reads } from "./reads.ts";
 import { requireKey, requireLease, requireValue } from "./refusal.ts";
@@ -26,7 +26,7 @@ export class Operations {
   }
 
   /** @throws Refusal */
-  execute(operation: StoreOperation): StoreResult {
+  execute(operation: StoreOperation): OperationResult {
     switch (operation.type) {
       case "get":
         return this.#reads.get(operation);

@@ -5,6 +5,7 @@
 import { bytesOf, EMPTY, latin1, prefixEnd } from "../../../protocol/base/bytes.ts";
 import { COUNTED_KEYS_MAX, PAGE_KEYS_MAX, RANGE_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../../protocol/base/limits.ts";
 import type { ResultOf } from "../../../protocol/store/commands.ts";
+import type { NewestPage, PageAt, PageEntry } from "../../../protocol/store/flat-codec.ts";
 import { folderOf } from "../../../protocol/store/key-ranges.ts";
 import { STAMP_BYTES, type WireStamp, wireStamp } from "../../../protocol/store/stamp.ts";
 import type {
@@ -60,8 +61,9 @@ export class Reads {
       return { type: "stampedEntryAt", revision, entry: entry && withStamp(entry, 0) };
     }
     if (command.type !== "versions") {
-      const page = this.rangeAt(command);
-      return { ...page, type: "stampedPageAt", entries: page.entries.map(withStamp) };
+      const { revision, next, entries } = this.rangeAt(command);
+      const stamped = entries.map((entry, at) => withStamp(inBytes(entry), at));
+      return { type: "stampedPageAt", revision, next: next === null ? null : bytesOf(next), entries: stamped };
     }
     const page = this.versions(command, history);
     return { ...page, type: "stampedVersions", versions: page.versions.map(withStamp) };
@@ -78,7 +80,7 @@ export class Reads {
     const at = this.#at(command.revision);
     const key = latin1(command.key);
     const version = this.#view.find(key, at);
-    const entry = version && this.#entry(key, version, this.#work.read(version));
+    const entry = version && inBytes(this.#entry(key, version, this.#work.read(version)));
     return { type: "entryAt", revision: at ?? this.#view.revision, entry };
   }
 
@@ -94,7 +96,7 @@ export class Reads {
    * Reads one page. The client continues after the last entry, so keys are examined without a limit to avoid returning
    * an empty page.
    */
-  range(command: StoreCommandOf<"range">): ResultOf<"page"> {
+  range(command: StoreCommandOf<"range">): NewestPage {
     const { limit, keysOnly } = command;
     const { entries, next } = this.#page(scanOf(command), {
       at: undefined,
@@ -105,12 +107,12 @@ export class Reads {
     return { type: "page", revision: this.#view.revision, more: next !== null, entries };
   }
 
-  rangeAt(command: StoreCommandOf<"rangeAt" | "childrenAt">): StoreResultOf<"pageAt"> {
+  rangeAt(command: StoreCommandOf<"rangeAt" | "childrenAt">): PageAt<string> {
     const { limit, keysOnly } = command;
     const at = this.#at(command.revision);
     const folders = command.type === "childrenAt" ? { ...command, delimiter: latin1(command.delimiter) } : undefined;
     const { entries, next } = this.#page(scanOf(command), { at, limit, keysOnly, keysMax: PAGE_KEYS_MAX, folders });
-    return { type: "pageAt", revision: at ?? this.#view.revision, next: next === null ? null : bytesOf(next), entries };
+    return { type: "pageAt", revision: at ?? this.#view.revision, next, entries };
   }
 
   count(command: StoreCommandOf<"count">): StoreResultOf<"counted"> {
@@ -149,9 +151,9 @@ export class Reads {
   #page(
     scan: Scan,
     { at, limit, keysOnly, keysMax, folders }: PageOptions,
-  ): { entries: StoreEntry[]; next: string | null } {
+  ): { entries: PageEntry<string>[]; next: string | null } {
     const entriesMax = entriesOf(limit);
-    const entries: StoreEntry[] = [];
+    const entries: PageEntry<string>[] = [];
     let bytes = 0;
     let scanned = 0;
     let last: string | null = null;
@@ -216,11 +218,10 @@ export class Reads {
     refuse("FUTURE_REVISION", `the store is at revision ${committed}, and has not reached ${revision}`);
   }
 
-  #entry(key: string, version: Version, value: Uint8Array | null): StoreEntry {
+  #entry(key: string, version: Version, value: Uint8Array | null): PageEntry<string> {
     const { createRevision, modRevision, version: count, lease } = version;
     this.#stamps?.push(wireStamp(version.stamp?.()));
-    const leaseBytes = lease === "" ? EMPTY : bytesOf(lease);
-    return { key: bytesOf(key), value, createRevision, modRevision, version: count, lease: leaseBytes };
+    return { key, value, createRevision, modRevision, version: count, lease };
   }
 
   #change({ key, revision, version }: StoredChange, keysOnly: boolean): WireChange {
@@ -229,6 +230,17 @@ export class Reads {
     const { createRevision, version: count, lease } = version;
     return { key: bytesOf(key), revision, value, createRevision, version: count, lease: bytesOf(lease) };
   }
+}
+
+function inBytes({ key, value, createRevision, modRevision, version, lease }: PageEntry<string>): StoreEntry {
+  return {
+    key: bytesOf(key),
+    value,
+    createRevision,
+    modRevision,
+    version,
+    lease: lease === "" ? EMPTY : bytesOf(lease),
+  };
 }
 
 function entriesOf(limit: number): number {

@@ -55,13 +55,23 @@ function decodeWhole(command: StoreCommandOf<"txn">, level: number): Transaction
   return decode(command, 1);
 }
 
-export function comparisonsOf({ conditions, success, failure }: Transaction): Comparison[] {
-  const inner = [...success, ...failure].flatMap((step) => (step.type === "transaction" ? comparisonsOf(step) : []));
-  return [...conditions, ...inner];
+/** Those of all branches, at every depth. */
+export function comparisonsOf(transaction: Transaction, found: Comparison[] = []): Comparison[] {
+  for (const condition of transaction.conditions) found.push(condition);
+  for (const steps of [transaction.success, transaction.failure])
+    for (const step of steps) if (step.type === "transaction") comparisonsOf(step, found);
+  return found;
 }
 
-export function operationsOf({ success, failure }: Transaction): StoreOperation[] {
-  return [...success, ...failure].flatMap((step) => (step.type === "transaction" ? operationsOf(step) : [step]));
+/** Those of all branches, at every depth. */
+export function operationsOf({ success, failure }: Transaction, found: StoreOperation[] = []): StoreOperation[] {
+  for (const steps of [success, failure]) {
+    for (const step of steps) {
+      if (step.type === "transaction") operationsOf(step, found);
+      else found.push(step);
+    }
+  }
+  return found;
 }
 
 function operationOf(command: Exclude<StoreCommand, { type: "txn" }>, level: number): StoreOperation {

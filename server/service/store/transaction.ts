@@ -8,8 +8,8 @@
 
 import { REVISION_CHANGES_MAX, storeLimitsAt } from "../../../protocol/base/limits.ts";
 import type { StoreOperation } from "../../../protocol/store/operations.ts";
-import { encodeStoreResult, type StoreResult, type StoreResultOf } from "../../../protocol/store/store-commands.ts";
 import { Comparisons } from "./comparison.ts";
+import { draftOf, draftOfTransaction, type OperationResult, type TransactionDraft } from "./draft.ts";
 import { Operations } from "./operations.ts";
 import type { Overlay } from "./overlay.ts";
 import { refuse } from "./refusal.ts";
@@ -26,28 +26,24 @@ interface Branch {
 }
 
 /** `view` must have no changes yet. @throws Refusal */
-export function executeTransaction(
-  transaction: Transaction,
-  view: Overlay,
-  options: WriteOptions,
-): StoreResultOf<"txn"> {
+export function executeTransaction(transaction: Transaction, view: Overlay, options: WriteOptions): TransactionDraft {
   const branch = branchOf(transaction, new Comparisons(view, options));
   const operations = new Operations(view, options);
   const { txnResultsBytes } = storeLimitsAt(options.level);
   let bytes = 0;
-  const run = ({ succeeded, steps }: Branch): StoreResultOf<"txn"> => {
+  const run = ({ succeeded, steps }: Branch): TransactionDraft => {
     const results = steps.map((step) => {
       const isBranch = step.type === "branch";
-      const result = encodeStoreResult(isBranch ? run(step) : executed(operations, step));
+      const result = isBranch ? run(step) : draftOf(executed(operations, step));
       // A nested transaction's results are already counted.
-      bytes += RESULT_FRAME_BYTES + (isBranch ? 0 : result.length);
-      if (isBranch) options.work.copied(result.length);
+      bytes += RESULT_FRAME_BYTES + (isBranch ? 0 : result.bytes);
+      if (isBranch) options.work.copied(result.bytes);
       if (bytes > txnResultsBytes) {
         refuse("TXN_TOO_LARGE", `the results of the transaction have more than ${txnResultsBytes} bytes`);
       }
       return result;
     });
-    return { type: "txn", succeeded, revision: view.revision, results };
+    return draftOfTransaction(succeeded, view.revision, results);
   };
   const result = run(branch);
   if (view.changes > REVISION_CHANGES_MAX)
@@ -66,7 +62,7 @@ function branchOf({ conditions, success, failure }: Transaction, comparisons: Co
 }
 
 /** In a transaction, a conflict or a partial result fails the whole transaction. */
-function executed(operations: Operations, operation: StoreOperation): StoreResult {
+function executed(operations: Operations, operation: StoreOperation): OperationResult {
   const result = operations.execute(operation);
   if (result.type === "conflict") {
     refuse("CONFLICT", "the transaction would keep the value or the lease of a key that does not exist");

@@ -11,7 +11,7 @@ import {
   RANGE_DELETED_KEYS_MAX,
   TXN_KEPT_BYTES_MAX,
 } from "../../../protocol/base/limits.ts";
-import type { Result, ResultOf } from "../../../protocol/store/commands.ts";
+import type { ResultOf } from "../../../protocol/store/commands.ts";
 import type { StoreCommandOf, StoreResultOf } from "../../../protocol/store/store-commands.ts";
 import type { Version } from "./contract.ts";
 import type { Overlay } from "./overlay.ts";
@@ -46,7 +46,12 @@ export class Writes {
   }
 
   /** A null value or lease keeps the old one. That is a conflict if the key does not exist. */
-  set({ key: keyBytes, value, lease, ifRevision }: Omit<StoreCommandOf<"set">, "type">): Result {
+  set({
+    key: keyBytes,
+    value,
+    lease,
+    ifRevision,
+  }: Omit<StoreCommandOf<"set">, "type">): ResultOf<"written" | "conflict"> {
     const key = latin1(keyBytes);
     const before = this.#view.find(key);
     if (!conditionHolds(ifRevision, before)) return conflict(before);
@@ -57,7 +62,7 @@ export class Writes {
     return this.#put(key, value, this.#permitted(lease));
   }
 
-  delete({ key: keyBytes, ifRevision }: StoreCommandOf<"delete">): Result {
+  delete({ key: keyBytes, ifRevision }: StoreCommandOf<"delete">): ResultOf<"deleted" | "absent" | "conflict"> {
     const key = latin1(keyBytes);
     const before = this.#view.find(key);
     if (!conditionHolds(ifRevision, before)) return conflict(before);

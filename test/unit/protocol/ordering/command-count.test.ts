@@ -1,30 +1,36 @@
-/** The number of commands in a request, from which replicas compute its cost (protocol section 8). */
+/** Replicas of all releases must estimate the same cost, or they would disagree about a client's debt. */
+import fc from "fast-check";
 import { expect, test } from "vitest";
-import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../../../protocol/base/errors.ts";
+import { TXN_DEPTH_MAX } from "../../../../protocol/base/limits.ts";
 import { countCommands } from "../../../../protocol/ordering/command-count.ts";
-import { encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
-import { compare, get, put, txn } from "../../service/store/fixture.ts";
+import { decodeStoreCommand, encodeStoreCommand } from "../../../../protocol/store/store-commands.ts";
 
-const many = <T>(length: number, make: () => T): T[] => Array.from({ length }, make);
-const countOf = (...commands: Parameters<typeof encodeStoreCommand>[0][]): number =>
-  countCommands(commands.map(encodeStoreCommand));
+function countByDecoding(bytes: Uint8Array, depth = 1): number {
+  const command = decoded(() => decodeStoreCommand(bytes));
+  if (isRejection(command) || command.type !== "txn" || depth > TXN_DEPTH_MAX) return 1;
+  const operations = [...command.success, ...command.failure];
+  return operations.reduce((sum, each) => sum + countByDecoding(each, depth + 1), 1 + command.conditions.length);
+}
 
-test("the command count for a request's cost includes comparisons and both branches of nested transactions", () => {
-  expect(countOf(put("a", "1"), get("a"))).toBe(2);
-  expect(countOf(txn([], []))).toBe(1);
-  const inner = txn([compare("a", "version", "=", 1)], [put("a", "1"), put("b", "1")]);
-  expect(countOf(txn([compare("a", "version", "=", 1)], [get("a"), inner], [get("b")]), get("a"))).toBe(9);
-});
+const bytes = fc.uint8Array({ maxLength: 30 });
+const number = fc.constantFrom(0, 23, 24, 256, 2 ** 32 - 1, 2 ** 32, Number.MAX_SAFE_INTEGER);
+const comparison = fc.record({ from: bytes, to: fc.option(bytes), target: number, relation: number, number, bytes });
+const { transaction } = fc.letrec<{ transaction: Uint8Array; operations: Uint8Array[] }>((tie) => ({
+  operations: fc.array(fc.oneof({ maxDepth: 3 }, bytes, tie("transaction")), { maxLength: 3 }),
+  transaction: fc
+    .tuple(fc.array(comparison, { maxLength: 2 }), tie("operations"), tie("operations"))
+    .map(([conditions, success, failure]) =>
+      Uint8Array.from(encodeStoreCommand({ type: "txn", conditions, success, failure })),
+    ),
+}));
 
-test("the command count for a request's cost is capped at 10,000 for large transactions", () => {
-  const large = txn(
-    [],
-    many(1_000, () => put("a", "1")),
-  );
-  expect(countOf(...many(20, () => large))).toBe(10_000);
-});
-
-test("the command count for a request's cost counts each unknown, empty or truncated command as one", () => {
-  const cut = encodeStoreCommand(txn([], [get("a"), get("b")])).subarray(0, 6);
-  expect(countCommands([utf8("a command of another service"), new Uint8Array(0), cut])).toBe(3);
+test("counting a transaction's parts agrees with decoding it, also if it is damaged or cut short", () => {
+  const damage = fc.option(fc.tuple(fc.nat(), fc.nat(255)));
+  const property = fc.property(transaction, damage, fc.constantFrom(0, 0, 0, 1), (whole, damaged, cut) => {
+    const command = whole.slice(0, whole.length - cut);
+    if (damaged) command[damaged[0] % command.length] = damaged[1];
+    expect(countCommands([command])).toBe(countByDecoding(command));
+  });
+  fc.assert(property, { numRuns: 1_000 });
 });

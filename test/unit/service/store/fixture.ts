@@ -89,7 +89,8 @@ function contextOf(instance: number, replyFull: boolean): ExecutionContext {
 }
 
 /** A result with its bytes as latin1 strings, and with the results of a transaction decoded. */
-export function plain(result: StoreResult): Plain {
+export function plain(result: StoreResult | Uint8Array): Plain {
+  if (result instanceof Uint8Array) return plain(decodeStoreResult(result));
   if (result.type !== "txn") return readable(result) as Plain;
   return { ...result, results: result.results.map((inner) => plain(decodeStoreResult(inner))) };
 }
