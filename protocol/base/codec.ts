@@ -5,8 +5,8 @@
  */
 
 import { Encoder } from "cbor-x/index-no-eval";
-import { allocate, inThisRealm, isBytes, shortTextOf } from "./bytes.ts";
-import { assert, Malformed } from "./errors.ts";
+import { allocate, ByteView, inThisRealm, isBytes, shortTextOf } from "./bytes.ts";
+import { assert, decoded, Malformed } from "./errors.ts";
 
 const DEPTH_MAX = 8;
 /**
@@ -246,11 +246,51 @@ export function decode<T>(schema: Schema<T>, input: Uint8Array, itemsMax = ITEMS
   return schema.parse(value);
 }
 
+/**
+ * Like `decode`, and several times as fast for short inputs, for which cbor-x spends most of its time on preparation.
+ * A request can have 10,000s of them.
+ */
+export function decodeShort<T>(schema: Schema<T>, input: Uint8Array): T {
+  scan(input, ITEMS_MAX);
+  const { buffer, byteOffset } = input;
+  let at = 0;
+  let hasText = false;
+  const read = (): Wire => {
+    const head = input[at++] as number;
+    const major = head >> 5;
+    if (major === 7) return head === 0xf6 ? null : head === 0xf5;
+    let argument = head & 31;
+    const width = argument < 24 ? 0 : 1 << (argument - 24);
+    if (width > 0) argument = 0;
+    for (let left = width; left > 0; left--) argument = argument * 256 + (input[at++] as number);
+    if (major === 0) return width === 8 ? BigInt(argument) : argument;
+    if (major === 4) {
+      const items = new Array<Wire>(argument);
+      for (let index = 0; index < argument; index++) items[index] = read();
+      return items;
+    }
+    hasText ||= major === 3;
+    at += argument;
+    return new ByteView(buffer, byteOffset + at - argument, argument);
+  };
+  const value = read();
+  return hasText ? decode(schema, input) : schema.parse(value);
+}
+
 /** For `scan`: the items left in each list around the current one. */
 const leftOutside: number[] = [];
 
-/** Validates the input in one pass, without recursion or per-item allocation. @throws Malformed */
-function scan(input: Uint8Array, itemsMax: number): void {
+/** How many items `decode` would build: none if the input is not canonical CBOR. */
+export function countItems(input: Uint8Array): number {
+  const items = decoded(() => scan(input, ITEMS_MAX));
+  return typeof items === "number" ? items : 0;
+}
+
+/**
+ * Validates the input in one pass, without recursion or per-item allocation, and counts its items.
+ * @throws Malformed
+ */
+function scan(input: Uint8Array, itemsMax: number): number {
   const { length } = input;
   let left = 1;
   let depth = 0;
@@ -293,6 +333,7 @@ function scan(input: Uint8Array, itemsMax: number): void {
     }
   }
   if (at !== length) fail("TRAILING_BYTES");
+  return items;
 }
 
 /** The decoder would silently replace invalid UTF-8, so different inputs could decode to the same string. */

@@ -88,6 +88,12 @@ export const SINCE = {
   datedCompactions: 10,
   /** Deletions count towards no party's bounds on the history. */
   freeDeletions: 10,
+  /** One limit covers all kinds of work that a request causes, and another its size once it is decoded. */
+  requestBounds: 11,
+  /** The client table cannot use up the heap that remains while memory is low. */
+  lowMemoryRecords: 11,
+  /** A command that the client has no right to is not asked whether it needs space. */
+  rightsBeforeSpace: 11,
 } as const;
 
 export const LEVEL_NEWEST: number = Math.max(...Object.values(SINCE));

@@ -89,6 +89,8 @@ export const CLIENT_RECORDS_MAX = 16 * 1024;
 export const CLIENT_REPLIES_BYTES_MAX = 8 * MIB;
 /** The total record limit is this number plus `LIGHT_RECORDS_MAX` * `maxClients`. */
 export const RECORDS_MAX = 200_000;
+/** From level 11 on, while memory is low: the total record limit is this number plus `LIGHT_RECORDS_MAX` per client. */
+export const LOW_MEMORY_RECORDS_MAX = CLIENT_RECORDS_MAX;
 /** The total reply cache size is this number plus `LIGHT_REPLIES_BYTES_MAX` * `maxClients`. */
 export const REPLIES_BYTES_MAX = 64 * MIB;
 /** A client within these two limits is *light*: it is never evicted to meet the total limits. */
@@ -165,6 +167,18 @@ export const PAGE_KEYS_MAX = 10_000;
 export const COUNTED_KEYS_MAX = 100_000;
 /** Maximum keys examined per batch. */
 export const BATCH_KEYS_MAX = 1_000_000;
+/**
+ * From level 11 on, the *effort* of one request, and of one batch: all their work, in examined keys
+ * (server/service/store/work.ts). A put takes about as long as 16.
+ */
+export const REQUEST_EFFORT_MAX = 512 * KIB;
+export const BATCH_EFFORT_MAX = 8 * REQUEST_EFFORT_MAX;
+/**
+ * From level 11 on, the CBOR items in the commands of one request. Each command and operation counts as
+ * `COMMAND_ITEMS` more, so this allows about 15,000 operations.
+ */
+export const REQUEST_ITEMS_MAX = 240_000;
+export const COMMAND_ITEMS = 10;
 /** The default retention of old changes: by age, number and size. Administrators can change it. */
 export const HISTORY_SECONDS = 60 * 60;
 export const HISTORY_CHANGES = 1_000_000;

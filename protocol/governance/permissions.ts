@@ -54,6 +54,13 @@ export function ownerNamed({ parties, successors }: Succession, name: string | n
   return null;
 }
 
+/** The party whose main client this is, or null. Cheaper than `permissionsOf`, which merges prefixes. */
+export function partyLedBy(sources: PermissionSources, client: string): string | null {
+  if (sources.grantOf(client) === null || sources.parentOf(client) !== null) return null;
+  const name = sources.nameOf(client);
+  return partyNamed(sources.parties, name) === name ? name : null;
+}
+
 export function permissionsOf(sources: PermissionSources, client: string): Permissions {
   const name = sources.nameOf(client);
   const party = partyNamed(sources.parties, name);
@@ -65,7 +72,7 @@ export function permissionsOf(sources: PermissionSources, client: string): Permi
     const limit = above?.isMain && above.party === party ? above.rights : null;
     return { party, isMain: false, rights: limit && common(grant, limit) };
   }
-  const isMain = party !== null && party === name;
+  const isMain = partyLedBy(sources, client) !== null;
   const shared = isMain ? sources.sharedPrefixes : [];
   if (shared.length === 0) return { party, isMain, rights: grant };
   const withShared = (own: readonly string[]): string[] => canonicalPrefixes([...own, ...shared]);

@@ -7,7 +7,7 @@ import { recall } from "../base/memo.ts";
 import { isTransaction, outlineOf } from "../store/flat-codec.ts";
 
 /** A request's cost is needed at each queue that it passes. */
-const counts = new WeakMap<Uint8Array, number>();
+const counts = new WeakMap<readonly Uint8Array[], number>();
 
 /**
  * At most `REQUEST_COMMANDS_MAX`, so that the cost of a request is bounded. A command that cannot be decoded counts as
@@ -23,15 +23,14 @@ export function uncountedCommands(commands: readonly Uint8Array[]): number {
 }
 
 function countAll(commands: readonly Uint8Array[]): number {
-  let count = 0;
-  for (const command of commands) count += isTransaction(command) ? recall(counts, command, countParts) : 1;
-  return count;
+  return commands.some(isTransaction) ? recall(counts, commands, sumParts) : commands.length;
 }
 
-function countParts(command: Uint8Array, depth = 1): number {
-  const outline = isTransaction(command) && depth <= TXN_DEPTH_MAX ? outlineOf(command) : null;
-  if (outline === null) return 1;
-  let parts = 1 + outline.comparisons;
-  for (const operation of outline.operations) parts += countParts(operation, depth + 1);
+function sumParts(commands: readonly Uint8Array[], depth = 1): number {
+  let parts = commands.length;
+  for (const command of commands) {
+    const outline = isTransaction(command) && depth <= TXN_DEPTH_MAX ? outlineOf(command) : null;
+    if (outline) parts += outline.comparisons + sumParts(outline.operations, depth + 1);
+  }
   return parts;
 }

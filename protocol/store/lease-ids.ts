@@ -8,9 +8,11 @@ import { bytesOf, type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
 const RESERVED = "71756";
 const FREE_DIGITS = 11;
 export const RESERVED_IDS = 16 ** FREE_DIGITS;
+const FIRST_RESERVED = reservedAt(0);
+const LAST_RESERVED = reservedAt(RESERVED_IDS - 1);
 
 export function isReserved(id: string): boolean {
-  return hex(id).startsWith(RESERVED);
+  return id >= FIRST_RESERVED && id <= LAST_RESERVED;
 }
 
 /** Each cluster starts at a different offset in the reserved ids, and wraps around at their end. */
@@ -25,11 +27,13 @@ export function randomReservedId(random: Uint8Array): string {
 
 /** Whether the id is among the first `count` that replicas choose below level 6. */
 export function isCounted(id: string, count = Number.MAX_SAFE_INTEGER): boolean {
-  return Number.parseInt(hex(id), 16) <= count;
+  let number = 0;
+  for (let at = 0; at < id.length; at++) number = number * 256 + id.charCodeAt(at);
+  return number <= count;
 }
 
 function placeOf(bytes: Uint8Array): number {
-  return Number.parseInt(hex(bytes).slice(0, FREE_DIGITS), 16);
+  return Number.parseInt(hex(bytes.subarray(0, 6)).slice(0, FREE_DIGITS), 16);
 }
 
 function reservedAt(place: number): string {

@@ -10,6 +10,7 @@ import {
   bool,
   bytes,
   decode,
+  decodeShort,
   encode,
   type Infer,
   list,
@@ -248,7 +249,7 @@ export const encodeStoreCommand = (command: StoreCommand): Uint8Array => {
 };
 /** Decodes commands of all levels. @throws Malformed */
 export const decodeStoreCommand = (input: Uint8Array): StoreCommand =>
-  decodeFlatCommand(input) ?? decode(storeCommandSchema, input);
+  decodeFlatCommand(input) ?? decodeShort(storeCommandSchema, input);
 export const encodeStoreResult = (result: StoreResult): Uint8Array => {
   switch (result.type) {
     case "written":
@@ -258,6 +259,13 @@ export const encodeStoreResult = (result: StoreResult): Uint8Array => {
       return encodeFlatPage(result);
     case "page":
     case "stampedPageAt":
+    // One request can have 10,000s of these, or of their entries.
+    case "txn":
+    case "absent":
+    case "deleted":
+    case "counted":
+    case "entryAt":
+    case "leases":
       return encodePage(storeResultSchema.wire(result));
     default:
       return encode(storeResultSchema, result);

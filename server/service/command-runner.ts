@@ -15,7 +15,7 @@ import { ALL_RIGHTS, type Rights } from "../../protocol/ordering/grants.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import { encodeResults } from "../../protocol/store/commands.ts";
 import type { Charges } from "./charges.ts";
-import type { Service } from "./contract.ts";
+import type { Resource, Service } from "./contract.ts";
 import { mayDoAll, missingRight, permits } from "./rights/grants.ts";
 import type { ReplicatedState } from "./state.ts";
 
@@ -82,7 +82,8 @@ export class CommandRunner {
   /** See `Executor.query`. */
   query(request: Request, rights: Rights | null): Uint8Array | null {
     this.#queryCost = COMMAND_COST * uncountedCommands(request.commands);
-    if (rights === null) return null;
+    // Declining needs no level, because the client then sends smaller requests, or has them ordered.
+    if (rights === null || this.#countDecodable(request) < request.commands.length) return null;
     const results: Uint8Array[] = [];
     let bytes = 0;
     for (const command of request.commands) {
@@ -117,9 +118,16 @@ export class CommandRunner {
     let left = roomBytes;
     let cost = COMMAND_COST * uncountedCommands(request.commands);
     let forbiddenBytes = 0;
-    for (const command of request.commands) {
+    const bounds = this.#service.requestBounds;
+    bounds?.begin();
+    for (const command of this.#taken(request)) {
+      if (bounds?.defers(command)) {
+        left -= bounds.deferred.length;
+        results[done++] = bounds.deferred;
+        continue;
+      }
       context.replyFull = left <= 0;
-      context.replyBytesLeft = replyBytesLeft(roomBytes - left, request.commands.length - done);
+      context.replyBytesLeft = replyBytesLeft(roomBytes - left, results.length - done);
       this.#state.accessCost = 0;
       const forbidden = this.#refusalFor(rights, command, context.replyFull ? null : request.client);
       const result = forbidden ?? this.#service.execute(command, context);
@@ -128,6 +136,8 @@ export class CommandRunner {
       left -= result.length;
       results[done++] = result;
     }
+    bounds?.end();
+    if (bounds && done < results.length) results.fill(bounds.deferred, done);
     if (cost > 0) this.#charges.charge(request.client, cost);
     if (meters && forbiddenBytes > 0) {
       this.#charges.pause(request.client, (REQUEST_OVERHEAD_BYTES + forbiddenBytes) / FORBIDDEN_BYTES_PER_MS);
@@ -138,17 +148,42 @@ export class CommandRunner {
   /**
    * Whether the request has large forbidden writes and no permitted one, so that ordering it would only fill the log.
    */
-  isForbidden({ bytes, commands }: Request, rights: Rights): boolean {
+  isForbidden(request: Request, rights: Rights): boolean {
     const rules = this.#service.accessRules;
-    if (rights === ALL_RIGHTS || rules === undefined || bytes.length <= FORBIDDEN_BYTES_MAX) return false;
+    if (rights === ALL_RIGHTS || rules === undefined || request.bytes.length <= FORBIDDEN_BYTES_MAX) return false;
     let forbiddenBytes = 0;
-    for (const command of commands) {
+    for (const command of this.#taken(request)) {
       const access = rules.access(command);
       if (access === null || access.writes.length === 0) continue;
       if (permits(rights, access)) return false;
       forbiddenBytes += command.length;
     }
     return forbiddenBytes > FORBIDDEN_BYTES_MAX;
+  }
+
+  /**
+   * Whether the request could need more of the resource. The answer for a forbidden command would tell its sender
+   * whether a key exists.
+   */
+  grows(request: Request, rights: Rights | null, resource: Resource): boolean {
+    if (request.kind !== "ordered") return false;
+    const judged = this.#level() >= SINCE.rightsBeforeSpace ? rights : null;
+    return this.#taken(request).some(
+      (command) =>
+        (this.#service.grows?.(command, resource) ?? true) &&
+        (judged === null || this.#refusalFor(judged, command, null) === null),
+    );
+  }
+
+  /** The commands that execution passes to the service. */
+  #taken(request: Request): readonly Uint8Array[] {
+    const { commands } = request;
+    const count = this.#level() >= SINCE.requestBounds ? this.#countDecodable(request) : commands.length;
+    return count < commands.length ? commands.slice(0, count) : commands;
+  }
+
+  #countDecodable({ commands }: Request): number {
+    return this.#service.requestBounds?.countDecodable(commands) ?? commands.length;
   }
 
   /** The cost of the last command's state accesses, beyond that charged for its request and result. */

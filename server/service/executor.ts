@@ -13,7 +13,7 @@ import { encodeAdministrationResult, reconfigures } from "../../protocol/orderin
 import type { Batch } from "../../protocol/ordering/batch.ts";
 import type { Rights } from "../../protocol/ordering/grants.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
-import { LOW_DISK } from "../../protocol/ordering/space-report.ts";
+import { LOW_DISK, LOW_MEMORY } from "../../protocol/ordering/space-report.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { GovernedState } from "./administration/governed-state.ts";
 import type { Answer, BatchPlace } from "./clients/client-records.ts";
@@ -122,13 +122,13 @@ export class Executor {
    * @throws QuorateError LEVEL_UNKNOWN, before anything is executed, if the batch raises the level to an unknown one
    */
   execute(batch: Batch, digest: Digest): BatchOutcome {
-    const { charges, clients, level, membership } = this.#parts;
+    const { charges, clients, level, membership, space } = this.#parts;
     const { instance, timestampMs, requests, upgrade } = batch;
     if (upgrade !== undefined) level.requireKnown(upgrade);
     assert(instance === this.#applied.instance + 1, "batches are executed in order, each once");
     assert(timestampMs >= this.#applied.timestampMs, "agreed time never goes back: the voters have checked it");
     charges.beginBatch();
-    clients.beginBatch(timestampMs);
+    clients.beginBatch(timestampMs, space.isShort(LOW_MEMORY));
     const place: MutablePlace = { instance, timestampMs, index: 0, upgrades: upgrade !== undefined };
     this.place = place;
     const context: Context = {
@@ -197,8 +197,8 @@ export class Executor {
 
   /** Approximate heap usage. A service that does not report its usage counts as 0. */
   get heldBytes(): number {
-    const { names, record, service } = this.#parts;
-    return (service.heldBytes ?? 0) + names.heldBytes + record.heldBytes;
+    const { clients, grants, names, record, service } = this.#parts;
+    return (service.heldBytes ?? 0) + clients.heldBytes + grants.heldBytes + names.heldBytes + record.heldBytes;
   }
 
   get space(): ServiceSpaceUse | null {

@@ -35,10 +35,11 @@ import { KvStore } from "./store/kv-store.ts";
 import { LeasedStore } from "./store/leased-store.ts";
 import { Leases } from "./store/leases.ts";
 import { PartyCommands } from "./store/party-commands.ts";
-import { PlainCommands } from "./store/plain-commands.ts";
-import { answered, refused } from "./store/refusal.ts";
+import { isPlain, PlainCommands } from "./store/plain-commands.ts";
+import { answered, REQUEST_FULL, refused } from "./store/refusal.ts";
+import { countDecodable } from "./store/request-size.ts";
 import { WorkMeter } from "./store/work.ts";
-import type { ServiceSpaceUse } from "./store-extension.ts";
+import type { RequestBounds, ServiceSpaceUse } from "./store-extension.ts";
 import { ValueCache } from "./value-cache.ts";
 
 /** Default size of the cache of encoded answers to `get`. */
@@ -179,6 +180,15 @@ export class KvService implements Service {
     },
   };
 
+  /** @internal */
+  readonly requestBounds: RequestBounds = {
+    countDecodable,
+    deferred: new Uint8Array(encodeStoreResult(REQUEST_FULL)),
+    begin: () => this.#meter.beginRequest(),
+    end: () => this.#meter.endRequest(),
+    defers: (bytes) => !this.#meter.takesCommand(!isPlain(bytes)),
+  };
+
   get revision(): number {
     return this.#store.revision;
   }
@@ -283,7 +293,7 @@ export class KvService implements Service {
     const command = this.#decode(bytes);
     this.#meter.beginCommand();
     if (command === null) return MALFORMED;
-    const outcome = rowOf(command).query?.(this.#parts, command);
+    const outcome = answered(() => rowOf(command).query?.(this.#parts, command));
     return outcome ? encoded(outcome) : null;
   }
 

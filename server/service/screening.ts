@@ -28,7 +28,6 @@ type Parts = Pick<
   | "cluster"
   | "commands"
   | "crypto"
-  | "grows"
   | "level"
   | "membership"
   | "parties"
@@ -103,7 +102,9 @@ export class Screening {
   /** Execution calls this too, so a change needs a new level. */
   refusalWith(rights: Rights, request: Request): Refusal | null {
     if (this.#parts.level.inForce < SINCE.requestRefusals || request.kind !== "ordered") return null;
-    return this.#parts.commands.isForbidden(request, rights) ? "NOT_PERMITTED" : this.#parts.space.refusal(request);
+    const { commands, space } = this.#parts;
+    if (commands.isForbidden(request, rights)) return "NOT_PERMITTED";
+    return space.refusal((resource) => commands.grows(request, rights, resource));
   }
 
   /** Whether this statement, or this RESOLVE with a large result, was executed recently. */
@@ -136,7 +137,7 @@ export class Screening {
     return signatures.every(({ key, signature }) => isAcceptable(key, signature)) && this.proven(request);
   }
 
-  grows(request: Request, resource?: Resource): boolean {
-    return this.#parts.grows(request, resource);
+  grows(request: Request, resource: Resource = "disk"): boolean {
+    return this.#parts.commands.grows(request, this.rightsAt(request.client, this.#applied().timestampMs), resource);
   }
 }

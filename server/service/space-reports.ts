@@ -30,7 +30,6 @@ interface Options {
   readonly crypto: Crypto;
   readonly view: () => View;
   readonly level: () => number;
-  readonly grows: (request: Request, resource: Resource) => boolean;
 }
 
 export class SpaceReports {
@@ -77,13 +76,13 @@ export class SpaceReports {
     return low > f;
   }
 
-  refusal(request: Request): SpaceRefusal | null {
+  /** `grows` says whether the request could need more of a resource. */
+  refusal(grows: (resource: Resource) => boolean): SpaceRefusal | null {
     if (!this.isShort()) return null;
-    const { grows } = this.#options;
     // Each question decodes the request, so none is asked that cannot change the answer.
-    if (this.isShort(LOW_DISK) && grows(request, "disk")) return "STORAGE_FULL";
-    const isShort = this.isShort(LOW_MEMORY) || (!this.isShort(LOW_DISK) && grows(request, "disk"));
-    return isShort && grows(request, "memory") ? "MEMORY_FULL" : null;
+    if (this.isShort(LOW_DISK) && grows("disk")) return "STORAGE_FULL";
+    const isShort = this.isShort(LOW_MEMORY) || (!this.isShort(LOW_DISK) && grows("disk"));
+    return isShort && grows("memory") ? "MEMORY_FULL" : null;
   }
 
   /** @throws Malformed */

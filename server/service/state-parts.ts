@@ -4,7 +4,6 @@ import { FOUNDING_LEVEL, LEVEL_ENTRY, LEVEL_NEWEST, SINCE } from "../../protocol
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { RECORD_LIMITS } from "../../protocol/governance/record.ts";
 import { administratorsOf } from "../../protocol/ordering/administration.ts";
-import type { Request } from "../../protocol/ordering/request.ts";
 import { DEFAULT_RETENTION } from "../../protocol/ordering/settings.ts";
 import { ADMINISTRATION_KEY, Administration } from "./administration/administration.ts";
 import { executeJointWrite, NO_JOINT_WRITES } from "./administration/joint-writes.ts";
@@ -16,7 +15,7 @@ import { type Administered, carryOut } from "./administration/statement-effects.
 import { Charges } from "./charges.ts";
 import { CLIENT_TABLE_LIMITS, ClientTable } from "./clients/client-table.ts";
 import { CommandRunner } from "./command-runner.ts";
-import type { Resource, Service } from "./contract.ts";
+import type { Service } from "./contract.ts";
 import type { ExecutorOptions } from "./executor-options.ts";
 import { Grants } from "./rights/grants.ts";
 import { Names } from "./rights/names.ts";
@@ -96,7 +95,7 @@ export class StateParts {
     this.service.followLevel?.(level);
     this.shared = this.service.joinParties?.(this.parties) ?? null;
     this.commands = new CommandRunner({ service: this.service, state: this.state, charges: this.charges, level });
-    this.space = new SpaceReports({ crypto, level, view: () => this.membership.view, grows: this.grows.bind(this) });
+    this.space = new SpaceReports({ crypto, level, view: () => this.membership.view });
     const administered: Administered = {
       administration: this.administration,
       record: this.record,
@@ -120,10 +119,5 @@ export class StateParts {
       [SPACE_KEY, { level: SINCE.spaceReports, part: this.space }],
       [LEVEL_ENTRY, { level: FOUNDING_LEVEL, part: this.level }],
     ]);
-  }
-
-  grows(request: Request, resource: Resource = "disk"): boolean {
-    if (request.kind !== "ordered") return false;
-    return request.commands.some((command) => this.service.grows?.(command, resource) ?? true);
   }
 }

@@ -14,6 +14,19 @@ export interface ServiceSpaceUse {
   readonly compactions: number;
 }
 
+/** @internal Limits for a whole request (docs/internals/store.md, "Bounds of a request"). */
+export interface RequestBounds {
+  /** How many of these commands may be decoded. It depends on their bytes alone. */
+  countDecodable(commands: readonly Uint8Array[]): number;
+  /** The result of each further one, from level 11 on. */
+  readonly deferred: Uint8Array;
+  /** Called before the first command of a request is executed, and after the last. */
+  begin(): void;
+  end(): void;
+  /** Called once for each. True if it gets `deferred`, because those before it have done all that one request may. */
+  defers(command: Uint8Array): boolean;
+}
+
 /**
  * The members of a `Service` that serve the key-value store. Your own service needs them only if it wraps a
  * `KvService`.
@@ -30,6 +43,8 @@ export interface StoreExtension {
   followLevel?(level: () => number): void;
   /** @internal Called before any entry is loaded. Required for rules and joint writes. */
   joinParties?(parties: PartyClients): SharedStore;
+  /** @internal */
+  readonly requestBounds?: RequestBounds;
   /** Called at most once, before the first batch. */
   listen?(listener: ChangeListener): void;
   /**

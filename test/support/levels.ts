@@ -12,3 +12,4 @@ export const LEVEL_7 = 7;
 export const LEVEL_8 = 8;
 export const LEVEL_9 = 9;
 export const LEVEL_10 = 10;
+export const LEVEL_11 = 11;

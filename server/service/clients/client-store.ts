@@ -34,6 +34,8 @@ import { FORMER_BYTES, type Former, type FormerClientLimits, FormerClients } fro
 import { Ranking } from "./ranking.ts";
 
 const FLOOR_KEY = `${META_SPACE}floor`;
+/** The approximate heap usage of a client or record, and of an evicted client. */
+const HELD_BYTES = { record: 480, former: 250 } as const;
 
 /** These limits must be the same on every replica. */
 export interface ClientStoreLimits extends FormerClientLimits {
@@ -88,6 +90,10 @@ export class ClientStore {
 
   get cachedBytes(): number {
     return this.#cachedBytes;
+  }
+
+  get heldBytes(): number {
+    return (this.#clients.size + this.#records) * HELD_BYTES.record + this.#former.size * HELD_BYTES.former;
   }
 
   get formersFull(): boolean {
@@ -306,6 +312,7 @@ export class ClientStore {
       const session = this.session(client, number);
       if (!session) throw new Malformed("STORED_SEQUENCE");
       session.executed.set(sequence, readExecuted(session, sequence, value));
+      this.#records++;
     } else {
       throw new Malformed("STORED_KEY");
     }
@@ -344,6 +351,7 @@ export class ClientStore {
     // evicted sessions that have reappeared on the disk of an early release (decision 050).
     if (client.sessions.size >= 2 * SESSIONS_MAX) throw new Malformed("STORED_SESSIONS");
     client.sessions.set(number, readSession(client, number, value));
+    this.#records++;
   }
 
   /** Entries are loaded in key order, so sort clients by last use and cached replies by age. */
@@ -359,7 +367,6 @@ export class ClientStore {
         if (session.lastInstance === ENDED) this.#countEnded(session);
       }
       client.sequences = replies.length;
-      this.#records += client.sessions.size + replies.length;
       replies.sort((a, b) => a.instance - b.instance || a.index - b.index);
       for (const executed of replies) this.#link(executed);
     }

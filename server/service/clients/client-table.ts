@@ -25,6 +25,7 @@ import { bytesOf, type Digest, EMPTY, utf8 } from "../../../protocol/base/bytes.
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import {
+  BATCH_REQUESTS_MAX,
   CACHED_REPLIES_BYTES_MAX,
   CACHED_REPLY_BYTES_MAX,
   CLIENT_IDLE_MS_MAX,
@@ -34,6 +35,7 @@ import {
   LARGE_RESULT_BYTES,
   LIGHT_RECORDS_MAX,
   LIGHT_REPLIES_BYTES_MAX,
+  LOW_MEMORY_RECORDS_MAX,
   RECORDS_MAX,
   REGULAR_AFTER_MS,
   REGULAR_CLIENTS_MAX,
@@ -117,6 +119,16 @@ export const CLIENT_TABLE_LIMITS: Omit<ClientTableLimits, "maxClients"> = {
 
 /** The maximum number of evictions at the start of a batch. */
 const EVICTED_MAX = 1_000;
+/** The step by which each batch approaches the limit for low memory. A request adds at most two records. */
+const SHRINKING_RECORDS = 3 * BATCH_REQUESTS_MAX;
+
+/**
+ * The limits for all clients together. They leave room for light clients, so only heavy ones are evicted to meet them.
+ */
+interface Totals {
+  readonly records: number;
+  readonly bytes: number;
+}
 
 /** The result of a REFUSED answer. */
 export type RefusalReason =
@@ -185,20 +197,25 @@ export class ClientTable {
     this.#store.writeChanges(state);
   }
 
-  /** Removes idle clients, and evicts clients while a limit is exceeded. */
-  beginBatch(timestampMs: number): void {
+  get heldBytes(): number {
+    return this.#store.heldBytes;
+  }
+
+  /** Removes idle clients, and evicts clients while a limit is exceeded. `isMemoryLow` must be replicated state. */
+  beginBatch(timestampMs: number, isMemoryLow = false): void {
     this.#store.dropIdle(timestampMs, this.#limits.clientIdleMsMax);
     if (!this.#evictsClients) return;
     this.#store.dropIdleFormer(timestampMs);
     const most = this.#maxClients();
-    while (this.#hasTooManyRecords(most) && this.#store.evictEnded());
+    const totals = { records: this.#recordsMax(most, isMemoryLow), bytes: this.#repliesBytesMax(most) };
+    while (this.#store.records > totals.records && this.#store.evictEnded());
     let left = EVICTED_MAX;
     for (; left > 0 && this.size > most; left--) this.#store.evictClient(timestampMs);
     if (this.#level() < SINCE.accountShares) {
-      for (; left > 0 && this.#hasTooMuch(most); left--) this.#store.evictHeavyClient(timestampMs);
-    } else if (this.#hasTooMuch(most)) {
-      for (const client of this.#aboveShare(most).slice(0, left)) {
-        if (this.#hasTooMuch(most)) this.#store.retire(client, timestampMs, true);
+      for (; left > 0 && this.#exceeds(totals); left--) this.#store.evictHeavyClient(timestampMs);
+    } else if (this.#exceeds(totals)) {
+      for (const client of this.#aboveShare(totals).slice(0, left)) {
+        if (this.#exceeds(totals)) this.#store.retire(client, timestampMs, true);
       }
     }
   }
@@ -207,8 +224,8 @@ export class ClientTable {
    * The clients with more than an equal share of a total limit, least recently used first. The others together are
    * within the limits.
    */
-  #aboveShare(most: number): Client[] {
-    const [records, bytes] = [this.#recordsMax(most) / this.size, this.#repliesBytesMax(most) / this.size];
+  #aboveShare(totals: Totals): Client[] {
+    const [records, bytes] = [totals.records / this.size, totals.bytes / this.size];
     return [...this.#store.clients.values()]
       .filter(({ sessions, sequences, cachedBytes }) => sessions.size + sequences > records || cachedBytes > bytes)
       .sort((a, b) => a.lastMs - b.lastMs || (a.id < b.id ? -1 : 1));
@@ -218,20 +235,17 @@ export class ClientTable {
     if (this.#level() >= SINCE.partyBounds) boundSessions(this.#store, parties, timestampMs);
   }
 
-  /**
-   * Whether the table exceeds its total limits. These leave room for `most` light clients, so only heavy clients are
-   * evicted to meet them.
-   */
-  #hasTooMuch(most: number): boolean {
-    return this.#hasTooManyRecords(most) || this.#store.cachedBytes > this.#repliesBytesMax(most);
+  #exceeds({ records, bytes }: Totals): boolean {
+    return this.#store.records > records || this.#store.cachedBytes > bytes;
   }
 
-  #hasTooManyRecords(most: number): boolean {
-    return this.#store.records > this.#recordsMax(most);
-  }
-
-  #recordsMax(most: number): number {
-    return this.#limits.recordsMax + this.#limits.lightRecordsMax * most;
+  /** A full table takes 100 MB of heap, which is more than a small heap has left once it refuses new keys. */
+  #recordsMax(most: number, isMemoryLow: boolean): number {
+    const { recordsMax, lightRecordsMax } = this.#limits;
+    const usual = recordsMax + lightRecordsMax * most;
+    if (!isMemoryLow || this.#level() < SINCE.lowMemoryRecords) return usual;
+    const low = LOW_MEMORY_RECORDS_MAX + lightRecordsMax * this.size;
+    return Math.min(usual, Math.max(low, this.#store.records - SHRINKING_RECORDS));
   }
 
   #repliesBytesMax(most: number): number {

@@ -67,6 +67,10 @@ export class FormerClients {
     this.#forget = forget;
   }
 
+  get size(): number {
+    return this.#clients.size;
+  }
+
   get isFull(): boolean {
     return this.#others.size >= this.#limits.formerClientsMax;
   }

@@ -47,6 +47,9 @@ const ADDED = 3;
 const FINAL = 4;
 /** How many revoked clients' keys are kept in memory, to verify requests that were in flight during the revocation. */
 const FORMER_KEYS_MAX = 1_024;
+/** The approximate overhead in the heap of a record, and of a prefix with the range that `covers` derives from it. */
+const RECORD_BYTES = 400;
+const PREFIX_BYTES = 100;
 
 /** `parent` is the main client that added this client. */
 export interface HeldGrant extends Grant {
@@ -79,6 +82,7 @@ export class Grants {
   /** Incremented on each change, including while records are loaded. */
   changes = 0;
   #counted: number;
+  #heldBytes = 0;
   /** The sorted ids of all listed clients, by `changes`. */
   readonly #sorted = new LastEntry<number, readonly Digest[]>();
   readonly #formerKeys = new Map<Digest, Uint8Array>();
@@ -131,6 +135,10 @@ export class Grants {
 
   get size(): number {
     return this.#records.size;
+  }
+
+  get heldBytes(): number {
+    return this.#heldBytes;
   }
 
   get isOpen(): boolean {
@@ -303,6 +311,7 @@ export class Grants {
 
   #put(id: Digest, held: Held | undefined): void {
     this.changes++;
+    this.#heldBytes += heldBytesOf(held) - heldBytesOf(this.#records.get(id));
     if (this.isCounted(id)) this.#counted--;
     if (held === undefined) this.#records.delete(id);
     else this.#records.set(id, held);
@@ -336,6 +345,12 @@ export function encodeGrantEntry(grant: HeldGrant): Uint8Array {
 
 /** The value of the entry of a client that its party has revoked. */
 export const FINALLY_REVOKED: Uint8Array = Uint8Array.of(FINAL);
+
+function heldBytesOf(held: Held | undefined): number {
+  if (held === undefined) return 0;
+  const prefixes = held === null ? [] : [...held.read, ...held.write];
+  return prefixes.reduce((sum, prefix) => sum + 2 * prefix.length + PREFIX_BYTES, RECORD_BYTES);
+}
 
 function expired({ expiresMs }: Grant, nowMs: number): boolean {
   return expiresMs !== 0 && nowMs >= expiresMs;

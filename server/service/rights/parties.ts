@@ -18,8 +18,8 @@ import { consentBytes } from "../../../protocol/governance/added-clients.ts";
 import { encodeNaming, isName, NAME_RULE, shownName } from "../../../protocol/governance/names.ts";
 import {
   type PermissionSources,
-  type Permissions,
   partiesNamed,
+  partyLedBy,
   partyNamed,
   permissionsOf,
 } from "../../../protocol/governance/permissions.ts";
@@ -97,8 +97,7 @@ export class Parties implements PartyClients {
   }
 
   partyLedBy({ client, timestampMs }: Caller): string | null {
-    const permissions = this.isOpen ? null : this.#permissionsOf(client, timestampMs);
-    return permissions?.isMain ? permissions.party : null;
+    return this.isOpen ? null : partyLedBy(this.#sourcesAt(timestampMs), client);
   }
 
   /** Whether the client's party can change its name or rights without the administrators. */
@@ -127,18 +126,17 @@ export class Parties implements PartyClients {
     const derived = this.#current();
     if (derived.shared !== shared) derived.rights.clear();
     derived.shared = shared;
-    return recall(derived.rights, client, () => this.#permissionsOf(client, nowMs).rights);
+    return recall(derived.rights, client, () => permissionsOf(this.#sourcesAt(nowMs), client).rights);
   }
 
-  #permissionsOf(client: Digest, nowMs: number): Permissions {
-    const sources: PermissionSources = {
+  #sourcesAt(nowMs: number): PermissionSources {
+    return {
       parties: this.parties,
       sharedPrefixes: this.#options.sharedPrefixes(),
       nameOf: (id) => this.nameOf(id),
       parentOf: (id) => this.#grants.parentOf(id),
       grantOf: (id) => this.#grants.rightsOf(id, nowMs),
     };
-    return permissionsOf(sources, client);
   }
 
   /** Whether the client has no rights because its grant, or its parent's, has expired. */

@@ -91,6 +91,9 @@ function accessOfTransaction(command: StoreCommandOf<"txn">, level: number): Acc
 
 type Execution<C> = Omit<Row<C>, "access">;
 
+/** The cost of a row of the policy in an unordered request, in examined keys. */
+const ROW_KEYS = 8;
+
 const neverGrows = (): boolean => false;
 
 /** A query with a small result, which runs the same way when ordered. */
@@ -103,6 +106,23 @@ function largeQuery<C>(query: (parts: Parts, command: C) => Outcome): Execution<
   return {
     query,
     execute: (parts, command, { replyFull }) => (replyFull ? REPLY_FULL : query(parts, command)),
+    grows: neverGrows,
+  };
+}
+
+/** A query about the policy, whose result has a row for each rule, quota, successor or party. */
+function policyQuery<C>(query: (parts: Parts) => Outcome): Execution<C> {
+  return {
+    query: (parts) => {
+      parts.meter.alone().scan(ROW_KEYS * parts.parties.countRows());
+      return query(parts);
+    },
+    execute: (parts, _, { replyFull, client }) => {
+      if (replyFull) return REPLY_FULL;
+      // Below this level, a counter would claim a reserve, and so change the results of other clients.
+      if (parts.level() >= SINCE.requestBounds) parts.meter.inBatch(client).report(parts.parties.countRows());
+      return query(parts);
+    },
     grows: neverGrows,
   };
 }
@@ -247,9 +267,9 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   whoami: { access: noKeys, ...PARTY_COMMAND },
   addClient: { access: noKeys, ...PARTY_COMMAND, grows: () => true },
   revokeClient: { access: noKeys, ...PARTY_COMMAND },
-  rules: { access: () => POLICY, ...largeQuery(({ parties }) => ({ type: "rules", ...parties.report() })) },
-  succession: { access: noKeys, ...largeQuery(({ parties }) => parties.succession()) },
-  inheritance: { access: noKeys, ...largeQuery(({ parties }) => parties.inheritance()) },
+  rules: { access: () => POLICY, ...policyQuery(({ parties }) => ({ type: "rules", ...parties.report() })) },
+  succession: { access: noKeys, ...policyQuery(({ parties }) => parties.succession()) },
+  inheritance: { access: noKeys, ...policyQuery(({ parties }) => parties.inheritance()) },
 
   level: { access: noKeys, ...smallQuery(({ level }) => ({ type: "level", level: level() })) },
   noop: { access: noKeys, ...largeQuery(noop) },

@@ -51,9 +51,10 @@ export class Comparisons {
     const holdsFor = this.#judgeOf(comparison);
     if (range.to === `${range.from}\0`) return holdsFor(this.#view.find(range.from));
     let isEmpty = true;
-    for (const [, version] of this.#view.scanAll(range)) {
-      this.#work.scan();
+    for (const [key, version] of this.#view.scanAll(range)) {
+      this.#work.visit();
       if (!version) continue;
+      if (TARGETS[comparison.target] === "value") this.#work.copyKey(key);
       isEmpty = false;
       if (this.#compared === TXN_COMPARED_KEYS_MAX) {
         refuse("TXN_TOO_LARGE", `the comparisons look at more than ${TXN_COMPARED_KEYS_MAX} keys of ranges`);
@@ -67,7 +68,7 @@ export class Comparisons {
   #count(range: Scan, most: number): number {
     let count = 0;
     for (const [, version] of this.#view.scanAll(range)) {
-      this.#work.scan();
+      this.#work.visit();
       if (version && ++count === most) break;
     }
     return count;

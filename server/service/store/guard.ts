@@ -22,7 +22,7 @@ import {
   type StoredRule,
   weightOf,
 } from "../../../protocol/governance/rules.ts";
-import { prefixOf } from "../../../protocol/store/key-ranges.ts";
+import { coversKey } from "../../../protocol/store/key-ranges.ts";
 import {
   changeText,
   forbiddenText,
@@ -154,7 +154,8 @@ export class Guard implements LeaseAccess {
     for (const key of keys) {
       work.scan();
       const needed = key.startsWith(OFFER_PREFIX) ? key.slice(OFFER_PREFIX.length) : key;
-      if (prefixOf(writable, needed) === null) this.#refuse("NOT_PERMITTED", revocationText(key));
+      if (!coversKey(writable, needed)) this.#refuse("NOT_PERMITTED", revocationText(key));
+      if (needed !== key || this.policy.finder.of(key) !== null) work.lookUp(key);
       this.#checkRule({ key, value: null, lease: "" }, party);
     }
   }

@@ -20,7 +20,7 @@ import { Overlay } from "./overlay.ts";
 import { Reads, type StampedRead } from "./reads.ts";
 import { answered, REPLY_FULL, Refusal, refusable, requireKey } from "./refusal.ts";
 import { requireSingleWrites } from "./single-writes.ts";
-import { decodeTransaction, operationsOf, type Transaction } from "./steps.ts";
+import { countParts, decodeTransaction, operationsOf, type Transaction } from "./steps.ts";
 import { executeTransaction } from "./transaction.ts";
 import type { Work } from "./work.ts";
 import type { WriteOptions } from "./writes.ts";
@@ -66,7 +66,7 @@ export class KeyCommands {
   execute(command: KeyCommand, context: ExecutionContext, work: Work): StoreResult | Uint8Array {
     return answered(() => {
       const level = this.#level();
-      const valid = validate(command, level);
+      const valid = validate(command, level, work);
       if (context.replyFull && !hasSmallResult(valid)) return REPLY_FULL;
       const view = new Overlay(this.#store, this.#history);
       const leaseRefusal: WriteOptions["leaseRefusal"] = (lease) => this.#leases.refusal(lease, context);
@@ -81,7 +81,7 @@ export class KeyCommands {
   query(command: KeyCommand, work: Work): StoreResult | Uint8Array | null {
     const result = answered(() => {
       const level = this.#level();
-      const valid = validate(command, level);
+      const valid = validate(command, level, work);
       if (mayWrite(valid)) return null;
       const view = new Overlay(this.#store, this.#history);
       return encoded(this.#execute(valid, view, { work, level, leaseRefusal: () => null }));
@@ -91,7 +91,7 @@ export class KeyCommands {
 
   stamped(command: StampedRead, work: Work): StoreResult {
     return answered(() => {
-      validate(command, this.#level());
+      validate(command, this.#level(), work);
       return new Reads(new Overlay(this.#store, this.#history), work).stamped(command, this.#history);
     });
   }
@@ -134,9 +134,10 @@ export function unlessEarly(result: StoreResult | null): StoreResult | null {
 }
 
 /** @throws Refusal */
-function validate(command: KeyCommand, level: number): ValidCommand {
+function validate(command: KeyCommand, level: number, work: Work): ValidCommand {
   if (command.type === "txn") {
     const transaction = decodeTransaction(command, level);
+    countParts(transaction, work);
     if (level >= SINCE.etcdTransactions) requireSingleWrites(transaction);
     else requireDistinctKeys(transaction);
     return transaction;

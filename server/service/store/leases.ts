@@ -29,6 +29,7 @@ import {
   RANGE_BYTES_MAX,
   RANGE_ENTRIES_MAX,
 } from "../../../protocol/base/limits.ts";
+import { recall } from "../../../protocol/base/memo.ts";
 import type { ResultOf } from "../../../protocol/store/commands.ts";
 import { coversKey } from "../../../protocol/store/key-ranges.ts";
 import { LEASE_CHOSEN_TEXT, LEASE_ENDED_TEXT, LEASE_SHARED_TEXT } from "../../../protocol/store/refusal-messages.ts";
@@ -198,7 +199,11 @@ export class Leases {
   }
 
   /** At most `keysMax` keys of the lease that one revision can delete. `count` is called for each. */
-  #firstKeys(lease: Lease, keysMax: number, count = () => {}): { readonly keys: string[]; readonly more: boolean } {
+  #firstKeys(
+    lease: Lease,
+    keysMax: number,
+    count = (_key: string) => {},
+  ): { readonly keys: string[]; readonly more: boolean } {
     const keys: string[] = [];
     let bytes = 0;
     let more = false;
@@ -206,7 +211,7 @@ export class Leases {
       bytes += key.length;
       more = keys.length === keysMax || bytes > DELETED_KEY_BYTES_MAX;
       if (more) break;
-      count();
+      count(key);
       keys.push(key);
     }
     return { keys, more };
@@ -317,6 +322,7 @@ export class Leases {
         if (readable && !coversKey(readable, key)) continue;
         bytes += key.length;
         if (keys.length === RANGE_ENTRIES_MAX || (keys.length > 0 && bytes > RANGE_BYTES_MAX)) return page(true);
+        work.copyKey(key);
         keys.push(bytesOf(key));
       }
       return page(false);
@@ -328,10 +334,14 @@ export class Leases {
     const oversees = this.#access.oversight(sender);
     if (!oversees) return refused("NOT_PERMITTED", "only clients with all rights may see the leases of all clients");
     const leases: LeaseState[] = [];
+    const verdicts = new Map<Digest, boolean>();
     for (const lease of this.#table.above(after === null ? NO_LEASE : latin1(after))) {
       if (leases.length === LISTED_MAX) return { type: "leases", leases, more: true };
-      if (!oversees(lease.owner.client)) work?.skip();
-      else if (lease.endMs !== OVER) leases.push(this.#stateOf(lease));
+      if (!recall(verdicts, lease.owner.client, oversees)) work?.skip();
+      else if (lease.endMs !== OVER) {
+        work?.report(1);
+        leases.push(this.#stateOf(lease));
+      }
     }
     return { type: "leases", leases, more: false };
   }
@@ -362,7 +372,7 @@ export class Leases {
   #end(id: string, work: Work): StoreResult {
     const lease = this.#table.get(id) as Lease;
     this.#access.checkRevocation(this.#store.keysOf(id), work);
-    const { keys, more } = this.#firstKeys(lease, DELETED_KEYS_MAX, () => work.remove());
+    const { keys, more } = this.#firstKeys(lease, DELETED_KEYS_MAX, (key) => work.remove(key));
     const revision = this.#store.deleteUnder(id, keys);
     if (more) this.#table.move(lease, OVER);
     else this.#table.remove(lease);

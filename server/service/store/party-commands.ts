@@ -25,6 +25,12 @@ export class PartyCommands {
     this.#usage = usage;
   }
 
+  /** The most rows that a report can have. */
+  countRows(): number {
+    const { policy, directory } = this.#guard;
+    return policy.rules.length + policy.quotas.size + policy.successors.size + directory.parties.length + 1;
+  }
+
   report(): RulesReport {
     const { policy, directory } = this.#guard;
     return {
@@ -54,15 +60,16 @@ export class PartyCommands {
     if (clients === null) return NO_COMMAND;
     const party = clients.partyLedBy(caller);
     work.administer(party === null ? 0 : clients.countNames(party));
-    if (command.type === "whoami") return this.#whoami(clients, caller);
+    if (command.type === "whoami") return this.#whoami(clients, caller, work);
     if (command.type === "revokeClient") return clients.revoke(caller, latin1(command.client)) ?? CHANGED;
     work.verify();
     return clients.add(caller, command, this.#usage) ?? CHANGED;
   }
 
-  #whoami(clients: PartyClients, caller: Caller): StoreResult {
+  #whoami(clients: PartyClients, caller: Caller, work: Work): StoreResult {
     const standing = clients.standingOf(caller);
     const { rules, isActive } = this.#guard.policy;
+    work.report(standing.read.length + standing.write.length + standing.clients.length + rules.length);
     const own = canonicalPrefixes([...standing.read, ...standing.write].map(latin1));
     const concerns = ({ prefix }: StoredRule): boolean =>
       prefixOf(own, prefix) !== null || (own[countBefore(own, (each) => each < prefix)]?.startsWith(prefix) ?? false);

@@ -7,7 +7,7 @@ import { SINCE } from "../../../protocol/base/levels.ts";
 import { RANGE_BYTES_MAX, RANGE_ENTRIES_MAX } from "../../../protocol/base/limits.ts";
 import { recall } from "../../../protocol/base/memo.ts";
 import type { Result, WireEntry } from "../../../protocol/store/commands.ts";
-import { encodeStoreResult, type StoreCommandOf } from "../../../protocol/store/store-commands.ts";
+import { encodeStoreResult, type StoreCommandOf, storeCommandSchema } from "../../../protocol/store/store-commands.ts";
 import type { ValueCache } from "../value-cache.ts";
 import type { Store } from "./contract.ts";
 import { conditionHolds, conflict, keyFault, valueFault } from "./refusal.ts";
@@ -15,6 +15,15 @@ import type { Work } from "./work.ts";
 
 /** Larger responses are not cached, because caching would save little of their cost. */
 const ANSWER_BYTES_MAX = 4 * 1024;
+
+const PLAIN_TAGS: readonly (number | undefined)[] = (["put", "cas", "delete", "get"] as const).map(
+  (type) => storeCommandSchema.tags[type],
+);
+
+/** Whether the bytes begin like a command on one key that counts no work. */
+export function isPlain(command: Uint8Array): boolean {
+  return PLAIN_TAGS.includes(command[1]);
+}
 
 /** The answer for a missing key has the store's revision, so any write would outdate it. */
 function isCacheable(answer: Result | Uint8Array): boolean {
@@ -84,7 +93,7 @@ export class PlainCommands {
       const value = command.keysOnly ? null : limited ? work.read(present) : present.value();
       bytes += key.length + (value?.length ?? 0);
       if (entries.length > 0 && bytes > RANGE_BYTES_MAX) return page(true);
-      work.listed();
+      work.listed(key);
       entries.push({ key: bytesOf(key), value, createRevision, modRevision, version });
     }
     return page(false);

@@ -121,6 +121,7 @@ export class Reads {
     const { scanned, count, next } = this.#view.count(scanOf(command), { at, keysMax });
     // An empty range is answered even if the client is over its limit.
     if (scanned > 0) this.#work.scan(scanned);
+    if (at === undefined && this.#view.changes > 0) this.#work.findVersions(scanned);
     // The batch's limit has ended the count, so the next key is refused.
     if (next !== null && scanned < COUNTED_KEYS_MAX) this.#work.scan();
     return { type: "counted", revision: at ?? this.#view.revision, next: next === null ? null : bytesOf(next), count };
@@ -141,7 +142,8 @@ export class Reads {
       const opened = keysOnly && change.version ? this.#open(change.version) : 0;
       bytes += version.key.length + (version.value?.length ?? 0) + opened * OPENED_SHARE + this.#stampBytes;
       if (versions.length > 0 && bytes > RANGE_BYTES_MAX) return page(true);
-      this.#work.returned();
+      this.#work.returned(change.key);
+      this.#work.report(1);
       versions.push(version);
       this.#stamps?.push(wireStamp(change.stamp?.()));
     }
@@ -161,14 +163,16 @@ export class Reads {
       const next = scan.reverse ? last : key;
       if (scanned === keysMax) return { entries, next };
       scanned += 1;
-      this.#work.scan();
+      this.#work.visit();
       if (version) {
         if (entries.length === entriesMax) return { entries, next };
         const isFolder = folders !== undefined && folderOf(key, folders.delimiter, folders.prefixBytes) !== null;
         const value = keysOnly || isFolder ? null : this.#work.read(version);
         bytes += key.length + (value?.length ?? this.#open(version) * OPENED_SHARE) + this.#stampBytes;
         if (entries.length > 0 && bytes > RANGE_BYTES_MAX) return { entries, next };
-        this.#work.returned();
+        this.#work.returned(key);
+        // A folder costs a new search of the tree, and stamps a slower codec.
+        if (isFolder || this.#stamps) this.#work.report(1);
         entries.push(this.#entry(key, version, value));
       }
       last = key;

@@ -48,6 +48,11 @@ export const REPLY_FULL: ResultOf<"refused"> = refused(
   "the results before this one fill the reply; ask again in a request of its own",
 );
 
+export const REQUEST_FULL: ResultOf<"refused"> = refused(
+  "BUSY",
+  "the commands before this one are all that one request may do; ask again",
+);
+
 export function keyFault(key: Uint8Array): ResultOf<"refused"> | null {
   if (key.length === 0) return refused("KEY_EMPTY", "a key must have at least one byte");
   if (key.length > KEY_BYTES_MAX) {

@@ -2,8 +2,8 @@
 
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { storeLimitsAt } from "../../../protocol/base/limits.ts";
-import { recall } from "../../../protocol/base/memo.ts";
-import { isOperation, type StoreOperation } from "../../../protocol/store/operations.ts";
+import { LastEntry, recall } from "../../../protocol/base/memo.ts";
+import { isOperation, isRead, type StoreOperation } from "../../../protocol/store/operations.ts";
 import {
   type Comparison,
   decodeStoreCommand,
@@ -15,6 +15,7 @@ import {
 import { requireComparison } from "./comparison.ts";
 import { requireValid } from "./operations.ts";
 import { refuse } from "./refusal.ts";
+import type { Work } from "./work.ts";
 
 export interface Transaction {
   readonly type: "transaction";
@@ -29,7 +30,7 @@ export type Step = StoreOperation | Transaction;
  * The permission check and execution both decode the transaction. One that is valid at a level stays valid, and the
  * same, at all higher ones.
  */
-const decodedOf = new WeakMap<StoreCommandOf<"txn">, Transaction>();
+const decodedOf = new LastEntry<StoreCommandOf<"txn">, Transaction>();
 
 /** @throws Refusal if the transaction is invalid or too large */
 export function decodeTransaction(command: StoreCommandOf<"txn">, level: number): Transaction {
@@ -53,6 +54,18 @@ function decodeWhole(command: StoreCommandOf<"txn">, level: number): Transaction
     return { type: "transaction", conditions, success: success.map(step), failure: failure.map(step) };
   };
   return decode(command, 1);
+}
+
+/** @throws Refusal if the request may not do that much */
+export function countParts({ conditions, success, failure }: Transaction, work: Work, depth = 0): void {
+  let writes = 0;
+  for (const steps of [success, failure]) {
+    for (const step of steps) {
+      if (step.type === "transaction") countParts(step, work, depth + 1);
+      else if (!isRead(step)) writes += 1;
+    }
+  }
+  work.validate({ parts: conditions.length + success.length + failure.length, writes, depth });
 }
 
 /** Those of all branches, at every depth. */

@@ -6,10 +6,14 @@
  * 1. A client may use at most as much of a limit as it leaves, so it cannot exhaust one. Several could, so it may also
  *    use its reserve.
  * 2. A command gets BUSY only if it can succeed in a later batch, and otherwise TXN_TOO_LARGE.
+ * 3. From level 11 on, all work also counts as *effort*, which is limited for each request. It is counted even if it is
+ *    refused, so no later command of the request begins any.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import {
+  BATCH_EFFORT_MAX,
   BATCH_KEPT_BYTES_MAX,
   BATCH_KEYS_MAX,
   BATCH_READ_BYTES_MAX,
@@ -17,11 +21,13 @@ import {
   ENTRY_COST,
   KEY_COST,
   READ_BYTES_PER_COST,
+  REQUEST_COMMANDS_MAX,
+  REQUEST_EFFORT_MAX,
 } from "../../../protocol/base/limits.ts";
 import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import { BatchReserves } from "../batch-reserves.ts";
 import type { Version } from "./contract.ts";
-import { refuse } from "./refusal.ts";
+import { REQUEST_FULL, Refusal, refuse } from "./refusal.ts";
 
 /** Deleting a key takes about as long as examining this many keys. Levels below 4 use a higher number. */
 const DELETION_KEYS = 12;
@@ -38,18 +44,49 @@ const PARTY_COMMAND_KEYS = 1_000;
 const KEYS_PER_NAME = 4;
 const SIGNATURE_KEYS = 9_000;
 
+/** What counts only as effort, in examined keys. */
+const EFFORT = {
+  /** A transaction; a comparison or operation in either branch, and more for each depth; more for a write. */
+  transaction: 32,
+  part: 16,
+  depth: 1,
+  write: 16,
+  /** Loading a version, whether or not a cache has it. */
+  load: 22,
+  /** Finding the version of an examined key. */
+  version: 2,
+  /** An entry of a page, and one of a result with a slower codec. */
+  entry: 3,
+  row: 10,
+  /** Looking up a key's writer. */
+  lookup: 8,
+  /** A lease that a listing skips, beyond `SKIPPED_LEASE_KEYS`. */
+  skip: 3 / 16,
+  /** A byte of a key or value that is loaded or copied, and of a key that is hashed or written. */
+  copiedByte: 1 / 128,
+  keyByte: 1 / 64,
+  /** Any command beyond `FREE_COMMANDS`. */
+  command: 32,
+} as const;
+/** The most commands that the SDK sends in one request. */
+const FREE_COMMANDS = 1_024;
+
+assert(REQUEST_COMMANDS_MAX * EFFORT.command <= REQUEST_EFFORT_MAX, "a request of puts is never cut short");
+
 interface Amounts {
   /** Keys that were examined in ranges. A deleted key counts as `DELETION_KEYS` more keys. */
   keys: number;
   readBytes: number;
   /** Bytes of old values rewritten by a `set` without a value. */
   keptBytes: number;
+  effort: number;
 }
 
 const LIMITS: Readonly<Amounts> = {
   keys: BATCH_KEYS_MAX,
   readBytes: BATCH_READ_BYTES_MAX,
   keptBytes: BATCH_KEPT_BYTES_MAX,
+  effort: BATCH_EFFORT_MAX,
 };
 
 interface Batch {
@@ -59,7 +96,13 @@ interface Batch {
   readonly reserves: BatchReserves;
 }
 
-const none = (): Amounts => ({ keys: 0, readBytes: 0, keptBytes: 0 });
+interface RequestAmounts {
+  effort: number;
+  commands: number;
+}
+
+const newRequest = (): RequestAmounts => ({ effort: 0, commands: 0 });
+const none = (): Amounts => ({ keys: 0, readBytes: 0, keptBytes: 0, effort: 0 });
 
 /** Creates a work counter per command, and reports the last command's cost. */
 export class WorkMeter {
@@ -67,6 +110,8 @@ export class WorkMeter {
   #batch: Batch;
   readonly #accountOf: (client: Digest) => Digest;
   #command: Work | null = null;
+  /** Null if the caller does not say where requests begin. Each command then has a request's limit. */
+  #request: RequestAmounts | null = null;
 
   /** Clients with the same account share one client's limits. */
   constructor(level: () => number, accountOf = (client: Digest): Digest => client) {
@@ -84,12 +129,33 @@ export class WorkMeter {
     this.#batch = this.#newBatch();
   }
 
+  beginRequest(): void {
+    this.#request = newRequest();
+  }
+
+  /**
+   * Counts the request's next command. False if the request has no effort left for it, which never happens below level
+   * 11. A command that counts no work is still taken among the first ones, so that an SDK's puts are never refused.
+   */
+  takesCommand(countsWork: boolean): boolean {
+    const request = this.#request;
+    if (request === null) return true;
+    const isFree = ++request.commands <= FREE_COMMANDS;
+    if (!isFree) request.effort += EFFORT.command;
+    return request.effort <= REQUEST_EFFORT_MAX || (isFree && !countsWork);
+  }
+
+  endRequest(): void {
+    this.#request = null;
+  }
+
   beginCommand(): void {
     this.#command = null;
   }
 
   /**
    * A counter that shares the batch's limits. A joint write gets separate limits, so that no client can make it fail.
+   * @throws Refusal if no effort is left
    */
   inBatch(client: Digest): Work {
     if (client === JOINT_WRITER) return this.alone();
@@ -97,7 +163,8 @@ export class WorkMeter {
     const { level, left, used, reserves } = this.#batch;
     const ofClient = used.get(account) ?? none();
     used.set(account, ofClient);
-    this.#command = new Work(level, left, ofClient, reserves.claim(account));
+    this.#command = new Work(level, left, ofClient, reserves.claim(account), this.#request);
+    this.#command.begin();
     return this.#command;
   }
 
@@ -124,9 +191,12 @@ export class Work {
   /** The part of each limit that is reserved for the client. */
   readonly #reserve: number;
   readonly #deletionKeys: number;
+  /** Null below level 11. */
+  readonly #request: RequestAmounts | null;
   #cost = 0;
 
-  constructor(level: number, left: Amounts, used: Amounts, reserve = 0) {
+  constructor(level: number, left: Amounts, used: Amounts, reserve = 0, request: RequestAmounts | null = null) {
+    this.#request = level >= SINCE.requestBounds ? (request ?? newRequest()) : null;
     this.#deletionKeys = level >= SINCE.largeDeletions ? DELETION_KEYS : DELETION_KEYS_BELOW;
     this.#left = left;
     this.#used = used;
@@ -144,13 +214,44 @@ export class Work {
     return Math.max(0, Math.floor((this.#left.keys - used) / 2), Math.ceil(this.#reserve * LIMITS.keys - used) - 1);
   }
 
+  begin(): void {
+    this.#spend(0);
+  }
+
+  /**
+   * Counts a transaction, but not the parts of its inner ones. The batch's bytes already bound all parts, so they count
+   * only for the request.
+   */
+  validate({
+    parts,
+    writes,
+    depth,
+  }: {
+    readonly parts: number;
+    readonly writes: number;
+    readonly depth: number;
+  }): void {
+    this.#spendInRequest(EFFORT.transaction + parts * (EFFORT.part + depth * EFFORT.depth) + writes * EFFORT.write);
+  }
+
+  /** Examines one key, with its version. */
+  visit(): void {
+    this.scan();
+    this.findVersions(1);
+  }
+
+  findVersions(keys: number): void {
+    this.#spend(keys * EFFORT.version);
+  }
+
   scan(keys = 1): void {
-    this.#use("keys", keys);
+    this.#useKeys(keys);
     this.#cost += keys * KEY_COST;
   }
 
   skip(): void {
     this.scan(SKIPPED_LEASE_KEYS);
+    this.#spend(EFFORT.skip);
   }
 
   administer(names: number): void {
@@ -161,26 +262,45 @@ export class Work {
     this.scan(SIGNATURE_KEYS);
   }
 
-  returned(): void {
+  /** Counts a key that is loaded with its value, or copied into a result. */
+  copyKey({ length }: string): void {
+    this.#spend(EFFORT.entry + length * EFFORT.copiedByte);
+  }
+
+  /** Counts the entries of a result that is not a page of keys. */
+  report(rows: number): void {
+    this.#spend(rows * EFFORT.row);
+  }
+
+  lookUp({ length }: string): void {
+    this.#spend(EFFORT.lookup + length * EFFORT.keyByte);
+  }
+
+  returned(key: string): void {
+    this.copyKey(key);
     this.#cost += ENTRY_COST;
   }
 
-  listed(): void {
-    this.#cost += KEY_COST + ENTRY_COST;
+  listed(key: string): void {
+    this.#spend(1 + EFFORT.version);
+    this.returned(key);
+    this.#cost += KEY_COST;
   }
 
   renew(leases: number): void {
-    this.#use("keys", leases * RENEWAL_KEYS);
+    this.#useKeys(leases * RENEWAL_KEYS);
     this.#cost += leases * ENTRY_COST;
   }
 
   /** Counts the result of a nested transaction, which is encoded again at each depth. */
   copied(bytes: number): void {
+    this.#spend((bytes * EFFORT.copiedByte) / 8);
     this.#cost += bytes / READ_BYTES_PER_COST;
   }
 
-  remove(): void {
-    this.#use("keys", this.#deletionKeys);
+  remove({ length }: string): void {
+    this.#useKeys(this.#deletionKeys);
+    this.#spend(length * EFFORT.keyByte);
     this.#cost += COMMAND_COST;
   }
 
@@ -188,6 +308,7 @@ export class Work {
     this.#use("readBytes", 0);
     const value = version.value();
     this.#count("readBytes", value.length);
+    this.#spend(EFFORT.load + value.length * EFFORT.copiedByte);
     return value;
   }
 
@@ -204,9 +325,40 @@ export class Work {
   }
 
   #use(name: keyof Amounts, amount: number): void {
-    const used = this.#used[name] + amount;
-    if (used > this.#left[name] - amount && used >= this.#reserve * LIMITS[name]) this.#refuse(name, amount);
+    if (this.#exceeds(name, amount)) this.#refuse(name, amount);
     this.#count(name, amount);
+  }
+
+  #exceeds(name: keyof Amounts, amount: number): boolean {
+    const used = this.#used[name] + amount;
+    return used > this.#left[name] - amount && used >= this.#reserve * LIMITS[name];
+  }
+
+  /** `#use` for keys, without computed property names, which are slow in a loop. */
+  #useKeys(keys: number): void {
+    if (this.#used.keys + keys > this.#left.keys - keys && this.#exceeds("keys", keys)) this.#refuse("keys", keys);
+    this.#own.keys += keys;
+    this.#used.keys += keys;
+    this.#left.keys -= keys;
+    this.#spend(keys);
+  }
+
+  #spend(effort: number): void {
+    if (this.#request === null) return;
+    this.#used.effort += effort;
+    this.#left.effort -= effort;
+    this.#spendInRequest(effort);
+    if (this.#used.effort > this.#left.effort && this.#exceeds("effort", 0)) this.#refuse("effort", 0);
+  }
+
+  #spendInRequest(effort: number): void {
+    const request = this.#request;
+    if (request === null) return;
+    request.effort += effort;
+    this.#own.effort += effort;
+    if (this.#own.effort > REQUEST_EFFORT_MAX)
+      refuse("TXN_TOO_LARGE", "the command does more work than one request may; divide it into several commands");
+    if (request.effort > REQUEST_EFFORT_MAX) throw new Refusal(REQUEST_FULL);
   }
 
   #count(name: keyof Amounts, amount: number): void {

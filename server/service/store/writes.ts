@@ -77,12 +77,15 @@ export class Writes {
     let next: string | null = null;
     for (const [key, version] of this.#view.scanAll(scanOf({ from, to }))) {
       this.#options.work.scan();
-      if (!version) continue;
+      if (!version) {
+        this.#options.work.findVersions(1);
+        continue;
+      }
       if (this.#deletedKeys === this.#deletedMax.keys || this.#deletedBytes + key.length > this.#deletedMax.bytes) {
         next = key;
         break;
       }
-      this.#options.work.remove();
+      this.#options.work.remove(key);
       this.#deletedKeys += 1;
       this.#deletedBytes += key.length;
       keys.push(key);

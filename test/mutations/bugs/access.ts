@@ -8,8 +8,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "2: a range needs the right to every key up to its end",
     search: "targeted",
     file: "protocol/store/key-ranges.ts",
-    find: "end; if (to !== null && at >= to)",
-    replace: "end; ",
+    find: "(to !== null && to <= end)",
+    replace: "from < end",
   },
   {
     name: "key-covered-by-its-neighbour",
@@ -17,8 +17,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "2: a prefix covers no key beyond its end",
     search: "targeted",
     file: "protocol/store/key-ranges.ts",
-    find: "if (end <= at) continue;",
-    replace: "",
+    find: "(end === null || (to !== null && to <= end))",
+    replace: "(end === null || from >= end || (to !== null && to <= end))",
   },
   {
     name: "write-needs-no-right",

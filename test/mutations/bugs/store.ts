@@ -279,8 +279,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "Transactions 7: the rights for both branches are needed",
     foundBy: "test/unit/service/store/access.test.ts",
     file: "server/service/store/steps.ts",
-    find: '[...success, ...failure].flatMap((step) => (step.type === "transaction" ? operationsOf(step)',
-    replace: 'success.flatMap((step) => (step.type === "transaction" ? operationsOf(step)',
+    find: "StoreOperation[] { for (const steps of [success, failure])",
+    replace: "StoreOperation[] { for (const steps of [success])",
   },
   {
     name: "comparing-needs-no-rights",
@@ -288,8 +288,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "Transactions 7: to compare is to read",
     foundBy: "test/unit/service/store/access.test.ts",
     file: "server/service/store/commands.ts",
-    find: "...comparisonsOf(transaction).map(rangeOf), ",
-    replace: "",
+    find: "comparisonsOf(transaction).map(rangeOf)",
+    replace: "[] as KeyRange[]",
   },
   {
     name: "every-command-has-the-work-of-a-batch",

@@ -14,10 +14,10 @@ const FREE_REQUESTS = 4;
 
 let keysUs = 0;
 for (const name of ["scan", "returned", "remove"] as const) {
-  const count = Work.prototype[name];
-  Work.prototype[name] = function (this: Work): void {
+  const count = Work.prototype[name] as (key?: string) => void;
+  Work.prototype[name] = function (this: Work, key?: unknown): void {
     keysUs += US[name];
-    count.call(this);
+    count.call(this, name === "scan" ? undefined : (key as string));
   };
 }
 

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
-import { decode, encode, type Schema } from "../../../../protocol/base/codec.ts";
+import { decode, decodeShort, encode, type Schema } from "../../../../protocol/base/codec.ts";
 import { decoded } from "../../../../protocol/base/errors.ts";
 import { RANGE_ENTRIES_MAX } from "../../../../protocol/base/limits.ts";
 import { DECODED_BYTES_MAX } from "../../../../protocol/store/commands.ts";
@@ -62,6 +62,29 @@ describe.each([
       { numRuns: searched(5_000) },
     );
   });
+});
+
+it("the decoder of short inputs accepts or rejects any command exactly like cbor-x", () => {
+  const comparison = fc.record({ from: bytes, to: fc.option(bytes), target: border, relation: border, number, bytes });
+  const others = fc.oneof(
+    variant("txn", { conditions: fc.array(comparison), success: fc.array(bytes), failure: fc.array(bytes) }),
+    variant("versions", { key: bytes, below: number, limit: border, keysOnly: fc.boolean() }),
+    variant("addClient", {
+      grant: bytes,
+      name: fc.string({ unit: "grapheme" }),
+      consent: fc.constant(Buffer.alloc(64)),
+    }),
+    variant("compact", { revision: fc.constant(Number.MAX_SAFE_INTEGER) }),
+  );
+  const schema: Schema<unknown> = store.storeCommandSchema;
+  fc.assert(
+    fc.property(others, fc.option(fc.nat()), fc.nat({ max: 255 }), (value, at, changed) => {
+      const input = Buffer.from(encode(schema, value));
+      if (at !== null) input[at % input.length] = changed;
+      expect(decoded(() => decodeShort(schema, input))).toEqual(decoded(() => decode(schema, input)));
+    }),
+    { numRuns: searched(2_000) },
+  );
 });
 
 describe("the flat codec", () => {

@@ -45,7 +45,7 @@ test("a count near the batch's limit is refused and charged like one that meters
     fc.property(history, bounds, budget, (changes, { from, to }, budget) => {
       const store = storeAfter(changes);
       const meter = (run: (work: Work) => unknown) => {
-        const left = { keys: budget.left, readBytes: 0, keptBytes: 0 };
+        const left = { keys: budget.left, readBytes: 0, keptBytes: 0, effort: 0 };
         const used = { ...left, keys: budget.used };
         const work = new Work(SINCE.store, left, used, budget.reserve / BATCH_KEYS_MAX);
         const result = refusable(() => {

@@ -33,7 +33,7 @@ function expectLoads(keys: readonly string[]): void {
 test("loaded and restored keys are listed in byte order, and deleted ones apart", () => {
   const ending = fc.string({ unit: fc.constantFrom("\0", "\x01", "\xff"), maxLength: 6 });
   const key = fc
-    .tuple(fc.constantFrom("\0", "\xff\xff\xff\xff", "a/long/prefix"), ending)
+    .tuple(fc.constantFrom("\0", "\xff\xff\xff\xff", "a/long/prefix", "beyond the radix".repeat(5)), ending)
     .map((parts) => parts.join(""));
   fc.assert(fc.property(fc.array(key, { maxLength: 600, size: "max" }), expectLoads), { seed: 1, numRuns: 20 });
 });

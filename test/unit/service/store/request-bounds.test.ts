@@ -1,0 +1,183 @@
+// Tier: slow-unit
+/** No request does unbounded work or fills the heap (docs/internals/store.md, "Bounds of a request"). */
+import { describe, expect, test } from "vitest";
+import { bytesOf } from "../../../../protocol/base/bytes.ts";
+import {
+  CLIENT_RECORDS_MAX,
+  LIGHT_RECORDS_MAX,
+  RANGE_DELETED_KEYS_MAX,
+  REQUEST_COMMANDS_MAX,
+  TXN_LIST_MAX,
+} from "../../../../protocol/base/limits.ts";
+import { clientIdOf } from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { decodeRequest } from "../../../../protocol/ordering/request.ts";
+import { encodeSpaceReport, LOW_MEMORY } from "../../../../protocol/ordering/space-report.ts";
+import type { Member } from "../../../../protocol/ordering/view.ts";
+import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
+import { LEVEL_10, LEVEL_11 } from "../../../support/levels.ts";
+import { CLUSTER, request } from "../fixtures.ts";
+import { id, only, outcome, resultsIn, Shared } from "../rules/fixture.ts";
+import { compare, count, deleteRange, get, put, rangeAt, txn } from "./fixture.ts";
+
+const times = <T>(length: number, make: (at: number) => T): T[] => Array.from({ length }, (_, at) => make(at));
+const copies = <T>(length: number, value: T): T[] => times(length, () => value);
+
+/** The outcomes of one request, as runs: "txn 3", "BUSY 7". */
+function runsOf(cluster: Shared, commands: readonly StoreCommand[], label = "alice"): string[] {
+  const runs: [string, number][] = [];
+  for (const each of resultsIn(cluster.one(cluster.requestBy(label, ...commands), cluster.nowMs)).map(outcome)) {
+    const last = runs.at(-1);
+    if (last?.[0] === each) last[1] += 1;
+    else runs.push([each, 1]);
+  }
+  return runs.map((run) => run.join(" "));
+}
+
+function filled(level: number, keys: number, keyOf = (at: number) => `k/${at}`): Shared {
+  const cluster = new Shared({ level });
+  const step = keyOf(0).length > 100 ? 250 : 5_000;
+  for (let from = 0; from < keys; from += step) {
+    const puts = times(Math.min(step, keys - from), (at) => put(keyOf(from + at), "v"));
+    expect(runsOf(cluster, puts)).toEqual([`written ${puts.length}`]);
+  }
+  return cluster;
+}
+
+function reportLowMemory(cluster: Shared): void {
+  const client = clientIdOf(nodeCrypto, cluster.executor.view.members[0] as Member);
+  const report = encodeSpaceReport({ cluster: CLUSTER, client, sequence: 1, shortage: LOW_MEMORY });
+  cluster.one(decodeRequest(nodeCrypto, report), cluster.nowMs);
+}
+
+const COMPARES_ALL = txn([compare("k/", "value", "=", "v", "k0")], []);
+const GETS = txn([], copies(TXN_LIST_MAX, get("k")));
+
+describe("the effort of a request", () => {
+  const cluster = filled(LEVEL_11, 10_000);
+
+  test("ends with BUSY, which spares puts, and the next request continues", () => {
+    const commands = [...copies(5, COMPARES_ALL), put("other", "1")];
+    expect(runsOf(cluster, commands)).toEqual(["txn 1", "BUSY 4", "written 1"]);
+    expect(runsOf(cluster, [COMPARES_ALL])).toEqual(["txn 1"]);
+    expect(runsOf(filled(LEVEL_10, 10_000), commands)).toEqual(["txn 5", "written 1"]);
+  });
+
+  test("spares only as many puts as the SDK sends", () => {
+    const commands = [COMPARES_ALL, COMPARES_ALL, ...copies(2_000, put("other", "1"))];
+    expect(runsOf(cluster, commands)).toEqual(["txn 1", "BUSY 1", "written 1022", "BUSY 978"]);
+  });
+
+  test("refuses a command that could never fit with TXN_TOO_LARGE, also without ordering", () => {
+    const reads = txn([], [put("never", "1"), ...copies(3, rangeAt("k/", "k0"))]);
+    expect(runsOf(cluster, [reads, ...copies(REQUEST_COMMANDS_MAX - 1, get("k"))])[0]).toBe("TXN_TOO_LARGE 1");
+    expect(cluster.value("never")).toBeNull();
+    const asked = cluster.requestBy("alice", txn([], copies(3, rangeAt("k/", "k0"))));
+    const result = cluster.executor.query(asked)?.result ?? null;
+    expect(resultsIn({ ...cluster.one(asked, cluster.nowMs), result }).map(outcome)).toEqual(["TXN_TOO_LARGE"]);
+  });
+
+  test("is bounded for a batch too, and leaves another account its part", () => {
+    const requests = [
+      ...times(12, () => cluster.requestBy("alice", COMPARES_ALL)),
+      cluster.requestBy("bob", COMPARES_ALL),
+    ];
+    const outcomes = cluster.batch(requests, cluster.nowMs).flatMap(resultsIn).map(outcome);
+    expect(outcomes).toEqual([...copies(7, "txn"), ...copies(5, "BUSY"), "txn"]);
+  });
+
+  test("counts the length of the keys whose values are compared", () => {
+    const long = filled(LEVEL_11, 2_000, (at) => `k/${at}`.padEnd(4_000, "x"));
+    expect(runsOf(long, copies(8, COMPARES_ALL))).toEqual(["txn 4", "BUSY 4"]);
+  });
+
+  test.each<StoreCommand>([{ type: "rules" }, { type: "succession" }, { type: "whoami" }])(
+    "counts $type",
+    (command) => {
+      expect(runsOf(cluster, copies(REQUEST_COMMANDS_MAX, command)).at(-1)).toMatch(/^BUSY/);
+    },
+  );
+});
+
+test("the largest commands of their kinds fit into the effort of a request", () => {
+  const cluster = filled(LEVEL_11, RANGE_DELETED_KEYS_MAX, (at) => `k/${at}`.padEnd(64, "x"));
+  const inTen = (make: (at: number) => StoreCommand) =>
+    txn(
+      [],
+      times(10, (outer) =>
+        txn(
+          [],
+          times(999, (at) => make(1_000 * outer + at)),
+        ),
+      ),
+    );
+  const ids = resultsIn(
+    cluster.one(cluster.requestBy("alice", { type: "grantLease", id: null, seconds: 60 }), cluster.nowMs),
+  );
+  const largest: StoreCommand[] = [
+    inTen((at) => put(`new/${at}`, "v")),
+    inTen((at) => get(`new/${at}`)),
+    txn([], copies(15, count("k/", "k0"))),
+    { type: "keepLeases", ids: copies(10_000, bytesOf(ids[0]?.id as string)) },
+    txn([], [deleteRange("k/", "k0"), ...times(1_000, (at) => put(`last/${at}`, "v"))]),
+  ];
+  expect(cluster.tries("alice", ...largest)).toEqual(["txn", "txn", "txn", "leasesKept", "txn"]);
+  expect(runsOf(cluster, copies(REQUEST_COMMANDS_MAX, rangeAt("a", "b")))).toEqual([`pageAt ${REQUEST_COMMANDS_MAX}`]);
+});
+
+describe("the commands beyond a request's items", () => {
+  test("get BUSY from level 11 on, and an unordered request with any is declined at every level", () => {
+    const commands = [...copies(30, GETS), put("late", "1")];
+    expect(runsOf(new Shared({ level: LEVEL_11 }), commands)).toEqual(["txn 16", "BUSY 15"]);
+    const earlier = new Shared({ level: LEVEL_10 });
+    expect(runsOf(earlier, commands)).toEqual(["txn 30", "written 1"]);
+    const ranges = copies(1_024, { from: bytesOf("a"), to: null });
+    const watch: StoreCommand = { type: "watch", after: 0, ranges, puts: true, deletes: true, keysOnly: false };
+    expect(earlier.executor.query(earlier.requestBy("alice", ...copies(10, watch)))).not.toBeNull();
+    expect(earlier.executor.query(earlier.requestBy("alice", ...copies(100, watch)))).toBeNull();
+  });
+
+  test("are not asked whether they need memory", () => {
+    const cluster = new Shared({ level: LEVEL_11 });
+    reportLowMemory(cluster);
+    expect(runsOf(cluster, [...copies(30, GETS), put("late", "1")])).toEqual(["txn 16", "BUSY 15"]);
+  });
+});
+
+describe("while memory is low", () => {
+  test.each([
+    [LEVEL_10, ["NOT_PERMITTED", "request MEMORY_FULL", "request MEMORY_FULL"]],
+    [LEVEL_11, ["NOT_PERMITTED", "NOT_PERMITTED", "request MEMORY_FULL"]],
+  ])("a forbidden put at level %i gets %j for a present key, a missing one and a permitted one", (level, expected) => {
+    const cluster = new Shared({ level });
+    cluster.grant("app", only("a/"));
+    cluster.run("alice", put("secret/present", "x"));
+    reportLowMemory(cluster);
+    const puts = ["secret/present", "secret/missing", "a/new"].map((key) => put(key, "y"));
+    expect(cluster.tries("app", ...puts)).toEqual(expected);
+  });
+
+  test.each([LEVEL_10, LEVEL_11])(
+    "unacknowledged requests are counted, and from level 11 on bounded (level %i)",
+    (level) => {
+      const cluster = new Shared({ level });
+      const commands = [encodeStoreCommand({ type: "level" })];
+      const emptyBytes = cluster.executor.heldBytes;
+      reportLowMemory(cluster);
+      for (const label of ["alice", "bob", "carol"]) {
+        for (let session = cluster.nowMs * 1_000; session < cluster.nowMs * 1_000 + 12; session++) {
+          cluster.batch(
+            times(1_000, (at) => request({ client: id(label), session, sequence: at + 1, commands })),
+            cluster.nowMs,
+          );
+        }
+      }
+      cluster.batch([], cluster.nowMs);
+      const { heldBytes } = cluster.executor;
+      const bytesMax = 500 * (CLIENT_RECORDS_MAX + 3 * LIGHT_RECORDS_MAX);
+      expect(heldBytes - emptyBytes > bytesMax).toBe(level === LEVEL_10);
+      cluster.restart();
+      expect(cluster.executor.heldBytes).toBe(heldBytes);
+    },
+  );
+});
