@@ -2,17 +2,20 @@
 /** The oracles that need no clock, with few cases. Each finding names the command that replays it. */
 import { expect, test } from "vitest";
 import { SEARCH_MS_MAX, SEED, searched } from "../support/soak.ts";
+import { setMemosVerified } from "../support/verified-memos.ts";
 import type { Report } from "./oracles/report.ts";
 import { ORACLES, type Oracle } from "./oracles/table.ts";
 
 const OPTIONS = { timeout: SEARCH_MS_MAX };
 
 function search(oracle: Oracle, casesMax: number): Promise<Report> {
+  // Verifying would count as work. The twin switches it on by itself.
+  setMemosVerified(false);
   return oracle({ seed: SEED, goesOn: (cases) => cases < casesMax, say: () => {} });
 }
 
 test("reads, screening and restarts change no reply and no stored entry", OPTIONS, async () => {
-  const report = await search(ORACLES.twin, searched(100, 10));
+  const report = await search(ORACLES.twin, searched(100, 8));
   expect(report.findings).toEqual([]);
   expect(report.namesIn("outcomes")).toEqual(
     expect.arrayContaining(["written", "deleted", "txn", "leaseGranted", "statement executed", "NOT_PERMITTED"]),

@@ -105,5 +105,5 @@ export function forgeState(choices: Choices, scene: Scene, bytes: number): { nam
     }
   }
   repairSummary(entries, added);
-  return { name: `${way} ${spacesOf(copy(1)).join("")}`, disk };
+  return { name: `${way} ${spacesOf(copy(1)).join("") || "none"}`, disk };
 }

@@ -19,7 +19,14 @@ import type { Input } from "../subject/replica.ts";
 import { administratorOf, idOf, PARTIES } from "./cast.ts";
 import { often } from "./choices.ts";
 import { type Cursor, keyMaker, type Maker, numberOf, type World } from "./fields.ts";
-import { COMMAND_TYPES, type CommandType, encodedCommandMaker, listMaker, makerOf } from "./schemas.ts";
+import {
+  COMMAND_TYPES,
+  type CommandType,
+  encodedCommandMaker,
+  isOperationType,
+  listMaker,
+  makerOf,
+} from "./schemas.ts";
 import { BODIES } from "./statements.ts";
 
 export interface Sized {
@@ -86,7 +93,8 @@ function commandsPlan(world: World, cursor: Cursor, kind: "ordered" | "unordered
   const samples = makers.map((make) => decoded(() => decodeStoreCommand(make(refill({ ...cursor }, 1)))));
   const outer = samples.map((sample) => (isRejection(sample) ? "malformed" : sample.type));
   // A transaction is costlier than most commands that it could alternate with.
-  if (outer.includes("txn")) return { name: `${kind} ${types.includes("txn") ? "txn" : `${first} in txn`}`, next };
+  if (outer.includes("txn"))
+    return { name: `${kind} ${types.includes("txn") ? "txn" : `${types.find(isOperationType)} in txn`}`, next };
   return { name: `${kind} ${outer.includes("malformed") ? "malformed" : first}`, next };
 }
 

@@ -12,7 +12,8 @@ export type CommandType = StoreCommand["type"];
 
 const { variants: COMMANDS } = storeCommandSchema.form as Extract<Form, { type: "union" }>;
 export const COMMAND_TYPES = Object.keys(COMMANDS) as CommandType[];
-const OPERATION_TYPES = COMMAND_TYPES.filter((type) => isOperation({ type } as StoreCommand));
+export const isOperationType = (type: CommandType): boolean => isOperation({ type } as StoreCommand);
+const OPERATION_TYPES = COMMAND_TYPES.filter(isOperationType);
 
 const lengths = new Map<Schema<unknown>, number>();
 

@@ -86,6 +86,7 @@ export function drawShape(choices: Choices, { itemsMax, bytesMax }: Scale): Shap
 }
 
 /** Two short keys, and nothing else. */
-export const PLAIN_SHAPE: Shape = {
-  ...drawShape({ pick: (_, options) => options[0] as (typeof options)[number] }, { itemsMax: 2, bytesMax: 1_024 }),
-};
+export const PLAIN_SHAPE: Shape = drawShape(
+  { pick: (_, options) => options[0] as (typeof options)[number] },
+  { itemsMax: 2, bytesMax: 1_024 },
+);

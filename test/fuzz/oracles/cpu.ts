@@ -28,9 +28,10 @@ interface Case {
 
 const REPEATS = 3;
 /** The probes of a scene end early once they have cost this much. */
-const PROBES_UNITS = 40;
+const PROBES_UNITS = 60;
 /** The number of inputs of a scene that run in full size, by their projection and at random. */
 const RUNS = { projected: 4, random: 1 } as const;
+const PROJECTED_UNITS_MAX = 200;
 const FALSE_PER_SCENE = 4;
 const CLASSES_SHOWN = 30;
 
@@ -93,7 +94,7 @@ class Search {
     const forged = new FalseCheckpoints(this.report);
     do {
       if (this.#cases === 0 || random.chance(0.2)) await gauge.calibrate();
-      const parent = random.chance(0.4) ? this.#promising() : null;
+      const parent = random.chance(0.25) ? this.#promising() : null;
       const stage = await Stage.open(parent?.scene.mutated(random) ?? Genome.random(random), scale, gauge);
       this.report.count("scenes");
       try {
@@ -122,7 +123,7 @@ class Search {
     const promise = ({ measured }: Case): number => {
       // Projections overestimate what a limit of the batch ends, so each run makes its class less attractive.
       const runs = this.#runs.get(classOf(measured)) ?? 0;
-      return Math.min(projected(measured), 4 * UNITS_MAX) / (1 + runs) ** 1.5 + Math.log(1 + projected(measured)) / 10;
+      return Math.min(projected(measured), PROJECTED_UNITS_MAX) / (1 + runs) ** 1.5;
     };
     const chosen = probes.sort((a, b) => promise(b) - promise(a)).splice(0, RUNS.projected);
     // A projection misses costs that grow faster than the input, and those of later steps.
@@ -139,7 +140,9 @@ class Search {
     const random = this.#random;
     const best = new Map<string, Case>();
     const nextInput = (): Genome => {
-      const local = random.chance(0.35) ? costlyAmong(random, [...best.values()], projected) : null;
+      // Mutating what already seems far too costly would only use up the budget.
+      const open = [...best.values()].filter(({ measured }) => projected(measured) < ENOUGH_UNITS);
+      const local = random.chance(0.25) ? costlyAmong(random, open, projected) : null;
       const record = random.chance(0.1) ? this.#promising() : null;
       return (local ?? record)?.input.mutated(random) ?? Genome.random(random);
     };
@@ -154,7 +157,7 @@ class Search {
       this.#cases++;
       this.report.count(`inputs: ${measured.name}`);
       this.report.count(`outcomes: ${measured.outcome}`);
-      spent += measured.units;
+      spent += Math.min(measured.units, UNITS_MAX);
       // A projection would multiply one garbage collection, or the compilation of code that runs for the first time.
       if (gauge.isNoisy && isHigher() && projected(measured) > 1 && measured.units < 1)
         measured = await stage.probe(input);

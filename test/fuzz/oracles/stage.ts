@@ -43,6 +43,8 @@ export class Stage {
   readonly #gauge: Gauge;
   #running: { readonly replica: Replica; readonly author: Author } | null = null;
 
+  #changesAtReset = 0;
+
   private constructor(genome: Genome, scene: Scene, disk: LevelDisk, gauge: Gauge) {
     this.genome = genome;
     this.#scene = scene;
@@ -94,9 +96,15 @@ export class Stage {
     return hasLostRights || this.#disk.written.size > 2_000 + disk.entries.size / 2;
   }
 
+  /** The written entries outside the client table. */
+  get #changes(): number {
+    let count = 0;
+    for (const name of this.#disk.written) if (name[0] !== CLIENT_SPACE && name[0] !== SEQUENCE_SPACE) count++;
+    return count;
+  }
+
   get #hasChanged(): boolean {
-    for (const name of this.#disk.written) if (name[0] !== CLIENT_SPACE && name[0] !== SEQUENCE_SPACE) return true;
-    return false;
+    return this.#changes > this.#changesAtReset;
   }
 
   async reset(): Promise<void> {
@@ -106,6 +114,7 @@ export class Stage {
     const replica = await Replica.start(this.#disk, { cacheBytesMax });
     // The first batch completes the start.
     await replica.order([]);
+    this.#changesAtReset = this.#changes;
     openWatches(replica, this.#scene);
     this.#running = { replica, author: new Author(replica.executor) };
   }

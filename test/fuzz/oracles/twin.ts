@@ -1,16 +1,18 @@
 /**
  * The twin oracle: a result depends only on the stored state and the batch. A plain replica only executes. Its *twin*
  * gets the same batches, but also screens requests, answers reads, writes at other times, and restarts. They must give
- * the same replies and store the same entries, and neither may throw.
+ * the same replies and store the same entries, and neither may throw. Every hit of a memo is verified.
  */
 import { deepStrictEqual } from "node:assert";
 import { hex } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { CLIENT_IDLE_MS_MAX, KEY_BYTES_MAX, REQUEST_COMMANDS_MAX } from "../../../protocol/base/limits.ts";
+
 import { standsAlone } from "../../../protocol/ordering/administration.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { OrderedReply } from "../../../server/service/screening.ts";
 import { type Random, seeded } from "../../simulation/random.ts";
+import { setMemosVerified } from "../../support/verified-memos.ts";
 import { Author } from "../generator/author.ts";
 import { idOf } from "../generator/cast.ts";
 import { independentChoices, often } from "../generator/choices.ts";
@@ -187,6 +189,7 @@ async function runHistory(seed: number, report: Report): Promise<void> {
 /** A case is one history, and its id is its seed. */
 export async function searchTwin({ seed, goesOn, say }: Run): Promise<Report> {
   const report = new Report(say);
+  setMemosVerified(true);
   for (let cases = 0; cases === 0 || goesOn(cases); cases++) await runHistory(seed + cases, report);
   return report;
 }
