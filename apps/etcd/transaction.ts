@@ -4,17 +4,19 @@
  */
 import Long from "long";
 import { EMPTY } from "../../protocol/base/bytes.ts";
-import { TXN_DEPTH_MAX, TXN_LIST_MAX, TXN_PARTS_MAX } from "../../protocol/base/limits.ts";
+import { RANGE_ENTRIES_MAX, TXN_DEPTH_MAX, TXN_LIST_MAX, TXN_PARTS_MAX } from "../../protocol/base/limits.ts";
 import {
   type Comparison,
   decodeStoreResult,
   encodeStoreCommand,
   RELATIONS,
+  type StoreCommand,
   type StoreCommandOf,
   type StoreResult,
+  type StoreResultOf,
   TARGETS,
 } from "../../protocol/store/store-commands.ts";
-import { failAfterWrite, keyNotFound, tooManyOperations } from "./errors.ts";
+import { codeOf, failAfterWrite, keyNotFound, tooManyOperations } from "./errors.ts";
 import { type Bounds, boundsOf } from "./key-range.ts";
 import type { Compare, RequestOp, ResponseOp, TxnRequest, TxnResponse } from "./messages.ts";
 import { AtRevision, Between, type Moment } from "./moment.ts";
@@ -48,12 +50,19 @@ const isStep = (part: Step | Transaction): part is Step => "operation" in part;
 export async function executeTransaction(store: Store, request: TxnRequest): Promise<TxnResponse> {
   const transaction = transactionOf(request);
   requireSize(transaction);
-  const command = commandOf(transaction);
   const isWrite = writes(transaction);
   const pastRevisions = pastRevisionsOf(request);
   // A write cannot fail once it has taken effect. A read is checked last, because a Compact may finish while it runs.
   if (isWrite && pastRevisions.length > 0) await requireKept(store, pastRevisions);
-  const result = as("txn", await (isWrite ? store.write(command) : store.read(command)));
+  const send = async (entriesMax: number): Promise<StoreResultOf<"txn">> => {
+    const command = commandOf(transaction, entriesMax);
+    return as("txn", await (isWrite ? store.write(command) : store.read(command)));
+  };
+  const result = await send(RANGE_ENTRIES_MAX).catch((error: unknown) => {
+    if (codeOf(error) !== "TXN_TOO_LARGE") throw error;
+    // Nothing was changed. Together the first pages may be too much work, and the history has the rest.
+    return send(1);
+  });
   if (!isWrite && pastRevisions.length > 0) await requireKept(store, pastRevisions);
   const executed = executedOf(transaction, result);
   const { revision } = result;
@@ -154,9 +163,11 @@ function writes({ success, failure }: Transaction): boolean {
   return [...success, ...failure].some((part) => (isStep(part) ? part.operation.changes !== null : writes(part)));
 }
 
-function commandOf({ conditions, success, failure }: Transaction): StoreCommandOf<"txn"> {
+function commandOf({ conditions, success, failure }: Transaction, entriesMax: number): StoreCommandOf<"txn"> {
+  const limited = (command: StoreCommand): StoreCommand =>
+    command.type === "rangeAt" ? { ...command, limit: Math.min(command.limit, entriesMax) } : command;
   const encoded = (part: Step | Transaction): Uint8Array[] =>
-    (isStep(part) ? part.operation.commands : [commandOf(part)]).map(encodeStoreCommand);
+    (isStep(part) ? part.operation.commands.map(limited) : [commandOf(part, entriesMax)]).map(encodeStoreCommand);
   return {
     type: "txn",
     conditions: [...conditions],

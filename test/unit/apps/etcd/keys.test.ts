@@ -237,3 +237,17 @@ test("etcd Range rejects a compacted revision, and Compact rejects a future or a
   await expect(compact(4)).rejects.toMatchObject({ details: message });
   expect(keysOf(await range(apiServer, { ...ALL, revision: 4 }))).toEqual(["a", "b", "c", "d"]);
 });
+
+test("an etcd Txn whose ranges are too much work for one request completes them from the history", async () => {
+  const apiServer = await startApiServer();
+  for (let from = 0; from < 2_000; from += 1_000) {
+    const success = Array.from({ length: 1_000 }, (_, at) => ({ request_put: { key: base64(`k${from + at}`) } }));
+    await apiServer.call("etcdserverpb.KV/Txn", { success });
+  }
+  const all = { key: base64("k"), range_end: base64("l") };
+  const success = [...Array(10).fill({ request_range: all }), { request_delete_range: { ...all, prev_kv: true } }];
+  const { responses } = await apiServer.call("etcdserverpb.KV/Txn", { success });
+  const lists = responses.map((each: Answer) => each.response_range?.kvs ?? each.response_delete_range.prev_kvs);
+  expect(lists.map((list: unknown[]) => list.length)).toEqual(Array(11).fill(2_000));
+  expect((await range(apiServer, all)).count).toBe(0);
+});
