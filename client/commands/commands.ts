@@ -20,8 +20,11 @@ import { withOutcome } from "../requests/failures.ts";
 import { revisionIn } from "../session/revision-floor.ts";
 import type { OrderedOptions, ServiceProxy } from "../session/service-proxy.ts";
 
-/** Retries of a write that was not executed because its result would not fit in the reply. */
-const CROWDED_OUT_MAX = 8;
+/**
+ * Retries of a write that was not executed because earlier commands had filled its request or the reply: `always` many,
+ * and more until its timeout. Each request executes at least one of its up to 1,024 commands.
+ */
+const CROWDED_OUT = { always: 8, most: 1_024 } as const;
 /** Timeout for resolving a refused write's outcome; a cluster with full disks cannot answer. */
 const OUTCOME_MS = 1_000;
 
@@ -82,7 +85,7 @@ export class Commands {
         } catch (error) {
           result = await this.#resolveRefused(made, error, asked);
         }
-      } while (again++ < CROWDED_OUT_MAX && crowdedOut(result));
+      } while (crowdedOut(result) && this.#triesAgain(again++, begunAt, timeoutMs));
       const written = readResult(result);
       // The write's result is known, so a failed rollback check must not hide it.
       if (this.service.floor.inDoubt) await this.#checkFloor(options, begunAt).catch(() => undefined);
@@ -95,6 +98,13 @@ export class Commands {
     } finally {
       if (tally) this.#publish(made, begunAt, tally);
     }
+  }
+
+  #triesAgain(retries: number, begunAt: number, timeoutMs = this.service.polling.timeoutMs): boolean {
+    if (retries < CROWDED_OUT.always) return true;
+    // An attempt that times out has an unknown outcome, so leave time for two of the average length.
+    const elapsedMs = this.clock.monotonicMs() - begunAt;
+    return retries < CROWDED_OUT.most && elapsedMs + (2 * elapsedMs) / retries < timeoutMs;
   }
 
   #newTally(): Tracing | undefined {

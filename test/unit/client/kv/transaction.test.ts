@@ -220,7 +220,7 @@ describe("a rejected SDK transaction", () => {
 
   test("is retried a limited number of times if its results did not fit in the reply", async () => {
     const { clock, kv, store } = await connectedToStore();
-    let left = 2;
+    let left = 20;
     store.crowdedOut = ({ type }) => type === "txn" && left-- > 0;
     const txn = kv.txn().do(op.put("a", "1"), op.get("a"));
     expect(await awaitResult(clock, txn.commit())).toMatchObject({ succeeded: true, revision: 1n });
