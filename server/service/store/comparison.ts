@@ -50,27 +50,27 @@ export class Comparisons {
       return isRelated(comparison.relation, this.#count(range, comparison.number + 1), comparison.number);
     const holdsFor = this.#judgeOf(comparison);
     if (range.to === `${range.from}\0`) return holdsFor(this.#view.find(range.from));
-    let isEmpty = true;
-    for (const [key, version] of this.#view.scanAll(range)) {
-      this.#work.visit();
-      if (!version) continue;
-      if (TARGETS[comparison.target] === "value") this.#work.copyKey(key);
-      isEmpty = false;
+    const loadsValues = TARGETS[comparison.target] === "value";
+    let holds: boolean | null = null;
+    this.#view.visitCommitted(range, (key, version) => {
+      this.#work.scan();
+      if (loadsValues) this.#work.copyKey(key);
       if (this.#compared === TXN_COMPARED_KEYS_MAX) {
         refuse("TXN_TOO_LARGE", `the comparisons look at more than ${TXN_COMPARED_KEYS_MAX} keys of ranges`);
       }
       this.#compared += 1;
-      if (!holdsFor(version)) return false;
-    }
-    return !isEmpty || holdsFor(null);
+      holds = holdsFor(version);
+      return holds;
+    });
+    return holds ?? holdsFor(null);
   }
 
   #count(range: Scan, most: number): number {
     let count = 0;
-    for (const [, version] of this.#view.scanAll(range)) {
-      this.#work.visit();
-      if (version && ++count === most) break;
-    }
+    this.#view.visitCommitted(range, () => {
+      this.#work.scan();
+      return ++count !== most;
+    });
     return count;
   }
 

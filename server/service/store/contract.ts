@@ -164,6 +164,8 @@ export interface StoreHistory {
    * bound its work. There are none at the newest revision.
    */
   scanAll(range: Scan, at?: number): Iterable<readonly [key: string, version: Version | null]>;
+  /** @internal A faster forward `scanAll` at the newest revision. It stops when `visit` returns false. */
+  visit?(range: Scan, visit: (key: string, version: Version) => boolean): void;
   /** @internal Counts among the first `keysMax` keys of a forward `scanAll`, without building their versions. */
   count?(range: Scan, options: { readonly at: number | undefined; readonly keysMax: number }): KeyCount;
 }

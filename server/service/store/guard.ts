@@ -148,14 +148,16 @@ export class Guard implements LeaseAccess {
   }
 
   checkRevocation(keys: Iterable<string>, work: Work): void {
-    if (this.#options.level() < SINCE.judgedRevocations || !this.policy.isActive) return;
+    const { policy } = this;
+    if (this.#options.level() < SINCE.judgedRevocations || !policy.isActive) return;
     const party = this.directory.partyOf(this.#caller.client);
     const writable = this.#writablePrefixes;
     for (const key of keys) {
-      work.scan();
+      work.judge(key);
       const needed = key.startsWith(OFFER_PREFIX) ? key.slice(OFFER_PREFIX.length) : key;
       if (!coversKey(writable, needed)) this.#refuse("NOT_PERMITTED", revocationText(key));
-      if (needed !== key || this.policy.finder.of(key) !== null) work.lookUp(key);
+      if (!policy.reserves(key) && needed === key && policy.finder.of(key) === null) continue;
+      work.lookUp(key);
       this.#checkRule({ key, value: null, lease: "" }, party);
     }
   }

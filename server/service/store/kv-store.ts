@@ -204,6 +204,13 @@ export class KvStore implements Store, StoreHistory {
     for (const [key, slot] of keys) yield [key, this.#versions.at(key, slot, at)];
   }
 
+  visit(range: Scan, visit: (key: string, version: Version) => boolean): void {
+    this.#keys.visit(range, (key, slot) => {
+      const version = this.#versions.at(key, slot, this.#revision);
+      return version === null || visit(key, version);
+    });
+  }
+
   count(range: Scan, { at = this.#revision, keysMax }: { at: number | undefined; keysMax: number }): KeyCount {
     this.#requireKept(at);
     return this.#versions.count(range, { at: at === this.#revision ? null : at, keysMax });

@@ -318,7 +318,7 @@ export class Leases {
     return answered(() => {
       let bytes = 0;
       for (const key of this.#store.keysOf(lease.id, after === null ? "" : `${latin1(after)}\0`)) {
-        if (readable) work.scan();
+        if (readable) work.judge(key);
         if (readable && !coversKey(readable, key)) continue;
         bytes += key.length;
         if (keys.length === RANGE_ENTRIES_MAX || (keys.length > 0 && bytes > RANGE_BYTES_MAX)) return page(true);

@@ -57,6 +57,12 @@ export class Overlay {
     return merged(entriesIn(this.#changed, range), found, range.reverse);
   }
 
+  /** Visits the keys of a forward range without the changes, until `visit` returns false. */
+  visitCommitted(range: Scan, visit: (key: string, version: Version) => boolean): void {
+    if (this.#history.visit) this.#history.visit(range, visit);
+    else for (const [key, version] of this.#history.scanAll(range)) if (version && !visit(key, version)) return;
+  }
+
   /** Counts among the first `keysMax` keys of `scanAll`. */
   count(range: Scan, { at, keysMax }: { readonly at: number | undefined; readonly keysMax: number }): KeyCount {
     const seesChanges = at === undefined && this.changes > 0;

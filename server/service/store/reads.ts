@@ -121,7 +121,7 @@ export class Reads {
     const { scanned, count, next } = this.#view.count(scanOf(command), { at, keysMax });
     // An empty range is answered even if the client is over its limit.
     if (scanned > 0) this.#work.scan(scanned);
-    if (at === undefined && this.#view.changes > 0) this.#work.findVersions(scanned);
+    if (at === undefined ? this.#view.changes > 0 : at < this.#view.committed) this.#work.findVersions(scanned);
     // The batch's limit has ended the count, so the next key is refused.
     if (next !== null && scanned < COUNTED_KEYS_MAX) this.#work.scan();
     return { type: "counted", revision: at ?? this.#view.revision, next: next === null ? null : bytesOf(next), count };
@@ -163,7 +163,7 @@ export class Reads {
       const next = scan.reverse ? last : key;
       if (scanned === keysMax) return { entries, next };
       scanned += 1;
-      this.#work.visit();
+      this.#work.visit(key);
       if (version) {
         if (entries.length === entriesMax) return { entries, next };
         const isFolder = folders !== undefined && folderOf(key, folders.delimiter, folders.prefixBytes) !== null;

@@ -58,11 +58,15 @@ const EFFORT = {
   /** An entry of a page, and one of a result with a slower codec. */
   entry: 3,
   row: 10,
-  /** Looking up a key's writer. */
-  lookup: 8,
+  /** Searching for a key among rights and rules; looking up its writer, in key order. */
+  search: 1.5,
+  lookup: 2,
   /** A lease that a listing skips, beyond `SKIPPED_LEASE_KEYS`. */
   skip: 3 / 16,
-  /** A byte of a key or value that is loaded or copied, and of a key that is hashed or written. */
+  /**
+   * A byte of a key that is compared once, of a key or value that is loaded or copied, and of a key that is written.
+   */
+  comparedByte: 1 / 1_024,
   copiedByte: 1 / 128,
   keyByte: 1 / 64,
   /** Any command beyond `FREE_COMMANDS`. */
@@ -235,9 +239,15 @@ export class Work {
   }
 
   /** Examines one key, with its version. */
-  visit(): void {
+  visit({ length }: string): void {
     this.scan();
-    this.findVersions(1);
+    this.#spend(EFFORT.version + length * EFFORT.comparedByte);
+  }
+
+  /** Examines one key, and searches for it among rights or rules. */
+  judge({ length }: string): void {
+    this.scan();
+    this.#spend(EFFORT.search + length * EFFORT.copiedByte);
   }
 
   findVersions(keys: number): void {
@@ -357,7 +367,10 @@ export class Work {
     request.effort += effort;
     this.#own.effort += effort;
     if (this.#own.effort > REQUEST_EFFORT_MAX)
-      refuse("TXN_TOO_LARGE", "the command does more work than one request may; divide it into several commands");
+      refuse(
+        "TXN_TOO_LARGE",
+        "the command does more work than one request may; divide it, or delete some of its keys first",
+      );
     if (request.effort > REQUEST_EFFORT_MAX) throw new Refusal(REQUEST_FULL);
   }
 

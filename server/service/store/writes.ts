@@ -76,11 +76,11 @@ export class Writes {
     const keys: string[] = [];
     let next: string | null = null;
     for (const [key, version] of this.#view.scanAll(scanOf({ from, to }))) {
-      this.#options.work.scan();
       if (!version) {
-        this.#options.work.findVersions(1);
+        this.#options.work.visit(key);
         continue;
       }
+      this.#options.work.scan();
       if (this.#deletedKeys === this.#deletedMax.keys || this.#deletedBytes + key.length > this.#deletedMax.bytes) {
         next = key;
         break;

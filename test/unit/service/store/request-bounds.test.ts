@@ -17,8 +17,8 @@ import type { Member } from "../../../../protocol/ordering/view.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { LEVEL_10, LEVEL_11 } from "../../../support/levels.ts";
 import { CLUSTER, request } from "../fixtures.ts";
-import { id, only, outcome, resultsIn, Shared } from "../rules/fixture.ts";
-import { compare, count, deleteRange, get, put, rangeAt, txn } from "./fixture.ts";
+import { id, only, outcome, resultsIn, rule, Shared } from "../rules/fixture.ts";
+import { compare, count, deleteRange, get, put, rangeAt, set, txn } from "./fixture.ts";
 
 const times = <T>(length: number, make: (at: number) => T): T[] => Array.from({ length }, (_, at) => make(at));
 const copies = <T>(length: number, value: T): T[] => times(length, () => value);
@@ -58,14 +58,14 @@ describe("the effort of a request", () => {
 
   test("ends with BUSY, which spares puts, and the next request continues", () => {
     const commands = [...copies(5, COMPARES_ALL), put("other", "1")];
-    expect(runsOf(cluster, commands)).toEqual(["txn 1", "BUSY 4", "written 1"]);
+    expect(runsOf(cluster, commands)).toEqual(["txn 2", "BUSY 3", "written 1"]);
     expect(runsOf(cluster, [COMPARES_ALL])).toEqual(["txn 1"]);
     expect(runsOf(filled(LEVEL_10, 10_000), commands)).toEqual(["txn 5", "written 1"]);
   });
 
   test("spares only as many puts as the SDK sends", () => {
-    const commands = [COMPARES_ALL, COMPARES_ALL, ...copies(2_000, put("other", "1"))];
-    expect(runsOf(cluster, commands)).toEqual(["txn 1", "BUSY 1", "written 1022", "BUSY 978"]);
+    const commands = [...copies(3, COMPARES_ALL), ...copies(2_000, put("other", "1"))];
+    expect(runsOf(cluster, commands)).toEqual(["txn 2", "BUSY 1", "written 1021", "BUSY 979"]);
   });
 
   test("refuses a command that could never fit with TXN_TOO_LARGE, also without ordering", () => {
@@ -83,12 +83,33 @@ describe("the effort of a request", () => {
       cluster.requestBy("bob", COMPARES_ALL),
     ];
     const outcomes = cluster.batch(requests, cluster.nowMs).flatMap(resultsIn).map(outcome);
-    expect(outcomes).toEqual([...copies(7, "txn"), ...copies(5, "BUSY"), "txn"]);
+    expect(outcomes).toEqual([...copies(8, "txn"), ...copies(4, "BUSY"), "txn"]);
   });
 
   test("counts the length of the keys whose values are compared", () => {
     const long = filled(LEVEL_11, 2_000, (at) => `k/${at}`.padEnd(4_000, "x"));
     expect(runsOf(long, copies(8, COMPARES_ALL))).toEqual(["txn 4", "BUSY 4"]);
+  });
+
+  test("counts no more for comparing revisions than the batch's limit on keys does", () => {
+    const unchanged = txn([compare("k/", "modRevision", "<", 1_000_000, "k0")], []);
+    expect(runsOf(cluster, copies(60, unchanged))).toEqual(["txn 50", "BUSY 10"]);
+  });
+
+  test("counts the length of a lease's keys that are checked against rights", () => {
+    const leased = Shared.with(rule("log/", "append"));
+    leased.grant("app", { read: [], write: ["k/"] });
+    const lease = leased.lease("app");
+    const keys = times(400, (at) => `k/${at}`.padEnd(4_000, "x"));
+    runsOf(
+      leased,
+      [...keys, "z"].map((key) => set(key, "", { lease })),
+      "loner",
+    );
+    const listings = copies<StoreCommand>(50, { type: "lease", id: lease, keys: true, after: null });
+    expect(runsOf(leased, listings, "app")).toEqual(["lease 38", "BUSY 12"]);
+    const revocations = copies<StoreCommand>(50, { type: "revokeLease", id: lease });
+    expect(runsOf(leased, revocations, "app")).toEqual(["NOT_PERMITTED 38", "BUSY 12"]);
   });
 
   test.each<StoreCommand>([{ type: "rules" }, { type: "succession" }, { type: "whoami" }])(
