@@ -7,7 +7,7 @@ import { LevelDisk } from "../subject/level-disk.ts";
 import type { Gauge } from "./gauges.ts";
 
 const MIB = 1024 * 1024;
-const PER_UNIT = { loadedEntries: 50_000, loadedBytes: 64 * MIB, allocatedBytes: 128 * MIB, stackTraces: 20_000 };
+const PER_UNIT = { loadedEntries: 50_000, loadedBytes: 64 * MIB, allocatedBytes: 128 * MIB, stackTraces: 10_000 };
 
 class CountingGauge implements Gauge {
   readonly isNoisy = false;

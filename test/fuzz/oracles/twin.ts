@@ -4,12 +4,13 @@
  * the same replies and store the same entries, and neither may throw. Every hit of a memo is verified.
  */
 import { deepStrictEqual } from "node:assert";
-import { hex } from "../../../protocol/base/bytes.ts";
+import { bytesOf, EMPTY, hex } from "../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { CLIENT_IDLE_MS_MAX, KEY_BYTES_MAX, REQUEST_COMMANDS_MAX } from "../../../protocol/base/limits.ts";
 
 import { standsAlone } from "../../../protocol/ordering/administration.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
+import { encodeStoreCommand, type StoreCommand, TARGETS } from "../../../protocol/store/store-commands.ts";
 import type { OrderedReply } from "../../../server/service/screening.ts";
 import { type Random, seeded } from "../../simulation/random.ts";
 import { setMemosVerified } from "../../support/verified-memos.ts";
@@ -27,7 +28,8 @@ import { Report, type Run, replayCommand } from "./report.ts";
 
 const BATCHES = 200;
 const SCALE = { itemsMax: 12, bytesMax: 64 * 1024 };
-const PASSED_MS = [0, ...often(12, 5), 1_000, 1_000, 6_000, 31_000, 31_000, 61_000, 2 * 3_600_000];
+/** Often beyond the history, so that deleted keys are forgotten. */
+const PASSED_MS = [0, ...often(6, 5), 1_000, 6_000, 31_000, 61_000, ...often(5, 2 * 3_600_000)];
 /** Keys that code might use as a marker, or that an object already has. */
 const ODD_KEYS = ["", "\0", "\xff", "0", "__proto__", "k".repeat(KEY_BYTES_MAX)];
 
@@ -63,7 +65,7 @@ class History {
     this.#twinDisk = parts.disk;
     // Few keys, so that commands meet.
     const some = (key: (n: number) => string) => () =>
-      random.chance(0.1) ? random.pick(ODD_KEYS) : key(random.below(4));
+      random.chance(0.15) ? random.pick(ODD_KEYS) : key(random.below(4));
     const { prefix, live, deleted, fresh } = scene.keys;
     const keys = { prefix, live: some(live), deleted: some(deleted), fresh: some(fresh) };
     const { executor } = plain;
@@ -81,7 +83,14 @@ class History {
     const random = seeded(seed);
     const level = random.chance(0.7) ? LEVEL_NEWEST : random.below(LEVEL_NEWEST);
     report.count(`first level: ${level}`);
-    const { scene, builder } = await buildScene({ ...drawShape(independentChoices(random), SCALE), level });
+    const drawn = drawShape(independentChoices(random), SCALE);
+    // Refused requests reach few caches.
+    const isOpen = random.chance(0.6);
+    const { scene, builder } = await buildScene({
+      ...drawn,
+      level,
+      ...(isOpen && { sender: "alice", shortage: 0, rules: 0 }),
+    });
     const disk = scene.disk.copy();
     return new History({ random, report, scene, plain: builder, twin: await Replica.start(disk), disk });
   }
@@ -97,6 +106,7 @@ class History {
     if (random.chance(0.5)) await this.#writeAndCompare();
     if (random.chance(0.1)) await this.#restart();
     for (let left = random.below(3); left > 0; left--) await this.#read(this.#draw(UNORDERED_ROUTES));
+    if (random.chance(0.8)) await this.#read({ type: "request", bytes: this.#probe("unordered") });
     this.#twin.pass();
     if (!this.#twin.executor.rightsOf(idOf(this.#scene.shape.sender))) this.#batchesWithoutRights++;
   }
@@ -111,8 +121,27 @@ class History {
     return plan.next(this.#random.pick([1, 1, 2, 3]) / REQUEST_COMMANDS_MAX).input;
   }
 
+  /**
+   * The smallest questions about one key. Only the first lookup of a batch sees what reads have left in a cache, and
+   * random commands are mostly refused before they make any.
+   */
+  #probe(kind: "ordered" | "unordered"): Uint8Array {
+    const random = this.#random;
+    const { author, keys } = this.#world;
+    const key = bytesOf(random.chance(0.5) ? random.pick(ODD_KEYS) : keys.live(0));
+    const range = { from: key, to: Uint8Array.of(...key, 0) };
+    const compared = { ...range, target: random.below(TARGETS.length), relation: 0, number: 0, bytes: EMPTY };
+    const command = random.pick<StoreCommand>([
+      { type: "get", key },
+      { type: "versions", key, below: 0, limit: 0, keysOnly: false },
+      { type: "count", ...range, revision: 0 },
+      ...often<StoreCommand>(3, { type: "txn", conditions: [compared], success: [], failure: [] }),
+    ]);
+    return author.request(idOf(this.#scene.shape.sender), kind, [encodeStoreCommand(command)]);
+  }
+
   #screened(): Request[] {
-    const input = this.#draw(this.#random.chance(0.25) ? ["write"] : ORDERED_ROUTES);
+    const input = this.#draw(this.#random.chance(0.5) ? ["write"] : ORDERED_ROUTES);
     if (input.type !== "request") return [];
     const request = this.#twin.admit(input.bytes);
     const { screening } = this.#twin.executor;
@@ -124,6 +153,7 @@ class History {
   async #executeBatch(): Promise<void> {
     const random = this.#random;
     const screened = Array.from({ length: random.below(5) }, () => this.#screened()).flat();
+    if (random.chance(0.7)) screened.unshift(this.#twin.admit(this.#probe("ordered")));
     // Some requests are never ordered.
     const chosen = [...new Map(screened.filter(() => random.chance(0.9)).map((each) => [each.key, each])).values()];
     const alone = chosen.find(standsAlone);
