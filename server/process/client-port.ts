@@ -21,7 +21,7 @@ export function unreadBytesMax(memoryBytes: number): number {
 }
 
 /** A sixteenth of the heap. A connection takes 3.6 kB, with the keys of its client. */
-const CONNECTIONS_AT_MEMORY_LOW = V8.bytesMax / 16 / 3_600;
+const CONNECTIONS_IN_FULL_HEAP = V8.bytesMax / 16 / 3_600;
 
 export function gatewayOptions(
   config: ServerConfig,
@@ -81,7 +81,8 @@ export function gatewayOptions(
         replica.onClosed(connection);
       },
       onFault: (fault) => faults.report({ source: "gateway", from: null, ...fault }),
-      connectionsInHeap: () => (replica.space.memoryLow ? CONNECTIONS_AT_MEMORY_LOW : Number.POSITIVE_INFINITY),
+      connectionsInHeap: () =>
+        (replica.heapRoom?.freeBytes ?? 0) < 0 ? CONNECTIONS_IN_FULL_HEAP : Number.POSITIVE_INFINITY,
       onFull: () => connections.turnedAway("clients"),
     },
   };

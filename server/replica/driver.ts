@@ -29,6 +29,7 @@ import type { Trees } from "../proofs/trees.ts";
 import { Authenticity } from "../requests/authenticity.ts";
 import { Intake } from "../requests/intake.ts";
 import { Space } from "../requests/space.ts";
+import type { HeapRoom } from "../requests/watches/watch-limit.ts";
 import type { SnapshotSource } from "../snapshot/access.ts";
 import type { Ending, ReplicaParts } from "./contract.ts";
 import { Core } from "./core.ts";
@@ -178,7 +179,7 @@ export class Driver {
     this.notary = new Notary({ ...signing, heads: parts.trees }, { core, readiness });
     this.#spaceReporter = new SpaceReporter(signing, { core, space, readiness, input, broadcast });
     const serving = { core, space, readiness, authenticity, wakeUp, notary: this.notary };
-    const heapRoom = () => parts.heap?.roomFor(this.heldBytes);
+    const heapRoom = () => this.heapRoom;
     this.intake = new Intake(parts, { ...serving, input, guard, schedule, failed, heapRoom });
     this.leaderHint = new LeaderHint(cluster.view, { core, space, readiness, floods: this.intake.floods });
     this.#effects = new Effects(parts, {
@@ -229,6 +230,11 @@ export class Driver {
 
   get heldBytes(): number {
     return this.#parts.executor.heldBytes + this.trees.heldBytes + this.intake.watches.heldBytes;
+  }
+
+  /** Undefined if the heap is not measured. */
+  get heapRoom(): HeapRoom | undefined {
+    return this.#parts.heap?.roomFor(this.heldBytes);
   }
 
   get execution(): Pick<Execution, "backlog" | "cut"> {

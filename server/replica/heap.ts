@@ -30,6 +30,8 @@ const FINE = 0.93;
  */
 const FULL = 0.5;
 const FULL_TIMES = 2;
+/** The share of the reserve that watches and connections may use, so that they go on while new keys are refused. */
+const CLIENTS_SHARE = FULL / 2;
 /**
  * While refusing keys, a replica forces a GC at this interval (at least `PAUSE_TIMES` GC durations), because an idle V8
  * runs none and freed memory would go unnoticed.
@@ -130,9 +132,10 @@ export class Heap {
     return this.bytesMax / 16 / REQUEST_HEAP_BYTES;
   }
 
-  /** The room for watches: what keys have left free, and an allowance from the reserve. */
+  /** The room for watches and connections: what keys have left free, and a part of the reserve. */
   roomFor(heldBytes: number): { readonly freeBytes: number; readonly allowanceBytes: number } {
-    return { freeBytes: this.#liveBytesMax - this.#estimate(heldBytes), allowanceBytes: this.cacheBytesMax };
+    const freeBytes = this.#liveBytesMax + this.#reserveBytes * CLIENTS_SHARE - this.#estimate(heldBytes);
+    return { freeBytes, allowanceBytes: this.cacheBytesMax / 4 };
   }
 
   #estimate(heldBytes: number): number {

@@ -4,8 +4,8 @@
  * Invariants
  * 1. A client with more ranges than one connection can have must leave as many free as it holds, and at least
  *    `RESERVE`. So it takes more than 16 other clients to refuse one that has fewer.
- * 2. Watches take at most half of the heap that keys have left free, and beyond that a fixed *allowance*. So they
- *    cannot fill the heap, and a full heap still has room for some.
+ * 2. Watches take only the heap's free room, and beyond that a fixed *allowance*. So they cannot end the replica, and
+ *    a client that has filled the room does not lock out the others.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { WATCH_RANGES_MAX, WATCH_RANGES_TOTAL_MAX } from "../../../protocol/base/limits.ts";
@@ -17,7 +17,7 @@ const RESERVE = 16 * WATCH_RANGES_MAX;
 /** The objects of a watch, and those of each range apart from its keys. */
 const WATCH_HEAP_BYTES = 1_280;
 const RANGE_HEAP_BYTES = 256;
-/** One client may use this part of the allowance. In a heap of 192 MiB, it holds the watches of one connection. */
+/** One client may use this part of the allowance. */
 const ALLOWANCE_SHARE = 1 / 4;
 
 export interface WatchSize {
@@ -33,7 +33,7 @@ export interface Charge extends WatchSize {
 }
 
 export interface HeapRoom {
-  /** What is left until new keys are refused; negative beyond that. */
+  /** Negative if the room is exceeded. */
   readonly freeBytes: number;
   readonly allowanceBytes: number;
 }
@@ -78,7 +78,7 @@ export class WatchLimit {
     const own = this.#ranges.of(client) + ranges;
     const free = WATCH_RANGES_TOTAL_MAX - this.#ranges.total - ranges;
     if (free < (own > WATCH_RANGES_MAX ? Math.max(own, RESERVE) : 0)) return null;
-    const isShort = room !== undefined && this.#heapBytes + heapBytes > room.freeBytes - heapBytes;
+    const isShort = room !== undefined && heapBytes > room.freeBytes;
     if (isShort && !this.#fitsAllowance(client, heapBytes, room)) return null;
     const charge = { client, ranges, heapBytes, allowanceBytes: isShort ? heapBytes : 0 };
     this.#count(charge, 1);

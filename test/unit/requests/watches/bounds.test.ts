@@ -48,7 +48,7 @@ test.each([
   },
 );
 
-test("watches take half of the free heap, and beyond that an allowance that no client can use up", () => {
+test("watches take the free room of the heap, and beyond that an allowance that no client can use up", () => {
   const bench = new WatchedStore();
   const fill = (reader: Reader): number => {
     const before = bench.watches.heldBytes;
@@ -60,9 +60,9 @@ test("watches take half of the free heap, and beyond that an allowance that no c
     return Math.round((bench.watches.heldBytes - before) / 10_000);
   };
   const readers = [..."abcde"].map(readerOf);
-  expect(readers.map(fill)).toEqual([11, 1, 1, 1, 0]);
+  expect(readers.map(fill)).toEqual([21, 1, 1, 1, 0]);
   for (const reader of readers) bench.watches.closed(reader);
-  expect([bench.watches.heldBytes, fill(readerOf("e"))]).toEqual([0, 11]);
+  expect([bench.watches.heldBytes, fill(readerOf("e"))]).toEqual([0, 21]);
 });
 
 test.each([
