@@ -164,7 +164,10 @@ export interface ServiceHooks {
    * If no request comes in time, the leader orders an empty batch. A time in the past requests one immediately.
    */
   readonly wakeMs?: number | null | undefined;
-  /** Sent with the result of an unordered request. The default is the number of the last executed instance. */
+  /**
+   * Sent with the result of an unordered request. The default is the number of the last executed instance. Replicas
+   * compare it, so it must follow from the state, also after a restart.
+   */
   readonly revision?: number | undefined;
 }
 
